@@ -2,9 +2,9 @@
 import { expect, it, vi } from "vitest";
 import { run } from "../../tools/bench/votes.ts";
 
-it("A producer checks a quorum of prepares and of commits for each block", () => {
+it("A producer checks a quorum of prepares and of commits for each block", async () => {
   const written = vi.spyOn(process.stdout, "write").mockReturnValue(true);
-  const status = run(["--producers", "4", "--blocks", "4", "--together", "4", "--json"]);
+  const status = await run(["--producers", "4", "--blocks", "4", "--together", "4", "--json"]);
   const text = written.mock.calls.map(([chunk]) => String(chunk)).join("");
   written.mockRestore();
   expect(status).toBe(0);

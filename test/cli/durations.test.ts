@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { durationMs } from "../../src/cli/input.ts";
 import { freshnessOf } from "../../src/cli/proofs/verifyProof.ts";
-import { duration } from "../../tools/bench/common.ts";
+import { duration } from "../../tools/bench/flags.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { reserveAddress, scratchDirectory } from "../fixtures/resources.ts";
 

@@ -1,7 +1,7 @@
 /** `npm run mutations`: puts deliberate faults into copies of the sources, and checks that each is found. */
 import { availableParallelism } from "node:os";
 import { Command } from "commander";
-import { integer } from "../../tools/bench/common.ts";
+import { integer } from "../../tools/bench/flags.ts";
 import { CONTROL, MODEL_CONTROL, MUTATIONS, testsControl } from "./mutations.ts";
 import { copySources, type Mutation, runMutation } from "./runner.ts";
 import { SHARE_SEEDS, shareOf } from "./share.ts";

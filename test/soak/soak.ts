@@ -1,7 +1,7 @@
 /** `npm run soak NAME`: long runs of real processes that are harmed and must keep their promises. See `--help`. */
 import { Command, Option } from "commander";
 import { ENGINE_NAMES } from "../../chain/genesis.ts";
-import { integer } from "../../tools/bench/common.ts";
+import { integer } from "../../tools/bench/flags.ts";
 import type { SoakOptions, SoakReport } from "./underLoad.ts";
 import { reservePorts } from "../fixtures/resources.ts";
 

@@ -2,8 +2,7 @@
 import { join } from "node:path";
 import { HARD_LIMITS } from "../../chain/constants.ts";
 import type { EngineName } from "../../chain/genesis.ts";
-import { makeScratch, removeScratch } from "../../src/inspect/scratch.ts";
-import { NetworkProcesses, type NodeProcess } from "../network/processes.ts";
+import { NetworkProcesses, type NodeProcess, withNetworkFrom } from "../network/processes.ts";
 import { usageOf } from "../network/usage.ts";
 import { sumOf } from "./common.ts";
 import { makeProject } from "./project.ts";
@@ -17,35 +16,27 @@ export interface ClusterPlan {
 }
 
 /** Starts producers in a temporary directory, runs `measure` when they have a leader, and removes them again. */
-export async function withCluster<T>(
+export function withCluster<T>(
   { engine, producers, basePort, source }: ClusterPlan,
   measure: (leader: NodeProcess, network: NetworkProcesses) => Promise<T>,
 ): Promise<T> {
-  const dir = makeScratch("cairn-bench-");
-  try {
-    const network = NetworkProcesses.create({
+  const create = (dir: string): NetworkProcesses => {
+    const project = source !== undefined && { application: makeProject(dir, source) };
+    return NetworkProcesses.create({
       dir: join(dir, "network"),
       engine,
       producers,
       followers: 0,
       basePort,
-      ...(source !== undefined && { application: makeProject(dir, source) }),
+      ...project,
     });
-    try {
-      // The default limit of a node for transactions is 64 KiB.
-      await network.startAll([
-        "--log-level",
-        "warn",
-        "--set",
-        `production.transactionBytes=${HARD_LIMITS.transactionBytes}`,
-      ]);
-      return await measure(await network.awaitLeader(), network);
-    } finally {
-      await network.endAll("SIGKILL");
-    }
-  } finally {
-    removeScratch(dir);
-  }
+  };
+  return withNetworkFrom(create, async (network) => {
+    // By default a node refuses transactions above 64 KiB.
+    const limit = `production.transactionBytes=${HARD_LIMITS.transactionBytes}`;
+    await network.startAll(["--log-level", "warn", "--set", limit]);
+    return measure(await network.awaitLeader(), network);
+  });
 }
 
 /** CPU time that all nodes have used, seconds. */

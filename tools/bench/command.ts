@@ -4,7 +4,7 @@ import { run as runBurst } from "./burst.ts";
 import { run as runCost } from "./cost.ts";
 import { run as runDocuments } from "./documents/command.ts";
 import { run as runFaults } from "./faults/command.ts";
-import { run as runFloor } from "./floor.ts";
+import { run as runFloor } from "./floor/command.ts";
 import { run as runIdle } from "./idle.ts";
 import { run as runLanes } from "./lanes.ts";
 import { run as runLedgers } from "./ledgers/command.ts";
@@ -20,7 +20,7 @@ import { run as runVotes } from "./votes.ts";
 import { run as runYears } from "./years/command.ts";
 
 interface Benchmark {
-  readonly run: (argv: readonly string[]) => number | Promise<number>;
+  readonly run: (argv: readonly string[]) => Promise<number>;
   /** Absent for an alias, which the help leaves out. */
   readonly about?: string;
 }

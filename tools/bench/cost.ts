@@ -6,10 +6,11 @@ import { existsSync, readFileSync, rmSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { Command } from "@commander-js/extra-typings";
-import { ENGINE_NAMES } from "../../chain/genesis.ts";
 import { type NetworkProcesses, type NodeProcess, poll, withNetwork } from "../network/processes.ts";
 import { ioBytes } from "../network/usage.ts";
-import { duration, integer, machine, oneOf, parse, round } from "./common.ts";
+import { round } from "./common.ts";
+import { duration, flag, integer } from "./flags.ts";
+import { defineBenchmark, formatCells } from "./runner.ts";
 import { emptyTimes, nameOf, purposes, type Times, timesOf } from "./purposes.ts";
 import { measureThroughput, type ThroughputSettings } from "./throughput.ts";
 
@@ -41,37 +42,27 @@ function makeCommand() {
       "Measures the CPU time of a write for each purpose, and what each node needs for one\n" +
         "small block: CPU time, frames, disk syncs and written bytes.",
     )
-    .option("--engine <name>", "engine: raft, vsr or bft", oneOf(ENGINE_NAMES), "raft")
+    .addOption(flag.engine())
     .option("--producers <n>", "number of producers", integer(1, 31), 3)
-    .option("--seconds <duration>", "time of each measurement; a bare number is seconds", duration("s", 1, 600), 5)
+    .addOption(flag.seconds(5))
     .option(
       "--warm-up <duration>",
       "time of load before it, so that V8 has compiled the code; a bare number is seconds",
       duration("s", 0, 600),
       8,
     )
-    .option("--base-port <port>", "first port that the nodes use", integer(1024, 65_000), 27_700)
+    .addOption(flag.basePort(27_700))
     .option("--json", "print the report as one line of JSON", false)
     .addHelpText("after", "\nExample:\n  cairn bench cost --engine bft --producers 4");
 }
 
-/**
- * Runs the command.
- * @returns the exit status
- */
-export async function run(argv: readonly string[]): Promise<number> {
-  const command = makeCommand();
-  const status = parse(command, argv);
-  if (status !== undefined) return status;
-  const { engine, producers, seconds, warmUp, basePort, json } = command.opts();
-  await withNetwork({ producers, followers: 0, basePort, engine }, async (network) => {
+export const run = defineBenchmark(makeCommand, ({ engine, producers, seconds, warmUp, basePort }) =>
+  withNetwork({ producers, followers: 0, basePort, engine }, async (network) => {
     await Promise.all(network.nodes.map((node) => node.start([], PROFILED_NODE)));
     const cost = await measure(network, seconds, warmUp);
-    if (json) process.stdout.write(`${JSON.stringify({ machine: machine(), engine, ...cost })}\n`);
-    else process.stdout.write(`machine: ${JSON.stringify(machine())}\n${textOf(cost)}`);
-  });
-  return 0;
-}
+    return { json: { engine, ...cost }, isCompact: true, lines: textOf(cost) };
+  }),
+);
 
 interface NodeCost {
   readonly node: string;
@@ -169,31 +160,28 @@ async function countsOf(node: NodeProcess): Promise<Counts> {
   };
 }
 
-function textOf({ medianMs, blocksPerSecond, nodes, writes }: Cost): string {
+function textOf({ medianMs, blocksPerSecond, nodes, writes }: Cost): string[] {
   const perNode = nodes.map(({ node, leads, processorMs, frames, syncs, writtenKb }) => {
     const written = writtenKb === undefined ? "" : `, ${writtenKb} kB written`;
     const name = `${node}${leads ? " (leads)" : ""}`.padEnd(16);
     return `  ${name} ${processorMs} ms of CPU time, ${frames} frames sent, ${syncs} disk syncs${written}`;
   });
-  const row = (name: string, of: (write: WriteCost) => string | number): string =>
-    `| ${name} | ${writes.map(of).join(" | ")} |`;
+  const row = (name: string, of: (write: WriteCost) => number) => [name, ...writes.map(of)];
   const total = ({ nodesUs, clientUs }: WriteCost): number =>
     Object.values(nodesUs).reduce((sum, each) => sum + each, clientUs);
-  const lines = [
-    `one transaction at a time: median ${medianMs} ms, ${blocksPerSecond} per second; cost of each block:`,
-    ...perNode,
-    "",
-    "CPU time of all nodes for one write of 256 B, µs:",
-    "",
-    row("", ({ name }) => name),
-    `|---|${writes.map(() => "--:|").join("")}`,
+  const rows = [
     ...purposes().map((purpose) => row(nameOf(purpose), ({ nodesUs }) => amount(nodesUs[purpose]))),
     row("client", ({ clientUs }) => amount(clientUs)),
     row("**all**", (write) => amount(total(write))),
     row("writes in flight", ({ inFlight }) => inFlight),
     row("writes per second", ({ perSecond }) => perSecond),
   ];
-  return `${lines.join("\n")}\n`;
+  return [
+    `one transaction at a time: median ${medianMs} ms, ${blocksPerSecond} per second; cost of each block:`,
+    ...perNode,
+    "\nCPU time of all nodes for one write of 256 B, µs:",
+    formatCells(["", ...writes.map(({ name }) => name)], rows),
+  ];
 }
 
 function amount(microseconds: number): number {

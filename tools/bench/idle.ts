@@ -4,11 +4,12 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "@commander-js/extra-typings";
-import { ENGINE_NAMES } from "../../chain/genesis.ts";
 import { LoadClient, makeTransaction } from "../network/load.ts";
 import { type NetworkProcesses, withNetwork } from "../network/processes.ts";
 import { type Usage, usageOf } from "../network/usage.ts";
-import { duration, integer, machine, oneOf, parse, quantile, round } from "./common.ts";
+import { quantile, round } from "./common.ts";
+import { duration, flag, integer } from "./flags.ts";
+import { defineBenchmark } from "./runner.ts";
 
 interface Start {
   /** Time until a write is irreversible, ms. */
@@ -23,7 +24,7 @@ const PATIENCE_MS = 60_000;
 function makeCommand() {
   return new Command("bench idle")
     .description("Measures how long a new network takes to start, and what its nodes need while nothing happens.")
-    .option("--engine <name>", "engine: raft, vsr or bft", oneOf(ENGINE_NAMES), "raft")
+    .addOption(flag.engine())
     .option("--producers <n>", "number of producers", integer(1, 31), 3)
     .option("--starts <n>", "number of networks, one after the other; the report has the medians", integer(1, 99), 5)
     .option(
@@ -32,20 +33,12 @@ function makeCommand() {
       duration("s", 0, 3_600),
       10,
     )
-    .option("--seconds <duration>", "time of the measurement; a bare number is seconds", duration("s", 1, 3_600), 20)
-    .option("--base-port <port>", "first port that the nodes use", integer(1024, 65_000), 27_800)
+    .addOption(flag.seconds(20, "time of the measurement"))
+    .addOption(flag.basePort(27_800))
     .addHelpText("after", "\nExample:\n  cairn bench idle --starts 9 --rest 60");
 }
 
-/**
- * Runs the command.
- * @returns the exit status
- */
-export async function run(argv: readonly string[]): Promise<number> {
-  const command = makeCommand();
-  const status = parse(command, argv);
-  if (status !== undefined) return status;
-  const { engine, producers, starts, rest, seconds, basePort } = command.opts();
+export const run = defineBenchmark(makeCommand, async ({ engine, producers, starts, rest, seconds, basePort }) => {
   const measured: Start[] = [];
   let idle: readonly Usage[] = [];
   while (measured.length < starts)
@@ -55,15 +48,14 @@ export async function run(argv: readonly string[]): Promise<number> {
     });
   const median = (of: (each: Start) => number): number => Math.round(quantile(measured.map(of), 0.5));
   const each = (of: (usage: Usage) => number): string => idle.map(of).join(" ");
-  process.stdout.write(
-    `machine: ${JSON.stringify(machine())}\n` +
-      `start: writes after ${median(({ writesAfterMs }) => writesAfterMs)} ms, ` +
-      `with ${median(({ processorMs }) => processorMs)} ms of CPU time for each node\n` +
-      `idle: ${each(({ processorSeconds }) => round((1_000 * processorSeconds) / seconds, 1))} ms of CPU time ` +
-      `a second, resident MB ${each(({ residentMegabytes }) => residentMegabytes)}\n`,
-  );
-  return 0;
-}
+  const lines = [
+    `start: writes after ${median(({ writesAfterMs }) => writesAfterMs)} ms, ` +
+      `with ${median(({ processorMs }) => processorMs)} ms of CPU time for each node`,
+    `idle: ${each(({ processorSeconds }) => round((1_000 * processorSeconds) / seconds, 1))} ms of CPU time ` +
+      `a second, resident MB ${each(({ residentMegabytes }) => residentMegabytes)}`,
+  ];
+  return { lines };
+});
 
 async function start(network: NetworkProcesses): Promise<Start> {
   const begun = performance.now();

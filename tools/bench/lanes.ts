@@ -5,7 +5,6 @@
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { connect, createServer, type Socket } from "node:net";
-import { availableParallelism, cpus } from "node:os";
 import { monitorEventLoopDelay, PerformanceObserver } from "node:perf_hooks";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
@@ -19,7 +18,9 @@ import {
   type LinkLimits,
   type PeerKey,
 } from "../../net/link/index.ts";
-import { duration, type FlagsOf, parse, quantile, round } from "./common.ts";
+import { medianOf, quantile, round } from "./common.ts";
+import { duration, flag, type FlagsOf, integer } from "./flags.ts";
+import { defineBenchmark, formatRows, repeatInTurns } from "./runner.ts";
 
 const FIGURES = ["p50Ms", "p90Ms", "p99Ms", "bulkMegabytesPerSecond"] as const;
 type Figure = (typeof FIGURES)[number];
@@ -36,8 +37,13 @@ function makeCommand() {
     .description(
       "Measures how much bulk transfer delays short messages on the same link, and how fast bulk transfer is.",
     )
-    .option("--seconds <duration>", "time of each measurement; a bare number is seconds", duration("s", 1), 3)
-    .option("--repeat <n>", "measurements of each mode; the report has the medians and all values", atLeast(1), 3)
+    .addOption(flag.seconds(3))
+    .option(
+      "--repeat <n>",
+      "measurements of each mode; the report has the medians and all values",
+      integer(1, Number.POSITIVE_INFINITY),
+      3,
+    )
     .option(
       "--rtt <duration>",
       "round-trip time that a proxy adds to the link; a bare number is ms",
@@ -47,7 +53,7 @@ function makeCommand() {
     .option(
       "--only <modes>",
       `modes to measure, separated by semicolons: ${MODES.map(({ name }) => name).join("; ")}`,
-      (text) => text.split(";"),
+      parseModes,
     )
     .option("--json", "print the report as JSON, with garbage collections and event-loop delays of both processes")
     .addHelpText(
@@ -58,70 +64,41 @@ function makeCommand() {
 
 type Flags = FlagsOf<typeof makeCommand>;
 
-/**
- * Runs the command.
- * @returns the exit status
- */
-export async function run(argv: readonly string[]): Promise<number> {
-  const command = makeCommand();
-  const status = parse(command, argv);
-  if (status !== undefined) return status;
-  const flags = command.opts();
+export const run = defineBenchmark(makeCommand, async (flags) => {
   const modes = MODES.filter(({ name }) => flags.only?.includes(name) ?? true);
-  if (modes.length === 0) {
-    process.stderr.write(`--only: unknown mode. The modes are: ${MODES.map(({ name }) => name).join("; ")}\n`);
-    return 2;
-  }
-  const rows = await measureAll(modes, flags);
-  const machine = { cores: availableParallelism(), model: cpus()[0]?.model, node: process.version };
-  process.stdout.write(
-    flags.json ? `${JSON.stringify({ machine, settings: flags, rows }, null, 2)}\n` : table(flags, rows),
-  );
-  return 0;
+  const measure = (mode: Mode): Promise<LanesRow> => measureLanes(mode, flags.seconds, flags.rtt);
+  const all = await repeatInTurns(modes, flags.repeat, ({ name }) => name, measure);
+  const rows = [...all].map(([{ name, bulk }, runs]): Measured => {
+    const medians = FIGURES.map((figure) => [figure, medianOf(runs, (run) => run[figure])]);
+    return { mode: name, bulk, median: Object.fromEntries(medians) as Measured["median"], runs };
+  });
+  return { json: { settings: flags, rows }, lines: formatReport(flags, rows) };
+});
+
+function parseModes(text: string): string[] {
+  const names = text.split(";");
+  if (MODES.some(({ name }) => names.includes(name))) return names;
+  throw new InvalidArgumentError(`unknown mode. The modes are: ${MODES.map(({ name }) => name).join("; ")}`);
 }
 
-/** The modes take turns, so that a slow period of the machine affects all of them. */
-async function measureAll(modes: readonly Mode[], { seconds, repeat, rtt }: Flags): Promise<Measured[]> {
-  const runs = new Map<Mode, LanesRow[]>(modes.map((mode) => [mode, []]));
-  for (let i = 0; i < repeat; i++) {
-    for (const [mode, rows] of runs) {
-      if (process.stderr.isTTY) process.stderr.write(`measuring ${mode.name} (${i + 1} of ${repeat})\n`);
-      rows.push(await measureLanes(mode, seconds, rtt));
-    }
-  }
-  return [...runs].map(([{ name, bulk }, rows]) => ({ mode: name, bulk, median: medianOf(rows), runs: rows }));
-}
-
-function medianOf(rows: readonly LanesRow[]): Record<Figure, number> {
-  const entries = FIGURES.map(
-    (figure) =>
-      [
-        figure,
-        quantile(
-          rows.map((row) => row[figure]),
-          0.5,
-        ),
-      ] as const,
-  );
-  return Object.fromEntries(entries) as Record<Figure, number>;
-}
-
-function table({ seconds, repeat, rtt }: Flags, rows: readonly Measured[]): string {
-  const lines = [
-    `${availableParallelism()} cores (${cpus()[0]?.model}), Node ${process.version}, ${repeat} x ${seconds} s for each mode, round trip of the proxy ${rtt} ms; medians, with all values in parentheses`,
-    "",
-    "| mode | p50 ms | p90 ms | p99 ms | bulk MB/s | longest garbage collection ms | event-loop delay p99 ms |",
-    "|---|--:|--:|--:|--:|--:|--:|",
-    ...rows.map(({ mode, median, runs }) => {
-      const spread = (figure: Figure): string => `${median[figure]} (${runs.map((each) => each[figure]).join(" ")})`;
-      const collections = runs.map(({ sender, receiver }) =>
-        Math.max(sender.longestCollectionMs, receiver.longestCollectionMs),
-      );
-      const delays = runs.map(({ sender, receiver }) => Math.max(sender.loopDelayP99Ms, receiver.loopDelayP99Ms));
-      return `| ${mode} | ${FIGURES.map(spread).join(" | ")} | ${Math.max(...collections)} | ${round(quantile(delays, 0.5))} |`;
+function formatReport({ seconds, repeat, rtt }: Flags, rows: readonly Measured[]): string[] {
+  const formatSpread = ({ median, runs }: Measured, figure: Figure): string =>
+    `${median[figure]} (${runs.map((each) => each[figure]).join(" ")})`;
+  const listPauses = ({ runs }: Measured, pause: keyof Pauses): number[] =>
+    runs.map(({ sender, receiver }) => Math.max(sender[pause], receiver[pause]));
+  return [
+    `${repeat} x ${seconds} s for each mode, round trip of the proxy ${rtt} ms; medians, with all values in parentheses`,
+    formatRows(rows, {
+      mode: (row) => row.mode,
+      "p50 ms": (row) => formatSpread(row, "p50Ms"),
+      "p90 ms": (row) => formatSpread(row, "p90Ms"),
+      "p99 ms": (row) => formatSpread(row, "p99Ms"),
+      "bulk MB/s": (row) => formatSpread(row, "bulkMegabytesPerSecond"),
+      "longest garbage collection ms": (row) => Math.max(...listPauses(row, "longestCollectionMs")),
+      "event-loop delay p99 ms": (row) => round(quantile(listPauses(row, "loopDelayP99Ms"), 0.5)),
     }),
+    ...verdict(rows),
   ];
-  return `${[...lines, ...verdict(rows)].join("\n")}\n`;
 }
 
 /** Compares the results with the goals of the lanes: urgent messages hardly wait for bulk transfer. */
@@ -135,15 +112,6 @@ function verdict(rows: readonly Measured[]): string[] {
       `at ${Math.round((100 * paced.bulkMegabytesPerSecond) / unpaced.bulkMegabytesPerSecond)} % of unpaced (goal 70); ` +
       `bulk at 100 MB/s: p99 +${round(limited.p99Ms - idle.p99Ms)} ms (goal 3)`,
   ];
-}
-
-function atLeast(least: number): (text: string) => number {
-  return (text) => {
-    const value = Number(text);
-    if (!Number.isInteger(value) || value < least)
-      throw new InvalidArgumentError(`must be a whole number of ${least} or more`);
-    return value;
-  };
 }
 
 // Modes: the limits of the link and the load of a measurement.

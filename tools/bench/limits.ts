@@ -3,7 +3,7 @@
  * and SQLite.
  */
 import { generateKeyPairSync, randomBytes, sign, verify } from "node:crypto";
-import { closeSync, fdatasyncSync, mkdtempSync, openSync, rmSync, writeSync } from "node:fs";
+import { closeSync, fdatasyncSync, openSync, writeSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import Database from "better-sqlite3";
@@ -20,24 +20,19 @@ export interface Limits {
   readonly sqliteRandomInsertsPerSecond: number;
 }
 
-export async function measureLimits(dir: string): Promise<Limits> {
-  const scratch = mkdtempSync(join(dir, "limits-"));
-  try {
-    const pair = generateKeyPairSync("ed25519");
-    const digest = randomBytes(32);
-    const signature = sign(null, digest, pair.privateKey);
-    const input = randomBytes(256);
-    return {
-      fsyncMs: fsyncMs(scratch),
-      sha256Of256BytesPerSecond: perSecond(200_000, () => sha256(input)),
-      ed25519VerifiesPerSecond: perSecond(5_000, () => verify(null, digest, pair.publicKey, signature)),
-      ed25519SignsPerSecond: perSecond(5_000, () => sign(null, digest, pair.privateKey)),
-      ...(await loopback()),
-      sqliteRandomInsertsPerSecond: sqliteInserts(scratch),
-    };
-  } finally {
-    rmSync(scratch, { recursive: true });
-  }
+export async function measureLimits(scratch: string): Promise<Limits> {
+  const pair = generateKeyPairSync("ed25519");
+  const digest = randomBytes(32);
+  const signature = sign(null, digest, pair.privateKey);
+  const input = randomBytes(256);
+  return {
+    fsyncMs: fsyncMs(scratch),
+    sha256Of256BytesPerSecond: perSecond(200_000, () => sha256(input)),
+    ed25519VerifiesPerSecond: perSecond(5_000, () => verify(null, digest, pair.publicKey, signature)),
+    ed25519SignsPerSecond: perSecond(5_000, () => sign(null, digest, pair.privateKey)),
+    ...(await loopback()),
+    sqliteRandomInsertsPerSecond: sqliteInserts(scratch),
+  };
 }
 
 function perSecond(times: number, what: () => unknown): number {

@@ -8,7 +8,9 @@ import { CairnClient } from "../../src/client/index.ts";
 import { type NodeProcess, poll } from "../network/processes.ts";
 import { usageOf } from "../network/usage.ts";
 import { withCluster } from "./cluster.ts";
-import { duration, type FlagsOf, integer, machine, parse, round } from "./common.ts";
+import { round } from "./common.ts";
+import { flag, type FlagsOf, integer } from "./flags.ts";
+import { defineBenchmark, formatRows, type Report } from "./runner.ts";
 
 /** Each row has the time at which its last write was submitted. */
 const BOARD = `
@@ -49,28 +51,20 @@ function makeCommand() {
       2_000,
     )
     .option("--writes <n>", "writes per second", integer(1, 10_000), 200)
-    .option("--seconds <duration>", "time of each measurement; a bare number is seconds", duration("s", 1, 600), 20)
-    .option("--base-port <port>", "first port that the node uses", integer(1024, 65_000), 27_600)
+    .addOption(flag.seconds(20))
+    .addOption(flag.basePort())
     .addHelpText("after", "\nExamples:\n  cairn bench live --visitors 200 --seconds 5\n  cairn bench live --rows 1");
 }
 
 type Flags = FlagsOf<typeof makeCommand>;
 
-/**
- * Runs the command.
- * @returns the exit status
- */
-export async function run(argv: readonly string[]): Promise<number> {
-  const command = makeCommand();
-  const status = parse(command, argv);
-  if (status !== undefined) return status;
-  const flags = command.opts();
+export const run = defineBenchmark(makeCommand, (flags) => {
   return withCluster({ engine: "raft", producers: 1, basePort: flags.basePort, source: BOARD }, (node) =>
     measure(node, flags),
   );
-}
+});
 
-async function measure(node: NodeProcess, flags: Flags): Promise<number> {
+async function measure(node: NodeProcess, flags: Flags): Promise<Report> {
   const { visitors, rows, seconds } = flags;
   const writer = new CairnClient(node.url).for<Board>("board");
   await writeSteadily(node, writer, { ...flags, seconds: Math.min(seconds, WARM_UP_SECONDS) });
@@ -104,18 +98,17 @@ async function measure(node: NodeProcess, flags: Flags): Promise<number> {
     delays.sort((a, b) => a - b);
     const delayAt = (share: number): string => `${delays[Math.floor(share * (delays.length - 1))] ?? "-"} ms`;
     const lines = [
-      `machine: ${JSON.stringify(machine())}`,
-      "",
-      "| visitors | writes/s | node's CPU, % of a core | node's most memory, MB |",
-      "|--:|--:|--:|--:|",
-      `| 0 | ${alone.rate} | ${alone.processorPercent} | ${alone.megabytes} |`,
-      `| ${visitors} | ${beside.rate} | ${beside.processorPercent} | ${beside.megabytes} |`,
+      formatRows([alone, beside], {
+        visitors: (row) => (row === alone ? 0 : visitors),
+        "writes/s": (row) => row.rate,
+        "node's CPU, % of a core": (row) => row.processorPercent,
+        "node's most memory, MB": (row) => row.megabytes,
+      }),
       "",
       `${delays.length} updates, from the submission: median ${delayAt(0.5)}, 99% ${delayAt(0.99)}, longest ${delayAt(1)}`,
       `${errors} errors, ${polls} polls, ${outdated()} visitors with an old answer at the end`,
     ];
-    process.stdout.write(`${lines.join("\n")}\n`);
-    return errors + outdated() === 0 ? 0 : 1;
+    return { lines, status: errors + outdated() === 0 ? 0 : 1 };
   } finally {
     stop.abort();
   }

@@ -9,7 +9,9 @@ import { Command } from "@commander-js/extra-typings";
 import { fill, LoadClient, makeTransaction } from "../network/load.ts";
 import { type NetworkProcesses, type NodeProcess, poll, withNetwork } from "../network/processes.ts";
 import { usageOf, usageText } from "../network/usage.ts";
-import { duration, type FlagsOf, integer, machine, parse, round } from "./common.ts";
+import { round } from "./common.ts";
+import { flag, type FlagsOf, integer } from "./flags.ts";
+import { defineBenchmark } from "./runner.ts";
 
 const BATCH_MS = 20;
 const SAMPLE_MS = 250;
@@ -21,12 +23,12 @@ const SHAPE = { bytes: 256, keys: "random" } as const;
 function makeCommand() {
   return new Command("bench readers")
     .description("Measures the cost of event streams and lists of keys for the leader of three producers under load.")
-    .option("--seconds <duration>", "time of each measurement; a bare number is seconds", duration("s", 1, 600), 10)
+    .addOption(flag.seconds(10))
     .option("--streams <n>", "number of event streams", integer(1, 200), 200)
     .option("--streams-load <n>", "transactions per second during the measurement of streams", integer(1, 50_000), 500)
     .option("--pages-load <n>", "transactions per second during the measurement of lists", integer(1, 50_000), 5_000)
     .option("--keys <n>", "number of keys that are written before and then listed", integer(0, 100_000_000), 0)
-    .option("--base-port <port>", "first port that the nodes use", integer(1024, 65_000), 27_600)
+    .addOption(flag.basePort())
     .addHelpText(
       "after",
       "\nExamples:\n  cairn bench readers --seconds 5 --streams 50\n  cairn bench readers --keys 1000000",
@@ -35,23 +37,12 @@ function makeCommand() {
 
 type Flags = FlagsOf<typeof makeCommand>;
 
-/**
- * Runs the command.
- * @returns the exit status
- */
-export async function run(argv: readonly string[]): Promise<number> {
-  const command = makeCommand();
-  const status = parse(command, argv);
-  if (status !== undefined) return status;
-  const flags = command.opts();
-  await withNetwork({ producers: 3, followers: 0, basePort: flags.basePort }, async (network) => {
+export const run = defineBenchmark(makeCommand, (flags) =>
+  withNetwork({ producers: 3, followers: 0, basePort: flags.basePort }, async (network) => {
     await network.startAll(["--log-level", "warn"]);
-    process.stdout.write(`machine: ${JSON.stringify(machine())}\n`);
-    process.stdout.write(`${await measureStreams(network, flags)}\n`);
-    process.stdout.write(`${await measurePages(network, flags)}\n`);
-  });
-  return 0;
-}
+    return { lines: [await measureStreams(network, flags), await measurePages(network, flags)] };
+  }),
+);
 
 async function measureStreams(network: NetworkProcesses, { streamsLoad, streams, seconds }: Flags): Promise<string> {
   const leader = await settled(network);

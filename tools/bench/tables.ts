@@ -6,7 +6,9 @@ import { Command } from "@commander-js/extra-typings";
 import { CairnClient } from "../../src/client/index.ts";
 import type { NodeProcess } from "../network/processes.ts";
 import { withCluster } from "./cluster.ts";
-import { type FlagsOf, integer, machine, parse, quantile, round } from "./common.ts";
+import { quantile, round } from "./common.ts";
+import { flag, type FlagsOf, integer } from "./flags.ts";
+import { defineBenchmark, formatCells } from "./runner.ts";
 
 const OWNERS = 4;
 const LOTS = `
@@ -38,27 +40,18 @@ function makeCommand() {
     .option("--entries <n>", "entries of the large table", integer(SMALL, 10_000_000), 1_000_000)
     .option("--versions <n>", "versions of the entry with the long history", integer(SMALL, 1_000_000), 100_000)
     .option("--repeat <n>", "requests of each kind to each node", integer(1, 10_000), 200)
-    .option("--base-port <port>", "first port that the nodes use", integer(1024, 65_000), 27_600)
+    .addOption(flag.basePort())
     .addHelpText("after", "\nExamples:\n  cairn bench tables\n  cairn bench tables --entries 10000 --versions 1000");
 }
 
-/**
- * Runs the command.
- * @returns the exit status
- */
-export async function run(argv: readonly string[]): Promise<number> {
-  const command = makeCommand();
-  const status = parse(command, argv);
-  if (status !== undefined) return status;
-  const flags = command.opts();
+export const run = defineBenchmark(makeCommand, (flags) => {
   const plan = { engine: "raft", producers: 1, source: LOTS } as const;
-  await withCluster({ ...plan, basePort: flags.basePort }, (small) =>
+  return withCluster({ ...plan, basePort: flags.basePort }, (small) =>
     withCluster({ ...plan, basePort: flags.basePort + 10 }, async (large) =>
       measure([await fill(small, SMALL, SMALL), await fill(large, flags.entries, flags.versions)], flags),
     ),
   );
-  return 0;
-}
+});
 
 interface Filled {
   readonly url: string;
@@ -99,12 +92,7 @@ const REQUESTS: Readonly<Record<string, (node: Filled) => string>> = {
 };
 
 async function measure(nodes: readonly Filled[], { entries, versions, repeat }: FlagsOf<typeof makeCommand>) {
-  const lines = [
-    `machine: ${JSON.stringify(machine())}`,
-    "",
-    `| median of ${repeat}, ms | ${SMALL} entries and versions | ${entries} entries, ${versions} versions |`,
-    "|---|--:|--:|",
-  ];
+  const rows: (string | number)[][] = [];
   for (const [name, pathOf] of Object.entries(REQUESTS)) {
     const times = nodes.map((): number[] => []);
     for (let turn = -WARM_UP_ROUNDS; turn < repeat; turn++)
@@ -112,9 +100,10 @@ async function measure(nodes: readonly Filled[], { entries, versions, repeat }: 
         const ms = await timeOf(`${node.url}/v1/collections/${pathOf(node)}&limit=${PAGE}`);
         if (turn >= 0) times[at]?.push(ms);
       }
-    lines.push(`| ${name} | ${times.map((each) => round(quantile(each, 0.5), 1)).join(" | ")} |`);
+    rows.push([name, ...times.map((each) => round(quantile(each, 0.5), 1))]);
   }
-  process.stdout.write(`${lines.join("\n")}\n`);
+  const sizes = [`${SMALL} entries and versions`, `${entries} entries, ${versions} versions`];
+  return { lines: [formatCells([`median of ${repeat}, ms`, ...sizes], rows)] };
 }
 
 async function timeOf(url: string): Promise<number> {

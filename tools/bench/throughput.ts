@@ -6,7 +6,7 @@ import {
   makeTransaction,
   type TransactionShape,
 } from "../network/load.ts";
-import { quantile, round } from "./common.ts";
+import { medianOf, quantile, round, sumOf } from "./common.ts";
 
 export interface ThroughputSettings {
   readonly shape: TransactionShape;
@@ -35,6 +35,19 @@ export interface Measured {
   readonly expired: number;
   /** Number of times that a node had no room for a transaction. */
   readonly refused: number;
+}
+
+/** Combines repeated runs: medians of rate and latency, the longest wait, and sums of the failures. */
+export function combineRuns(runs: readonly Measured[]): Omit<Measured, "irreversible"> {
+  return {
+    transactionsPerSecond: medianOf(runs, (run) => run.transactionsPerSecond),
+    p50Ms: medianOf(runs, (run) => run.p50Ms),
+    p99Ms: medianOf(runs, (run) => run.p99Ms),
+    longestMs: Math.max(...runs.map((run) => run.longestMs)),
+    failed: sumOf(runs, (run) => run.failed),
+    expired: sumOf(runs, (run) => run.expired),
+    refused: sumOf(runs, (run) => run.refused),
+  };
 }
 
 /** Adds up the answers of a measurement, which begins when this is made. */

@@ -1,5 +1,6 @@
 /** Medians and ratios of a comparison, as data and as a table. */
-import { machine, quantile } from "../common.ts";
+import { quantile } from "../common.ts";
+import { formatCells, type Report } from "../runner.ts";
 import type { Column, Results, Sample } from "./turns.ts";
 
 export interface Layout {
@@ -25,32 +26,25 @@ interface Line {
 }
 
 /** @param more further members of the report in JSON */
-export function printReport(
+export function makeReport(
   columns: readonly Column[],
   { turns, samples, failures }: Results,
   layout: Layout,
-  settings: { readonly json: boolean; readonly repeat: number },
+  settings: { readonly repeat: number },
   more: object = {},
-): void {
+): Report {
   const names = columns.map(({ name }) => name);
   const ratios = columns.slice(1).map(({ name, comparedWith }): Ratio => [comparedWith ?? `${names[0]}`, name]);
   const lines = summarise(layout, samples, ratios);
   const versions = Object.fromEntries(columns.map(({ name, version }) => [name, version]));
   const partial = turns < settings.repeat || failures.length > 0;
-  if (settings.json) {
-    const report = { machine: machine(), settings, versions, ...more, turns, partial, failures, lines };
-    process.stdout.write(`${JSON.stringify(report, null, 2)}\n`);
-    return;
-  }
   const text = [
-    `machine: ${JSON.stringify(machine())}`,
     `versions: ${JSON.stringify(versions)}`,
     `turns: ${turns}${partial ? ` of ${settings.repeat}; the result is partial` : ""}`,
-    "",
     formatTable(layout, lines, names, ratios),
     ...failures.map((failure) => `\nfailed: ${failure}`),
   ];
-  process.stdout.write(`${text.join("\n")}\n`);
+  return { json: { settings, versions, ...more, turns, partial, failures, lines }, lines: text };
 }
 
 export function summarise({ rows }: Layout, samples: readonly Sample[], ratios: readonly Ratio[]): Line[] {
@@ -82,9 +76,7 @@ export function formatTable(
     ...systems.map((system) => formatNumber(medians[system]) + (showsRanges ? formatRange(turns[system]) : "")),
     ...ratioNames.map((name) => quotients[name]?.toFixed(2) ?? ""),
   ]);
-  const headings = [...systems, ...ratioNames];
-  const [head, ...rest] = [["", "", ...headings], ...body].map((cells) => `| ${cells.join(" | ")} |`);
-  return [head, `|---|---|${"--:|".repeat(headings.length)}`, ...rest].join("\n");
+  return formatCells(["", "", ...systems, ...ratioNames], body);
 }
 
 function nameRatio(ratio: Ratio): string {

@@ -10,7 +10,9 @@ import { type Consortium, withConsortium } from "../../consortium/consortium.ts"
 import { locateKey, ORDERS_WITH_DOCUMENTS, startHolders, submitApproved } from "../../consortium/documents.ts";
 import { CAIRN, type NodeProcess, poll, runProgram } from "../../network/processes.ts";
 import { residentMegabytesOf } from "../../network/usage.ts";
-import { duration, type FlagsOf, integer, machine, parse, quantile, round } from "../common.ts";
+import { quantile, round } from "../common.ts";
+import { duration, flag, type FlagsOf, integer } from "../flags.ts";
+import { defineBenchmark, formatCells } from "../runner.ts";
 
 const PATIENCE_MS = 1_800_000;
 const SAMPLE_EVERY_MS = 100;
@@ -38,44 +40,34 @@ function makeCommand() {
       duration("s", 0, 3_600),
       30,
     )
-    .option("--seconds <duration>", "time of the writes alone; a bare number is seconds", duration("s", 1, 3_600), 30)
-    .option("--base-port <port>", "first port that the nodes use", integer(1024, 65_000), 27_800)
+    .addOption(flag.seconds(30, "time of the writes alone"))
+    .addOption(flag.basePort(27_800))
     .addHelpText("after", "\nExample:\n  cairn bench documents --megabytes 10 --writes 50");
 }
 
-/** @returns the exit status */
-export async function run(argv: readonly string[]): Promise<number> {
-  const command = makeCommand();
-  const status = parse(command, argv);
-  if (status !== undefined) return status;
-  const flags = command.opts();
+export const run = defineBenchmark(makeCommand, async (flags) => {
   const { producers, basePort, megabytes, writes } = flags;
   const options = { producers, followers: 0, basePort, source: ORDERS_WITH_DOCUMENTS };
   const phases = await withConsortium(options, (consortium) => measure(consortium, flags));
   const [alone, ...beside] = phases as [Phase, ...Phase[]];
-  const [before, during] = [
-    quantile(alone.latencies, 0.99),
-    quantile(
-      beside.flatMap(({ latencies }) => latencies),
-      0.99,
-    ),
-  ];
+  const latenciesBeside = beside.flatMap(({ latencies }) => latencies);
+  const [before, during] = [quantile(alone.latencies, 0.99), quantile(latenciesBeside, 0.99)];
   const growth = alone.megabytes.map((base, at) => Math.max(...beside.map((phase) => phase.megabytes[at]!)) - base);
   const lines = [
-    `machine: ${JSON.stringify(machine())}`,
-    `${megabytes} MB from the first to the second of ${producers} producers, beside ${writes} writes a second\n`,
-    "| phase | seconds | writes | p50 ms | p99 ms | most resident MB of each node |\n|---|--:|--:|--:|--:|---|",
-    ...phases.map(formatPhase),
+    `${megabytes} MB from the first to the second of ${producers} producers, beside ${writes} writes a second`,
+    formatCells(
+      ["phase", "seconds", "writes", "p50 ms", "p99 ms", "most resident MB of each node"],
+      phases.map(formatPhase),
+    ),
     `\np99 of the writes: ${round(before, 1)} ms alone, ${round(during, 1)} ms beside the document (${round(during / before)} times)`,
     `growth of each node's memory: ${growth.join(" ")} MB`,
   ];
-  process.stdout.write(`${lines.join("\n")}\n`);
-  return 0;
-}
+  return { lines };
+});
 
-function formatPhase({ name, seconds, latencies, megabytes }: Phase): string {
+function formatPhase({ name, seconds, latencies, megabytes }: Phase): (string | number)[] {
   const quantiles = [0.5, 0.99].map((share) => (latencies.length === 0 ? "" : round(quantile(latencies, share), 1)));
-  return `| ${[name, round(seconds, 1), latencies.length, ...quantiles, megabytes.join(" ")].join(" | ")} |`;
+  return [name, round(seconds, 1), latencies.length, ...quantiles, megabytes.join(" ")];
 }
 
 async function measure(consortium: Consortium, flags: FlagsOf<typeof makeCommand>): Promise<Phase[]> {

@@ -10,8 +10,10 @@ import { BLOCKS_LIMIT } from "../../../src/directory/limits.ts";
 import { Buyers } from "../../consortium/buyers.ts";
 import { readAdminKey, withConsortium } from "../../consortium/consortium.ts";
 import type { NodeProcess } from "../../network/processes.ts";
-import { duration, type FlagsOf, integer, machine, oneOf, parse, quantile, round } from "../common.ts";
-import { type Measured, measureThroughput } from "../throughput.ts";
+import { round, sumOf } from "../common.ts";
+import { duration, flag, type FlagsOf, integer, oneOf } from "../flags.ts";
+import { defineBenchmark, formatRows, repeatInTurns } from "../runner.ts";
+import { combineRuns, type Measured, measureThroughput } from "../throughput.ts";
 import { signImport, SLOW_OPERATIONS } from "./floods.ts";
 import { EXPIRES_MS, type Import, offerLoad, OUTCOME_MS, runImport, starve } from "./loads.ts";
 import { STRATEGIES } from "./strategies.ts";
@@ -76,20 +78,10 @@ interface Run extends Measured {
   readonly imported: number;
 }
 
-export interface Row {
+export interface Row extends ReturnType<typeof combineRuns> {
   readonly name: RowName;
-  /** Medians of the runs. */
-  readonly transactionsPerSecond: number;
-  readonly p50Ms: number;
-  readonly p99Ms: number;
-  /** Rate of this row divided by that of its baseline. */
+  /** Rate of this row divided by the rate of its baseline. */
   readonly share: number;
-  /** Longest wait in any run. */
-  readonly longestMs: number;
-  /** Sums of the runs. */
-  readonly failed: number;
-  readonly refused: number;
-  readonly expired: number;
   readonly imported: number;
   readonly runs: readonly Run[];
 }
@@ -104,7 +96,7 @@ function makeCommand() {
     .option("--rows <list>", "rows, separated by commas; default: every row", (text) =>
       text.split(",").map(oneOf(ROW_NAMES)),
     )
-    .option("--seconds <duration>", "time of each measurement; a bare number is seconds", duration("s", 1, 600), 15)
+    .addOption(flag.seconds(15))
     .option(
       "--warm-up <duration>",
       "time of load before the fault begins; a bare number is seconds",
@@ -120,7 +112,7 @@ function makeCommand() {
       duration("ms", 1, 60_000),
       1_400,
     )
-    .option("--base-port <port>", "first port that the nodes use", integer(1024, 65_000), 27_100)
+    .addOption(flag.basePort(27_100))
     .option("--json", "print the report as JSON")
     .addHelpText(
       "after",
@@ -146,20 +138,10 @@ Examples:
 
 type Flags = FlagsOf<typeof makeCommand>;
 
-/**
- * Runs the command.
- * @returns the exit status
- */
-export async function run(argv: readonly string[]): Promise<number> {
-  const command = makeCommand();
-  const status = parse(command, argv);
-  if (status !== undefined) return status;
-  const flags = command.opts();
+export const run = defineBenchmark(makeCommand, async (flags) => {
   const rows = await measure(flags);
-  const report = { machine: machine(), settings: flags, rows, worst: worstOf(rows)?.name };
-  process.stdout.write(flags.json ? `${JSON.stringify(report, null, 2)}\n` : table(flags, rows));
-  return 0;
-}
+  return { json: { settings: flags, rows, worst: worstOf(rows)?.name }, lines: formatReport(flags, rows) };
+});
 
 /** The Byzantine row with the lowest rate; undefined if none was measured. */
 export function worstOf<R extends Pick<Row, "name" | "transactionsPerSecond">>(rows: readonly R[]): R | undefined {
@@ -170,34 +152,17 @@ export function worstOf<R extends Pick<Row, "name" | "transactionsPerSecond">>(r
 
 async function measure(flags: Flags): Promise<Row[]> {
   const names = (flags.rows ?? ROW_NAMES).flatMap((name) => [findBaseline(name), name]);
-  const all = new Map<RowName, Run[]>(names.map((name) => [name, []]));
-  for (let time = 1; time <= flags.repeat; time++)
-    for (const [name, runs] of all) {
-      process.stderr.write(`measurement ${time} of ${flags.repeat}: ${name}\n`);
-      const run = await measureOne(name, flags, all.get("all")?.at(-1)?.transactionsPerSecond ?? 0);
-      process.stderr.write(`  ${run.transactionsPerSecond} orders a second, longest wait ${run.longestMs} ms\n`);
-      runs.push(run);
-    }
-  const median = (runs: readonly Run[], field: "transactionsPerSecond" | "p50Ms" | "p99Ms"): number =>
-    quantile(
-      runs.map((each) => each[field]),
-      0.5,
-    );
-  const sum = (runs: readonly Run[], field: "failed" | "refused" | "expired" | "imported"): number =>
-    runs.reduce((total, each) => total + each[field], 0);
+  const all = await repeatInTurns<RowName, Run>(names, flags.repeat, String, async (name, earlier) => {
+    const run = await measureOne(name, flags, earlier.get("all")?.at(-1)?.transactionsPerSecond ?? 0);
+    process.stderr.write(`  ${run.transactionsPerSecond} orders a second, longest wait ${run.longestMs} ms\n`);
+    return run;
+  });
+  const getRate = (name: RowName): number => combineRuns(all.get(name) ?? []).transactionsPerSecond;
   return [...all].map(([name, runs]) => ({
     name,
-    transactionsPerSecond: median(runs, "transactionsPerSecond"),
-    p50Ms: median(runs, "p50Ms"),
-    p99Ms: median(runs, "p99Ms"),
-    share: round(
-      median(runs, "transactionsPerSecond") / median(all.get(findBaseline(name)) ?? [], "transactionsPerSecond"),
-    ),
-    longestMs: Math.max(...runs.map(({ longestMs }) => longestMs)),
-    failed: sum(runs, "failed"),
-    refused: sum(runs, "refused"),
-    expired: sum(runs, "expired"),
-    imported: sum(runs, "imported"),
+    ...combineRuns(runs),
+    share: round(getRate(name) / getRate(findBaseline(name))),
+    imported: sumOf(runs, (run) => run.imported),
     runs,
   }));
 }
@@ -269,31 +234,25 @@ async function turnsOf(producer: string, witness: NodeProcess, first: number): P
   return { opened: views.size, ...counts };
 }
 
-function table({ bytes, inflight, seconds, repeat }: Flags, rows: readonly Row[]): string {
+function formatReport({ bytes, inflight, seconds, repeat }: Flags, rows: readonly Row[]): string[] {
   const percent = (share: number): string => `${Math.round(100 * share)} %`;
-  const line = ({
-    name,
-    transactionsPerSecond,
-    share,
-    p50Ms,
-    p99Ms,
-    longestMs,
-    failed,
-    refused,
-    expired,
-    imported,
-    runs,
-  }: Row): string => {
-    const sum = (field: keyof Turns): number => runs.reduce((total, { turns }) => total + turns[field], 0);
-    const times = [p50Ms, p99Ms, longestMs].map((ms) => round(ms, ms < 100 ? 1 : 0));
-    return `| ${[name, transactionsPerSecond, percent(share), ...times, failed, refused, expired, imported, sum("opened"), sum("closed")].join(" | ")} |`;
-  };
+  const roundMs = (ms: number): number => round(ms, ms < 100 ? 1 : 0);
   const lines = [
-    `machine: ${JSON.stringify(machine())}; a consortium of 4 BFT producers, ${inflight} signed orders of at least ${bytes} bytes in flight, ${repeat} x ${seconds} s for each row, one more process for the client`,
-    "",
-    "| row | tx/s | share | p50 ms | p99 ms | longest ms | failed | refused | expired | imported | opened | closed |",
-    "|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|--:|--:|",
-    ...rows.map(line),
+    `a consortium of 4 BFT producers, ${inflight} signed orders of at least ${bytes} bytes in flight, ${repeat} x ${seconds} s for each row, one more process for the client`,
+    formatRows(rows, {
+      row: (row) => row.name,
+      "tx/s": (row) => row.transactionsPerSecond,
+      share: (row) => percent(row.share),
+      "p50 ms": (row) => roundMs(row.p50Ms),
+      "p99 ms": (row) => roundMs(row.p99Ms),
+      "longest ms": (row) => roundMs(row.longestMs),
+      failed: (row) => row.failed,
+      refused: (row) => row.refused,
+      expired: (row) => row.expired,
+      imported: (row) => row.imported,
+      opened: (row) => sumOf(row.runs, ({ turns }) => turns.opened),
+      closed: (row) => sumOf(row.runs, ({ turns }) => turns.closed),
+    }),
     "",
     "share: of the rate of the row honest, or of the row all",
     "failed: not irreversible in time, expired ones included; refused: answers that a node has no room",
@@ -306,5 +265,5 @@ function table({ bytes, inflight, seconds, repeat }: Flags, rows: readonly Row[]
       `worst Byzantine producer: ${worst.name} (${ROWS[worst.name].about}): ${worst.transactionsPerSecond} tx/s, ${percent(worst.share)} of the honest rate, p99 ${Math.round(worst.p99Ms)} ms`,
       `guaranteed: at least ${percent(RATE_SHARE_MIN)} of the rate, and no wait above ${INCLUSION_MS} ms`,
     );
-  return `${lines.join("\n")}\n`;
+  return lines;
 }

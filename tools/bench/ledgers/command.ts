@@ -3,10 +3,11 @@ import { constants } from "node:os";
 import { join } from "node:path";
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import { ENDING_SIGNALS } from "../../../src/system/signals.ts";
-import { duration, type FlagsOf, integer, parse, someOf } from "../common.ts";
+import { duration, flag, type FlagsOf, integer, someOf } from "../flags.ts";
+import { defineBenchmark } from "../runner.ts";
 import { addCheckout, hasAccounts, nameColumn, readVersion } from "../comparison/checkouts.ts";
 import { versionOf } from "../comparison/programs.ts";
-import { printReport } from "../comparison/report.ts";
+import { makeReport } from "../comparison/report.ts";
 import { type Column, takeTurns } from "../comparison/turns.ts";
 import { PACKAGE } from "../project.ts";
 import { REPEATED_INPUTS } from "./bank.ts";
@@ -38,11 +39,11 @@ function makeCommand() {
       findBinaries,
     )
     .option("--repeat <n>", "number of turns; the report has medians and ranges", integer(1, 99), 3)
-    .option("--seconds <duration>", "time of each row under load; a bare number is seconds", duration("s", 1, 600), 5)
+    .addOption(flag.seconds(5, "time of each row under load"))
     .option("--warm-up <duration>", "time under load before the first of those rows", duration("s", 0, 600), 10)
     .option("--inflight <n>", "calls in flight, spread over the organisations", integer(1, 1_024), 256)
     .option("--accounts <n>", "number of balances", integer(2, 1_000_000), 10_000)
-    .option("--base-port <port>", "first port that the servers use", integer(1024, 65_000), 27_600)
+    .addOption(flag.basePort())
     .option("--json", "print the report as JSON, with the figures of each turn", false)
     .addHelpText(
       "after",
@@ -72,27 +73,18 @@ function addCheckoutWithAccounts(dir: string, earlier: readonly string[] | undef
   return checkouts;
 }
 
-/**
- * Runs the command.
- * @returns the exit status: 1 if a turn failed, or 128 plus the number of the signal that stopped the run
- */
-export async function run(argv: readonly string[]): Promise<number> {
-  const command = makeCommand();
-  const status = parse(command, argv);
-  if (status !== undefined) return status;
-  const flags = command.opts();
+export const run = defineBenchmark(makeCommand, async (flags) => {
   if ((await versionOf("openssl", "version")) === undefined) {
     process.stderr.write("openssl is not on the PATH; install it, because it makes the certificate of the nodes\n");
-    return 1;
+    return { lines: [], status: 1 };
   }
   const stop = new AbortController();
   const columns = await makeColumns(flags, stop.signal);
   for (const signal of ENDING_SIGNALS) process.on(signal, () => stop.abort(128 + constants.signals[signal]));
   const results = await takeTurns(columns, flags.repeat, stop.signal);
-  printReport(columns, results, makeLayout(flags), flags);
-  if (stop.signal.aborted) return stop.signal.reason as number;
-  return results.failures.length === 0 ? 0 : 1;
-}
+  const status = stop.signal.aborted ? (stop.signal.reason as number) : Number(results.failures.length > 0);
+  return { ...makeReport(columns, results, makeLayout(flags), flags), status };
+});
 
 async function makeColumns(flags: FlagsOf<typeof makeCommand>, signal: AbortSignal): Promise<Column[]> {
   const columns: Column[] = [];

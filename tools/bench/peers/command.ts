@@ -3,10 +3,11 @@
  * turns, each time with a new cluster, so that a change of the machine's speed affects all of them.
  */
 import { Command } from "@commander-js/extra-typings";
-import { duration, type FlagsOf, integer, parse, someOf } from "../common.ts";
+import { flag, type FlagsOf, integer, someOf } from "../flags.ts";
+import { defineBenchmark } from "../runner.ts";
 import { addCheckout, nameColumn } from "../comparison/checkouts.ts";
 import { versionOf } from "../comparison/programs.ts";
-import { printReport } from "../comparison/report.ts";
+import { makeReport } from "../comparison/report.ts";
 import { type Column, takeTurns } from "../comparison/turns.ts";
 import { PACKAGE } from "../project.ts";
 import { cairnSystem } from "./cairn.ts";
@@ -34,10 +35,10 @@ function makeCommand() {
     .option("--rows <list>", `some of ${ROWS.join(",")} (default: all; for bft ${BFT_ROWS.join(",")})`, someOf(ROWS))
     .option("--cairn <dir>", "another built checkout, measured with its own nodes and client; repeatable", addCheckout)
     .option("--repeat <n>", "number of turns; the report has the medians", integer(1, 99), 3)
-    .option("--seconds <duration>", "time of each measurement; a bare number is seconds", duration("s", 1, 600), 2)
+    .addOption(flag.seconds(2))
     .option("--warm-up <n>", "writes before a measurement", integer(1, 1_000_000), 4_000)
     .option("--entries <n>", "entries that a server catches up with", integer(1, 1_000_000), 50_000)
-    .option("--base-port <port>", "first port that the servers use", integer(1024, 65_000), 27_600)
+    .addOption(flag.basePort())
     .option("--json", "print the report as JSON, with the figures of each turn", false)
     .addHelpText(
       "after",
@@ -70,23 +71,15 @@ Examples:
 
 type Flags = FlagsOf<typeof makeCommand>;
 
-/**
- * Runs the command.
- * @returns the exit status: 1 if a measurement failed, or if there was nothing to measure
- */
-export async function run(argv: readonly string[]): Promise<number> {
-  const command = makeCommand();
-  const status = parse(command, argv);
-  if (status !== undefined) return status;
-  const flags = command.opts();
+export const run = defineBenchmark(makeCommand, async (flags) => {
   const { columns, missing } = await columnsOf(flags);
   for (const program of missing) process.stderr.write(`${program} is not on the PATH, so its column is left out\n`);
   const results = await takeTurns(columns, flags.repeat);
-  printReport(columns, results, makeLayout(flags), flags, { missing });
   const { samples, failures } = results;
   if (samples.length === 0 && failures.length === 0) process.stderr.write("no chosen system has a chosen row\n");
-  return failures.length === 0 && samples.length > 0 ? 0 : 1;
-}
+  const status = failures.length === 0 && samples.length > 0 ? 0 : 1;
+  return { ...makeReport(columns, results, makeLayout(flags), flags, { missing }), status };
+});
 
 async function columnsOf(flags: Flags): Promise<{ readonly columns: Column[]; readonly missing: string[] }> {
   const columns: Column[] = [];

@@ -1,7 +1,7 @@
 /** One turn of a system in the comparison: a new cluster, on which the chosen rows are measured one after another. */
-import { makeScratch, removeScratch } from "../../../src/inspect/scratch.ts";
 import { type LoadEnd, measureLoad } from "../comparison/load.ts";
 import { besideBusyProcesses, eventually, requireFree } from "../comparison/programs.ts";
+import { withScratch } from "../runner.ts";
 import {
   type Cluster,
   type ClusterPlace,
@@ -94,8 +94,7 @@ async function withCluster(
   prepare: (place: ClusterPlace) => Promise<Cluster>,
   work: (cluster: Cluster) => Promise<void>,
 ): Promise<void> {
-  const dir = makeScratch("cairn-peers-");
-  try {
+  await withScratch(async (dir) => {
     const cluster = await prepare({ dir, basePort });
     const { servers } = cluster;
     for (const index of servers.keys()) await Promise.all(Object.values(portsOf(basePort, index)).map(requireFree));
@@ -105,9 +104,7 @@ async function withCluster(
     } finally {
       await Promise.all(servers.map((server) => server.kill()));
     }
-  } finally {
-    removeScratch(dir);
-  }
+  });
 }
 
 function leaderOf(cluster: Cluster): Promise<Server> {

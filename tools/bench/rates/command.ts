@@ -1,6 +1,7 @@
 /** The flags of `cairn bench`, and of its aliases `accounts` and `engines`. Each spelling makes a plan of the same benchmark. */
-import { Command, type CommandUnknownOpts, Option } from "@commander-js/extra-typings";
-import { duration, type FlagsOf, integer, integers, machine, oneOf, parse } from "../common.ts";
+import { Command, Option } from "@commander-js/extra-typings";
+import { flag, type FlagsOf, integer, integers, oneOf } from "../flags.ts";
+import { defineBenchmark, type Report } from "../runner.ts";
 import type { ThroughputSettings } from "../throughput.ts";
 import { TRANSFER_BYTES } from "./bank.ts";
 import { measureRates, parseNetworks, type RatesPlan, ratesText } from "./rates.ts";
@@ -26,7 +27,7 @@ function makeCommand() {
       oneOf(["kv", "accounts"]),
       "kv",
     )
-    .option("--seconds <duration>", "time of each measurement; a bare number is seconds", duration("s", 1, 600), 5)
+    .addOption(flag.seconds(5))
     .option("--repeat <n>", "measurements for each row; the report has the median and all values", integer(1, 99), 3)
     .option(
       "--inflight <list>",
@@ -52,14 +53,14 @@ function makeCommand() {
       oneOf(["sequential", "random", "both"]),
       "both",
     )
-    .option("--base-port <port>", "first port that the nodes use", integer(1024, 65_000), 27_600)
+    .addOption(flag.basePort())
     .option("--json", "print the report as JSON");
 }
 
 function makeAccountsCommand() {
   return new Command("bench accounts")
     .description(`alias of cairn bench ${ALIASES.accounts}`)
-    .option("--seconds <duration>", "time of each measurement; a bare number is seconds", duration("s", 1, 600), 5)
+    .addOption(flag.seconds(5))
     .option("--repeat <n>", "measurements for each row; the report has the median", integer(1, 99), 3)
     .option(
       "--inflight <list>",
@@ -67,7 +68,7 @@ function makeAccountsCommand() {
       integers(1, 4_096),
       [1, 64, 1_024],
     )
-    .option("--base-port <port>", "first port that the nodes use", integer(1024, 65_000), 27_600)
+    .addOption(flag.basePort())
     .option("--json", "print the report as JSON");
 }
 
@@ -80,7 +81,7 @@ function makeEnginesCommand() {
       parseNetworks,
       parseNetworks(NETWORKS),
     )
-    .option("--seconds <duration>", "time of each measurement; a bare number is seconds", duration("s", 1, 600), 5)
+    .addOption(flag.seconds(5))
     .option("--repeat <n>", "number of turns; the report has the medians", integer(1, 99), 3)
     .option(
       "--inflight <list>",
@@ -89,44 +90,33 @@ function makeEnginesCommand() {
       [1, 256, 1024],
     )
     .option("--bytes <n>", "size of a transaction in bytes", integer(100, 60_000), 256)
-    .option("--base-port <port>", "first port that the nodes use", integer(1024, 64_000), 27_000)
+    .addOption(flag.basePort(27_000))
     .option("--json", "print the report as JSON");
 }
 
 /** @param help the end of the help text */
 export function run(argv: readonly string[], help: string): Promise<number> {
-  const command = makeCommand().addHelpText("after", help);
-  return runPlan(command, argv, () => {
-    const flags = command.opts();
-    return {
-      ...flags,
-      networks: flags.networks ?? [{ engine: "raft", producers: flags.producers }],
-      loads: loadsOf(flags),
-      hasResources: true,
-    };
-  });
+  const makeCommandWithHelp = () => makeCommand().addHelpText("after", help);
+  return defineBenchmark(makeCommandWithHelp, (flags) => {
+    const networks = flags.networks ?? [{ engine: "raft", producers: flags.producers }];
+    return reportPlan(flags, { ...flags, networks, loads: loadsOf(flags), hasResources: true });
+  })(argv);
 }
 
-export function runAccounts(argv: readonly string[]): Promise<number> {
-  const command = makeAccountsCommand();
-  return runPlan(command, argv, () => {
-    const { inflight, seconds, ...flags } = command.opts();
-    const loads = inflight.map((inFlight) => ({ shape: TRANSFERS, inFlight, seconds, requests: "batch" }) as const);
-    return { ...flags, networks: [{ engine: "raft", producers: 3 }], application: "accounts", loads };
-  });
-}
+export const runAccounts = defineBenchmark(makeAccountsCommand, (flags) => {
+  const { inflight, seconds } = flags;
+  const loads = inflight.map((inFlight) => ({ shape: TRANSFERS, inFlight, seconds, requests: "batch" }) as const);
+  return reportPlan(flags, { ...flags, networks: [{ engine: "raft", producers: 3 }], application: "accounts", loads });
+});
 
-export function runEngines(argv: readonly string[]): Promise<number> {
-  const command = makeEnginesCommand();
-  return runPlan(command, argv, () => {
-    const { inflight, seconds, bytes, ...flags } = command.opts();
-    const shape = { bytes, keys: "random" } as const;
-    const loads = inflight.map(
-      (inFlight) => ({ shape, inFlight, seconds, requests: inFlight === 1 ? "single" : "batch" }) as const,
-    );
-    return { ...flags, application: "kv", loads };
-  });
-}
+export const runEngines = defineBenchmark(makeEnginesCommand, (flags) => {
+  const { inflight, seconds, bytes } = flags;
+  const shape = { bytes, keys: "random" } as const;
+  const loads = inflight.map(
+    (inFlight) => ({ shape, inFlight, seconds, requests: inFlight === 1 ? "single" : "batch" }) as const,
+  );
+  return reportPlan(flags, { ...flags, application: "kv", loads });
+});
 
 function loadsOf({
   application,
@@ -152,13 +142,7 @@ function loadsOf({
   );
 }
 
-/** Reads the flags, measures the plan that they make, and prints the report. @returns the exit status */
-async function runPlan(command: CommandUnknownOpts, argv: readonly string[], planOf: () => RatesPlan): Promise<number> {
-  const status = parse(command, argv);
-  if (status !== undefined) return status;
-  const settings = command.opts();
-  const report = await measureRates(planOf());
-  const json = { machine: machine(), settings, ...report };
-  process.stdout.write(settings["json"] === true ? `${JSON.stringify(json, null, 2)}\n` : ratesText(report));
-  return 0;
+async function reportPlan(settings: object, plan: RatesPlan): Promise<Report> {
+  const report = await measureRates(plan);
+  return { json: { settings, ...report }, lines: ratesText(report) };
 }

@@ -5,14 +5,14 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { InvalidArgumentError } from "@commander-js/extra-typings";
 import type { EngineName } from "../../../chain/genesis.ts";
-import { makeScratch, removeScratch } from "../../../src/inspect/scratch.ts";
 import type { NetworkProcesses, NodeProcess } from "../../network/processes.ts";
 import { type Usage, usageOf, usageText } from "../../network/usage.ts";
 import { note } from "../../script.ts";
 import { processorSeconds, withCluster } from "../cluster.ts";
-import { machine, medianOf, round, sumOf } from "../common.ts";
+import { round, sumOf } from "../common.ts";
+import { formatRows, withScratch } from "../runner.ts";
 import { type Limits, measureLimits } from "../limits.ts";
-import { measureThroughput, type ThroughputRow, type ThroughputSettings } from "../throughput.ts";
+import { combineRuns, measureThroughput, type ThroughputRow, type ThroughputSettings } from "../throughput.ts";
 import { accountsSource, Bank } from "./bank.ts";
 
 export interface NetworkSpec {
@@ -72,7 +72,7 @@ export function parseNetworks(text: string): NetworkSpec[] {
 
 export async function measureRates(plan: RatesPlan): Promise<RatesReport> {
   const { networks, loads, repeat, basePort } = plan;
-  const limits = await limitsOfMachine();
+  const limits = await withScratch(measureLimits);
   const source = plan.application === "accounts" ? accountsSource() : undefined;
   // Several networks take turns, so that other work of the machine affects all of them.
   const turns = networks.length > 1 ? repeat : 1;
@@ -91,15 +91,6 @@ export async function measureRates(plan: RatesPlan): Promise<RatesReport> {
   }
   const rows = measured.flatMap(({ spec, cells }) => cells.map(({ load, runs }) => rowOf(spec, load, runs)));
   return { limits, rows, ...resources };
-}
-
-async function limitsOfMachine(): Promise<Limits> {
-  const dir = makeScratch("cairn-bench-");
-  try {
-    return await measureLimits(dir);
-  } finally {
-    removeScratch(dir);
-  }
 }
 
 /** Prepares the application, and warms up code and connections. @returns the function that measures a load */
@@ -126,13 +117,7 @@ function rowOf(spec: NetworkSpec, load: ThroughputSettings, runs: readonly Run[]
   return {
     ...spec,
     ...load,
-    transactionsPerSecond: medianOf(runs, (run) => run.transactionsPerSecond),
-    p50Ms: medianOf(runs, (run) => run.p50Ms),
-    p99Ms: medianOf(runs, (run) => run.p99Ms),
-    longestMs: Math.max(...runs.map((run) => run.longestMs)),
-    failed: sumOf(runs, (run) => run.failed),
-    expired: sumOf(runs, (run) => run.expired),
-    refused: sumOf(runs, (run) => run.refused),
+    ...combineRuns(runs),
     spread: runs.map((run) => run.transactionsPerSecond),
     irreversible,
     processorUs: Math.round((sumOf(runs, (run) => run.processorSeconds) * 1e6) / irreversible),
@@ -153,34 +138,27 @@ async function residentOf(url: string): Promise<number | undefined> {
   return match ? Math.round(Number(match[1]) / 1e6) : undefined;
 }
 
-export function ratesText({ limits, rows, usage }: RatesReport): string {
-  const lines = [
-    `machine: ${JSON.stringify(machine())}; one more process for the client, fsync on`,
+export function ratesText({ limits, rows, usage }: RatesReport): string[] {
+  return [
+    "one more process for the client, fsync on",
     `limits: fsync p50 ${round(limits.fsyncMs.p50)} ms p99 ${round(limits.fsyncMs.p99)} ms, SHA-256 of 256 B ${limits.sha256Of256BytesPerSecond}/s, ` +
       `Ed25519 ${limits.ed25519SignsPerSecond} signs/s ${limits.ed25519VerifiesPerSecond} verifies/s, loopback ${limits.loopbackMegabytesPerSecond} MB/s ` +
       `${round(limits.loopbackRoundTripMs, 3)} ms, SQLite ${limits.sqliteRandomInsertsPerSecond} random inserts/s`,
-    "",
-    "| network | bytes | keys | requests | in flight | tx/s (median) | p50 ms | p99 ms | all tx/s | failed | node µs |",
-    "|---|--:|---|---|--:|--:|--:|--:|---|--:|--:|",
-    ...rows.map(
-      ({
-        engine,
-        producers,
-        shape,
-        requests,
-        inFlight,
-        transactionsPerSecond,
-        p50Ms,
-        p99Ms,
-        spread,
-        failed,
-        processorUs,
-      }) =>
-        `| ${engine}:${producers} | ${shape.bytes} | ${shape.keys} | ${requests} | ${inFlight} | ${transactionsPerSecond} | ${p50Ms} | ${p99Ms} | ${spread.join(" ")} | ${failed} | ${processorUs} |`,
-    ),
+    formatRows(rows, {
+      network: (row) => `${row.engine}:${row.producers}`,
+      bytes: (row) => row.shape.bytes,
+      keys: (row) => row.shape.keys,
+      requests: (row) => row.requests,
+      "in flight": (row) => row.inFlight,
+      "tx/s (median)": (row) => row.transactionsPerSecond,
+      "p50 ms": (row) => row.p50Ms,
+      "p99 ms": (row) => row.p99Ms,
+      "all tx/s": (row) => row.spread.join(" "),
+      failed: (row) => row.failed,
+      "node µs": (row) => row.processorUs,
+    }),
     "",
     "node µs: CPU time of all nodes for each irreversible transaction",
     ...usage.map((each, at) => `${at === 0 ? "nodes at the end" : `${REST_MS / 1000} s later`}: ${usageText(each)}`),
   ];
-  return `${lines.join("\n")}\n`;
 }

@@ -1,10 +1,10 @@
 /** `cairn bench years`: the cost of an operator's work on chains of five years (docs/performance.md has the method). */
 import { join, resolve } from "node:path";
 import { Command } from "@commander-js/extra-typings";
-import { makeScratch, removeScratch } from "../../../src/inspect/scratch.ts";
 import type { Age } from "../../consortium/agedChain.ts";
 import { withNetworkFrom } from "../../network/processes.ts";
-import { duration, type FlagsOf, integer, machine, oneOf, parse } from "../common.ts";
+import { duration, type FlagsOf, integer, oneOf } from "../flags.ts";
+import { defineBenchmark, withScratch } from "../runner.ts";
 import { PACKAGE } from "../project.ts";
 import { copyChain, provideChain } from "./keptChains.ts";
 import { type Figures, Measurements, ROWS } from "./measurements.ts";
@@ -49,26 +49,17 @@ function makeCommand() {
     );
 }
 
-/** @returns the exit status */
-export async function run(argv: readonly string[]): Promise<number> {
-  const command = makeCommand();
-  const status = parse(command, argv);
-  if (status !== undefined) return status;
-  const flags = command.opts();
+export const run = defineBenchmark(makeCommand, async (flags) => {
   const rows: Row[] = [];
   const onRow = (row: Row): void => {
     rows.push(row);
     (flags.json ? process.stderr : process.stdout).write(formatRow(row));
   };
-  const scratch = makeScratch("cairn-years-");
-  try {
+  await withScratch(async (scratch) => {
     for (const size of flags.sizes) await measureSize(size, resolve(flags.chains ?? scratch), flags, onRow);
-  } finally {
-    removeScratch(scratch);
-  }
-  if (flags.json) process.stdout.write(`${JSON.stringify({ machine: machine(), ...flags, rows })}\n`);
-  return 0;
-}
+  });
+  return { json: { ...flags, rows }, isCompact: true, lines: [] };
+});
 
 async function measureSize(
   size: Size,

@@ -8,8 +8,10 @@ import { Agent, request } from "node:http";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Command } from "@commander-js/extra-typings";
-import { makeScratch, removeScratch } from "../../src/inspect/scratch.ts";
-import { duration, integer, machine, parse, quantile, round } from "./common.ts";
+import { makeScratch, removeScratch } from "../../../src/inspect/scratch.ts";
+import { quantile, round } from "../common.ts";
+import { flag } from "../flags.ts";
+import { defineBenchmark } from "../runner.ts";
 
 const SERVER = fileURLToPath(new URL(`./floorServer.${import.meta.url.slice(-2)}`, import.meta.url));
 const SERVERS = ["leader", "follower", "follower"];
@@ -21,24 +23,11 @@ function makeCommand() {
       "Measures a write that three processes of Node.js store, and that does nothing else:\n" +
         "no encryption, signatures, blocks or database.",
     )
-    .option(
-      "--seconds <duration>",
-      "time of the measurement, after as long to warm up; a bare number is seconds",
-      duration("s", 1, 600),
-      5,
-    )
-    .option("--base-port <port>", "first port that the servers use", integer(1024, 65_000), 27_900);
+    .addOption(flag.seconds(5, "time of the measurement, after as long to warm up"))
+    .addOption(flag.basePort(27_900));
 }
 
-/**
- * Runs the command.
- * @returns the exit status
- */
-export async function run(argv: readonly string[]): Promise<number> {
-  const command = makeCommand();
-  const status = parse(command, argv);
-  if (status !== undefined) return status;
-  const { seconds, basePort } = command.opts();
+export const run = defineBenchmark(makeCommand, async ({ seconds, basePort }) => {
   const dir = makeScratch("cairn-floor-");
   const ports = SERVERS.map((_, index) => String(basePort + index));
   const start = async (index: number) => {
@@ -70,13 +59,12 @@ export async function run(argv: readonly string[]): Promise<number> {
   const costs = [user + system, ...after.map((time, index) => time - (before[1][index] ?? 0))];
   const costOf = (name: string, index: number): string => `${name} ${round((costs[index] ?? 0) / latencies.length, 0)}`;
   const all = round(costs.reduce((sum, each) => sum + each, 0) / latencies.length, 0);
-  process.stdout.write(
-    `machine: ${JSON.stringify(machine())}\n` +
-      `one write at a time: median ${round(quantile(latencies, 0.5))} ms, ${Math.round(latencies.length / seconds)} per second\n` +
-      `CPU time of one write: ${all} µs (${["client", ...SERVERS].map(costOf).join(", ")})\n`,
-  );
-  return 0;
-}
+  const lines = [
+    `one write at a time: median ${round(quantile(latencies, 0.5))} ms, ${Math.round(latencies.length / seconds)} per second`,
+    `CPU time of one write: ${all} µs (${["client", ...SERVERS].map(costOf).join(", ")})`,
+  ];
+  return { lines };
+});
 
 /** Makes one write after the other. @returns the time of each, ms */
 async function load(agent: Agent, port: number, seconds: number): Promise<number[]> {
