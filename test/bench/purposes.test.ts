@@ -1,3 +1,4 @@
+import { existsSync } from "node:fs";
 import { expect, it } from "vitest";
 import { timesOf } from "../../tools/bench/purposes.ts";
 
@@ -36,4 +37,17 @@ it("A profile's time counts for the file that asked for it, and idle time for no
     chain: 0,
     threads: 0,
   });
+});
+
+it.each([
+  "base/hash.ts",
+  "chain/block/signing.ts",
+  "src/system/signatures.ts",
+  "src/system/ed25519Libraries.ts",
+  "node_modules/sodium-native/index.js",
+])("Time in %s counts for hashes and signatures", (path) => {
+  expect(existsSync(new URL(`../../${path}`, import.meta.url))).toBe(true);
+  const nodes = [node(1, "work", `file:///app/${path}`)];
+  const profile = { nodes, startTime: 0, endTime: 1, samples: [1], timeDeltas: [1] };
+  expect(timesOf({ profile, mainThreadUs: 1 }).crypto).toBe(1);
 });

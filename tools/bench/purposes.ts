@@ -19,7 +19,7 @@ export type Times = Readonly<Record<Purpose, number>>;
 
 /** Owners of a file by its path. The first match counts. */
 const OWNERS: readonly (readonly [RegExp, Purpose])[] = [
-  [/\/base\/hash\.|\/src\/node\/signatures\.|\/chain\/signing\./, "crypto"],
+  [/\/base\/hash\.|\/src\/system\/(signatures\.|ed25519)|\/chain\/block\/signing\.|\/sodium-native\//, "crypto"],
   [/\/src\/storage\/|\/src\/snapshot\/|\/node_modules\/better-sqlite3\//, "storage"],
   [/\/src\/http\/|\/node_modules\/(@fastify|fastify|find-my-way|zod|pino|prom-client)|^node:_http/, "http"],
   [/\/net\/link\/|\/node_modules\//, "link"],
