@@ -8,7 +8,7 @@ export async function runAsScript(url: string, main: () => Promise<number | void
   if (status !== undefined) process.exitCode = status;
 }
 
-/** Tells on standard error how far the program is. */
+/** Writes a progress message to standard error. */
 export function note(text: string): void {
   process.stderr.write(`${text}\n`);
 }

@@ -21,7 +21,7 @@ import { run as runYears } from "./years/command.ts";
 
 interface Benchmark {
   readonly run: (argv: readonly string[]) => Promise<number>;
-  /** Absent for an alias, which the help leaves out. */
+  /** The benchmark's line in the help. An alias has none, and is not listed. */
   readonly about?: string;
 }
 

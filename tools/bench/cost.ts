@@ -25,11 +25,11 @@ interface Counts {
 
 const PROFILED_NODE = fileURLToPath(new URL(`./profiledNode.${import.meta.url.slice(-2)}`, import.meta.url));
 const PROFILE_MS = 60_000;
-/** Time in which the databases take what the last load has left, and the profiles begin, ms. */
+/** Wait before a measurement, ms, in which the databases finish the last load and the profilers start. */
 const SETTLES_MS = 4_000;
 
 type Kind = Pick<ThroughputSettings, "inFlight" | "requests">;
-/** Kinds of writes. Those of the first kind have a block each. */
+/** The measured kinds of writes. In the first kind each write has its own block. */
 const KINDS: readonly (Kind & { readonly name: string })[] = [
   { name: "alone", inFlight: 1, requests: "single" },
   { name: "a request each", inFlight: 256, requests: "single" },
@@ -86,7 +86,7 @@ interface WriteCost extends Kind {
 interface Cost {
   readonly medianMs: number;
   readonly blocksPerSecond: number;
-  /** For a write alone. */
+  /** Each node's cost for a block with a single write. */
   readonly nodes: readonly NodeCost[];
   readonly writes: readonly WriteCost[];
 }
@@ -124,7 +124,7 @@ async function measure(network: NetworkProcesses, seconds: number, warmUp: numbe
   return { medianMs: alone.p50Ms, blocksPerSecond: alone.perSecond, nodes, writes };
 }
 
-/** Ends the profile of a node. */
+/** Stops a node's profiler, and returns its CPU time by purpose. */
 async function profileOf(node: NodeProcess): Promise<Times> {
   const file = `${node.node.dir}.cpuprofile`;
   node.signal("SIGUSR2");

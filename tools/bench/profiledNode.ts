@@ -15,7 +15,7 @@ let isRunning = false;
 let begun = 0;
 process.on("SIGUSR2", () => {
   isRunning = !isRunning;
-  // V8 first looks at the whole program, which is not work of the node.
+  // Timing begins after the profiler has started, because V8 first scans all loaded code.
   if (isRunning) return void session.post("Profiler.start").then(() => (begun = threadTime()));
   const mainThreadUs = threadTime() - begun;
   return void session.post("Profiler.stop").then(({ profile }) => {

@@ -1,4 +1,4 @@
-/** Tells for what a node uses its CPU, from a V8 profile of its main thread. */
+/** Breaks a node's CPU time down by purpose, from a V8 profile of its main thread. */
 import type { Profiler } from "node:inspector";
 
 const PURPOSES = {
@@ -17,7 +17,7 @@ const PURPOSES = {
 export type Purpose = keyof typeof PURPOSES;
 export type Times = Readonly<Record<Purpose, number>>;
 
-/** Owners of a file by its path. The first match counts. */
+/** The purpose of each source file, by its path. The first match counts. */
 const OWNERS: readonly (readonly [RegExp, Purpose])[] = [
   [/\/base\/hash\.|\/src\/system\/(signatures\.|ed25519)|\/chain\/block\/signing\.|\/sodium-native\//, "crypto"],
   [/\/src\/storage\/|\/src\/snapshot\/|\/node_modules\/better-sqlite3\//, "storage"],
@@ -51,7 +51,7 @@ export function timesOf({ profile, mainThreadUs }: WrittenProfile): Times {
     for (const child of children) if (byId.has(child)) owners.set(child, owner);
     if (callFrame.functionName !== "(idle)") times[owner] += own.get(id) ?? 0;
   }
-  // The profile counts time that passes, also while other processes have the CPU.
+  // The profile measures wall time, so it is scaled to the thread's CPU time.
   const passed = Object.values(times).reduce((sum, each) => sum + each, 0);
   for (const purpose of purposes()) times[purpose] *= mainThreadUs / Math.max(1, passed);
   return times;

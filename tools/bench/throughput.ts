@@ -50,7 +50,7 @@ export function combineRuns(runs: readonly Measured[]): Omit<Measured, "irrevers
   };
 }
 
-/** Adds up the answers of a measurement, which begins when this is made. */
+/** Adds up the answers of a measurement. The measurement begins when the tally is constructed. */
 export class Tally {
   readonly #begunAt = performance.now();
   readonly #latencies: number[] = [];

@@ -18,7 +18,7 @@ import { openDirectory } from "../network/offlineChain.ts";
 import { Consortium, type ConsortiumOptions } from "./consortium.ts";
 import { OfflineChanges, type Unsigned } from "./offlineChanges.ts";
 
-/** The least that an aged chain has. */
+/** Minimum numbers of blocks, state entries and governance changes of an aged chain. */
 export interface Age {
   readonly blocks: number;
   readonly entries: number;

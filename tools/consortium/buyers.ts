@@ -19,7 +19,7 @@ type Sums = Record<string, { orders: number; quantity: number }>;
 
 /** Size of a signed order without padding, up to a few digits. */
 const ORDER_BYTES = 218;
-/** A node answers within this time, also on a busy machine. */
+/** Timeout of a request to a node, ms. It is long enough for a busy machine. */
 const timeoutMs = 120_000;
 
 export class Buyers {
@@ -85,7 +85,7 @@ export class Buyers {
     return faults;
   }
 
-  /** Rejects if {@link findFaults} finds any. */
+  /** Rejects if a node's state does not match the orders in its blocks. */
   async checkState(nodes: readonly NodeProcess[], acknowledged: number): Promise<void> {
     const faults = await this.findFaults(nodes, acknowledged);
     if (faults.length > 0) throw new Error(faults.join("\n"));

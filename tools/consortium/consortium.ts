@@ -14,7 +14,7 @@ export interface ConsortiumOptions {
   /** An empty directory. Each member gets a folder there, with `node`, and a founder also with its people's keys. */
   readonly dir: string;
   readonly producers: number;
-  /** The first producer admits the followers. */
+  /** Number of followers, which the first producer admits. */
   readonly followers: number;
   readonly basePort: number;
   /** Directory of the package that makes the chain. Default: this one. */
@@ -42,11 +42,11 @@ type Run = (cwd: string, ...words: string[]) => Promise<unknown>;
 
 const PACKED = "application.cairn";
 const FOUNDER_FLAGS = ["--governance-key", "governance", "--admin", "ann", "--admin", "bob"];
-/** A command ends within this time, also on a busy machine. */
+/** Timeout of a command, ms. It is long enough for a busy machine. */
 const COMMAND_TIMEOUT_MS = 180_000;
 
 export class Consortium extends NetworkProcesses {
-  /** Makes the directories, and starts nothing. */
+  /** Founds the chain and creates the members' directories, without starting the nodes. */
   static async found(options: ConsortiumOptions): Promise<Consortium> {
     const { dir, producers, followers, checkout = PACKAGE, command = join(checkout, "bin", "cairn.js") } = options;
     const run: Run = (cwd, ...words) =>

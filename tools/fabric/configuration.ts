@@ -78,7 +78,7 @@ function configureChannel(orgs: readonly Organisation[]) {
         ServerTLSCert: `${org.orderer}/tls/server.crt`,
       })),
       BatchSize: { MaxMessageCount: BATCH_TRANSACTIONS },
-      // Fabric requires all of these as soon as the interval is set.
+      // Fabric requires all SmartBFT settings as soon as the batch interval is set.
       SmartBFT: {
         RequestBatchMaxInterval: `${BATCH_MS}ms`,
         CollectTimeout: "1s",

@@ -54,7 +54,7 @@ function connectGateway(org: Organisation): Network {
     identity: { mspId: org.id, credentials: readFileSync(`${user}/signcerts/User1@${org.id}-cert.pem`) },
     signer: async (message) => signNatively(message, key),
     hash: hash.none,
-    // The peer bounds all other calls.
+    // Only the wait for a commit needs a deadline, because the peer bounds all other calls.
     commitStatusOptions: () => ({ deadline: Date.now() + TIMEOUT_MS }),
   }).getNetwork("bank");
 }

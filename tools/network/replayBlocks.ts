@@ -14,7 +14,7 @@ import type { ChainFiller } from "./chainFiller.ts";
 
 /** Number of blocks that are written together. */
 const RUN_BLOCKS = 250;
-/** A later block has room for a transaction with such a refusal. */
+/** Refusals after which a transaction is tried again in the next block. */
 const NO_ROOM: readonly TransactionRefusal["code"][] = ["BLOCK_FULL", "DUPLICATE_WINDOW_FULL", "CALL_LEFT_OUT"];
 
 export class BlockReplay {
@@ -29,7 +29,10 @@ export class BlockReplay {
     this.#filler = filler;
   }
 
-  /** Makes at least one block, because a client refuses a chain that is shorter than at its last write. */
+  /**
+   * Replays one old block as at least one new block, because a client refuses a chain that is shorter than at its last
+   * write.
+   */
   async repeat({ header, transactions }: Block): Promise<void> {
     const all = [...elementsOf(transactions)];
     const times = all.map(findScheduledTime);
@@ -52,7 +55,7 @@ export class BlockReplay {
     }
   }
 
-  /** @returns the transactions for which the block had no room */
+  /** Builds the next block. @returns the transactions for which the block had no room */
   async #addBlock(time: number, submitted: readonly Uint8Array[]): Promise<Uint8Array[]> {
     const { head } = this.#filler.ledger;
     // An upgrade ends only when its block is irreversible, and the next transactions need its version.

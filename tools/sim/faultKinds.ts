@@ -45,7 +45,7 @@ export const CLOCK_JUMP_MAX_MS = 366 * 24 * 3_600_000;
 /** The run into which faults are injected. */
 export interface FaultTarget extends FaultHost {
   readonly profile: FaultProfile;
-  /** The life in which each node was last asked to stop. */
+  /** For each node, the number of the process (`life`) that was last asked to stop. */
   readonly stoppingLives: Map<SimulatedNode, number>;
   /** Calls `act` later, unless the network has healed by then. */
   after(ms: number, act: () => void): void;
@@ -64,7 +64,7 @@ export interface FaultKind<Fields> {
   readonly fields: Readonly<Record<string, Codec>>;
   readonly describe: (fault: Fields) => string;
   readonly inject: (run: FaultTarget, fault: Fields) => void;
-  /** Sources by the name of their random stream. */
+  /** The ways to draw this fault, by the name of their random stream. */
   readonly sources: Readonly<Record<string, FaultSource<Fields>>>;
 }
 
@@ -287,7 +287,7 @@ function pickVictim({ nodes }: FaultTarget, dice: Dice): SimulatedNode[] {
   return up.length === 0 ? [] : [dice.pick(leaders.length > 0 && dice.chance(0.5) ? leaders : up)];
 }
 
-// Processes
+// Faults of processes
 
 const PLAIN_CRASH = { midStep: false, aloneMs: 0, damage: "none" } as const;
 
@@ -402,7 +402,7 @@ function drawClockJump({ nodes, profile }: FaultTarget, dice: Dice) {
   return [{ node: dice.pick(nodes).index, jumpMs: Math.floor(dice.between(-jumpMs, jumpMs)) }];
 }
 
-// Links
+// Faults of links
 
 type Pair = readonly [number, number];
 

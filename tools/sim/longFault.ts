@@ -26,7 +26,7 @@ const BEGINS_MS = 2_000;
 /** Share of the faults in runs with changes of the producers that strike during such a change. */
 const CHANGING_SHARE = 0.75;
 
-/** Begins a fault. @returns what ends it */
+/** Injects a long fault. @returns a function that ends the fault */
 type Strike = (simulation: Simulation, victims: readonly SimulatedNode[], durationMs: number) => () => void;
 
 const deaf: Strike = ({ network }, victims) => {
@@ -47,7 +47,7 @@ const STRIKES: Readonly<Record<string, Strike>> = {
     return () => undefined;
   },
 };
-/** Views go on changing only while votes travel, so that kind is drawn most often. */
+/** Views change only while votes travel, so the fault that passes urgent messages is drawn most often. */
 const KINDS = [...Object.keys(STRIKES), ...Array<string>(3).fill("get only urgent messages")];
 
 function cut({ network, nodes }: Simulation, victims: readonly SimulatedNode[], isBothWays: boolean): () => void {

@@ -46,7 +46,7 @@ const FLOOD_SHARE = 0.6;
 const LARGE_SHARE = 0.3;
 /** Time for which large proposals fill the links before the last proposal is opened, ms. */
 const FILL_MS = 2_000;
-/** Places that each proposer leaves free for the last proposal. */
+/** Number of proposal slots that each proposer leaves free for the run's last proposal. */
 const PLACES_LEFT = 2;
 /** Longest time for a repeat of lost frames and for the turns of the producers, beyond the time to converge, ms. */
 const TURNS_MS = 45_000;
@@ -57,7 +57,7 @@ const ARRIVED_MS = 75_000;
 interface Pending {
   readonly tag: string;
   readonly position: string;
-  /** Irreversible height at which it was opened. */
+  /** Irreversible height at which the proposal was opened. */
   readonly height: number;
   readonly file: Uint8Array;
   /** Proposals that are still to be published, in order. */
@@ -76,7 +76,7 @@ export class Proposers {
   readonly #places = new Map<string, number>();
   #count = 0;
 
-  /** Begins the acts of the operators, which end with the faults. */
+  /** Starts the operators' actions, which end when the faults end. */
   constructor(simulation: Simulation) {
     this.#simulation = simulation;
     const dice = (this.#dice = Dice.stream(simulation.seed, "proposers"));
@@ -108,7 +108,7 @@ export class Proposers {
       if (newest === undefined) continue;
       const { producers } = readProducerSetRecord(newest.replica.ledger.read(PRODUCER_SET_KEY, "irreversible"));
       if (last !== undefined && producers[0]?.name === last.tag) return this.#flood?.end();
-      // A set of the flooding producer alone has no other proposals that it could crowd out.
+      // If the flooder is the only producer, there are no other proposals to crowd out.
       if (this.#proposersAt(newest).length === 0) return this.#flood?.end();
       if (last === undefined || (last.position !== positionAt(newest) && heightOf(newest) > last.height))
         last = this.#open(newest, "last");
@@ -163,7 +163,7 @@ export class Proposers {
     queue.schedule(queue.now + 1_000 * afterMs, () => faults.isOver || this.#publishNext(pending, this.#awake([node])));
   }
 
-  /** Signs a proposal for the chain of a node, and all that is to be published of it. Undefined: no producer can open one. */
+  /** Signs a proposal for a node's chain, with its approvals and withdrawal. Undefined if no producer can open one. */
   #open(node: SimulatedNode, fate: "withdrawn" | "brief" | "lasting" | "last"): Pending | undefined {
     const { genesis, keys } = this.#simulation;
     const { chainId } = genesis;

@@ -19,7 +19,7 @@ export function addCheckout(dir: string, earlier: readonly string[] | undefined)
   return [...(earlier ?? []), resolve(dir)];
 }
 
-/** Releases before 0.4.0 lack this library, and the flags with which a consortium is founded. */
+/** Whether a checkout has `accounts/v2` and can found a consortium. Releases before 0.4.0 cannot. */
 export function hasAccounts(checkout: string): boolean {
   return existsSync(join(checkout, "dist", "src", "accounts", "v2"));
 }

@@ -14,7 +14,9 @@ export interface Load {
   readonly settle?: () => Promise<unknown>;
 }
 
-/** The figures cover all calls, from the first request to the last answer. Costs are divided among the successes. */
+/**
+ * Runs a load, and measures it from the first request to the last answer. Costs are divided among the successful calls.
+ */
 export async function measureLoad({ servers, call, inFlight, end, settle }: Load) {
   const serverSeconds = (): number => sumOf(servers, ({ pid }) => processorSecondsOf(pid));
   const writtenBytes = (): number => sumOf(servers, ({ pid }) => ioBytes(pid, "write_bytes") ?? 0);

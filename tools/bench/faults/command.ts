@@ -62,11 +62,11 @@ function findBaseline(name: RowName): RowName {
   return name in LOAD_ROWS ? "all" : "honest";
 }
 
-/** Traces that the fourth producer leaves in the chain during a measurement. */
+/** The fourth producer's contribution to the chain during a measurement. */
 interface Turns {
-  /** Views in which it has an irreversible block. */
+  /** Number of views in which the producer has an irreversible block. */
   readonly opened: number;
-  /** Views that it has closed itself. */
+  /** Number of views that the producer has closed itself. */
   readonly closed: number;
   readonly blocks: number;
   readonly transactions: number;
@@ -192,7 +192,7 @@ function measureOne(name: RowName, flags: Flags, capacity: number): Promise<Run>
     if (name === "dead") await fourth.end("SIGKILL");
     if (isPatched) {
       fourth.signal("SIGUSR2");
-      // The answer shows that the node has had the time to take the signal.
+      // A status request ensures that the node has handled the signal.
       await fourth.status();
     }
     const end = new AbortController();

@@ -9,9 +9,9 @@ export interface Strategy {
    * the last moment. `slow`: like `empty`, but each block after the first has a slow transaction of its own.
    */
   readonly leads: "honestly" | "none" | "open" | "empty" | "late" | "slow";
-  /** The worthless transactions with which it floods the other producers. */
+  /** The kind of worthless transactions with which the faulty producer floods the others. */
   readonly forwards?: "expiring" | "forged";
-  /** Whether it votes in the turns of others. */
+  /** Whether the faulty producer votes in the turns of others. */
   readonly votes: boolean;
   readonly about: string;
 }

@@ -10,7 +10,7 @@ const [file = "", port, ...followers] = process.argv.slice(2);
 const HOST = "127.0.0.1";
 const ROOM = Buffer.alloc(1024 * 1024);
 
-// Like the journal of a node: a write into existing room returns when it is on the disk.
+// The file is preallocated and opened with O_DSYNC, like a node's journal, so a write returns when it is durable.
 const descriptor = openSync(file, constants.O_CREAT | constants.O_RDWR | constants.O_DSYNC, 0o600);
 writeSync(descriptor, ROOM);
 let position = 0;

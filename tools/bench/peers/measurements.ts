@@ -120,7 +120,7 @@ async function atLeader(cluster: Cluster, work: (connection: Connection) => Prom
   }
 }
 
-/** Keeps a number of writes in flight. */
+/** Keeps a number of writes in flight, and measures their rate, latency and cost. */
 export async function load(
   { servers }: Pick<Cluster, "servers">,
   connection: Connection,

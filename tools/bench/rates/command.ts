@@ -9,7 +9,7 @@ import { measureRates, parseNetworks, type RatesPlan, ratesText } from "./rates.
 const NETWORKS = "raft:3,raft:5,bft:4,bft:7";
 const TRANSFERS = { bytes: TRANSFER_BYTES, keys: "random" } as const;
 
-/** Spellings that the help leaves out, each with the one that it teaches. */
+/** Aliases that the help leaves out, each with its documented spelling. */
 export const ALIASES = {
   "--producers <n>": "--networks raft:N",
   accounts: "--application accounts",

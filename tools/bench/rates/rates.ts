@@ -48,7 +48,7 @@ interface Row extends NetworkSpec, ThroughputRow {
 /** Resources of the nodes of the last cluster. */
 interface Resources {
   readonly residentMegabytes: readonly (number | undefined)[];
-  /** At the end of the load, and after a rest. */
+  /** Usage of each node at the end of the load, and again after a rest. */
   readonly usage: readonly (readonly Usage[])[];
 }
 

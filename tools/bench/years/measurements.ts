@@ -12,7 +12,7 @@ import { signOperations } from "../project.ts";
 
 export const ROWS = ["start", "backup", "nightly", "restore", "join", "replay"] as const;
 
-/** A row without figures stands for something that never happened. */
+/** The measurements of one row. All are absent if the measured event never happened. */
 export interface Figures {
   readonly seconds?: number;
   readonly processorSeconds?: number;
@@ -35,7 +35,7 @@ const NIGHTLY_BLOCKS = 55;
 const COMMAND_TIMEOUT_MS = 86_400_000;
 /** A node that makes no progress for this long has given up. */
 const STALL_MS = 120_000;
-/** A status costs the measured node CPU time, so it is not asked more often, and less often in a long wait. */
+/** Shortest interval between status requests, ms. Each request costs the measured node CPU time. */
 const POLL_MS = 100;
 
 export class Measurements {

@@ -1,7 +1,7 @@
 /** Decides which sentence a network shows. Each one stays until people have had time to read it. */
 import type { Sentence } from "./narrator.ts";
 
-/** Silent reading of most adults. */
+/** Silent reading speed of most adults. */
 export const WORDS_PER_MINUTE = 240;
 
 /** Returns the time that people need for a text, ms. */
@@ -9,16 +9,16 @@ export function readingMs(text: string): number {
   return (text.split(" ").length * 60_000) / WORDS_PER_MINUTE;
 }
 
-/** Time for a sentence that differs from the present one in a few words, ms. */
+/** Reading time for a sentence that differs from the shown one in a few words, ms. */
 const AGAIN_MS = 1_000;
 
-/** Sentences belong to one moment when they are told within this virtual time, ms. A point is the first to be shown. */
+/** Sentences within this virtual time count as simultaneous, ms. Among them the example's lesson is shown first. */
 const MOMENT_MS = 8;
 
 export interface Caption extends Sentence {
   /** Virtual time, ms. */
   readonly atMs: number;
-  /** Whether this is what the example is about. Then time stands still while people read it. */
+  /** Whether the sentence states the example's lesson. The run pauses while people read such a sentence. */
   readonly isPoint: boolean;
 }
 
@@ -41,17 +41,20 @@ export class Captions {
     return this.#waiting.length > 0 || (this.isReading && this.#shown.isPoint);
   }
 
-  /** @param isHurried true: there is too much to read, so that only points wait for their turn */
+  /**
+   * Queues a caption.
+   * @param isHurried true if there is too much to read, so that only the example's lesson stays queued
+   */
   add(caption: Caption, isHurried: boolean): void {
     const last = this.#waiting.at(-1) ?? this.#shown;
     const isSameTopic = last.topic !== undefined && last.topic === caption.topic && !last.isPoint;
     if (isSameTopic && last === this.#shown && !caption.isPoint) {
-      // Only some words differ, like the name of one more node.
+      // Replace the caption in place, because only a few words differ, such as the name of one more node.
       this.#shown = caption;
       this.#leftMs = Math.max(this.#leftMs, AGAIN_MS);
       return;
     }
-    // A point comes next. The story has the sentences that it overtakes.
+    // The example's lesson skips the queue. The skipped sentences remain in the story's list.
     if (isHurried || caption.isPoint) this.#waiting = this.#waiting.filter(({ isPoint }) => isPoint);
     else if (isSameTopic) this.#waiting.pop();
     this.#waiting.push(caption);

@@ -68,7 +68,7 @@ const OWN_NETWORK = "Build a cluster and inject faults. The URL records every ac
 const RANDOM_FAULTS =
   "The faults are random, but the same each time. At the end all links are repaired, and the nodes must agree.";
 
-// The address
+// The page's URL
 
 interface Opened {
   readonly situation: Situation | undefined;
@@ -222,7 +222,7 @@ function present(on: boolean): void {
   document.body.classList.toggle("presenting", on);
   player.playback.isPresenting = on;
   if (on) {
-    // A button with the focus would take the keys.
+    // A focused button would capture the presenter's key presses.
     if (document.activeElement instanceof HTMLElement) document.activeElement.blur();
     // Some phones have no full screen.
     document.documentElement.requestFullscreen?.().catch(() => undefined);

@@ -164,7 +164,7 @@ function tellRoles(before: NetworkState, after: NetworkState, closedView: number
     const was = before.view.nodes[node.index] as NodeView;
     const { name, engine, role, view, isUp } = node;
     if ((role === was.role && view === was.view) || engine !== was.engine) continue;
-    // Role changes in the views of a former engine are no news.
+    // Role changes in the views of the previous engine are not narrated.
     const isOver = view <= closedView;
     if (role === "leader" && was.role !== "leader") {
       if (!isOver) sentences.push(key(leaderText(node, after)));

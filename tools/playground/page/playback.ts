@@ -10,7 +10,7 @@ import { LOOK_MS, type Story } from "./story.ts";
 const TRAVEL_MS = 700;
 /** Virtual time per real time while only routine messages are on their way. */
 const CALM_RATE = 0.3;
-/** Part of the speed that is left while people read. */
+/** Share of the playback speed that remains while people read a caption. */
 const READING = 0.6;
 /** Time in which the speed grows to a new value, ms. */
 const SPEED_UP_MS = 400;
@@ -22,7 +22,7 @@ function questionTimeOf(stories: readonly Story[], question: Question | undefine
   const [story, ...others] = stories;
   if (question === undefined || story === undefined || others.length > 0) return Infinity;
   const repair = story.run.description.actions.find(({ action }) => action.kind === "heal");
-  // The run stops right before everything that happens at that time.
+  // The run pauses one microsecond before the repair.
   return repair === undefined ? Infinity : (repair.atUs - 1) / 1000;
 }
 
@@ -60,7 +60,7 @@ export class Playback {
     return this.#isWaitingForAnswer && !this.#isBehind ? this.#question : undefined;
   }
 
-  /** Under load there is always something to see, and too much to read. */
+  /** Whether the run has a workload, and therefore more events than people can read. */
   get #isCrowded(): boolean {
     const { load, sweep } = this.stories[0]?.run.description ?? { load: 0 };
     return load > 0 || sweep !== undefined;

@@ -4,7 +4,7 @@ import { Playback } from "./playback.ts";
 
 /** Initial length of the time line of a run without an end, ms. */
 const LINE_MS = 10_000;
-/** Keys and the buttons that they press. A presenter's remote control sends those of pages. */
+/** Keys and the buttons that they press. A presenter's remote control sends PageUp and PageDown. */
 const KEYS: Readonly<Record<string, string>> = {
   " ": "play",
   ArrowRight: "step",

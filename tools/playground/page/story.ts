@@ -8,7 +8,10 @@ import { messageText } from "./texts.ts";
 
 /** Largest number of sentences that are kept. */
 const TOLD_MAX = 200;
-/** Virtual time between two looks at the run, ms. It does not depend on the speed, so that the story is always the same. */
+/**
+ * Virtual time between two samples of the run, ms. It does not depend on the playback speed, so the story is always the
+ * same.
+ */
 export const LOOK_MS = 8;
 /** Virtual time between the beginning of a story and the first action, ms. */
 const LEAD_IN_MS = 50;
@@ -27,7 +30,7 @@ export class Story {
   readonly captions = new Captions();
   /** True when there is too much to read: under load, or in several networks at once. */
   isHurried = false;
-  /** Says whether somebody guessed the point, in front of it. */
+  /** Text before the example's lesson that says whether the viewer's answer was right. */
   verdict = "";
   #point: string | undefined;
   readonly #narrator: Narrator;
@@ -99,7 +102,7 @@ export class Story {
     this.captions.show(this.#told.findLast(({ isKey }) => isKey));
   }
 
-  /** Shows the point again. */
+  /** Shows the example's lesson again. */
   conclude(): void {
     const point = this.#told.findLast(({ isPoint }) => isPoint);
     if (point !== undefined) this.captions.show(point);
@@ -110,7 +113,7 @@ export class Story {
   }
 
   #add(sentence: Sentence): void {
-    // Several nodes may say the same. The first sentence makes the point.
+    // Several nodes may produce the same sentence. Only the first counts as the example's lesson.
     const isPoint =
       this.#point !== undefined && sentence.text.includes(this.#point) && !this.#told.some((each) => each.isPoint);
     const caption = { ...sentence, atMs: this.run.nowMs, isPoint };

@@ -14,7 +14,7 @@ export interface Situation {
   readonly title: string;
   /** Two sentences about the run. */
   readonly text: string;
-  /** Part of the sentence that states the lesson of the example. Time stands still while they read it. */
+  /** Part of the sentence that states the example's lesson. The run pauses while people read that sentence. */
   readonly point: string;
   /** Time at which the story begins, if not right before the first action, ms. */
   readonly beginMs?: number;

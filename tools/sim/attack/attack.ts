@@ -19,14 +19,14 @@ import { executionUs } from "./transactionMoves.ts";
 import { GuaranteeWatch } from "./watch.ts";
 
 export interface Attack {
-  /** Decides about latencies, clocks and clients. */
+  /** Seed of the latencies, clocks and clients. */
   readonly seed: number;
   readonly program: Program;
   /** Virtual time for which the program runs, ms. */
   readonly durationMs: number;
 }
 
-/** The worst that an attack has achieved. */
+/** The worst value of each guaranteed figure during an attack. */
 export interface Figures {
   /** Longest time until a transaction of an honest client was irreversible, ms. */
   readonly inclusionMs: number;

@@ -1,4 +1,4 @@
-/** A Byzantine node that attacks: what its moves work with. Its replica is correct, and keeps it informed of the chain. */
+/** A Byzantine node and the tools of its attack moves. Its replica is correct, and keeps it informed of the chain. */
 import type { Block } from "../../../chain/block/block.ts";
 import type { Header } from "../../../chain/block/header.ts";
 import { type Base, type Content, forge } from "../byzantine/forgery.ts";
@@ -36,8 +36,8 @@ export interface Turn {
 /** One thing that an attacker can do. */
 export interface Move {
   /**
-   * "nothing": a follower can do it, too. "key": it needs a producer's key. "turn": it makes blocks, and the replica of an
-   * attacker with such a move makes none.
+   * The move's requirement. "nothing": a follower can make it. "key": a producer's key. "turn": the lead; such a move
+   * makes the blocks in place of the attacker's replica.
    */
   readonly needs: "nothing" | "key" | "turn";
   /** True: the move is made once, and lasts until the attack ends. */
@@ -84,7 +84,7 @@ export class Attacker {
     return this.toolkit.others.filter((index) => (audience >> Math.min(3, bitOf(index))) % 2 === 1);
   }
 
-  /** Takes from the budget. @returns false when too little is left */
+  /** Deducts blocks or transactions from the attacker's budget. @returns false when too little is left */
   affords(what: "blocks" | "transactions", count: number, bytesEach = 0): boolean {
     if (this.#left[what] < count || this.#left.bytes < count * bytesEach) return false;
     this.#left[what] -= count;
@@ -101,7 +101,7 @@ export class Attacker {
     return forge(this.toolkit, parent, { view, time, ...fields }, { ...content, ...opening });
   }
 
-  /** Shows a block, and builds on it from now on. */
+  /** Sends a block, and makes it the parent of the turn's next block. */
   extend(turn: Turn, top: Base, audience: readonly number[]): void {
     turn.below.push(turn.top);
     turn.top = top;
@@ -109,7 +109,7 @@ export class Attacker {
     this.show(top.block, audience);
   }
 
-  /** @param requested true: sends it as the answer to a request */
+  /** @param requested whether the block is sent as the response to a request */
   show(block: Block, audience: readonly number[], requested = false): void {
     for (const to of audience) this.node.say(to, "chain", this.toolkit.blockFrame(block, requested));
   }

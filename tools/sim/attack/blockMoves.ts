@@ -110,9 +110,9 @@ export const BLOCK_MOVES = {
     attacker.show(attacker.child(turn, turn.hidden, aheadMs, { closing: true }).block, audience);
   }),
   bury: burying(0),
-  /** The blocks at the bottom are more than a link takes at once. */
+  /** Like `bury`, but the lowest blocks exceed what a link carries at once. */
   buryDeep: burying(10),
-  /** Shows the blocks of its turn, except for this many at the bottom. The receivers hold the others as orphans. */
+  /** Sends the turn's blocks except for the lowest `amount`, so the receivers hold them as orphans. */
   reveal: inTurn([1, 2, 3], (attacker, { below, top, view }, hidden, audience) => {
     const own = [...below, top].filter(({ block }) => block.header.view === view).slice(hidden);
     if (attacker.affords("blocks", own.length)) for (const { block } of own) attacker.show(block, audience);
@@ -122,17 +122,17 @@ export const BLOCK_MOVES = {
     turn.top = turn.below.splice(-count)[0] ?? turn.top;
     turn.hidden = undefined;
   }),
-  /** Prepares its newest block. With the amount 1 it votes to commit it, too. */
+  /** Sends a prepare vote for the attacker's newest block, and with the amount 1 also a commit vote. */
   vote: inTurn([0, 1], (attacker, { top: { block } }, commits, audience) => {
     const phases = commits === 1 ? [false, true] : [false];
     const votes = phases.map((commit) => attacker.toolkit.vote(commit, { ...block.header, id: block.id }));
     attacker.tell(attacker.toolkit.votes(votes), audience);
   }),
-  /** Makes the others ask for this many blocks in one place, and sends them. */
+  /** Makes the other nodes request `amount` sibling blocks, and sends these blocks. */
   bait: repeated([1, 10, 150], (attacker, turn, audience, index) =>
     showOnRequest(attacker, attacker.child(turn, turn.top, FAR_AHEAD_MS + index, {}, junk(4_096)), audience),
   ),
-  /** Adds this many empty blocks, each of which it makes the others ask for. */
+  /** Adds `amount` empty blocks, and makes the other nodes request each of them. */
   requested: repeated([1, 30, 200], (attacker, turn, audience) => {
     attacker.extend(turn, attacker.child(turn, turn.top, 0), []);
     showOnRequest(attacker, turn.top, audience);

@@ -72,11 +72,11 @@ export const HABITS = {
     "nothing",
     payloads(({ kind }) => kind === "certificate"),
   ),
-  /** Keeps the transactions that were submitted to it for its own blocks. */
+  /** Forwards transactions late or never, so that they stay for the attacker's own blocks. */
   holdTransactions: holding("key", (_, lane) => lane === "bulk"),
   holdChain: holding("nothing", (_, lane) => lane === "chain"),
   holdAll: holding("nothing", () => true),
-  /** Says that all producers are next to it, and passes nothing on to them. */
+  /** Advertises the shortest route to every producer, and drops the messages that it attracts. */
   attract: {
     needs: "nothing",
     lasts: true,
@@ -84,7 +84,7 @@ export const HABITS = {
     make: ({ byzantine, node }) =>
       byzantine.add({ instead: (lane, parts) => (lane === "chain" ? [parts] : attract(node.key, parts)) }),
   },
-  /** Sets its clock wrong by this many ms. */
+  /** Shifts the attacker's clock by `amount` ms. */
   wrongClock: {
     needs: "key",
     lasts: true,

@@ -20,7 +20,7 @@ export function interpret(attacker: Attacker, program: readonly Step[]): void {
     MOVES[move].make(attacker, amount, attacker.nodesOf(audience));
   const waitsMs = steps.reduce((sum, { move, amount }) => sum + (move === "wait" ? amount : 0), 0);
 
-  /** Counts the beginnings, so that the waits of an earlier one come to nothing. */
+  /** Number of program restarts. A wait that began before the last restart is ignored. */
   let beginnings = 0;
   const goOn = (beginning: number, from: number): void => {
     if (beginning !== beginnings) return;

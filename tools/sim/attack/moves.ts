@@ -6,7 +6,7 @@ import { BLOCK_MOVES } from "./blockMoves.ts";
 import { HABITS } from "./habits.ts";
 import { TRANSACTION_MOVES } from "./transactionMoves.ts";
 
-/** Number of the question in a summary that requests a view [B11]. */
+/** Request id 0 marks a summary as a request to enter its view [B11]. */
 const VIEW_REQUEST = 0;
 
 function viewOf({ node }: Attacker): number {
@@ -30,7 +30,7 @@ function summarizing(
 const OTHER_MOVES = {
   /** Lets this many ms pass before the next move. */
   wait: { needs: "nothing", amounts: [10, 50, 200, 450, 700, 950, 1_200, 1_450, 3_000, 10_000], make: () => undefined },
-  /** Asks for the view that is this far above its own. */
+  /** Sends a view change for `amount` views above the attacker's view. */
   viewChange: {
     needs: "key",
     amounts: [0, 1, 1, 2, 4, 1_000_000],
@@ -40,8 +40,8 @@ const OTHER_MOVES = {
     },
   },
   /**
-   * Gives up its turn, with a true report, and goes on all the same. Those who hear it stop voting. They find evidence only
-   * if they also get its later votes.
+   * Sends an honest view change but goes on leading. Its receivers stop voting, and find evidence only if they also get
+   * the attacker's later votes.
    */
   resign: {
     needs: "turn",
@@ -55,19 +55,22 @@ const OTHER_MOVES = {
       attacker.tell(toolkit.signed({ kind: "viewChange", content }, highQcBytes), audience);
     },
   },
-  /** Says that it may vote only in the view that is this far above its own. */
+  /** Claims that the attacker may vote only from `amount` views above its current view. */
   viewRequest: summarizing([1, 3, 6], (attacker, ahead) => ({
     view: viewOf(attacker) + ahead,
     question: VIEW_REQUEST,
   })),
-  /** Says that it is this many views ahead. */
+  /** Claims a view that is `amount` views above the true one. */
   falseView: summarizing([1, 4, 1_000_000], (attacker, ahead) => ({ view: viewOf(attacker) + ahead })),
   falseHeight: summarizing([0, 1_000_000], (_, irreversibleHeight) => ({ irreversibleHeight })),
-  /** Tells a time that is off by this many ms. */
+  /** Reports a clock time that is off by `amount` ms. */
   falseTime: summarizing([-86_400_000, -3_000, 3_000, 86_400_000], ({ timeMs }, offsetMs) => ({
     clock: { clock: timeMs + offsetMs, time: timeMs + offsetMs },
   })),
-  /** Runs its key on a second node for this many ms. Each of the two is correct, and has links with half of the others. */
+  /**
+   * Runs the attacker's key on a second node for `amount` ms. Both nodes are correct, and each is linked with half of
+   * the others.
+   */
   twins: { needs: "key", amounts: [700, 3_000, 20_000], make: ({ node }, durationMs) => node.startSecond(durationMs) },
   breakLinks: {
     needs: "nothing",

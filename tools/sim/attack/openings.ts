@@ -29,7 +29,7 @@ export class Openings {
     this.#needed = Math.floor((2 * toolkit.producers.length) / 3);
   }
 
-  /** Learns from an input. @returns a turn that it allows, of a view above `lastView` */
+  /** Collects the votes and view changes in an input. @returns a turn above `lastView` that the attacker can open */
   heard(input: Input, lastView: number): Turn | undefined {
     if (input.kind !== "received" || input.lane !== "urgent") return undefined;
     const toolkit = this.#toolkit;

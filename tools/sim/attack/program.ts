@@ -34,7 +34,7 @@ export function drawProgram(dice: Dice): Program {
 
 function drawStep(dice: Dice, role: Role): Step {
   const possible = MOVE_NAMES.filter((name) => role !== "follower" || MOVES[name].needs === "nothing");
-  // Most strategies depend on when they act.
+  // Waits are drawn often, because most strategies depend on timing.
   if (dice.chance(0.25)) return varied(dice, "wait");
   const leading = possible.filter((name) => MOVES[name].needs === "turn");
   return varied(dice, dice.pick(leading.length > 0 && dice.chance(0.2) ? leading : possible));

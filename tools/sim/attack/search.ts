@@ -26,7 +26,7 @@ export class Search {
   }
 
   /**
-   * Runs one more attack. It follows from this seed and those before it.
+   * Runs one more attack, which depends on this seed and all earlier seeds.
    * @param given the program to run instead of a drawn or mutated one
    */
   next(seed: number, run: (attack: Attack) => AttackResult, given?: Program): Tried {

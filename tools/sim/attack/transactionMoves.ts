@@ -66,20 +66,20 @@ function proposing(amounts: readonly number[], payload: Uint8Array): Move {
 }
 
 export const TRANSACTION_MOVES = {
-  /** Sends this many valid transactions. The most fill a mempool. */
+  /** Sends `amount` valid transactions. The largest amount fills a mempool. */
   send: forwarding([1, 1, 1, 20, 20, 2_000, 110_000], (attacker, count) => transactionsOf(attacker, count, SMALL)),
-  /** Sends this many transactions of a megabyte. The most fill a mempool. */
+  /** Sends `amount` transactions of a megabyte. The largest amount fills a mempool. */
   sendLarge: forwarding([1, 1, 8, 70], (attacker, count) =>
     transactionsOf(attacker, count, payloadOfSize(LARGE_BYTES)),
   ),
   sendSlow: forwarding([20, 1_000], slowTransactions),
   sendRefused: forwarding([1, 200], (attacker, count) => transactionsOf(attacker, count, REFUSED)),
-  /** Sends a transaction that expires in this many ms. The most are beyond the limit of the chain. */
+  /** Sends a transaction that expires in `amount` ms. The largest amounts exceed the chain's limit. */
   sendExpiring: forwarding([-2_000, 0, 15, 40, 500, 60_500, 61_000, 61_010, 65_000], (attacker, lifeMs) =>
     transactionsOf(attacker, 1, SMALL, lifeMs),
   ),
-  /** Puts this many transactions of its own into a block. */
+  /** Puts `amount` transactions of the attacker into a block. */
   propose: proposing([1, 100], SMALL),
-  /** Puts this many slow transactions into a block. Its own node executes them in no time. */
+  /** Puts `amount` slow transactions into a block. The attacker's node executes them in no time. */
   proposeSlow: proposing([100, 400, 2_000], SLOW),
 } satisfies Record<string, Move>;

@@ -64,7 +64,7 @@ export function forge(
   return { block: made.value, frontier: merkle.append(parent.frontier, merkle.leafHash(hexBytes(made.value.id))) };
 }
 
-/** Makes a bait for a block: a child that fits nowhere, and makes its receiver ask for the block. */
+/** Forges an invalid child of a block, which makes its receiver request that block. */
 export function baitFor(toolkit: ByzantineToolkit, wanted: Base): Block {
   return forge(toolkit, wanted, { historyRoot: "0".repeat(64) }).block;
 }

@@ -95,7 +95,7 @@ export class ByzantineFollower implements HostileNode {
 }
 
 /**
- * Attracts messages and drops them: says that all producers are next to this node, and passes nothing on to them.
+ * Acts as a black hole: advertises the shortest route to every producer, and relays nothing.
  * @param self key of the Byzantine node
  * @returns the frames to send in place of this one
  */

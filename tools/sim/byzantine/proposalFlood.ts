@@ -15,7 +15,9 @@ import type { SimulatedNode } from "../world/simulatedNode.ts";
 
 /** Interval of the proposals, ms. Large ones then take more bytes than a link allows. */
 const FLOOD_EVERY_MS = 400;
-/** Share of a Byzantine producer's frames that are forged. Each costs it the attention of a link. */
+/**
+ * Share of a Byzantine producer's gossip frames that are forged. After each, the receiver ignores the link for a while.
+ */
 const FORGED_SHARE = 0.02;
 
 export class ProposalFlood {

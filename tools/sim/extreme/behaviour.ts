@@ -41,7 +41,7 @@ class ExtremeMember implements Behaviour {
   #ledView = -1;
   /** Height from which the blocks of the member's replica in each view are kept from others. */
   readonly #replacedFrom = new Map<number, number>();
-  /** Ids of the extreme blocks that are kept from the replica. */
+  /** Ids of the extreme blocks that the member's own replica must not receive. */
   readonly #unheard = new Set<string>();
 
   constructor(toolkit: ByzantineToolkit) {

@@ -10,14 +10,14 @@ import type { Shape } from "../../../consensus/replica/gossip/jsonShape.ts";
 import type { Dice } from "../world/dice.ts";
 import { drawExtremeBytes, drawExtremeText } from "./payloads.ts";
 
-/** Most other fields of an extreme message are plausible, or its receiver would drop it at the first check. */
+/** Supplies plausible field values. An extreme message needs them, or its receiver drops it at the first check. */
 export interface FieldSource {
   readonly dice: Dice;
   /** Size of the longest bytes and texts that are drawn. */
   readonly maxBytes: number;
   /** Distances from a plausible number at which a rule changes its answer, such as the limits in force. */
   readonly distances: readonly number[];
-  /** Keys and ids that mean something to the receiver. */
+  /** Keys and block ids that the receiver knows. */
   readonly hashes: readonly string[];
   /** Returns a plausible value for a field, by its name; undefined if none is known. */
   suggest(message: string, field: string): unknown;

@@ -44,7 +44,7 @@ interface Frame {
   readonly lane: Lane;
   readonly parts: Parts;
 }
-/** @param content of a true message of that kind, which is the plausible value */
+/** @param content the content of a real message of this kind, used as the plausible value */
 type DrawFrame = (source: MemberSource, to: number, content?: unknown) => Frame;
 type DrawBytes = (source: MemberSource, content?: unknown) => Uint8Array;
 
@@ -60,7 +60,7 @@ function streamed(draw: DrawBytes): DrawFrame {
   return (source, _, content) => ({ lane: "chain", parts: [draw(source, content)] });
 }
 
-/** Some envelopes are extreme, too, some go to a third node, and some take the other lane. */
+/** Wraps drawn bytes in an envelope. Some envelopes are extreme too, go to a third node, or take the other lane. */
 function enveloped(lane: Lane, draw: DrawBytes, broadcast = false): DrawFrame {
   return (source, to, content) => {
     const { dice, toolkit } = source;

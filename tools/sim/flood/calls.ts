@@ -13,10 +13,10 @@ import { createWorkApplication, RECEIPT } from "./application.ts";
 export interface PlannedCall extends CallTerms {
   readonly key: string;
   readonly steps: number;
-  /** Steps that it takes, if they are not those that it names. */
+  /** Steps that the call really takes, if they differ from the declared `steps`. */
   readonly takes?: number;
   readonly afterMs?: number;
-  /** Copies of itself that it schedules. The first has its key. */
+  /** Number of copies of itself that the call schedules. The first copy has the same key. */
   readonly copies?: number;
   readonly fails?: boolean;
 }
@@ -53,7 +53,7 @@ export function drawOrder(dice: Dice, member: number): CallOrder {
   return { schedule: Array.from({ length: 3 }, drawCall), cancel: drawKey(), retry: drawKey() };
 }
 
-/** A refusal fails nothing, so that a flood takes all the room that it can get. */
+/** Schedules a call and ignores a refusal, so that a flood takes all the room that it can get. */
 export function schedulePlanned(scheduler: Scheduler | undefined, time: number, call: PlannedCall): void {
   scheduler?.schedule(call.key, time + (call.afterMs ?? 0), JSON.stringify(call), call);
 }

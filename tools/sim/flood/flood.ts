@@ -28,10 +28,10 @@ interface Figures {
   /** Transactions a second of the honest members, before the flood and during it. */
   calmRate?: number;
   rate?: number;
-  /** Longest time until one of them was irreversible, ms. */
+  /** Longest time until an honest member's transaction was irreversible, ms. */
   longestMs?: number;
   removalMs?: number;
-  /** Longest time for which one of their calls was overdue, ms. */
+  /** Longest time for which an honest member's scheduled call was overdue, ms. */
   callDelayMs?: number;
 }
 

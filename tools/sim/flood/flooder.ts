@@ -24,7 +24,7 @@ const BATCH_MS = 250;
 const LARGE_BYTES = 200_000;
 /** Transactions in a batch, for the kinds whose cost is not in their steps. */
 const BATCH_COUNTS: Partial<Record<FloodPlan["kind"], number>> = { large: 1, badlySigned: 50, proposals: 4, calls: 1 };
-/** The flooder signs as any author in this range. */
+/** Range of the author numbers with which the flooder signs. */
 const AUTHORS = [100, 120] as const;
 
 export class Flooder {
@@ -50,7 +50,8 @@ export class Flooder {
     this.#flood();
     if (plan.turns === "honest" && !plan.withholdsVotes && plan.ways.every((way) => way === "submitted")) return;
     const attacker = new Attacker(simulation, node);
-    // A fast machine takes more submissions. Otherwise it would only help the others.
+    // Instant execution lets the flooder accept more submissions. In other floods it would only help the honest
+    // members.
     node.executesAtOnce = plan.ways.includes("submitted");
     for (const follower of this.#followers) simulation.corrupt(follower);
     if (plan.withholdsVotes)

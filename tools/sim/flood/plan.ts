@@ -24,12 +24,12 @@ export interface FloodPlan {
   readonly seed: number;
   /** Longest latency of a link, ms. */
   readonly latencyMs: number;
-  /** Each honest member keeps so many transactions under way, of so many operations each. */
+  /** Number of transactions that each honest member keeps in flight, and of operations in each transaction. */
   readonly load: { readonly underWay: number; readonly operations: number };
   readonly kind: (typeof KINDS)[number];
   /** Cost of one transaction of the flood, unless its kind is cheap to execute. */
   readonly work: Work;
-  /** The calls that it schedules, if that is its kind. */
+  /** The calls that a flood of the kind "calls" schedules. */
   readonly calls: readonly PlannedCall[];
   readonly ways: readonly (typeof WAYS)[number][];
   readonly turns: (typeof TURNS)[number];

@@ -14,7 +14,7 @@ const BEAT_MS = 200;
 const BEATS_MAX = 60;
 /** Steps of the transactions in a slow block. The last one takes as long as the rules allow. */
 const SLOW_BLOCKS = [[CALL_STEPS_MAX / 4], [CALL_STEPS_MAX], [BLOCK_STEPS_MAX - 1, CALL_STEPS_MAX]];
-/** Beats at which late blocks begin: just before the voters' limits. */
+/** Numbers of block intervals after which late blocks begin: just before the voters' timeouts. */
 const LATE_BEATS = [3, 6, 7, 9, 13];
 
 export function wasteTurns(attacker: Attacker, how: Exclude<FloodPlan["turns"], "honest">, onTurn: () => void): void {

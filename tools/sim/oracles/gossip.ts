@@ -22,10 +22,12 @@ import type { TransactionOracle } from "./transactions.ts";
 /** A proposal of an honest operator. */
 export interface Opened {
   readonly id: string;
-  /** The name that it gives every producer, by which it is known in the chain. */
+  /** The name that the proposal gives every producer. It identifies the proposal in the chain. */
   readonly tag: string;
   readonly expiresAt: number;
-  /** True if its last approval goes only to a node that has stored a withdrawal, which leaves too few approvals. */
+  /**
+   * True if the proposal's last approval goes only to a node that has stored a withdrawal, so too few approvals remain.
+   */
   readonly isWithdrawn: boolean;
 }
 
@@ -65,7 +67,9 @@ export class GossipOracle implements Listener {
     }
   }
 
-  /** Checks a board that is to replace the stored one. Honest operators never open more proposals than they have places. */
+  /**
+   * Checks that storing a new list of proposals evicts no honest proposal. Honest operators stay within their quota.
+   */
   #storing(node: SimulatedNode, board: Board): void {
     const ids = new Set(board.map(({ id }) => id));
     const position = positionAt(node);

@@ -12,7 +12,7 @@ export class HistoryOracle {
   readonly #genesis: Block;
   readonly #verify: (claim: SignatureClaim) => boolean;
   readonly #receipts = new Map<number, Uint8Array>();
-  /** The frontier below each height, as far as it was needed. */
+  /** The Merkle frontier of the block ids below each height, computed on demand. */
   readonly #frontiers: Frontier[] = [EMPTY_FRONTIER];
 
   constructor(genesis: Block, verify: (claim: SignatureClaim) => boolean) {

@@ -16,7 +16,7 @@ import type { ProducerSets } from "../../../chain/producers/producerSets.ts";
 import { SHARE_RULES } from "../../../chain/versions.ts";
 import { RuleBroken } from "../violation.ts";
 
-/** A call of a call can be put off until this time after its block, ms. */
+/** A call that another scheduled call has scheduled may be delayed until this long after its block, ms. */
 const PAUSE_MS = 1_000;
 /** Number of failed calls up to which the chain forgets none. */
 const FAILURES_KEPT = 10_000;
@@ -31,14 +31,14 @@ interface Call {
   readonly key: string;
   readonly payload: string;
   readonly party: string;
-  /** Undefined if the model cannot know whether it has priority. */
+  /** Undefined if the model cannot know whether the call has priority. */
   readonly kind: CallTerms["kind"];
-  /** The earliest and the latest time for which the chain may have scheduled it. */
+  /** The earliest and the latest time for which the chain may have scheduled the call. */
   readonly at: number;
   readonly latestAt: number;
-  /** The time that the application has named. */
+  /** The time that the application has requested for the call. */
   readonly plannedAt: number;
-  /** The end of its nonce, hex. */
+  /** The end of the call's nonce, hex: height, index and ordinal at which the call was scheduled. */
   readonly origin: string;
 }
 
@@ -48,7 +48,7 @@ interface Caller {
   readonly index: number;
   readonly time: number;
   readonly author?: string | undefined;
-  /** The party of all its calls, unless it was submitted. */
+  /** The party of all calls that the caller schedules. Undefined for a submitted transaction. */
   readonly party: string | undefined;
 }
 
@@ -109,7 +109,7 @@ export class ScheduleOracle {
     this.#hadCaps ||= findCaps(sets).size > 0;
     if (this.#migration !== undefined)
       this.#apply(this.#migration.actions, { ...this.#migration, height, index: MIGRATION_INDEX, party: CHAIN_PARTY });
-    // A carrier must be empty [E1].
+    // A carrier block must be empty [E1], so it may pass a due deadline.
     if (transactions.count === 0 && sets.successor === undefined) this.#assertNoDeadlineDue(time);
     for (let index = 0; index < transactions.count; index++) {
       const decoded = decodeTransaction(elementAt(transactions, index));
@@ -138,7 +138,7 @@ export class ScheduleOracle {
       compare("a failed call stays until its key is used", this.#failed, listFailedCalls(state, Infinity));
   }
 
-  /** Removes the call that a transaction is; undefined if it was submitted. */
+  /** Removes and returns the scheduled call that a transaction executes. Undefined for a submitted transaction. */
   #take(transaction: Transaction, time: number): Call | undefined {
     const at = scheduledTimeOf(transaction);
     if (at === undefined) return undefined;
@@ -182,7 +182,7 @@ export class ScheduleOracle {
     }
   }
 
-  /** The call that an action adds. */
+  /** Returns the call that an action schedules or retries. */
   #findWanted(action: Action, { party, author }: Caller): Omit<Call, "latestAt" | "origin"> | undefined {
     if (action.does === "schedule") {
       const kind = (this.#hasKinds ? action.kind : undefined) ?? (party === undefined ? "deadline" : undefined);

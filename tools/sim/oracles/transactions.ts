@@ -17,7 +17,7 @@ export class TransactionOracle {
   readonly #dead = new Map<string, { readonly node: number; readonly status: string }>();
   #acknowledged = 0;
   #calls = 0;
-  /** Whether the application schedules calls, although the run has no tested one. */
+  /** Whether scheduled calls may occur although the run tests no user's application. */
   allowsCalls = false;
 
   get acknowledged(): number {

@@ -53,7 +53,7 @@ interface Message {
   readonly label: string;
   readonly target: number;
   readonly isRoutine: boolean;
-  /** The receiver counts it, also when no effect shows that. */
+  /** True if the receiver counts the message towards a quorum, even when no effect shows that. */
   readonly isCounted: boolean;
   receivedUs: number | undefined;
   changedNothing: boolean;

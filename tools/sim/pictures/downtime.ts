@@ -15,7 +15,7 @@ import { Simulation } from "../simulation.ts";
 /** One set of trials. */
 export interface TrialPlan {
   readonly engine: "raft" | "bft";
-  /** Range of the election timeout, or twice the view timeout, ms. */
+  /** Range of the election timeout, ms. Under BFT both values are the view timeout. */
   readonly timeoutMs: readonly [low: number, high: number];
   /** True when links break with the crash, and the others take that as a hint. In the Raft paper they do not. */
   readonly hint: boolean;
@@ -103,7 +103,7 @@ function waitFor(network: Simulation, sinceMs: number, holds: () => boolean): nu
 }
 
 function crashLeader(network: Simulation, hint: boolean): Trial {
-  // In the paper a leader sends all heartbeats, and here one that has just made a block.
+  // A transaction comes first, because a leader sends heartbeats at the paper's rate only after a recent block.
   network.workload.submitNew(network.node(0), 1);
   settle(network);
   const old = network.leader();
@@ -136,7 +136,7 @@ function crashBftLeader(network: Simulation, hint: boolean): Trial {
   return { downMs, uncommittedMs, views };
 }
 
-// Results as figures.
+// Statistics of the trials.
 
 /** @param downMs times without a leader, ascending, at least one */
 function figuresOf(downMs: readonly number[]) {
@@ -160,7 +160,7 @@ function cellOf(downMs: readonly number[]): string {
   return `${medianMs}, ${meanMs}, ${p99Ms}, ${worstMs}${up}`;
 }
 
-/** A picture with its table, which are written together. */
+/** A plot and its table, which are generated together. */
 interface Figure {
   readonly file: string;
   readonly title: string;

@@ -20,7 +20,7 @@ const CHANGE_MS = 60_000;
 /** Time in which lists reach all producers, also after a restart. */
 const SPREAD_MS = 6_000;
 
-/** Throws RuleBroken. @returns the steps that it has drawn */
+/** Runs one drawn sequence of a member's decisions. Throws RuleBroken. @returns the names of the steps */
 export function drawFollowerDecisions(seed: number, engine: EngineName): string[] {
   const dice = new Dice(seed);
   const followers = FOLLOWERS.length + SPARES.length;

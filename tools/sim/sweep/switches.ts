@@ -9,7 +9,7 @@ export interface Draft {
   /** True for the runs that resemble the chain of `cairn found` with a hostile member. */
   readonly isConsortium: boolean;
   readonly isMesh: boolean;
-  /** Only the switches with `needsNodes` know these numbers. */
+  /** Numbers of nodes. They are set only while the switches with `needsNodes` are drawn. */
   readonly producers?: number;
   readonly byzantine?: number;
   /** The switches that the user has given, and those that were drawn before this one. */
@@ -17,16 +17,16 @@ export interface Draft {
 }
 
 interface Switch {
-  /** Name of the flag and in the playground's address, if it differs from that of the row. */
+  /** Name of the switch as a flag and in the playground's address. Default: the key of its row. */
   readonly flag?: string;
   readonly description: string;
   /** Returns the share of such runs in which the switch is on, unless the user gives it. */
   readonly share: (draft: Draft) => number;
   /** Says whether the switch can be on, even if the user gives it. */
   readonly isPossible?: (draft: Draft) => boolean;
-  /** First version of the rules that allows it. */
+  /** First version of the rules that allows the switch. */
   readonly rules?: number;
-  /** True if it is drawn after the numbers of nodes, which depend on the other switches. */
+  /** True if the switch is drawn after the numbers of nodes, which depend on the other switches. */
   readonly needsNodes?: boolean;
 }
 
@@ -62,7 +62,7 @@ const TABLE = {
     share: ({ on }) => ((on["prunes"] ?? on["snapshots"]) === false ? 0 : 0.15),
   },
   snapshots: { description: "nodes make snapshots", share: () => 0.4 },
-  // Such a run takes several times as much CPU time as another.
+  // A run with a long fault takes several times the usual CPU time, so it is rare.
   long: { description: "at the end one fault lasts from ten minutes to a day", share: () => 0.03 },
   prunes: {
     flag: "pruning",

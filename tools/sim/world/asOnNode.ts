@@ -40,7 +40,7 @@ export function asOnNode(application: Defined, { trusted = false }: RunOptions):
   return sandboxed;
 }
 
-/** Applications in the founder's room, by those that {@link asOnNode} gives. */
+/** The copies that `cairn found` would run, keyed by the result of {@link asOnNode}. */
 const founders = new WeakMap<Application, Application>();
 
 /** Returns the application as `cairn found` runs it for a value that does not fit into the genesis. */
@@ -71,7 +71,7 @@ function warnOfNode({ name }: Application): void {
   );
 }
 
-/** Gives undefined if the module does not export the application. */
+/** Loads the application's module as isolated code. Returns undefined if the module does not export the application. */
 function loadIsolatedCopy(
   { name, version }: Defined,
   { file, line }: Site,

@@ -9,7 +9,7 @@ import type { FaultProfile } from "../profile.ts";
 /** Time that an exact clock shows at virtual time 0, milliseconds since the epoch. */
 export const START_TIME_MS = 1_700_000_000_000;
 
-/** Largest difference between a clock that counts as right and the true time, ms. */
+/** Largest error of a clock that counts as accurate, ms. */
 const TOLERABLE_MS = 100;
 const REMEMBERED_MS = 15_000;
 
@@ -99,9 +99,9 @@ export class NodeClock {
   }
 }
 
-/** Largest error of a clock that is wrong for good: a day, ms. */
+/** Largest error of a permanently wrong clock: a day, ms. */
 const OFF_MAX_MS = 24 * 3_600_000;
-/** Largest drift of a clock that is wrong for good, ms a second. */
+/** Largest drift of a permanently wrong clock, ms a second. */
 const DRIFT_MAX = 500;
 const JUMPS_EVERY_MS = 5_000;
 

@@ -30,7 +30,7 @@ const JOIN_BLOCKS = [2, 40] as const;
 /** Size of a part. It is small, so that snapshots of short runs have many parts. */
 const PART_BYTES = 500;
 
-/** @param dice the generator of the run */
+/** Draws the faults, workload, settings and storage of a run, with the run's main generator. */
 export function drawWorld(options: SimulationOptions, dice: Dice): DrawnWorld {
   const { seed, producers, followers = 0, byzantine = 0, tested } = options;
   const { disputes = false, heavy = false, prunes = false, scarce = false } = options;

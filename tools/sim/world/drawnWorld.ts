@@ -38,7 +38,7 @@ export interface DrawnWorld {
   readonly backsUp: boolean;
   /** Returns what differs between the nodes. A scenario may change it before a node starts again. */
   readonly nodeAt: (index: number) => DrawnNode;
-  /** Generators of their own for later draws, so that all other draws of a seed stay the same. */
+  /** Separate random streams for later draws, so that all other draws of a seed stay the same. */
   readonly snapshotDice: Dice;
   readonly workloadDice: Dice;
   readonly pruningDice: Dice;

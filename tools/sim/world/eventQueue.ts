@@ -2,7 +2,7 @@
 
 /** A process that owns events. Its events are dropped when it crashes, and delayed while it is paused. */
 export interface Owner {
-  /** Counts starts and crashes. Events of an earlier life are recognised by it. */
+  /** Incarnation number, raised by each start and crash. Events of an earlier incarnation are dropped. */
   readonly life: number;
   /** Virtual time until which the process is paused, microseconds. */
   readonly pausedUntil: number;

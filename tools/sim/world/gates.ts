@@ -41,7 +41,7 @@ export class Gates implements LinkGuard {
     this.#world = world;
   }
 
-  /** Throws for a node that has never started. */
+  /** Returns a node's admission gate. Throws for a node that has never started. */
   of(index: number): MemberGate {
     const gate = this.#gates.get(index);
     if (gate === undefined) throw new Error(`node ${index} has never started`);
@@ -71,7 +71,7 @@ export class Gates implements LinkGuard {
     if (this.#world.nodes[index]?.isUp) this.of(index).decide(decisions);
   }
 
-  /** Gives both files of a node to another node, which is down and stands for the next key in that directory. */
+  /** Moves a node's admission lists and decisions to the stopped node that stands for its next key. */
   handOver(from: number, to: number): void {
     this.#kept.set(to, this.#kept.get(from) ?? []);
     this.restore(to, this.saved(from));

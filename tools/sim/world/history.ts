@@ -7,7 +7,7 @@ import type { ChainDisk, StateDisk } from "./disk.ts";
 interface HistoryHost {
   readonly disk: ChainDisk;
   readonly stateDisk: StateDisk;
-  /** Undefined: all. */
+  /** Number of blocks that the node retains. Undefined: all. */
   readonly keepBlocks: number | undefined;
   readonly areReadsFailing: () => boolean;
   /** Calls `run` when the disk has written, unless the process crashes before. */

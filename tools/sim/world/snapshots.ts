@@ -32,7 +32,7 @@ interface Kept {
   proof: Uint8Array | undefined;
 }
 
-/** A snapshot from which the node will start, as far as it has arrived. */
+/** A snapshot that the node is downloading in order to start from it. */
 interface Joined {
   readonly proof: Uint8Array;
   readonly hashes: Uint8Array;

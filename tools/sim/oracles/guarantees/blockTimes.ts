@@ -5,7 +5,7 @@ import type { ChainLimits } from "../../../../chain/genesis.ts";
 import { BLOCK_TIME_OFF_MS } from "../../../../consensus/bft/guarantees.ts";
 import { RuleBroken } from "../../violation.ts";
 
-/** Times that the right clocks among the producers show, ms. Undefined while nobody can know which clocks are right. */
+/** Times of the producers' accurate clocks, ms. Undefined while nobody can know which clocks are accurate. */
 type Clocks = readonly number[] | undefined;
 
 const RULE = `the time of a committed block is within ${BLOCK_TIME_OFF_MS} ms of the honest producers' clocks`;
@@ -22,11 +22,14 @@ export function assertTimeAtCommit(block: Block, clocks: readonly number[], node
 }
 
 /**
- * Checks blocks amid faults, which can delay a commit for any time. So a block must not be late when the first honest node
- * takes it, and not early when it commits.
+ * Checks block times amid faults, which can delay a commit for any time. A block must not be dated too early when the
+ * first honest node accepts it, nor too late when it commits.
  */
 export class BlockTimeOracle {
-  /** Time of the slowest right clock when the first honest node took a block that is not committed yet, by id, ms. */
+  /**
+   * For each uncommitted block id, the time of the slowest accurate clock when the first honest node accepted the
+   * block, ms.
+   */
   readonly #takenAt = new Map<string, number>();
   readonly #findLimits: (block: Block) => Pick<ChainLimits, "clockToleranceMs">;
 
@@ -46,7 +49,7 @@ export class BlockTimeOracle {
     const fastest = Math.max(...clocks);
     // Wrong clocks may have taken the chain ahead earlier, and its time never goes back.
     const aheadMs = parent.header.time > fastest ? 0 : block.header.time - fastest;
-    // The figure applies to the default tolerance.
+    // The guaranteed bound assumes the default clock tolerance, and grows with a larger one.
     const extraMs = Math.max(0, this.#findLimits(block).clockToleranceMs - GENESIS_DEFAULTS.clockToleranceMs);
     assertNear(block, takenAt - block.header.time - extraMs, aheadMs - extraMs, node);
   }

@@ -11,12 +11,12 @@ import { readBftRecord } from "../wire.ts";
 
 const RULE = "when the Byzantine nodes have gone, every honest node syncs and votes as before";
 
-/** Longest time until all nodes are sound, ms. */
+/** Longest time until all honest nodes sync and vote again, ms. */
 const SOUND_MS = 30_000;
 /** Interval of the transactions that give the producers something to vote for, ms. */
 const WRITE_EVERY_MS = 1_000;
 
-/** Checks a step of an honest node in a network without faults. */
+/** Checks that an honest node's step closes no link to another honest node. The network has no faults. */
 export function assertLinksKept(simulation: Simulation, node: SimulatedNode, effects: readonly Effect[]): void {
   for (const effect of effects) {
     if (effect.kind !== "disconnect") continue;

@@ -6,7 +6,7 @@ import { type Block, blockBytes } from "../../../../chain/block/block.ts";
 import { UNCERTIFIED_BLOCKS_MAX, UNCERTIFIED_BYTES_MAX } from "../../../../consensus/bft/guarantees.ts";
 import { RuleBroken } from "../../violation.ts";
 
-/** An amount of blocks. */
+/** The count and total size of some blocks. */
 export interface Held {
   readonly blocks: number;
   readonly bytes: number;
@@ -31,8 +31,8 @@ export class ResourceOracle {
   }
 
   /**
-   * Checks the blocks that a node holds in one place.
-   * @returns those without a certificate, of all producers and views together
+   * Checks a node's blocks in memory or on disk against the quota.
+   * @returns the count and size of all uncertified blocks
    */
   held(node: number, where: "in memory" | "on disk", blocks: Iterable<Block>): Held {
     const turns = new Map<string, { blocks: number; bytes: number; largest: number }>();
