@@ -2,10 +2,10 @@
  * The random numbers of a run. All come from one seeded generator, so a seed gives the same run everywhere. The
  * generator is split into independent streams: one more draw in one place changes nothing elsewhere.
  */
-import { type Random, seededRandom } from "../../../base/random.ts";
+import { type Random as RandomSource, seededRandom } from "../../../base/random.ts";
 
-export class Dice implements Random {
-  readonly #random: Random;
+export class Dice implements RandomSource {
+  readonly #random: RandomSource;
 
   constructor(seed: number) {
     this.#random = seededRandom(seed);
