@@ -60,7 +60,7 @@ Examples:
   cairn bench --application accounts --inflight 256
   cairn bench --json > report.json`;
 
-/** @returns the exit status */
+/** Runs `cairn bench`. @returns the exit status */
 export async function run(argv: readonly string[]): Promise<number> {
   const other = Object.hasOwn(OTHERS, argv[0] ?? "") ? OTHERS[argv[0] ?? ""] : undefined;
   return await (other === undefined ? runRates(argv, HELP) : other.run(argv.slice(1)));

@@ -68,7 +68,7 @@ async function start(network: NetworkProcesses): Promise<Start> {
   return { writesAfterMs, processorMs: (1_000 * used) / network.nodes.length };
 }
 
-/** @returns what each node has used in the time of the measurement */
+/** Lets the nodes rest, and then measures each node's CPU time and memory while it is idle. */
 async function rested(network: NetworkProcesses, restSeconds: number, seconds: number): Promise<Usage[]> {
   await sleep(1_000 * restSeconds);
   const before = network.nodes.map(usageOf);

@@ -308,7 +308,7 @@ class Source {
     };
   }
 
-  /** @returns a function that stops the load */
+  /** Starts the load on the bulk lane. @returns a function that stops the load */
   #startBulk(peer: PeerKey): () => void {
     const { bulk } = this.#mode;
     if (bulk === "none") return () => {};

@@ -10,7 +10,7 @@ export function readDirectory(dir: string, flags: Parameters<typeof readNodeDire
   return read.value;
 }
 
-/** Resolves when the node serves. It stops at SIGTERM, and ends with the process that started it. */
+/** Starts a node, and resolves when it serves. The node stops at SIGTERM, or when the parent process ends. */
 export async function serveNode({ dir, config, genesis, key }: NodeDirectory): Promise<void> {
   const log = makeLogger({ ...config.log, level: "warn" });
   const onFatal = (error: Error): never => {

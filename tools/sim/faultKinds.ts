@@ -299,7 +299,7 @@ function drawCrash(run: FaultTarget, dice: Dice) {
     silent: dice.chance(crash.silent),
     midStep: dice.chance(crash.midStep),
     aloneMs: dice.chance(crash.afterIsolation) ? dice.between(1, 1_500) : 0,
-    // A producer without its vote record takes no turns.
+    // The relentless attacker keeps its disk, because a producer without its vote record gets no turns.
     damage: node === run.relentless ? "none" : drawDamage(node, run.profile, dice),
   }));
 }

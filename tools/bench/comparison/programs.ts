@@ -53,7 +53,7 @@ export class ServerProcess {
   #child: ChildProcess | undefined;
   #stderr = "";
 
-  /** @param env variables besides those of this process */
+  /** @param env environment variables to add to those of this process */
   constructor(program: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {
     this.#program = program;
     this.#args = args;

@@ -27,7 +27,7 @@ interface Options {
   readonly report: (what: string, figures: Figures) => void;
 }
 
-/** Returns the time since its start, and the CPU time of the commands since then and of a node. */
+/** Returns the elapsed time, and the CPU time of the commands that ran meanwhile plus that of a node. */
 type Stopwatch = (node?: NodeProcess) => Figures;
 
 /** A day of the large chain has about this many blocks. */

@@ -101,7 +101,7 @@ export class Narrator {
     ];
   }
 
-  /** Tells which nodes get blocks long after these were committed. */
+  /** Narrates which nodes receive blocks long after their commit. */
   #tellMissed(before: NetworkState, after: NetworkState): Sentence[] {
     const lateMs = MISSED_DELAYS * this.#run.description.latencyMs;
     return after.view.nodes.flatMap(({ name, index, isUp, head }) => {
@@ -148,7 +148,7 @@ function tellActions(actions: readonly Action[], before: NetworkState): Sentence
   });
 }
 
-/** Tells which nodes crashed or came back without an action of a person. */
+/** Narrates the crashes and restarts that no user action has caused. */
 function tellCrashes(before: NetworkState, after: NetworkState): Sentence[] {
   return after.view.nodes.flatMap(({ name, index, isUp }) => {
     if (before.view.nodes[index]?.isUp === isUp) return [];
@@ -222,7 +222,7 @@ function tellSets(before: NetworkState, after: NetworkState): Sentence[] {
   return [key(text)];
 }
 
-/** Says what another protocol means for its producers. */
+/** Describes how many faults the producers tolerate after a change of the engine. */
 function engineText({ view: { engines: before } }: NetworkState, { view: { sets, engines } }: NetworkState): string {
   const [engine] = engines;
   if (engine === undefined || engine === before[0]) return "";
@@ -259,7 +259,7 @@ function tellBlock(block: BlockView, after: NetworkState): Sentence {
   );
 }
 
-/** Tells which nodes replaced blocks of their chain. */
+/** Narrates which nodes have replaced blocks of their chain. */
 function tellLost(before: NetworkState, after: NetworkState): Sentence[] {
   const lowest = after.view.blocks[0]?.height ?? 0;
   return after.view.nodes.flatMap((node) => {
@@ -290,7 +290,7 @@ function lostText(node: NodeView, lost: readonly BlockView[], before: NetworkSta
   return `${name} discards its ${blocks} ${blocksText(lost, after)}${since}. ${why}${isWaiting ? ` ${waiting} for a new block.` : ""}`;
 }
 
-/** Tells which nodes can prove that a producer is Byzantine. */
+/** Narrates which nodes can prove that a producer is Byzantine. */
 function tellAccused(before: NetworkState, after: NetworkState): Sentence[] {
   const accusers = after.view.nodes.filter(({ accuses }) => accuses.length > 0);
   const count = before.view.nodes.filter(({ accuses }) => accuses.length > 0).length;
@@ -307,7 +307,7 @@ function tellAccused(before: NetworkState, after: NetworkState): Sentence[] {
       ];
 }
 
-/** Tells that somebody tries to replace an old block with the keys of former producers. */
+/** Narrates an attempt to replace an old block with the keys of former producers. */
 function tellFormer(after: NetworkState): Sentence[] {
   const isTold = after.view.events.some(({ text }) => text.includes(LOGGED.formerProducersBlock));
   const byzantineNodes = after.view.nodes.filter(({ isByzantine }) => isByzantine).map(({ index }) => index);

@@ -20,7 +20,7 @@ const STONE = { width: 46, height: 16, gap: 2 } as const;
 const PLATE = { width: 50, height: 28 } as const;
 /** Largest number of messages that a cut link shows in one direction. */
 const HELD_SHOWN = 3;
-/** With more messages than these, only the first message of each sender and kind has a text. */
+/** Number of messages above which only the first message of each sender and kind gets a label. */
 const WORDS_MAX = 12;
 
 interface NodeMark {

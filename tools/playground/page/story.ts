@@ -56,7 +56,7 @@ export class Story {
   get state(): NetworkState {
     return this.#narrator.state;
   }
-  /** Whether a message is on its way that a person wants to follow. */
+  /** Whether a message other than routine traffic is in flight. */
   get isBusy(): boolean {
     const { messages, nowMs } = this.state.view;
     return messages.some((message) => message.arrivesMs >= nowMs && messageText(message) !== undefined);

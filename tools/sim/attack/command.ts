@@ -31,7 +31,7 @@ function programIn(faults: string): Program | undefined {
   return read.value;
 }
 
-/** @returns the exit status: 0 when all guarantees held, 1 when one was broken */
+/** Runs the attacks of `cairn sim`. @returns the exit status: 0 when all guarantees held, 1 when one was broken */
 export function runAttacks(flags: AttackFlags, printLine: (line: string) => void): number {
   const { firstSeed, seeds, durationMs, json, trace } = flags;
   const program = programIn(flags.faults);

@@ -1,4 +1,4 @@
-/** Moves that last: they hide or delay what the attacker's replica sends to the audience. */
+/** Attack moves that last until the attack ends. Most drop or delay frames of the attacker's replica. */
 import { concatBytes } from "../../../base/bytes.ts";
 import type { Header } from "../../../chain/block/header.ts";
 import { decodeSyncMessage, type Payload } from "../../../consensus/messages.ts";

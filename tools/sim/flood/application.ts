@@ -32,7 +32,7 @@ export function encodeWork({ check, execute, bytes = OFFSET.end, failsIn }: Work
 
 export function createWorkApplication(): Application {
   let steps = 0;
-  /** @returns whether the phase succeeds */
+  /** Charges the steps of a payload's check or execution. @returns whether that phase succeeds */
   const run = (phase: "check" | "execute", payload: Uint8Array, stepsMax = Infinity): boolean => {
     const needed = new DataView(payload.buffer, payload.byteOffset).getUint32(OFFSET[phase]);
     steps += Math.min(needed, stepsMax);

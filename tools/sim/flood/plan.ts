@@ -5,7 +5,7 @@ import { Dice } from "../world/dice.ts";
 import { countWork, type Work } from "./application.ts";
 import { CALL_KINDS, type PlannedCall } from "./calls.ts";
 
-/** Name of these runs in `--faults`. */
+/** The value of `--faults` that selects flood runs. */
 export const FLOOD = "flood";
 
 const KINDS = ["heavy", "large", "failing", "refused", "expiring", "badlySigned", "proposals", "calls"] as const;

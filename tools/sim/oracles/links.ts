@@ -92,7 +92,7 @@ export class StreamOracle {
   }
 }
 
-/** A node with its routes. */
+/** The parts of a node that the check for routing loops reads. */
 interface Router {
   readonly index: number;
   readonly key: string;

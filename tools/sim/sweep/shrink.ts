@@ -8,7 +8,7 @@ import { type FaultProfile, NO_FAULTS } from "../profile.ts";
 import { type RunOptions, runSimulation, type SimulationResult } from "../run.ts";
 import { concernsOnly, type Fault, type ScheduledFault } from "../schedule.ts";
 
-/** A run with all its faults written down. */
+/** A run with an explicit fault schedule, in place of drawn faults. */
 export interface ExplicitRun extends Omit<SweepRun, "faults"> {
   readonly profile: FaultProfile;
   readonly schedule: readonly ScheduledFault[];

@@ -20,7 +20,7 @@ interface Switch {
   /** Name of the switch as a flag and in the playground's address. Default: the key of its row. */
   readonly flag?: string;
   readonly description: string;
-  /** Returns the share of such runs in which the switch is on, unless the user gives it. */
+  /** Returns the probability that the switch is on in a run, unless the user sets the switch. */
   readonly share: (draft: Draft) => number;
   /** Says whether the switch can be on, even if the user gives it. */
   readonly isPossible?: (draft: Draft) => boolean;

@@ -27,7 +27,7 @@ const SNAPSHOTS_EVERY_MS = [500, 4_000] as const;
 
 /** Range of the number of missing blocks from which nodes prefer a snapshot. */
 const JOIN_BLOCKS = [2, 40] as const;
-/** Size of a part. It is small, so that snapshots of short runs have many parts. */
+/** Size of a snapshot's part. It is small, so that snapshots of short runs have many parts. */
 const PART_BYTES = 500;
 
 /** Draws the faults, workload, settings and storage of a run, with the run's main generator. */

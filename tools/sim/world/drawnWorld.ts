@@ -36,7 +36,7 @@ export interface DrawnWorld {
   readonly partBytes: number;
   /** True when nodes keep backups. Copies take time, so they are made only where they are needed. */
   readonly backsUp: boolean;
-  /** Returns what differs between the nodes. A scenario may change it before a node starts again. */
+  /** Returns the settings of one node. A scenario may change them before the node restarts. */
   readonly nodeAt: (index: number) => DrawnNode;
   /** Separate random streams for later draws, so that all other draws of a seed stay the same. */
   readonly snapshotDice: Dice;

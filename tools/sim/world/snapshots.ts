@@ -186,7 +186,6 @@ function anchorOf(height: number, chain: ChainDisk, expiryAheadMs: number): Snap
   };
 }
 
-/** Reads a snapshot from its parts. */
 export function readSnapshot(parts: readonly Uint8Array[]): {
   readonly anchor: SnapshotAnchor;
   readonly entries: readonly SnapshotEntry[];
