@@ -159,7 +159,7 @@ export class Measurements {
       await this.#awaitServing(node);
       report(`${row}, until the node serves`, stopwatch(node));
       const isWhole = await awaitProgress(async () => {
-        const { firstReceiptHeight = 0 } = await node.status();
+        const { firstReceiptHeight } = await node.status();
         return firstReceiptHeight > 1 ? firstReceiptHeight : hasFirstReceipts(node);
       });
       report(`${row}, until it has all history`, isWhole ? stopwatch(node) : {});
