@@ -3,9 +3,34 @@ import type { MutationSpec } from "./runner.ts";
 
 const CONSENT = ["test/node/code/consent.test.ts"];
 const RESULTS = ["test/e2e/applications/changedResults.test.ts"];
+const PRELOADER = ["test/node/code/codePreloader.test.ts"];
 const FETCHED = ["test/e2e/applications/fetchedCode.test.ts"];
 
 export const CODE: readonly MutationSpec[] = [
+  {
+    tag: "U5",
+    name: "trusted code is preloaded",
+    file: "src/node/code/codePreloader.ts",
+    find: "if (file.isIsolated) ",
+    replace: "",
+    tests: PRELOADER,
+  },
+  {
+    tag: "U5",
+    name: "a reopened proposal makes nodes load its code again",
+    file: "src/node/code/codePreloader.ts",
+    find: "if (this.#worker !== undefined) return;",
+    replace: "if (this.#worker !== undefined) return; if (expected.length === 0) this.#attempted = [];",
+    tests: PRELOADER,
+  },
+  {
+    tag: "U5",
+    name: "one producer makes all nodes load its code",
+    file: "consensus/replica/gossip/openProposals.ts",
+    find: "approvedBy.length > missing",
+    replace: "approvedBy.length > 0",
+    tests: ["test/consensus/replica/gossip/openProposals.test.ts"],
+  },
   {
     tag: "U5",
     name: "a producer votes with later code",

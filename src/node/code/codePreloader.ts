@@ -1,33 +1,37 @@
 /**
- * Loads isolated code before it comes into force. That takes a second or more, for which writes would wait at the upgrade's
- * block. No result depends on it.
+ * Loads isolated code before it comes into force. Loading takes a second or more, for which writes would otherwise wait at the
+ * upgrade's block. No result depends on preloading, so its failures are ignored: the block that needs the code reports them.
  */
 import { Worker } from "node:worker_threads";
-import { type IsolatedCode, restoreMachine } from "../../application/isolation/loadMachine.ts";
+import { restoreMachine } from "../../application/isolation/loadMachine.ts";
 import type { Packed } from "../../application/loading/packedFile.ts";
 
 const WORKER = new URL(import.meta.url.endsWith(".ts") ? "./imageWorker.ts" : "./imageWorker.js", import.meta.url);
+/** Maximum number of remembered attempts. Each one takes the approvals of several producers. */
+const ATTEMPTS_MAX = 256;
+const SYSTEM = { Worker, restoreMachine };
 
 export class CodePreloader {
-  /** Hashes of the proposed code that has had its one attempt. */
+  /** Hashes of the code that has had its one attempt. They outlast proposals, which one producer can withdraw and reopen. */
   #attempted: string[] = [];
   #worker: Worker | undefined;
+  readonly #system: typeof SYSTEM;
+
+  constructor(system = SYSTEM) {
+    this.#system = system;
+  }
 
   /**
    * Begins to load the next expected file, unless one is loading.
-   * @param proposed hashes of all proposed code @param expected those that are likely to come into force
+   * @param expected hashes of the proposed code that is likely to come into force
    */
-  update(
-    proposed: readonly string[],
-    expected: readonly string[],
-    findFile: (code: string) => Packed | undefined,
-  ): void {
-    this.#attempted = this.#attempted.filter((code) => proposed.includes(code));
+  update(expected: readonly string[], findFile: (code: string) => Packed | undefined): void {
+    if (this.#worker !== undefined) return;
     for (const code of expected) {
-      const file = this.#worker !== undefined || this.#attempted.includes(code) ? undefined : findFile(code);
+      const file = this.#attempted.includes(code) ? undefined : findFile(code);
       if (file === undefined) continue;
-      this.#attempted.push(code);
-      if (file.isIsolated && !restoreMachine(code)) this.#startWorker(file);
+      this.#attempted = [...this.#attempted, code].slice(-ATTEMPTS_MAX);
+      if (file.isIsolated) return ignoreErrors(() => this.#preload(file));
     }
   }
 
@@ -35,14 +39,21 @@ export class CodePreloader {
     await this.#worker?.terminate();
   }
 
-  #startWorker({ name, version, code, entry, modules }: Packed): void {
-    const workerData: IsolatedCode = { name, version, code, entry, modules };
-    this.#worker = new Worker(WORKER, { workerData, execArgv: [] });
-    // The block that needs the code meets the same failure, and reports it.
+  #preload(file: Packed): void {
+    if (this.#system.restoreMachine(file.code)) return;
+    this.#worker = new this.#system.Worker(WORKER, { workerData: file, execArgv: [] });
     this.#worker.on("error", () => undefined);
     this.#worker.on("exit", (status) => {
       this.#worker = undefined;
-      if (status === 0) restoreMachine(code);
+      if (status === 0) ignoreErrors(() => this.#system.restoreMachine(file.code));
     });
+  }
+}
+
+function ignoreErrors(run: () => unknown): void {
+  try {
+    run();
+  } catch {
+    // The system may have no room for another thread or machine. The code in force needs neither.
   }
 }

@@ -216,7 +216,7 @@ export class NodeCode implements CodeStore {
     if (this.#installed === undefined) return;
     this.refresh();
     this.#installed.checkNext();
-    this.#preloader.update(this.#host.proposed(), this.#host.expected(), (code) => this.#installed?.runnable(code));
+    this.#preloader.update(this.#host.expected(), (code) => (this.has(code) ? this.file(code) : undefined));
     if (this.#awaited === undefined || this.#isResuming) return;
     if (!this.mayRun(this.#awaited) && !(this.#awaitsAnyFile && this.#installed.current().ok))
       return this.#tell(this.#awaited);

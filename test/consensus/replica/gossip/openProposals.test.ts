@@ -151,6 +151,19 @@ class Line {
 const all = (seen: string): string[] => KEYS.map(() => seen);
 
 describe("Open proposals", () => {
+  it("Code is expected only while its proposal is open and has more approvals than its proposer's", () => {
+    const [line, code] = [new Line(), "cd".repeat(32)];
+    const proposal = { ...REMOVAL, code };
+    const signed = opened(CHAIN_ID, proposal, { openedAt: 0, expiresAt: HOUR_MS }, A);
+    const approve = (key: NodeKey) =>
+      withApprovals(signed, approved({ chainId: CHAIN_ID, proposal, approvals: [] }, key).approvals);
+    const expected = [approve(A), approve(B), withWithdrawal(CHAIN_ID, signed, A)].map((each) => {
+      line.publish(0, each);
+      return line.nodes[0].listExpectedCodes();
+    });
+    expect(expected).toEqual([[], [code], []]);
+  });
+
   it("Approvals from both ends add up everywhere, and are repeated ever more rarely", () => {
     const line = new Line();
     line.publish(0, approvedBy(open(), A));
