@@ -20,7 +20,7 @@ export class AuditLog {
   /** Id of the head in {@link headFile}. */
   #keptId: string | undefined;
 
-  /** Makes the directory. Throws the system's error. */
+  /** Creates the audit directory. Throws a system error. */
   constructor(dir: string) {
     this.#dir = dir;
     this.headFile = join(dir, "head.json");
@@ -28,12 +28,12 @@ export class AuditLog {
     makeDirectory(dir);
   }
 
-  /** @param head that {@link headFile} proves */
+  /** Records which head {@link headFile} already proves, so that it is not written again. */
   begin(head: LightHead | undefined): void {
     this.#keptId = head?.id;
   }
 
-  /** Renames {@link headFile}, which is of another chain. @returns the new name. Throws the system's error */
+  /** Renames a {@link headFile} that belongs to another chain. Throws a system error. @returns the new path */
   setAside(chainId: string): string {
     const file = join(this.#dir, `head-${chainId}.json`);
     renameSync(this.headFile, file);

@@ -1,6 +1,6 @@
 /**
- * Compares a chain that continues another one with the audit of that one. Operators decide to continue a chain, and the new
- * genesis says so. But the new chain has to contain what was proven of the old one.
+ * Compares a continued chain with the audit of its predecessor. Operators decide to continue a chain, and the new
+ * genesis says so. But the new chain has to contain the blocks that the audit has proven.
  */
 import { fromBase64Url } from "../../base/base64url.ts";
 import { sha256Hex } from "../../base/hash.ts";
@@ -13,11 +13,16 @@ export interface EarlierChain {
   /** The head that the audit has proven. */
   readonly height: number;
   readonly id: string;
-  /** `dropped`: the new chain begins below that head. `forked`: it begins with another block of that height. */
+  /**
+   * `dropped`: the new chain begins below the audited head. `forked`: it begins with another block of the same height.
+   */
   readonly verdict: "contained" | "dropped" | "forked";
 }
 
-/** Undefined unless the genesis continues the chain of the kept head. @param kept the content of an audit's head.json */
+/**
+ * Compares a genesis with an audited head; undefined unless it continues that chain.
+ * @param kept the content of head.json
+ */
 export function earlierChainOf(genesis: unknown, kept: unknown): EarlierChain | undefined {
   const parsed = parseGenesis(genesis);
   const { continues } = parsed.ok ? parsed.value : {};

@@ -5,7 +5,7 @@ import type { AuditLog } from "./auditLog.ts";
 /** Findings that an operator has to look into. */
 export const WRONG: ReadonlySet<NodeReport["verdict"]> = new Set(["lying", "wentBack", "forked"]);
 
-/** `nothing`: no node proved anything. */
+/** The outcome of an audit round. Its kind is `nothing` if no node has proven a head. */
 export type Round =
   | { readonly kind: "report"; readonly report: SyncReport }
   | {
@@ -15,7 +15,7 @@ export type Round =
       readonly reports: readonly NodeReport[];
     };
 
-/** @param log keeps the proven head */
+/** Syncs the light client once, and saves the proven head in the log. */
 export async function syncOnce(
   light: LightClient,
   log?: AuditLog,

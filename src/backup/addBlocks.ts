@@ -19,7 +19,10 @@ export async function requireSameEnd(run: Run): Promise<void> {
   if (found !== undefined) requireSameBlock(run, end.height, end.id, found);
 }
 
-/** Copies the new blocks, and those in the gaps of the backup. @param snapshot the one that this run has fetched */
+/**
+ * Copies the new blocks, and those in the gaps of the backup.
+ * @param snapshot the snapshot that this run has fetched
+ */
 export async function addBlocks(
   run: Run,
   snapshot: { readonly entry: Entry; readonly deleted: DeletedIds } | undefined,
@@ -63,7 +66,7 @@ export async function addBlocks(
   }
 }
 
-/** @returns the height of the first block that was not copied */
+/** Copies a range of blocks into new parts. @returns the height of the first block that was not copied */
 async function copyRange(run: Run, start: Start, range: HeightRange): Promise<number> {
   const { source, manifest, added } = run;
   const before = readIntactPage(run, manifest.parts.findLast(({ height }) => height < range.from)?.height ?? 0);
@@ -88,7 +91,7 @@ async function copyRange(run: Run, start: Start, range: HeightRange): Promise<nu
   return last.height + 1;
 }
 
-/** Rewrites the parts up to a height whose missing receipts the node has. */
+/** Adds missing receipts from the node to the parts up to height `end`. */
 export async function addReceipts(run: Run, end: number): Promise<void> {
   const gaps = await run.source.gaps();
   for (const part of run.manifest.parts) {

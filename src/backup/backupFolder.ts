@@ -36,7 +36,7 @@ const entrySchema = z.strictObject({
   height: count,
   id: hash,
   time: count,
-  /** Height of the newest certificate in the file; 0: there is none. */
+  /** Height of the newest certificate in the file; 0 if there is none. */
   certifiedHeight: count,
 });
 
@@ -106,7 +106,7 @@ export interface Backup {
   readonly folder: string;
   readonly manifest: Manifest;
   readonly genesis: GenesisFile;
-  /** Present if the manifest was made from the other files. Then nothing shows that the last part is among them. */
+  /** Set if the manifest was rebuilt from the other files. The newest part may then be missing unnoticed. */
   readonly damage?: BackupError;
 }
 
@@ -132,7 +132,7 @@ export class ManifestDamaged extends BackupError {
   }
 }
 
-/** Throws BackupError, or the system's error. */
+/** Reads and validates the manifest of a backup. Throws BackupError or a system error. */
 export function readManifest(folder: string): Manifest {
   const file = join(folder, MANIFEST_FILE);
   let value: unknown;
@@ -153,7 +153,7 @@ export function readManifest(folder: string): Manifest {
   throw new ManifestDamaged(file, `${path}: ${message}`);
 }
 
-/** Throws the system's error. */
+/** Replaces the manifest atomically. Throws a system error. */
 export function writeManifest(folder: string, manifest: Manifest): void {
   writeWhole(join(folder, MANIFEST_FILE), jsonFileText(manifest, MANIFEST_MAX_BYTES));
 }
@@ -256,7 +256,7 @@ export async function* readEntry(folder: string, entry: Entry): AsyncGenerator<U
   if (digest.digest("hex") !== entry.sha256) throw damaged(file, "its checksum is wrong");
 }
 
-/** Rejects with the system's error. */
+/** Computes the size and checksum of a file. Rejects with a system error. */
 export async function measureFile(file: string): Promise<Pick<Entry, "bytes" | "sha256">> {
   const digest = createHash("sha256");
   for await (const chunk of readChunks(file)) digest.update(chunk);

@@ -29,14 +29,16 @@ const UNSIGNED = "the producers of this chain have not signed it";
 
 interface CheckedSnapshot {
   readonly entry: Entry;
-  /** The history before its first block. */
+  /** The history tree below the first block of the snapshot. */
   readonly deleted: DeletedIds;
   readonly producerSets: readonly StoredSets[];
   /** Hashes of the code that the chain has named after its genesis. */
   readonly code: ReadonlySet<string>;
 }
 
-/** Fetches the node's signed snapshot if it is better than the backup's. Without it the run goes on, and notes the problem. */
+/**
+ * Fetches the node's signed snapshot if it is newer than the backup's. A failure is recorded, and the run continues.
+ */
 export async function fetchSnapshot(run: Run): Promise<CheckedSnapshot | undefined> {
   const { source, folder, manifest } = run;
   const held = listSnapshots(manifest).findLast(({ file }) => !run.damaged.has(file));
@@ -67,7 +69,7 @@ export async function fetchSnapshot(run: Run): Promise<CheckedSnapshot | undefin
   }
 }
 
-/** Lists a fetched snapshot, once the blocks up to it are copied. */
+/** Adds a fetched snapshot to the manifest, once the blocks up to its height are copied. */
 export function adoptSnapshot(run: Run, { entry, code }: CheckedSnapshot): void {
   const { source, manifest, folder } = run;
   if ((endOf(manifest)?.height ?? 0) < entry.height) return;

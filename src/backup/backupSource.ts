@@ -26,7 +26,7 @@ import { findRange, type HeightRange, listGaps } from "../../chain/history/heigh
 import { openChain, readNodeGenesis } from "../inspect/openChain.ts";
 import type { Source } from "../inspect/source/source.ts";
 
-/** The node can prune and fetch old blocks during a backup, so its gaps can change. */
+/** The node from which a backup reads. It can prune and backfill meanwhile, so its gaps can change. */
 export interface BackupSource extends Pick<Source, "gaps" | "code" | "close"> {
   /** The directory or URL, for messages. */
   readonly name: string;
@@ -40,7 +40,7 @@ export interface BackupSource extends Pick<Source, "gaps" | "code" | "close"> {
   readonly isRunning?: boolean;
   /** True if the node is about to get older blocks. A backfill that has stalled does not count. */
   readonly isBackfilling: boolean;
-  /** Absent if the node holds no private documents. */
+  /** The node's private documents; absent if it holds none. */
   readonly documents?: DocumentSource;
   readonly evidence: Manifest["evidence"];
   /** Height of the newest snapshot that producers have signed; 0 if there is none. */

@@ -1,4 +1,4 @@
-/** Tells which block a certificate is of, without knowing its producers or its engine. */
+/** Matches certificates with their blocks, without knowing the producers or the engine. */
 import { sha256Hex } from "../../base/hash.ts";
 import type { ReadBlock } from "../inspect/exportChain.ts";
 import { findCertifiedHeader } from "../inspect/replay/chainVerifier.ts";

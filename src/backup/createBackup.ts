@@ -134,7 +134,7 @@ async function updateBackup(run: Run, isSalvaged: boolean): Promise<Created> {
   return { ...run, reread, missingCode, documents };
 }
 
-/** @param end height of the newest block before this run */
+/** Reports damaged snapshots, and a node that is behind the backup. @param end the backup's height before this run */
 function noteShortfalls({ source, folder, manifest, added, damaged, problems }: Run, end: number): void {
   const { name, irreversibleHeight } = source;
   for (const { file } of listSnapshots(manifest).filter((entry) => damaged.has(entry.file))) {
@@ -149,7 +149,10 @@ function noteShortfalls({ source, folder, manifest, added, damaged, problems }: 
   }
 }
 
-/** @param end height up to which earlier runs have reported the gaps; undefined: no manifest tells of such runs */
+/**
+ * Reports missing blocks.
+ * @param end height up to which earlier runs have reported them; undefined if that is unknown
+ */
 function noteGaps({ source: { name, isBackfilling }, folder, manifest, problems }: Run, end: number | undefined): void {
   const lacking = listGaps(endOf(manifest)?.height ?? 1, listRanges(manifest));
   if (isBackfilling && lacking.length > 0) {

@@ -23,10 +23,10 @@ import { SIZES } from "./run.ts";
 
 /** A restore copies a history of up to this size itself, in about a second. */
 const SMALL_HISTORY = { blocks: 4_000, bytes: 4 * 1024 * 1024 };
-/** Time without progress after which a running node is not waited for, and time between two looks, ms. */
+/** Time without progress after which the wait for a running node ends, and the polling interval, ms. */
 const [STALL_MS, POLL_MS] = [20_000, 100];
 
-/** The heights from which on a node has every block and every receipt, and that of its newest irreversible block. */
+/** The lowest heights from which a node has all blocks and all receipts, and its irreversible height. */
 export interface Held {
   readonly firstHeight: number;
   readonly firstReceiptHeight: number;
@@ -109,7 +109,7 @@ function findWantedHeight(manifest: Backup["manifest"], dir: string): number {
   return Math.min(listRanges(manifest)[0]?.from ?? 1, listSegments(dir)[0]?.from ?? Infinity);
 }
 
-/** Throws StorageError, also for the directory of another chain. */
+/** Reads which blocks and receipts a node stores. Throws StorageError, also for the directory of another chain. */
 export function readHeld(dir: string, { chainId }: GenesisFile): Held {
   const chain = ChainReader.open(dir, chainId);
   let state: StateReader | undefined;

@@ -26,8 +26,8 @@ import { readOldRecords, readPages } from "./readParts.ts";
 import { type PartContent, summarizeBlock } from "./writeParts.ts";
 
 /**
- * The backup as its files show it, up to the first damaged part. `isWhole`: no part is left out. Undefined if the manifest can
- * be read, or the folder has no backup. Rejects as {@link readManifest}.
+ * Rebuilds a manifest from the files, up to the first damaged part. `isWhole` is true if no part is left out. Returns
+ * undefined if the manifest can be read, or the folder has no backup. Rejects as {@link readManifest}.
  */
 export async function withoutManifest(folder: string): Promise<(Backup & { readonly isWhole: boolean }) | undefined> {
   const names = existsSync(`${folder}/.`) ? readdirSync(folder).sort() : [];
@@ -111,7 +111,7 @@ function choosePageFiles(sorted: readonly string[]): string[] {
   });
 }
 
-/** @param code gets the hashes of the code that the blocks name */
+/** Rebuilds the manifest entry of a part. @param code collects the code hashes that its blocks name */
 async function describePart(folder: string, file: string, code: Set<string>): Promise<Part | undefined> {
   let content: PartContent | undefined;
   for (const { entries } of readPages(join(folder, file)))

@@ -65,7 +65,7 @@ async function* readParts(
   }
 }
 
-/** Reads the pages of a file that reach a height, and checks their links and receipts by their hashes. */
+/** Reads the pages of a file from a height on, and verifies the hashes of their blocks and receipts. */
 export function* readPages(file: string, from = 1): Generator<OpenedPage, void, undefined> {
   try {
     for (const place of listPages(file)) {
@@ -89,7 +89,7 @@ export function findPart({ manifest }: Folder, at: number): Part | undefined {
   return manifest.parts.find(({ from, height }) => from <= at && at <= height);
 }
 
-/** Reads the page of a part that has a block. */
+/** Reads the page that contains the block at a height. */
 export function readPageAt(folder: string, part: Part, height: number): OpenedPage {
   const [page] = readPages(join(folder, part.file), height);
   if (page === undefined) throw wrongEnd(folder, part);

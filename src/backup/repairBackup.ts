@@ -1,4 +1,4 @@
-/** Writes the files of a backup again that are damaged, missing, or in an earlier format. */
+/** Rewrites backup files that are damaged, missing, or in an earlier format. */
 import { existsSync, rmSync } from "node:fs";
 import { join, relative } from "node:path";
 import { decodeBlock } from "../../chain/block/block.ts";

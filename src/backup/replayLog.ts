@@ -49,11 +49,11 @@ export interface Log {
   /** A block that the log must have. */
   readonly trusted: { readonly height: number; readonly id: string } | undefined;
   /**
-   * Whether a block that the log proves irreversible may be a spoiled copy. That is so in a backup, whose parts never change,
-   * and which may be all that is left. Default false.
+   * Whether an irreversible block may have a wrong producer signature. A backup allows that, because its parts never
+   * change, and may be the only copy. Default false.
    */
   readonly mayBeSpoiled?: boolean;
-  /** Default: {@link WAITING_MAX_BYTES}. */
+  /** Memory limit for blocks that wait for a certificate. The default is {@link WAITING_MAX_BYTES}. */
   readonly waitingMaxBytes?: number;
 }
 
@@ -71,14 +71,15 @@ export interface Replayed extends Counts {
   readonly signers: readonly { readonly key: string; readonly name: string }[];
 }
 
-/** Most bytes of blocks that wait in memory for a proof that they are irreversible. */
+/** Maximum bytes of blocks that wait in memory for a proof that they are irreversible. */
 const WAITING_MAX_BYTES = 32 * 1024 * 1024;
-/** Memory of a block besides its body, about. */
+/** Approximate memory of a block besides its body. */
 const BLOCK_OVERHEAD_BYTES = 2_048;
 
 /**
- * Rejects with FaultFound for the first thing that is wrong, with a StorageError, or with the error of the blocks.
- * @param dir gets the databases; it has a chain.db without blocks. Undefined: nothing is kept
+ * Verifies and replays a log. Rejects with FaultFound at the first fault, with a StorageError, or with an error of the
+ * block source.
+ * @param dir receives the databases, and must have a chain.db without blocks; if undefined, nothing is stored
  */
 export async function replayLog(
   log: Log,

@@ -36,7 +36,7 @@ export interface Plan {
   readonly last: Stage;
   /** Checks that the planning has made. */
   readonly checks: readonly Check[];
-  /** Damaged files, which the stages do without. */
+  /** Errors for the damaged files that the plan skips. */
   readonly damages: readonly BackupError[];
 }
 

@@ -10,17 +10,17 @@ import { type Connection, openWriter } from "../storage/connection.ts";
 import { asStorage } from "../storage/errors.ts";
 import { syncFile } from "../system/diskSync.ts";
 
-/** Bytes that are written in one transaction, about. */
+/** Approximate size of one database transaction. */
 const BATCH_BYTES = 8 * 1024 * 1024;
 
-/** All methods throw StorageError. */
+/** Writes replayed blocks into chain.db in batches. All methods throw StorageError. */
 export class RestoredChain {
   readonly #file: string;
   readonly #connection: Connection;
   readonly #tables: ChainTables;
   #bytes = 0;
 
-  /** @param dir has a chain.db without blocks */
+  /** @param dir a directory whose chain.db has no blocks */
   constructor(dir: string) {
     this.#file = chainFile(dir);
     this.#connection = asStorage(this.#file, "chain", () => openWriter(this.#file, CHAIN_WRITER));

@@ -22,11 +22,13 @@ import { extendFrontier } from "./readParts.ts";
 import type { Run } from "./run.ts";
 
 export type PartContent = Omit<Part, "file" | "bytes" | "sha256">;
-/** The history before some blocks. Block 1 names its own. */
+/**
+ * The frontier of the history tree below a range of blocks. With `genesis`, it is derived from the parent of block 1.
+ */
 export type Start = Frontier | "genesis";
 type Blocks = AsyncIterable<OpenedEntry> | Iterable<OpenedEntry>;
 
-/** The folder that gets parts, and the name of their origin. */
+/** The destination folder of new parts, and the name of their source. */
 export type Writer = Pick<Run, "folder" | "sizes" | "unlisted"> & { readonly source: { readonly name: string } };
 
 interface Written {
@@ -35,7 +37,7 @@ interface Written {
   readonly code: ReadonlySet<string>;
 }
 
-/** Rejects with a BackupError unless the blocks follow `start` and each other. */
+/** Writes blocks into new parts. Rejects with a BackupError unless the blocks follow `start` and each other. */
 export async function writeParts(run: Writer, start: Start, blocks: Blocks): Promise<Written> {
   const [parts, code] = [[] as Part[], new Set<string>()];
   const pages = cutPages(run, start, blocks);
@@ -85,7 +87,7 @@ export function writeTemporary<T>(file: string, write: (sink: Sink) => Promise<T
   return writeNewFile(file, write, { unfinished: `${file}.unfinished` });
 }
 
-/** Gives a whole file its final name. */
+/** Renames a complete temporary file durably. */
 export function publishFile({ folder, unlisted }: Writer, temporary: string, name: string): void {
   if (!existsSync(join(folder, name))) unlisted.push(name);
   renameSync(join(folder, temporary), join(folder, name));

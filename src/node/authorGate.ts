@@ -1,16 +1,16 @@
 /**
- * Lets submissions on towards the replica so that no author holds up another. Each author has a bounded number of transactions
- * in the signature checks, and rests after refusals, so that a retry loop takes little of the node's time. Authors are only
- * claimed here, and unsigned transactions count as one author's.
+ * Throttles submissions by author, so that no author holds up another. Each author has a bounded number of transactions
+ * in the signature checks, and a cooldown after refusals, so that a retry loop takes little of the node's time. Authors
+ * are not verified yet, and unsigned transactions count as one author's.
  */
 import { addCount } from "../../base/counts.ts";
 import { readAuthor } from "../../chain/block/transaction.ts";
 
-/** Transactions of an author between this gate and the replica at which its next submission waits. */
+/** Number of an author's transactions in flight to the replica at which its next submission waits. */
 export const PASSED_MAX = 500;
-/** Rest for refusals, ms: many times the CPU time that each of these costs. */
+/** Cooldown for each refused submission, transaction, byte and signature, ms. It is many times their CPU time. */
 const REST_MS = { submission: 5, transaction: 0.1, byte: 0.000_05, signature: 0.5 };
-/** Rest that is forgiven, so that occasional refusals delay nothing, and the shortest and longest rest, ms. */
+/** Cooldown that is waived, so that occasional refusals delay nothing, and the shortest and longest cooldown, ms. */
 const FORGIVEN_MS = 100;
 const REST_MIN_MS = 20;
 const REST_MAX_MS = 500;
@@ -27,7 +27,7 @@ export class AuthorGate {
   readonly #waitingAuthors = new Set<string>();
   readonly #passed = new Map<string, number>();
   readonly #resting = new Set<string>();
-  /** Time at which the refusals so far are paid for, ms. All authors share it, so that many keys gain nothing. */
+  /** Time at which the accumulated cooldown ends, ms. All authors share it, so that using many keys gains nothing. */
   #paidAt = 0;
   #timer: NodeJS.Timeout | undefined;
   #isScheduled = false;
@@ -48,7 +48,10 @@ export class AuthorGate {
     this.#passOrQueue({ counts, pass });
   }
 
-  /** Notes the transactions of a submission that found no room. @param wereChecked whether their signatures were checked */
+  /**
+   * Adds a cooldown for transactions that found the mempool full.
+   * @param wereChecked whether their signatures were checked
+   */
   onRefused(transactions: readonly Uint8Array[], wereChecked: boolean): void {
     const now = performance.now();
     const authors = transactions.map(readAuthor);
@@ -61,7 +64,7 @@ export class AuthorGate {
     this.#timer ??= setTimeout(() => this.#endRest(), this.#paidAt - now + REST_MIN_MS);
   }
 
-  /** Lets everything pass from now on. */
+  /** Releases all waiting submissions, and stops throttling. */
   stop(): void {
     this.#isStopped = true;
     clearTimeout(this.#timer);

@@ -10,7 +10,10 @@ import { readJsonValue } from "../system/textFile.ts";
 import { jsonFileText, writeWhole } from "../system/wholeFile.ts";
 
 export const DEV_CHAIN_NAME = "dev";
-/** Most blocks that one move or one replay spends on running calls at their own times. Calls may repeat every second. */
+/**
+ * Maximum number of blocks that one move or one replay spends on running calls at their own times. Calls may repeat
+ * every second.
+ */
 export const CALL_BLOCKS_MAX = 2_000;
 
 const CLOCK_FILE = "dev-clock.json";
@@ -19,7 +22,7 @@ const READ_EVERY_MS = 100;
 const DUE_WITHIN_MS = 5;
 
 const clockFileSchema = z.object({
-  /** The process of the node. */
+  /** Process id of the node. */
   pid: z.int().positive(),
   aheadMs: z.int().nonnegative(),
   /** `jumped`: the clock has arrived, but has not stopped at every call. */
@@ -27,7 +30,7 @@ const clockFileSchema = z.object({
 });
 type ClockFile = z.infer<typeof clockFileSchema>;
 
-/** @returns undefined if the file is missing or damaged */
+/** Reads the clock file; undefined if it is missing or damaged. */
 export function readClockFile(dir: string): ClockFile | undefined {
   try {
     return clockFileSchema.parse(readJsonValue(join(dir, CLOCK_FILE)));
@@ -50,7 +53,7 @@ export class DevClock {
   readonly #dir: string;
   readonly #findLedger: () => Ledger;
   readonly #onMoved: () => void;
-  /** The height at which the present move began. */
+  /** The head height at which the clock began to advance. */
   #firstHeight: number | undefined;
   #timer: NodeJS.Timeout | undefined;
 
@@ -60,7 +63,7 @@ export class DevClock {
     this.#onMoved = onMoved;
   }
 
-  /** Begins at the newest block, and moves on to the time of the last run. */
+  /** Starts the clock at the time of the newest block, and advances it to the offset of the previous run. */
   start(): void {
     this.aheadMs = Math.max(0, this.#findLedger().head.block.header.time - Date.now());
     const aheadMs = Math.max(this.aheadMs, readClockFile(this.#dir)?.aheadMs ?? 0);
@@ -82,7 +85,7 @@ export class DevClock {
     this.#onMoved();
   }
 
-  /** Goes on to the next scheduled call, once those before it have run. */
+  /** Advances the clock to the next scheduled call, once the earlier calls have run. */
   #advance(wanted: ClockFile): void {
     const { head, irreversible, blockBuilder, nextCallTime } = this.#findLedger();
     this.#firstHeight ??= head.height;

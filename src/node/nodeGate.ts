@@ -1,4 +1,7 @@
-/** The gate of a running node, with the two files from which it starts (docs/design/network.md, "Private chains"). */
+/**
+ * Admission control for the peer links of a running node, backed by two files (docs/design/network.md, "Private
+ * chains").
+ */
 import { statSync } from "node:fs";
 import { join } from "node:path";
 import type { SetsFrom } from "../../chain/producers/producerSets.ts";
@@ -31,13 +34,13 @@ export class NodeGate implements Gate {
   readonly #options: StartOptions;
   readonly #history: () => readonly SetsFrom[];
   #inFile: readonly OwnDecision[] = [];
-  /** The decisions in force by that file, and the file and the producer sets from which they follow. */
+  /** The decisions of `followers.json` that are in force, and the inputs from which they were computed. */
   #decisions: readonly Decision[] = [];
   #decidedFor: readonly [readonly OwnDecision[], readonly SetsFrom[]] | undefined;
   /** The version of `followers.json` that was read last, and why it could not be used. */
   #fileVersion: string | undefined;
   #fileFault: string | undefined;
-  /** Frames that the disk has not taken yet. */
+  /** Admission frames whose write has failed and is retried. */
   #unwritten: readonly Uint8Array[] | undefined;
 
   constructor(
@@ -76,7 +79,10 @@ export class NodeGate implements Gate {
     return this.#gate.connect(link);
   }
 
-  /** Follows the ledger. To be called after each step of the replica, before its messages are sent. */
+  /**
+   * Updates the admissions from the ledger. The node calls this after each step of the replica, before its messages are
+   * sent.
+   */
   look(): void {
     this.#decide();
     this.#gate.look();
@@ -156,7 +162,7 @@ export class NodeGate implements Gate {
   }
 }
 
-/** A text that changes when a file is written; undefined if there is no such file, or it cannot be looked at. */
+/** Returns a fingerprint that changes when a file is written; undefined if the file is missing or inaccessible. */
 function versionOf(file: string): string | undefined {
   try {
     const stats = statSync(file, { throwIfNoEntry: false });

@@ -33,14 +33,17 @@ export class UpgradeTrials {
   #running:
     { readonly application: string; readonly worker: Worker; readonly report: Promise<UpgradeReport> } | undefined;
 
-  /** @param bounds of a trial; by default the memory depends on the limit of the process */
+  /** By default, the memory limit of a trial depends on the limit of the process. */
   constructor({ maxMs = TRIAL_MAX_MS, memoryMb, roomBytes = memoryRoomBytes }: TrialBounds = {}) {
     this.#roomBytes = roomBytes;
     this.#maxMs = maxMs;
     this.#memoryMb = memoryMb;
   }
 
-  /** Undefined: another version is being tried. Never rejects. Two calls for the same version share a trial. */
+  /**
+   * Starts a trial, or joins the running trial of the same version. Returns undefined while another version is tried.
+   * Never rejects.
+   */
   run(task: UpgradeTask): Promise<UpgradeReport> | undefined {
     const application = `${task.tried.application} ${task.tried.rules} ${task.packed}`;
     if (this.#running === undefined) {

@@ -1,4 +1,4 @@
-/** Versions that a node tells others. */
+/** The versions that a node announces to its peers. */
 import { VERSION_MAX, type Versions } from "../../chain/versions.ts";
 import type { Init } from "../../net/link/types.ts";
 
@@ -26,7 +26,7 @@ export function featuresOf({ rules, application }: Versions): readonly string[] 
   return [`rules/${rules}`, `application/${application}`];
 }
 
-/** A node that names no versions has the first ones. */
+/** Parses the versions in a peer's features. A missing version counts as 1. */
 export function versionsOfFeatures(features: readonly string[]): Versions {
   const newest = (what: string): number => {
     const told = features.map((feature) => new RegExp(`^${what}/([1-9]\\d{0,6})$`).exec(feature)?.[1]);

@@ -1,6 +1,6 @@
 /**
- * Makes a segment of the archive from the databases that a snapshot is about to replace. The files get a second name,
- * which needs neither time nor space, and the node has a chain.db at every moment.
+ * Makes an archive segment from the databases that a snapshot is about to replace. The files are hard-linked, which
+ * needs neither time nor space, and the node has a chain.db at every moment.
  */
 import {
   chmodSync,
@@ -30,7 +30,8 @@ import { proofFile } from "../storage/storedSnapshot.ts";
 import { syncDirectory, syncFile } from "../system/diskSync.ts";
 
 /**
- * Can be repeated after a crash. The caller holds the lock, and has copied the vote record to the new chain.db.
+ * Archives the current databases, and can be repeated after a crash. The caller holds the lock, and has copied the vote
+ * record to the new chain.db.
  * @param hasOldState false if state.db is already that of the snapshot
  */
 export function archiveDatabases(dir: string, hasOldState: boolean): void {

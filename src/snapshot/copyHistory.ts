@@ -18,7 +18,8 @@ export interface CopiedHistory {
 }
 
 /**
- * Can be interrupted at any time, and repeated. The caller holds the directory's lock. Rejects with a StorageError.
+ * Backfills a stopped node, and can be interrupted and repeated. The caller holds the directory's lock. Rejects with a
+ * StorageError.
  * @param onProgress gets the lowest height so far
  * @param makesIndex whether a directory without index.db gets one
  */

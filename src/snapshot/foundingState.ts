@@ -23,7 +23,7 @@ const ANCHOR = {
   producerSets: [],
 };
 
-/** The methods throw SqliteError if the temporary directory is full. */
+/** A genesis state in a temporary database. Its methods throw SqliteError if the temporary directory is full. */
 export class FoundingState implements StateAccess {
   // SQLite deletes a database without a name however the process ends.
   readonly #connection = new Database("");
@@ -55,7 +55,7 @@ export class FoundingState implements StateAccess {
     this.#statement("DELETE FROM state WHERE key = ?").run(fromBinaryString(key));
   }
 
-  /** Writes the file, which appears whole or not at all. Throws the system's error. */
+  /** Writes `genesis.state` atomically. Throws a system error. */
   write(file: string, mode: number): StateFile {
     const unfinished = file + UNFINISHED_SUFFIX;
     try {

@@ -49,12 +49,11 @@ export class Joining {
   #work: Promise<void> = Promise.resolve();
   #thread: SnapshotThread | undefined;
   #isStopped = false;
-  /** True when the node is about to take over what was built. */
+  /** True once the new databases are ready to replace the node's own. */
   #isBuilt = false;
-  /** Why the last try failed, while the work waits for the next one. */
+  /** Why the last write failed; set while a retry is pending. */
   #fault: string | undefined;
 
-  /** @param chain the node's directory, and its chain */
   constructor(
     { dir, chainId, genesis }: Pick<JoinedSnapshot, "dir" | "chainId" | "genesis">,
     log: Logger,
@@ -66,7 +65,7 @@ export class Joining {
     this.#dir = join(dir, "joining");
   }
 
-  /** Why nothing can be written; undefined: it can. */
+  /** Why the snapshot cannot be written; undefined if it can. */
   get fault(): string | undefined {
     return this.#fault;
   }
@@ -111,7 +110,7 @@ export class Joining {
   async #keepPart({ parts, hashes }: Attempt, index: number, part: Uint8Array): Promise<void> {
     const start = index * SNAPSHOT_PART_BYTES;
     await writeAll(parts, part, start);
-    // An earlier attempt may have left more.
+    // An earlier attempt may have left a longer file.
     if ((index + 1) * HASH_BYTES === hashes.length) await parts.truncate(start + part.length);
     this.#host.step({ kind: "partKept", index });
   }
@@ -178,7 +177,7 @@ export class Joining {
     await attempt?.blocks.close();
   }
 
-  /** Waits for room when the disk is full. */
+  /** Runs a write, and retries it while the disk is full. */
   async #retrying(work: () => Promise<void>): Promise<void> {
     for (;;) {
       try {
@@ -198,7 +197,7 @@ export class Joining {
 }
 
 async function writeAll(file: FileHandle, bytes: Uint8Array, position: number): Promise<void> {
-  // A disk that gets full takes a part, which shows only in the count.
+  // A nearly full disk causes a short write without an error.
   for (let done = 0; done < bytes.length;)
     done += (await file.write(bytes, done, bytes.length - done, position + done)).bytesWritten;
 }

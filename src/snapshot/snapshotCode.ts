@@ -7,7 +7,7 @@ import { findCode } from "../directory/codeFiles.ts";
 import { ChainReader } from "../storage/chain/chainReader.ts";
 import type { SnapshotRecord } from "./snapshotFile.ts";
 
-/** @param first the first record, unchecked */
+/** Lists the code hashes that a snapshot names after the genesis. @param first its first record, unverified */
 export function laterCodeIn(first: SnapshotRecord): Set<string> {
   const offer = first.kind === "offer" ? snapshotOfferMessage.decode(first.offer.offer) : undefined;
   const steps = first.kind === "offer" && offer?.ok === true ? (first.offer.steps ?? offer.value.steps) : [];

@@ -1,4 +1,4 @@
-/** A thread that makes a snapshot, or databases from one, as the node sees it. */
+/** The node's handle on a thread that makes a snapshot, or builds databases from one. */
 import { Worker } from "node:worker_threads";
 import type { SnapshotRoot } from "../../chain/snapshot.ts";
 import { fromPlain } from "../storage/errors.ts";
@@ -12,7 +12,7 @@ const WORKER = new URL(
 const WORKER_LIMITS = { maxYoungGenerationSizeMb: 4, maxOldGenerationSizeMb: 1_024 };
 
 export interface SnapshotOutcome {
-  /** False: the thread was stopped. */
+  /** False if the thread was stopped early. */
   readonly isWhole: boolean;
   readonly root: SnapshotRoot | undefined;
   /** The fault in a snapshot that producers have signed. */

@@ -85,7 +85,7 @@ interface Proven {
   readonly signed: SignedRoot;
 }
 
-/** Opens the newest proven snapshot; undefined: there is none. */
+/** Opens the newest proven snapshot; undefined if there is none. */
 function openProven(dir: string): Proven | undefined {
   const genesis = genesisOf(dir);
   const found = newestProven(dir);

@@ -32,7 +32,7 @@ export function segmentDir(dir: string, { from, to }: HeightRange): string {
 /** Lists the segments of a node's directory, the oldest first. Throws StorageError. */
 export function listSegments(dir: string): HeightRange[] {
   const folder = join(dir, ARCHIVE_FOLDER);
-  // The dot makes a file of that name count as no folder.
+  // With the trailing dot, the check fails for a regular file of that name.
   if (!existsSync(`${folder}/.`)) return [];
   return asStorage(folder, "chain", () =>
     readdirSync(folder)
@@ -52,7 +52,11 @@ export interface LocalSource extends HeightRange {
   /** Reads a page with the block at a height; undefined if there is none. Throws StorageError, or the system's error. */
   readPage(height: number): Promise<HistoryPage | undefined>;
   remove(): Promise<void>;
-  /** Moves aside if it may be the only copy of another fork. @param id of the chain's block `to` @returns its new path */
+  /**
+   * Renames this source if it may be the only copy of another fork.
+   * @param id id of the chain's block at height `to`
+   * @returns the new path
+   */
   keepIfForked?(id: string): Promise<string | undefined>;
 }
 
@@ -131,7 +135,7 @@ class Segment implements LocalSource {
   }
 }
 
-/** Reads by height throw StorageError for a damaged segment. */
+/** Reads all archive segments of a node. Reads by height throw StorageError for a damaged segment. */
 export class Archive {
   readonly #all: readonly Segment[];
 
@@ -180,7 +184,7 @@ export class Archive {
     );
   }
 
-  /** See `DerivedStore.lookup`. */
+  /** Finds the candidate positions of a transaction in all segments, like `DerivedStore.lookup`. */
   lookup(id: string): TransactionPlace[] {
     return this.#search(({ index }) => index?.lookup(id) ?? []);
   }

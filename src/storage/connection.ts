@@ -19,7 +19,7 @@ export interface WriterSettings {
   /** Page size of a new file. */
   readonly pageBytes: number;
   readonly cacheBytes: number;
-  /** true: a new file can give back the room of deleted rows (`Shrinker`). */
+  /** Whether a new file uses incremental vacuum, so that `Shrinker` can free the space of deleted rows. */
   readonly shrinks?: boolean;
 }
 
@@ -73,7 +73,7 @@ export function openTruncated(file: string): Connection {
   return connection;
 }
 
-/** Is the database closed? Then the files of its write-ahead log are gone. */
+/** Whether no connection has the database open, judged by the absence of its write-ahead log files. */
 function isAtRest(file: string): boolean {
   if (!existsSync(file)) return false;
   const path = realpathSync(file);
@@ -98,17 +98,17 @@ function openAtRest(file: string, options: Database.Options): Connection {
   }
 }
 
-/** A file keeps the page size with which it was made. */
+/** Reads the page size of a database, which is fixed when the file is created. */
 export function readPageBytes(connection: Connection): number {
   return Number(connection.pragma("page_size", { simple: true }));
 }
 
-/** Moves what it can from the log to the database without waiting for readers; fsyncs both. */
+/** Runs a passive checkpoint, which does not wait for readers, and syncs the log and the database. */
 export function checkpoint(connection: Connection): void {
   connection.pragma("wal_checkpoint(PASSIVE)");
 }
 
-/** A log with so many times the pages that are worth a checkpoint does not wait for a quiet moment. */
+/** Multiple of the checkpoint threshold at which a checkpoint runs even while writes are queued. */
 const LATEST_FACTOR = 4;
 
 /**
@@ -131,7 +131,7 @@ export class DatabaseReader {
   protected readonly connection: Connection;
   readonly #kind: FileKind;
 
-  /** `markOpen` was called for the file. */
+  /** The caller must have called `markOpen` for the file. */
   protected constructor(file: string, connection: Connection, kind: FileKind) {
     this.file = file;
     this.connection = connection;
@@ -150,7 +150,7 @@ export class DatabaseReader {
     return verdict === "ok" ? undefined : verdict;
   }
 
-  /** Errors of `read` are thrown as StorageErrors. */
+  /** Runs a read, and converts its errors into StorageErrors. */
   protected read<T>(read: () => T): T {
     return asStorage(this.file, this.#kind, read);
   }

@@ -95,7 +95,7 @@ function whyRefused(file: string): string | undefined {
   }
 }
 
-/** Does the node wait and try again? */
+/** Whether an error is transient, so that the node waits and retries. */
 export function isRetryable(error: StorageError): boolean {
   return error.code === "DISK_FULL" || error.code === "LOCKED";
 }
@@ -120,7 +120,7 @@ export function fromPlain(plain: PlainStorageError): StorageError {
   return new StorageError(plain.code, plain.file, plain.message);
 }
 
-/** Opens a derived database; undefined: it cannot be opened. It may be missing, because a node rebuilds it. */
+/** Opens a derived database; undefined if it cannot be opened. It may be missing, because a node rebuilds it. */
 export function ifThere<T>(open: () => T): T | undefined {
   try {
     return open();

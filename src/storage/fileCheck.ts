@@ -17,7 +17,7 @@ const WAL_FRAME_HEADER_BYTES = 24;
 
 const openCounts = new Map<string, number>();
 
-/** Notes that a connection is about to be opened. `markClosed` follows when it is closed. */
+/** Registers that this process has a database open. Each call is paired with `markClosed`. */
 export function markOpen(file: string): void {
   const path = realpathSync(file);
   openCounts.set(path, (openCounts.get(path) ?? 0) + 1);
@@ -38,7 +38,7 @@ function resolvedOrSelf(file: string): string {
   }
 }
 
-/** Size of a file, which is not opened for it; undefined: there is none. */
+/** Size of a file, which is not opened for it; undefined if there is none. */
 export function fileBytes(file: string): number | undefined {
   return statSync(file, { throwIfNoEntry: false })?.size;
 }

@@ -38,7 +38,7 @@ export interface HttpAddress {
 /** Releases up to 0.4.0 write no address. */
 type HolderRow = Holder & { readonly httpHost?: string | null; readonly httpPort?: number | null };
 
-/** Throws LOCKED when another holds it, CANNOT_OPEN when the directory or file is not writable. */
+/** Locks a directory. Throws LOCKED if it is locked already, or CANNOT_OPEN if it is not writable. */
 export function acquireLock(dir: string, http?: HttpAddress): Lock {
   const file = join(dir, "lock");
   const connection = openLockFile(file);
@@ -60,7 +60,10 @@ export function acquireLock(dir: string, http?: HttpAddress): Lock {
   return { file, release: () => release(connection, dir) };
 }
 
-/** Tells what the holder of a directory has noted, and writes nothing. Returns undefined if no holder can be seen. */
+/**
+ * Reads the HTTP address of the process that has locked a directory, without writing. Returns undefined if no lock is
+ * detected.
+ */
 export function findHolder(dir: string): { readonly http?: HttpAddress } | undefined {
   let connection: Database.Database | undefined;
   try {

@@ -45,7 +45,7 @@ export class Packer {
     this.#offset += this.#bytes.write(text, this.#offset, "latin1");
   }
 
-  /** Throws when the capacity was not the exact size. */
+  /** Returns the packed buffer. Throws unless it is filled exactly. */
   finish(): ArrayBuffer {
     if (this.#offset !== this.#bytes.length)
       throw new RangeError(`packed ${this.#offset} of ${this.#bytes.length} bytes`);
@@ -88,7 +88,7 @@ export class Unpacker {
     return value === NONE_LENGTH ? undefined : value;
   }
 
-  /** Gives a view, not a copy. */
+  /** Reads bytes as a view into the buffer, without copying. */
   bytes(length: number): Buffer {
     const end = this.#offset + length;
     if (end > this.#bytes.length) throw new RangeError("packed message is too short");

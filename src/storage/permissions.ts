@@ -30,7 +30,7 @@ export function requireWritable(dir: string): void {
   if (why !== undefined) throw new StorageError("CANNOT_OPEN", dir, why);
 }
 
-/** @param bits the needed rights, as `chmod` names them */
+/** Explains why paths are inaccessible, and how to fix that. @param bits the needed rights, as `chmod` names them */
 function whyNot(paths: readonly string[], need: number, bits: string): string | undefined {
   const refused = paths.flatMap((path) => {
     const code = refusalOf(path, need);
@@ -49,7 +49,7 @@ function whyNot(paths: readonly string[], need: number, bits: string): string | 
   return `${path} belongs to ${userName(owner)}, and the node runs as ${user}; run: sudo chown ${user} ${list}`;
 }
 
-/** Undefined if the path is usable or does not exist. */
+/** Returns the error code of an access check; undefined if the path is usable or does not exist. */
 function refusalOf(path: string, need: number): string | undefined {
   try {
     statSync(path);
@@ -72,7 +72,7 @@ function realPath(path: string): string {
   }
 }
 
-/** The name in `/etc/passwd`, or else the number. */
+/** Finds a user's name in `/etc/passwd`, and falls back to the uid. */
 function userName(uid: number): string {
   try {
     const entries = readFileSync("/etc/passwd", "utf8").split("\n");

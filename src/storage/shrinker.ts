@@ -1,8 +1,7 @@
 /**
- * Gives the room of deleted rows back to the disk, in slices of some ms between the writes. New rows take free pages,
- * too, so only pages go that nobody needed for a while. Else the file would shrink and grow all the time.
- *
- * A slice moves pages from the end of the file into free ones. It is not synced: a power loss undoes the last slices.
+ * Frees the disk space of deleted rows by incremental vacuum, in slices of a few ms between writes. Only pages that
+ * have stayed free for a while are released, or the file would shrink and grow constantly. A slice is not synced, so a
+ * power loss undoes the last slices.
  */
 import Database from "better-sqlite3";
 import { type Connection, readPageBytes } from "./connection.ts";
@@ -18,8 +17,8 @@ const SPARE_PAGES = 256;
 /**
  * Rewrites a file of an earlier release, which cannot shrink, once more than half of it is free. That takes as long as
  * copying the rest. The caller holds the directory's lock.
- * @param begins called before
- * @returns why it was not possible: other programs read the file, or the disk has no room for the copy
+ * @param begins called before the rewrite
+ * @returns why it has failed, such as other readers or a full disk
  */
 export function makeShrinkable(connection: Connection, begins: () => void): string | undefined {
   const count = (name: string): number => Number(connection.pragma(name, { simple: true }));
@@ -42,7 +41,9 @@ export class Shrinker {
   readonly #now: () => number;
   readonly #canShrink: boolean;
   readonly #free: { get(): number | undefined };
-  /** The fewest free pages since `#since`, ms, and how many of the pages before are still to go. */
+  /**
+   * The minimum number of free pages since the time `#since`. `#surplus` counts the pages that remain to be released.
+   */
   #fewest = 0;
   #since: number;
   #surplus = 0;
@@ -59,7 +60,7 @@ export class Shrinker {
     this.#since = now();
   }
 
-  /** To be called between two transactions. Throws SqliteError. */
+  /** Releases a slice of free pages if that is due. It must run between transactions. Throws SqliteError. */
   run(): void {
     const now = this.#now();
     if (!this.#canShrink || now < this.#sliceAt) return;
@@ -93,7 +94,7 @@ export class Shrinker {
     this.#sliceAt = this.#now() + SLICE_EVERY_MS;
   }
 
-  /** Calls `run` later, because an idle chain has no write that would. */
+  /** Schedules `run`, because an idle chain has no write that would trigger it. */
   #later(ms: number): void {
     clearTimeout(this.#timer);
     this.#timer = setTimeout(this.#wake, ms);

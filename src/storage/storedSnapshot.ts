@@ -52,7 +52,7 @@ const SYNC_BYTES = 8 * 1024 * 1024;
 export interface SnapshotPlace {
   readonly height: number;
   readonly id: string;
-  /** See `SnapshotAnchor`. */
+  /** Height of the first block that comes with the snapshot. */
   readonly firstHeight: number;
   /** Header time of the block, ms. */
   readonly time: number;
@@ -123,9 +123,9 @@ function decodeOffsets(lengths: Buffer): number[] {
   return offsets;
 }
 
-/** Throws the system's error. */
+/** Writes all bytes at a position. Throws a system error. */
 export function writeAt(descriptor: number, bytes: Uint8Array, position: number): void {
-  // A disk that gets full takes a part, which shows only in the count.
+  // A nearly full disk causes a short write without an error.
   for (let done = 0; done < bytes.length;)
     done += writeSync(descriptor, bytes, done, bytes.length - done, position + done);
 }
@@ -147,12 +147,12 @@ function partLength(index: number, bytes: number): number {
 export class StoredSnapshot {
   readonly root: SnapshotRoot;
   readonly firstHeight: number;
-  /** Header time of its block, ms. */
+  /** Header time of the snapshot's block, ms. */
   readonly time: number;
   /** Size of the file. */
   readonly bytes: number;
   readonly #descriptor: number;
-  /** Undefined: the parts are plain. */
+  /** File offsets of the compressed parts; undefined if the parts are not compressed. */
   readonly #offsets: readonly number[] | undefined;
   /** Length of all plain parts. */
   readonly partsBytes: number;
@@ -180,7 +180,7 @@ export class StoredSnapshot {
     this.partsBytes = bytes;
   }
 
-  /** Throws if the file is incomplete, or cannot be read. */
+  /** Opens a snapshot file. Throws if it is incomplete or unreadable. */
   static open(file: string): StoredSnapshot {
     const descriptor = openSync(file, "r");
     try {
@@ -212,7 +212,7 @@ export class StoredSnapshot {
     return decompress(readAt(this.#descriptor, from, Math.min(to - from, 2 * SNAPSHOT_PART_BYTES)), length);
   }
 
-  /** Throws if it is damaged. */
+  /** The anchor, decoded from the first parts. Throws if they are damaged. */
   get anchor(): SnapshotAnchor {
     const reader = new SnapshotReader();
     for (const part of this.parts()) {
@@ -233,7 +233,6 @@ export class StoredSnapshot {
   }
 }
 
-/** Where a node keeps its snapshots. */
 export function snapshotDir(dir: string): string {
   return join(dir, "snapshots");
 }

@@ -15,25 +15,25 @@ import type { TreeRow } from "../../chain/state/tree/treeStore.ts";
 export interface StoredDeletedIds {
   /** The first block that is kept. */
   readonly height: number;
-  /** Encoded. */
+  /** The encoded frontier of the history tree over the deleted ids. */
   readonly frontier: Uint8Array;
-  /** Hashes, one after the other. */
+  /** The Merkle path of block 0, as concatenated hashes. */
   readonly path: Uint8Array;
 }
 
 /** Proof of a change of the producers whose first block is deleted. */
 export interface StoredChange {
   readonly began: number;
-  /** Encoded header of the block that began it. */
+  /** Encoded header of the block that began the change. */
   readonly header: Uint8Array;
   /** Height of the certified block, and its certificate. */
   readonly provenHeight: number;
   readonly certificate: Uint8Array;
-  /** Hashes of the history path between the two. */
+  /** The history path from the block that began the change to the certified block. */
   readonly path: Uint8Array;
 }
 
-/** The vote record on the disk. A node without one promises nothing until it has recovered. */
+/** The vote record on the disk. A node without one does not vote until it has recovered. */
 export type StoredRecord =
   | { readonly verdict: "ok"; readonly bytes: Uint8Array }
   | { readonly verdict: "missing" }
@@ -43,7 +43,7 @@ export interface ChainMeta {
   readonly formatVersion: number;
   /** Hash of the genesis file, lower-case hex. */
   readonly chainId: string;
-  /** Height of the lowest irreversible block; undefined: there is none. */
+  /** Height of the lowest irreversible block; undefined if there is none. */
   readonly firstHeight: number | undefined;
   readonly irreversible: StoredIrreversible | undefined;
   readonly record: StoredRecord;
@@ -60,7 +60,7 @@ export interface CommitReport {
   readonly syncMs: number;
 }
 
-/** Reports of a store, on the thread that opened it. */
+/** Callbacks of a store, which run on the thread that opened it. */
 export interface WriterEvents {
   /**
    * Called when the store cannot write. If `retrying`, the disk is full or the file is locked: the write is tried
@@ -81,7 +81,7 @@ export interface DerivedWrite {
   readonly id: string;
   /** Net changes of the run, in key order; null: the key is deleted. A key is bytes, or a binary string. */
   readonly changes: readonly { readonly key: Uint8Array | string; readonly value: Uint8Array | null }[];
-  /** Rows of the state tree that change with them. */
+  /** Changed rows of the state tree. */
   readonly tree?: readonly TreeRow[];
   /** Blocks of the run, oldest first, with their encoded receipts and the ids of their transactions, 32 bytes each. */
   readonly blocks: readonly {
@@ -135,19 +135,21 @@ export class StorageError extends Error {
   }
 }
 
-/** Where a page begins: in the whole state, or in what has changed. */
+/** A cursor into either all entries of the state, or the changed entries. */
 export type ChangesPlace =
-  /** Entries behind the key `after`. The state was at height `since` when the first page was read. */
+  /** Selects the entries after the key `after`. The state was at height `since` when the first page was read. */
   | { readonly kind: "entries"; readonly after?: Uint8Array; readonly since?: number }
-  /** Entries that runs above this height have changed. `offset` is a place in the keys of the next run. */
+  /** Selects the entries changed above a height. `offset` is a position within the keys of the next flush. */
   | { readonly kind: "changes"; readonly above: number; readonly offset?: number };
 
 export interface ChangesPage {
   /** Block whose state the page was read from. */
   readonly height: number;
-  /** For `unpackChanges`. The value is what the entry is now, null if there is none. A key may come on several pages. */
+  /**
+   * Packed entries for `unpackChanges`, with their current values, or null if deleted. A key may come on several pages.
+   */
   readonly changes: ArrayBuffer;
-  /** Undefined when the reader has the whole state of the block. */
+  /** The cursor of the next page; undefined once the reader has the whole state of the block. */
   readonly next: ChangesPlace | undefined;
   /** True if a migration is rewriting the entries. The page is then empty, and the reader has to wait. */
   readonly isWithheld?: true;

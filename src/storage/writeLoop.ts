@@ -12,15 +12,15 @@ import { Backoff } from "../../base/backoff.ts";
 import { checkpointWhenDue, type Connection } from "./connection.ts";
 import { type FileKind, isRetryable, type PlainStorageError, toPlain, toStorageError } from "./errors.ts";
 
-/** Most bytes of a transaction, so that an acknowledgement is never far away. */
+/** Maximum bytes of a database transaction, which bounds the delay of an acknowledgement. */
 const BATCH_BYTES = 16 * 1024 * 1024;
 const FIRST_RETRY_MS = 50;
 const LONGEST_RETRY_MS = 2_000;
 
-/** An open database, and what is special about writing to it. */
+/** An open database with the hooks by which the write loop writes to it. */
 export interface Writer<W> {
   readonly connection: Connection;
-  /** Pages in the log that are worth a checkpoint. */
+  /** Number of pages in the write-ahead log that triggers a checkpoint. */
   readonly checkpointPages: number;
   /** Sent to the store when the database is open. */
   readonly info: unknown;
@@ -34,11 +34,11 @@ export interface Writer<W> {
   finish?(batch: readonly W[]): void;
   /** Runs after the acknowledgement of a batch. */
   committed?(batch: readonly W[]): void;
-  /** A few ms of other upkeep; true when there is more to do. Throws SqliteError. */
+  /** Does a few ms of maintenance. Throws SqliteError. @returns whether there is more to do */
   upkeep(isQuiet: boolean, report: (message: FromWriter) => void): boolean;
   /** Answers a request, between two transactions. */
   answer(body: unknown): unknown;
-  /** Ends everything but the connection. */
+  /** Releases the writer's resources, except for its connection. */
   close(): void;
 }
 
@@ -116,7 +116,7 @@ class WriteLoop<W> {
     }
   }
 
-  /** Also called when a timer has made work. */
+  /** Processes the queued writes and requests. Maintenance timers also call this. */
   run(): void {
     this.#acceptAllQueued();
     while (this.#state === "running" && this.#queue.length > 0) {
@@ -286,7 +286,7 @@ export type FromWriter =
     }
   | { readonly kind: "checkpointed"; readonly durationMs: number }
   | { readonly kind: "failed"; readonly error: PlainStorageError; readonly retrying: boolean }
-  /** Follows a failure with `retrying`. */
+  /** Writing has succeeded again after a failure with `retrying`. */
   | { readonly kind: "recovered" }
   /** The index is damaged and switched off. */
   | { readonly kind: "partLost"; readonly error: PlainStorageError }

@@ -1,4 +1,4 @@
-/** The writer thread of a store, as the store sees it: start, bounded queue, requests, orderly end. */
+/** A store's handle on its writer thread, with a bounded queue, requests and a clean shutdown. */
 import type { Worker } from "node:worker_threads";
 import { scaledToMemory } from "../system/processLimits.ts";
 import { fromPlain } from "./errors.ts";
@@ -11,7 +11,7 @@ import type { FromWriter, ToWriter } from "./writeLoop.ts";
 export const ROOM_BYTES = scaledToMemory(128 * 1024 * 1024);
 /** Queued bytes above which writes are refused. Only a caller that ignores `hasRoom` gets there. */
 const HARD_LIMIT_BYTES = 1024 * 1024 * 1024;
-/** Most requests without an answer. */
+/** Maximum number of requests without an answer. */
 const REQUEST_LIMIT = 4_096;
 
 interface ThreadEvents extends WriterEvents {
@@ -75,7 +75,7 @@ export class WriterThread {
     return this.#state === "open";
   }
 
-  /** The error for which writes wait, or were given up. */
+  /** The error because of which writes are being retried or have failed. */
   get lastError(): StorageError | undefined {
     return this.#lastError;
   }
@@ -98,7 +98,7 @@ export class WriterThread {
     throw new StorageError("QUEUE_FULL", this.#file, `${this.#file}: ${queuedBytes} bytes are waiting to be written`);
   }
 
-  /** Asks the thread. Rejects with QUEUE_FULL when too many requests are unanswered. */
+  /** Sends a request to the thread. Rejects with QUEUE_FULL if too many requests are unanswered. */
   request(body: unknown): Promise<unknown> {
     this.#requireOpen();
     if (this.#requests.size >= REQUEST_LIMIT) {

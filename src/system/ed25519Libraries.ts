@@ -9,9 +9,9 @@ import { KEY_BYTES, SIGNATURE_BYTES } from "../../chain/constants.ts";
 
 export interface Ed25519Library {
   readonly name: "libsodium" | "node:crypto";
-  /** @param key a usable public key, hex */
+  /** Verifies a signature. @param key a usable public key, hex */
   verify(key: string, message: Uint8Array, signature: Uint8Array): boolean;
-  /** @param seed the 32 bytes of a private key (RFC 8032) */
+  /** Creates a signing function. @param seed the 32 bytes of a private key (RFC 8032) */
   signerOf(seed: Uint8Array): (message: Uint8Array) => Uint8Array;
 }
 
@@ -19,7 +19,7 @@ export interface Ed25519Library {
 const SPKI_PREFIX = Buffer.from("302a300506032b6570032100", "hex");
 const PKCS8_PREFIX = Buffer.from("302e020100300506032b657004220420", "hex");
 
-/** Most prepared keys that are kept, because authors of transactions come and go. */
+/** Maximum number of prepared keys that are kept, because authors of transactions come and go. */
 const KEYS_MAX = 4096;
 const keys = new Map<string, KeyObject>();
 
@@ -53,7 +53,10 @@ interface Sodium {
   crypto_sign_verify_detached(signature: Uint8Array, message: Uint8Array, publicKey: Uint8Array): boolean;
 }
 
-/** @param load loads the package; it throws on a platform for which the package has no binary */
+/**
+ * Loads libsodium, or falls back to node:crypto.
+ * @param load loads the package, and throws if it has no binary for this platform
+ */
 export function bestLibrary(load = (): unknown => createRequire(import.meta.url)("sodium-native")): Ed25519Library {
   let sodium: Sodium;
   try {

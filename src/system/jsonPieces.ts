@@ -5,9 +5,9 @@ const [NEWLINE, QUOTE, COMMA, BACKSLASH] = [0x0a, 0x22, 0x2c, 0x5c];
 const [OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = [0x5b, 0x5d, 0x7b, 0x7d];
 
 export interface JsonPiece {
-  /** Text that is JSON if the file is right. */
+  /** The text of the piece, which is not validated as JSON yet. */
   readonly text: string;
-  /** Number of its first line in the file. */
+  /** Line number at which the piece begins. */
   readonly line: number;
 }
 
@@ -31,7 +31,7 @@ export function* jsonLines(file: string, maxLength: number): Generator<JsonPiece
 export function* jsonMembers(file: string, maxLength: number): Generator<JsonPiece, void, undefined> {
   let [line, depth, members] = [1, 0, 0];
   let [isInString, isEscaped, hasEnded] = [false, false, false];
-  /** The part of the open member that earlier chunks had, and the line of its first character; 0: it has none yet. */
+  /** The part of the open member that earlier chunks had, and the line of its first character; 0 if it has none yet. */
   let [begun, firstLine] = ["", 0];
   for (const chunk of readTextChunks(file)) {
     let from = 0;

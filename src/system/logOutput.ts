@@ -6,7 +6,7 @@
 import { writeSync } from "node:fs";
 import { Socket } from "node:net";
 
-/** Most bytes that wait for a slow reader. Further lines are dropped. */
+/** Maximum bytes that wait for a slow reader. Further lines are dropped. */
 const WAITING_MAX_BYTES = 256 * 1024;
 
 /** Standard output or standard error of this process. */
@@ -14,7 +14,7 @@ export type StandardStream = NodeJS.WriteStream & { readonly fd: 1 | 2 };
 
 export class LogOutput {
   readonly #stream: StandardStream;
-  /** Makes the line that says how many lines are missing in its place. */
+  /** Formats the log line that reports how many lines were dropped. */
   readonly #gapLine: (missing: number) => string;
   /** Number of dropped lines that the log has not mentioned yet. */
   #untold = 0;
@@ -67,7 +67,7 @@ export class LogOutput {
   }
 }
 
-/** Lets the process continue whatever happens to the stream: errors end nothing, and no write waits. */
+/** Makes a stream's errors harmless to the process, and its writes to a terminal non-blocking. */
 export function outlive(stream: NodeJS.WriteStream): void {
   if (!stream.listeners("error").includes(ignore)) stream.on("error", ignore);
   // Node waits for a terminal with each write, so Ctrl-S would stop the whole process. Only the handle can change that.

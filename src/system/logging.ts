@@ -70,7 +70,7 @@ export function makeLogger(options: LoggerOptions): AdjustableLogger {
 /** A logger that writes nothing. */
 export const SILENT: Logger = { write: () => undefined, layer: () => () => undefined, isEnabled: () => false };
 
-/** The line in place of others that could not be written. */
+/** Formats the JSON log line that reports dropped lines. */
 function gapJson(count: number): string {
   const message = "lines are missing here: they could not be written";
   return `${JSON.stringify({ level: "warn", time: new Date().toISOString(), layer: "log", count, message })}\n`;

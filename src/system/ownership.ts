@@ -76,12 +76,15 @@ function giveAway(path: string, owner: Stats): void {
     if (found.isDirectory())
       within(path, constants.O_NOFOLLOW, (_, entries) => entries().forEach((entry) => giveAway(entry, owner)));
     const isNew = (found.birthtimeMs || found.ctimeMs) >= performance.timeOrigin - FILE_CLOCK_LAG_MS;
-    // A second name of a file may be outside the directory.
+    // A file with several hard links may also exist outside the directory.
     if (found.uid === 0 && isNew && (found.isDirectory() || found.nlink === 1)) lchownSync(path, owner.uid, owner.gid);
   });
 }
 
-/** On Linux the entries are named through the open directory, so its owner cannot lead root elsewhere by a link. */
+/**
+ * Visits an open directory. On Linux, paths go through its descriptor, so that its owner cannot redirect root with a
+ * symlink.
+ */
 function within(dir: string, flags: number, use: (stats: Stats, entries: () => string[]) => void): void {
   const descriptor = openSync(dir, constants.O_RDONLY | constants.O_DIRECTORY | flags);
   try {

@@ -11,7 +11,7 @@ export function removeAtEnd(path: string): void {
   paths.add(path);
 }
 
-/** Takes back {@link removeAtEnd}. */
+/** Cancels {@link removeAtEnd} for a path. */
 export function keepAtEnd(path: string): void {
   paths.delete(path);
   if (paths.size === 0) unwatch();

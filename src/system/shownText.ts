@@ -1,4 +1,4 @@
-/** Text from elsewhere, such as the chain or a peer, on its way to a terminal or a log. */
+/** Sanitizes untrusted text, such as that of the chain or a peer, for a terminal or a log. */
 import { UNPRINTABLE } from "../../base/printable.ts";
 
 const HARMFUL = new RegExp(`[${UNPRINTABLE}\\p{Zl}\\p{Zp}]`, "gu");
@@ -42,7 +42,7 @@ export function withoutCiphertext(text: string): string {
 /** Matches the middle line of a key file. Every Ed25519 key in PKCS #8 begins with these bytes. */
 export const PRIVATE_KEY_LINE = /MC4CAQAwBQYDK2Vw[\w+/-]+/;
 
-/** Hides the secrets that show by their form, for messages that quote what a user gave in the wrong place. */
+/** Redacts recognizable secrets, for messages that quote what a user has entered in the wrong place. */
 export function hideSecrets(text: string): string {
   return text
     .replace(/(-----BEGIN [A-Z ]{0,20}PRIVATE KEY-----)[\w+/=\\\s]{16,}/g, "$1(hidden)")

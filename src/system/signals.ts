@@ -17,10 +17,12 @@ export const ENDING_SIGNALS = [
   "SIGIO",
 ] as const;
 
-/** Signals without a meaning here. Without a listener, Node would open its debugger at the first, and end at the second. */
+/** Ignored signals. Without a listener, Node.js would open its debugger on SIGUSR1, and exit on SIGUSR2. */
 const MEANINGLESS_SIGNALS = ["SIGUSR1", "SIGUSR2"] as const;
 
-/** Time after which it shows why a SIGHUP came, ms. It can come before the terminal is gone: from a shell that then ends. */
+/**
+ * Delay after a SIGHUP before checking whether the terminal has closed, ms. An exiting shell sends the signal first.
+ */
 const TERMINAL_GONE_AFTER_MS = 1_000;
 
 /**

@@ -1,4 +1,4 @@
-/** The check of one Ed25519 signature, and the form in which many go to another thread. */
+/** Verifies one Ed25519 signature, and packs batches of signatures for a worker thread. */
 import { isUsableKey, isUsableSignature } from "../../chain/block/ed25519.ts";
 import type { SignatureClaim } from "../../chain/block/signing.ts";
 import { ed25519Library, type Ed25519Library } from "./ed25519Libraries.ts";

@@ -6,13 +6,14 @@ import { syncDirectory } from "./diskSync.ts";
 import { removeAtEnd, removeNow } from "./removeAtEnd.ts";
 import { inheritOwner, MODES } from "./ownership.ts";
 
-/** Takes a chunk. Resolves when it can take the next one. */
+/** Writes a chunk, and resolves when the next one may follow. */
 export type Sink = (chunk: Uint8Array) => Promise<void>;
 
 /**
- * Rejects with the system's error, EEXIST if the file exists, or with the error of `write`. Nothing is left then.
+ * Streams content into a new file, atomically. Rejects with a system error, EEXIST if the file exists, or the error of
+ * `write`, and leaves no file then.
  * @param options.isPrivate whether only the owner may read the file
- * @param options.unfinished the name of the file while it is written. Only `kill -9` or a power loss leaves it behind
+ * @param options.unfinished the temporary name. Only `kill -9` or a power loss leaves that file behind
  */
 export async function writeNewFile<T>(
   file: string,

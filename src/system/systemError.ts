@@ -5,7 +5,7 @@ import { constants } from "node:os";
 /** Stable code of a thrown system error, such as `ENOENT`; undefined for other values. */
 export function systemCode(error: unknown): string | undefined {
   if (!(error instanceof Error) || !("code" in error) || typeof error.code !== "string") return undefined;
-  // Node has no code for an exceeded quota, but its number.
+  // Node.js reports an exceeded quota only by its errno, without a code.
   const isQuota = "errno" in error && error.errno === -constants.errno.EDQUOT;
   return isQuota ? "EDQUOT" : error.code;
 }

@@ -9,7 +9,7 @@ import { parseJsonText, RepeatedName, repeatedName } from "../../base/jsonText.t
 import { Failure } from "./failure.ts";
 import { messageOf, whyNotRead } from "./systemError.ts";
 
-/** Longest file of a kind that has no limit of its own. */
+/** Default size limit of a file. */
 export const FILE_MAX_BYTES = 16 * 1024 * 1024;
 /** A module of a package may be far larger than the part of it that is packed. */
 const SOURCE_MAX_BYTES = 256 * 1024 * 1024;
@@ -122,7 +122,7 @@ export function* readTextChunks(file: string): Generator<string, void, undefined
       try {
         text = decoder.decode(bytes, { stream: bytes.length > 0 });
       } catch {
-        // The chunk may begin in the middle of a character that is right.
+        // The chunk may begin in the middle of a valid character.
         const [good = ""] = new TextDecoder(decoder.encoding)
           .decode(bytes)
           .replace(/^\ufffd+/, "")
@@ -154,12 +154,12 @@ export async function* convertToUtf8(chunks: AsyncIterable<Uint8Array>, start: U
   yield Buffer.from(decoder.decode());
 }
 
-/** Throws as {@link readBytes} and {@link decodeText}. */
+/** Reads and decodes a text file. Throws as {@link readBytes} and {@link decodeText}. */
 export function readText(file: string | number, maxBytes = FILE_MAX_BYTES): string {
   return decodeText(readBytes(file, maxBytes));
 }
 
-/** Throws an error that says why the bytes are not text. Its message follows the name of the file. */
+/** Decodes text. Throws an error for invalid bytes, whose message is meant to follow the file's name. */
 export function decodeText(bytes: Uint8Array): string {
   const text = fileText(bytes);
   if (text !== undefined) return text;
@@ -184,18 +184,18 @@ export function jsonFault(error: unknown): string {
   return `is not JSON: ${message.replace(/, "[^"{[]*"(?:\.{3})? is not valid JSON$/, "")}`;
 }
 
-/** Throws an error that {@link whyNoJson} explains. */
+/** Reads and parses a JSON file. Throws an error that {@link whyNoJson} explains. */
 export function readJsonValue(file: string, maxBytes = FILE_MAX_BYTES): unknown {
   return parseJsonText(readText(file, maxBytes));
 }
 
-/** A sentence with the name of the file. */
+/** Explains why a JSON file could not be read or parsed, and names the file. */
 export function whyNoJson(file: string, error: unknown): string {
   const isOfText = error instanceof SyntaxError || error instanceof RepeatedName;
   return isOfText ? `${file} ${jsonFault(error)}` : whyNotRead(file, error);
 }
 
-/** Throws a Failure. */
+/** Reads and parses a JSON file. Throws a Failure with a message for the user. */
 export function readJson(file: string, maxBytes = FILE_MAX_BYTES): unknown {
   try {
     return readJsonValue(file, maxBytes);

@@ -28,13 +28,15 @@ import { FILE_MAX_BYTES, TooLarge } from "./textFile.ts";
 /** Errors for a file that is mounted, or whose directory cannot be changed. The file itself can still be written. */
 const CANNOT_BE_REPLACED: ReadonlySet<string | undefined> = new Set(["EBUSY", "EXDEV", "EACCES", "EPERM", "EROFS"]);
 
-/** Ends the name of a file while it is written. A leftover is deleted, so this is no name that a user would choose. */
+/** Suffix of a temporary file. Leftovers are deleted, so it is one that no user would choose. */
 export const UNFINISHED_SUFFIX = ".cairn-new";
 
 /** Longest JSON that is indented. Nobody reads more by eye, and indentation can make it five times as large. */
 const INDENTED_MAX_BYTES = 1024 * 1024;
 
-/** The text of a JSON file that the reader takes with the same limit. Throws TooLarge if there is none. */
+/**
+ * Formats a JSON file within a size limit, indented if that fits. Throws TooLarge if even the compact form exceeds it.
+ */
 export function jsonFileText(value: unknown, maxBytes = FILE_MAX_BYTES): string {
   const compact = `${JSON.stringify(value)}\n`;
   const bytes = Buffer.byteLength(compact);
@@ -121,7 +123,7 @@ function overwrite(file: string, content: string | Uint8Array): void {
 export function writeAndClose(descriptor: number, content: string | Uint8Array): void {
   try {
     const bytes = Buffer.from(content);
-    // A full disk takes only a part, which the returned count shows.
+    // A nearly full disk causes a short write without an error.
     for (let done = 0; done < bytes.length;) done += writeSync(descriptor, bytes, done);
     fsyncSync(descriptor);
   } finally {

@@ -20,7 +20,7 @@ export interface CodeFacts {
   readonly producers: readonly (Code & { readonly name: string })[];
   /** Hash of the code that the chain names for the next block. */
   readonly inForce: string | undefined;
-  /** Code for lack of which the node has halted. */
+  /** The missing code because of which the node has halted. */
   readonly awaited: Wanted | undefined;
   /** Code that the producers have decided on, and that cannot run here. */
   readonly lacking: Wanted | undefined;
@@ -39,7 +39,10 @@ const WHY = {
 } as const;
 export const NO_ACTION = "No action is needed: the node continues when the file has arrived.";
 
-/** @param isSynced false while the node executes old blocks, for which later code is as good as their own */
+/**
+ * Finds the most urgent code problem.
+ * @param isSynced false while the node executes old blocks, which later code can do
+ */
 export function codeProblem(facts: CodeFacts, isSynced: boolean): CodeProblem | undefined {
   const { dir, inForce, awaited, lacking } = facts;
   const adviceFor = ({ code, state }: Wanted): string =>
@@ -78,10 +81,10 @@ function difference({ own, producers }: CodeFacts): CodeProblem | undefined {
   };
 }
 
-/** Number of nodes that a group names. */
+/** Maximum number of node names that a message lists for one group. */
 const NAMED_MAX = 4;
 
-/** Names by what the nodes have, such as `version 1 on a, b; version 2 on c`. */
+/** Formats node names grouped by a label, such as `version 1 on a, b; version 2 on c`. */
 function groups<T extends { readonly name: string }>(nodes: readonly T[], labelOf: (node: T) => string): string {
   const texts = [...new Set(nodes.map(labelOf))].map((label) => {
     const names = nodes.filter((node) => labelOf(node) === label).map(({ name }) => name);

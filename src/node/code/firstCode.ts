@@ -30,7 +30,10 @@ import { featuresOf, PROTOCOL_VERSION } from "../version.ts";
 
 const FEATURE = "code/1";
 
-/** Fetches the file if it is missing, and completes a directory that was made without it. Rejects like a start. */
+/**
+ * Fetches the genesis code if it is missing, and completes a directory that was created without it. Rejects like
+ * `startNode`.
+ */
 export async function obtainFirstCode(options: StartOptions): Promise<void> {
   const { dir, genesis, config } = options;
   const code = fetchableCode(genesis);
@@ -113,7 +116,7 @@ async function fetchCode(options: StartOptions, code: string, isHere: () => bool
   }
 }
 
-/** Says what the node waits for. */
+/** Describes the state of the peer links, for the progress message. */
 function linksText(layer: LinkLayer, { dir, genesis, config, key }: StartOptions): string {
   const links = layer.peers().length;
   if (links > 0)
@@ -126,7 +129,9 @@ function linksText(layer: LinkLayer, { dir, genesis, config, key }: StartOptions
   return `, and has no link: ${refusalText(refused)}. ${refused.action}`;
 }
 
-/** The gate of a node that has only block 0. It goes by the producers alone, so that block needs no state. */
+/**
+ * Creates the membership gate of a node that has only block 0. It depends only on the producers, and needs no state.
+ */
 function gateAtGenesis({ genesis: file, key }: StartOptions): MemberGate {
   const genesis = toGenesis(file);
   const { block } = makeGenesisBlock(genesis, { initialize: () => undefined } as unknown as Application);

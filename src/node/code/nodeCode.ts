@@ -24,14 +24,14 @@ import { CodePreloader } from "./codePreloader.ts";
 import { NamedCode } from "./namedCode.ts";
 import { CODE_FILES_MAX, type CodeStore } from "../../../consensus/replica/gossip/codeExchange.ts";
 
-/** Most hashes of installed files in a report. */
+/** Maximum number of hashes of installed files in a report. */
 export const REPORTED_CODES_MAX = 8;
 
-/** Time after which a node says that no peer gives it a file, ms. One silent peer takes half of it. */
+/** Time after which a node reports that no peer sends a code file, ms. One silent peer takes half of it. */
 const ARRIVES_WITHIN_MS = 30_000;
 
 export interface CodeHost {
-  /** Time since any moment, ms. */
+  /** Monotonic time, ms. */
   now(): number;
   isSynced(): boolean;
   /** Hash of the code of a change that is under way or waits for its new producers. */
@@ -44,13 +44,13 @@ export interface CodeHost {
   sets(): ProducerSets;
   /** Producer sets of the irreversible chain. */
   history(): readonly SetsFrom[];
-  /** Hashes of the code that so many producers say they run that one of them is honest. */
+  /** Hashes of the code that enough producers report running to include an honest one. */
   reported(): readonly string[];
-  /** Opens the node again within the process. */
+  /** Restarts the node within the process. */
   startAgain(): void;
 }
 
-/** The code of a node, as its reports and its status tell it. */
+/** The running code, as health reports and the status show it. */
 export interface RunningCode {
   /** Newest version in the code. */
   readonly version: number;
@@ -66,13 +66,13 @@ export class NodeCode implements CodeStore {
   readonly #host: CodeHost;
   readonly #named: NamedCode;
   readonly #preloader = new CodePreloader();
-  /** Hash of the code for lack of which the node has halted. */
+  /** Hash of the missing code because of which the node has halted. */
   #awaited: string | undefined;
   /** True while the node opens again. It shows its last status meanwhile, so the code still counts as awaited. */
   #isResuming = false;
   /** True if the node has halted because no file at all could execute the next block. */
   #awaitsAnyFile = false;
-  /** Why the log last said that the awaited code cannot run. */
+  /** The last logged state of the awaited code. */
   #told: Wanted["state"] | undefined;
   #logHalt: () => void = () => undefined;
   /** The file that the chain needs next, and since when this node has lacked it. */
@@ -121,7 +121,7 @@ export class NodeCode implements CodeStore {
     return { code, state: now < this.#sought.since + ARRIVES_WITHIN_MS ? "fetching" : "notGiven" };
   }
 
-  /** Undefined for a built-in application, and for one that the program of an embedded node brings. */
+  /** The running code; undefined for a built-in application, and for one that an embedding program supplies. */
   get running(): RunningCode | undefined {
     const { code, version } = (this.#installed?.application ?? {}) as Partial<Application>;
     if (code === undefined || version === undefined) return undefined;
@@ -143,7 +143,7 @@ export class NodeCode implements CodeStore {
     return this.#installed?.file(code) ?? findCode(this.#options.dir, code);
   }
 
-  /** Looks for files that the operator has installed, and sorts all files by what the chain and the proposals say of them. */
+  /** Rescans the code folders, and installs or uninstalls files according to the chain and the proposals. */
   refresh(): void {
     try {
       this.#readReceived();
@@ -156,7 +156,7 @@ export class NodeCode implements CodeStore {
     }
   }
 
-  /** Files also get there when their consent ends. */
+  /** Scans the folder of received code, which also gets the files that are uninstalled. */
   #readReceived(): void {
     for (const code of codesIn(this.#options.dir, "received")) {
       const file = this.#received.has(code) ? undefined : this.file(code);
@@ -173,7 +173,10 @@ export class NodeCode implements CodeStore {
     }
   }
 
-  /** Ends the consent to a file when its last proposal has ended without effect. A node that is behind cannot know that. */
+  /**
+   * Uninstalls a file whose last proposal has ended without effect. A node that is behind cannot know that, so it
+   * waits.
+   */
   #followProposals(): void {
     const { dir, log } = this.#options;
     const [before, proposed] = [listedIn(dir, "proposed") ?? [], this.#host.proposed()];
@@ -190,7 +193,10 @@ export class NodeCode implements CodeStore {
     if (after.join() !== before.join()) writeList(dir, "proposed", after);
   }
 
-  /** Writes down the installed files that the chain names, because no others may stand in. @returns whether that is news */
+  /**
+   * Records the installed files that the chain names, because only those may replace missing code.
+   * @returns whether the list changed
+   */
   #noteNamed(): boolean {
     const codes = this.#installed?.codes ?? [];
     if (codes.length === 0) return false;
@@ -211,7 +217,9 @@ export class NodeCode implements CodeStore {
     return first?.ok === true && !this.isInstalled(first.value.code ?? "");
   }
 
-  /** To be called every second. */
+  /**
+   * Refreshes and preloads code, and restarts a halted node whose code has arrived. The node calls this every second.
+   */
   tick(): void {
     if (this.#installed === undefined) return;
     this.refresh();
@@ -226,7 +234,7 @@ export class NodeCode implements CodeStore {
   }
 
   /**
-   * Takes note of a halt.
+   * Handles a halt of the replica.
    * @param logHalt is called once the operator has to act
    * @returns whether the node only waits for code
    */
@@ -243,7 +251,7 @@ export class NodeCode implements CodeStore {
     return true;
   }
 
-  /** Logs why the node waits, if that is news. */
+  /** Logs why the node waits for code, if the reason has changed. */
   #tell(code: string): void {
     const { dir, log } = this.#options;
     const { state } = this.#wanted(code);
@@ -270,7 +278,10 @@ export class NodeCode implements CodeStore {
     return this.#named.has(code);
   }
 
-  /** A node that began with a snapshot, or with a later file, lacks these. Backups and new nodes need them. */
+  /**
+   * Lists past code that this node lacks because it began with a snapshot or a later file. Backups and new nodes need
+   * it.
+   */
   earlier(): string[] {
     const held = new Set(this.#installed?.codes);
     return this.#named.listFetchable().filter((code) => !held.has(code));

@@ -15,7 +15,7 @@ import { messageOf } from "../../system/systemError.ts";
 import { type BackfillFacts, isNearlyFull } from "../health/health.ts";
 import type { NodeDisk } from "./disk.ts";
 
-/** Time between two looks for new page files and for room on the disk, ms. */
+/** Interval of the checks for new page files and free disk space, ms. */
 const LOOK_EVERY_MS = 2_000;
 /** Time without a page after which the backfill counts as stalled, ms. */
 const STALLED_AFTER_MS = 30_000;
@@ -37,9 +37,9 @@ export class NodeBackfill implements HistoryStore {
   readonly #host: BackfillHost;
   readonly #history: StoredHistory;
   readonly #local: LocalBackfill;
-  /** The next block that the settings want; undefined: the history is complete. */
+  /** The next block that the retention settings require; undefined if the history is complete. */
   #missing: MissingBlock | undefined;
-  /** The same block, while no page is being written and the directory has none for it. */
+  /** The block to request from peers. It is set only while no page is being written and no local page has the block. */
   #wanted: MissingBlock | undefined;
   #fetched: OpenedPage | undefined;
   /** The last reason why a page could not be read or written. */
@@ -60,7 +60,7 @@ export class NodeBackfill implements HistoryStore {
     this.#local = new LocalBackfill(this.#history, { ...host, archive: disk.archive, takesSpoiled: false, onFault });
   }
 
-  /** Undefined if the node has all that its settings want. */
+  /** The progress of the backfill; undefined if the history is complete. */
   get facts(): BackfillFacts | undefined {
     if (this.#missing === undefined) return undefined;
     const isStalled = performance.now() >= this.#movedAt + STALLED_AFTER_MS;
@@ -111,7 +111,7 @@ export class NodeBackfill implements HistoryStore {
     }
   }
 
-  /** @returns whether there is more to do at once */
+  /** Performs one step of the backfill. @returns whether another step can follow at once */
   async #work(): Promise<boolean> {
     this.#updateMissing();
     if (await this.#fillIndex()) return true;

@@ -23,11 +23,11 @@ import { InstalledCode } from "../../directory/installedCode.ts";
 export interface NodeStorage {
   readonly genesis: Genesis;
   readonly application: Application;
-  /** Undefined: the application is built in. */
+  /** The installed code; undefined for a built-in application. */
   readonly installed: InstalledCode | undefined;
   /** Blocks that the operator rejected. */
   readonly rejected: OperatorList;
-  /** Peers that the operator switched off. */
+  /** Peers that the operator has banned. */
   readonly off: OperatorList;
   readonly knownPeers: KnownPeers;
   /** The open databases. The caller closes them. */
@@ -35,7 +35,10 @@ export interface NodeStorage {
   readonly restored: Restored;
 }
 
-/** Rejects with a StorageError, RestoreError or StartError, and leaves nothing open then. */
+/**
+ * Opens the databases and restores the chain. Rejects with a StorageError, RestoreError or StartError, and leaves
+ * nothing open then.
+ */
 export async function openStorage(options: StartOptions, events: DiskEvents, wasRunning = false): Promise<NodeStorage> {
   const { dir, config, log, onProgress = () => undefined } = options;
   onProgress("loads its application");
@@ -86,7 +89,10 @@ async function dropForeignRecord(disk: NodeDisk, { dir, key, log }: StartOptions
   log.write("error", "storage", `${what}. The node does not know the votes of this key, so it follows without voting`);
 }
 
-/** Requires that a stored block is the one that the operator trusts. The replica checks those that come. */
+/**
+ * Throws if the stored block at the trusted height is not the trusted block. The replica checks blocks that arrive
+ * later.
+ */
 function requireTrusted(chain: ChainReader, { config: { trustedBlock } }: StartOptions): void {
   const id = trustedBlock && chain.idAt(trustedBlock.height);
   if (id === undefined || id === trustedBlock?.id) return;

@@ -1,4 +1,4 @@
-/** Access to a node by its two ports, as its settings and the terms of its chain say. */
+/** Who can access a node's peer port and HTTP port, according to its settings and its chain. */
 import { type Config, hasToken } from "../../directory/config.ts";
 import { LOOPBACK } from "../../directory/settings.ts";
 

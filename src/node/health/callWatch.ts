@@ -24,7 +24,7 @@ const NAME_MAX = 200;
 const JOBS_SHOWN = 5;
 
 export interface CallFailure {
-  /** Words for the work, such as `the scheduled call charge`. */
+  /** A description of the failed call, such as `the scheduled call charge`. */
   readonly subject: string;
   readonly transaction: string;
   readonly time: number;
@@ -44,7 +44,7 @@ export class CallWatch {
   readonly #time: () => number;
   #height: number;
   #newest: CallFailure | undefined;
-  /** The calls after the irreversible block, once somebody has asked for them. */
+  /** Cached summary of the scheduled calls in the irreversible state. */
   #stored: StoredCalls | undefined;
   #sinceSample = 0;
 
@@ -92,7 +92,7 @@ export class CallWatch {
       }
   }
 
-  /** To be called every second. */
+  /** Logs how many failures were not logged individually. The node calls this every second. */
   sample(): void {
     const count = this.#sinceSample - LINES_MAX;
     if (count > 0) this.#log.write("warn", "application", "further scheduled calls have failed", { count });
@@ -104,7 +104,7 @@ export class CallWatch {
   }
 }
 
-/** Calls are the first transactions of their block. */
+/** Finds the failed scheduled calls of a block. Scheduled calls precede its other transactions. */
 function* findFailures({ block, execution }: BlockNode): Generator<CallFailure> {
   const { time } = block.header;
   for (let index = 0; execution !== undefined && index < block.transactions.count; index++) {

@@ -30,7 +30,7 @@ export class DiskWatch {
   get diskMs(): number {
     const written = this.#samples.filter(({ fastestMs }) => fastestMs < Number.POSITIVE_INFINITY);
     const fastestMs = Math.min(...written.map((each) => each.fastestMs));
-    // Timers run before the news of a write's end, so a busy event loop may miss it at two samples.
+    // Timers run before a write's completion is delivered, so a busy event loop may miss it for two samples.
     const hangingMs = this.#waited > 2 ? (this.#waited - 1) * this.#everyMs : 0;
     return Math.max(hangingMs, ...written.map(({ slowestMs, isStarved }) => (isStarved ? fastestMs : slowestMs)));
   }
@@ -39,7 +39,7 @@ export class DiskWatch {
     this.#waited = 0;
   }
 
-  /** @param ms as the thread that writes has measured it */
+  /** Records the duration of a write, as the writing thread has measured it. */
   onStored(ms: number): void {
     this.#current.fastestMs = Math.min(this.#current.fastestMs, ms);
     this.#current.slowestMs = Math.max(this.#current.slowestMs, ms);
@@ -51,7 +51,7 @@ export class DiskWatch {
     this.#waited = isWriting ? this.#waited + 1 : 0;
     this.#current.isStarved ||= isStarved;
     this.#samples = [...this.#samples, this.#current].slice(-SAMPLES);
-    // A write that was stretched may end in the next sample.
+    // A write that CPU starvation has delayed may end in the next sample.
     this.#current = { ...makeSample(), isStarved };
   }
 }

@@ -5,7 +5,10 @@ import type { MigrationStatus } from "../../api/node.ts";
 import { placedText } from "../../application/faultMessages.ts";
 import { findServingVersion, readMigration } from "../../application/upgrading/progress.ts";
 
-/** Time after its last step for which a migration explains that nothing is committed, ms. Its block is large. */
+/**
+ * Time after a migration's last step during which it still counts as blocking, ms. Its large block takes long to
+ * commit.
+ */
 const EXPLAINS_MS = 30_000;
 const MESSAGE_MAX = 500;
 

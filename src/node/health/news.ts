@@ -1,6 +1,6 @@
 /**
- * Judges by the reports of other nodes how far the chain is. A node gets blocks and certificates from its neighbours only,
- * so by itself it cannot tell a chain at rest from neighbours that are stuck. Reports of producers pass through those too.
+ * Estimates the chain's height from health reports. A node gets blocks and certificates only from its direct peers, so
+ * it cannot tell an idle chain from stuck peers. But stuck peers still relay the reports of producers.
  */
 import type { PeerKey } from "../../../base/key.ts";
 import { type KnownReport, reportedHeight } from "../../../consensus/replica/gossip/reports.ts";
@@ -19,7 +19,7 @@ export interface Neighbour {
 export interface News {
   /** Height of an irreversible block that producers have reported; 0 if none has. */
   readonly height: number;
-  /** Whether no neighbour is a producer, and each is behind or has not yet said how it is. */
+  /** Whether no peer is a producer, and each peer is behind or has not reported yet. */
   readonly isCutOff: boolean;
 }
 

@@ -1,11 +1,11 @@
-/** Tells whether a node that is behind loses ground, by comparing its progress with that of the chain. */
+/** Detects a growing lag, by comparing a node's block rate with that of the chain. */
 
 /** Time over which rates are compared, at least and at most, ms. Producers report their heights every 10 s. */
 const SPAN_MIN_MS = 15_000;
 const SPAN_MAX_MS = 45_000;
 
 interface Heights {
-  /** ms */
+  /** Time of the sample, ms. */
   readonly at: number;
   readonly own: number;
   /** Height of the chain, as far as this node knows it. */
@@ -19,7 +19,7 @@ export interface Rates {
 }
 
 export class Pace {
-  /** Heights at the moments when news of the chain came. Between these, its known height is too low. */
+  /** The samples at which the known chain height rose. In between, that height is too low. */
   #news: Heights[] = [];
   #last: Heights | undefined;
 

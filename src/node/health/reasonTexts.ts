@@ -94,7 +94,7 @@ export const STALL_TEXTS: Readonly<Record<Stall["code"], Explanation>> = {
   BLOCK_WRITES_BEHIND: { message: "the disk does not keep up", action: FASTER_DISK },
 };
 
-/** @param namesOf lists producers in a sentence */
+/** Explains why a producer does not vote. @param namesOf formats a list of producers */
 export function abstentionText(abstention: Abstention, namesOf: (keys: readonly string[]) => string): Explanation {
   switch (abstention.code) {
     case "RECORD_LOST":

@@ -5,7 +5,7 @@ import type { RefusedLink } from "../../api/node.ts";
 import { printable } from "../../system/shownText.ts";
 
 interface Advice {
-  /** Whether the refusal lasts until somebody acts. Other refusals pass by themselves. */
+  /** Whether the refusal lasts until an operator acts. Other refusals are transient. */
   readonly lasts: boolean;
   readonly action: string;
 }
@@ -15,7 +15,7 @@ const passing = (action: string): Advice => ({ lasts: false, action });
 const BROKEN = lasting("Compare the releases of both nodes, and read their logs: one of them breaks the protocol.");
 const SLOW = passing("The node retries. If this persists, look for a slow network or an overloaded machine.");
 
-/** A new reason to close a link needs a line here, and then appears wherever people look. */
+/** Advice for each reason of a refused link. The status, the health and `cairn doctor` all show it. */
 export const ADVICE: Readonly<Record<Refusal["reason"], Advice>> = {
   wrongChain: lasting("Compare genesis.json with /v1/genesis of that node: all nodes of a chain need the same file."),
   wrongVersion: lasting("Install the same release and application on both nodes (docs/guides/upgrade.md)."),
@@ -54,11 +54,12 @@ export const ADVICE: Readonly<Record<Refusal["reason"], Advice>> = {
 export const PROBE_NAME = "cairn producers";
 const PROBED = passing("No action is needed: a command has checked that this node can be reached.");
 
-/** Characters of a peer's own words that are shown. */
+/** Maximum length of the refusal detail that a peer supplies. */
 const DETAIL_CHARACTERS = 400;
 
 /**
- * @param producerName gives undefined for a key that is not a producer's
+ * Adds the peer's name and advice to a refusal.
+ * @param producerName returns undefined for a key that is not a producer's
  * @param self this node, which a producer may have to admit
  */
 export function refusedLinkOf(

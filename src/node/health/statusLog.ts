@@ -16,7 +16,10 @@ export class StatusLog {
     this.#log = log;
   }
 
-  /** @param isReady false while the node cannot serve the newest state; its operator then sees all progress */
+  /**
+   * Logs the status if it is due.
+   * @param isReady false while the node cannot serve the newest state; all progress is logged then
+   */
   onStatus(fields: StatusFields, isReady: boolean, now: number): void {
     const line = JSON.stringify(fields);
     const condition = JSON.stringify([isReady, fields.problems, fields.stalledBecause]);

@@ -1,4 +1,4 @@
-/** The proposals of a running node, as its API shows and takes them. The replica holds and exchanges them. */
+/** Lists and publishes proposals for the API. The replica holds and gossips them. */
 import { ok, type Result } from "../../../base/result.ts";
 import { differenceSummary } from "../../../chain/producers/producerDifference.ts";
 import type { ReplicaDriver } from "../../../consensus/replica/driver.ts";
@@ -45,7 +45,7 @@ export class NodeProposals {
       .length;
   }
 
-  /** Takes what an operator has signed. Throws NotKeptError, and then nothing has changed. */
+  /** Stores and publishes a proposal that an operator has signed. Throws NotKeptError, and then nothing has changed. */
   publish(signed: SignedProposal): Result<ProposalView, string> {
     const judged = this.#replica.proposals.judge(signed, this.#time);
     if (!judged.ok) return judged;
@@ -56,7 +56,7 @@ export class NodeProposals {
     return ok(view);
   }
 
-  /** Stores the board. If that fails, neighbours give the proposals back after a restart. */
+  /** Stores the proposals. If that fails, peers send them again after a restart. */
   keep(board: Board): void {
     try {
       writeBoard(this.#options.dir, board);

@@ -7,7 +7,7 @@ import type { SetsFrom } from "../../../chain/producers/producerSets.ts";
 import { firstVersions, type GenesisFile } from "../../directory/genesisFile.ts";
 import type { BlockView } from "../api.ts";
 
-/** Number of the newest changes that are told. Each costs the reading of a block. */
+/** Maximum number of past changes that are described. Each requires reading a block. */
 const CHANGES_TOLD = 100;
 
 /** The settings that are in force under a configuration. */

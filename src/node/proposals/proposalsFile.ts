@@ -27,7 +27,7 @@ export const boardSchema = z.array(
   }),
 );
 
-/** A damaged file does not stop the node: its neighbours have the same proposals. */
+/** Reads the stored proposals. A damaged file does not stop the node, because its peers have the same proposals. */
 export function readBoard(dir: string, warn: (message: string) => void): Board {
   const file = join(dir, PROPOSALS_FILE);
   try {
@@ -39,7 +39,7 @@ export function readBoard(dir: string, warn: (message: string) => void): Board {
   }
 }
 
-/** Throws NotKeptError. */
+/** Writes the proposals atomically. Throws NotKeptError. */
 export function writeBoard(dir: string, board: Board): void {
   const file = join(dir, PROPOSALS_FILE);
   try {

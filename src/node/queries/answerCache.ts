@@ -8,7 +8,7 @@ import { REUSED_ANSWERS_BYTES } from "../../directory/limits.ts";
 import { keysChangedSince, ReadSet } from "../reads/readSet.ts";
 import type { ReaderOutcome } from "./readerCall.ts";
 
-/** The recent changes are so few that comparing an answer with them takes less time than running its query. */
+/** Cache limits. Few changes are tracked, so that validating an answer takes less time than running its query. */
 const LIMITS = { answersBytes: REUSED_ANSWERS_BYTES, changes: 256, changesBytes: 1024 * 1024 };
 /** Share of the memory that one answer may take. */
 const ANSWER_SHARE = 1 / 8;
@@ -20,7 +20,7 @@ interface Answer {
   readonly json: ReaderOutcome["json"];
   readonly reads: ReadSet;
   readonly bytes: number;
-  /** Newest irreversible height for which it is known to hold. */
+  /** Newest irreversible height at which the answer is known to be valid. */
   height: number;
 }
 
@@ -33,10 +33,10 @@ interface Change {
   isSorted: boolean;
 }
 
-/** The place of a query's answer for one state. */
+/** The cache entry of one query on one state. */
 export interface AnswerSlot {
   readonly json: ReaderOutcome["json"] | undefined;
-  /** Keeps the outcome of a run on that state if it can be reused. The chain may have gone on meanwhile. */
+  /** Caches a query's outcome if it can be reused. The chain may have advanced meanwhile. */
   store(outcome: ReaderOutcome): void;
 }
 
@@ -63,8 +63,8 @@ export class AnswerCache {
   }
 
   /**
-   * @param key names the code, the query and its input
-   * @param block the state that is read. There are slots only for the irreversible block and the tip.
+   * Finds the cache entry of a query. Only the irreversible block and the tip have entries.
+   * @param key identifies the code, the query and its input
    */
   findSlot(key: string, { block }: Pick<BlockNode, "block">): AnswerSlot | undefined {
     this.onIrreversible();
@@ -150,7 +150,7 @@ export class AnswerCache {
     return this.#toTip.change;
   }
 
-  /** Undefined if anything may have changed, or too much has. */
+  /** Collects the keys written between two blocks; undefined if they are unknown or too many. */
   #listChange(earlier: Pick<BlockNode, "height" | "sets">, newest: BlockNode): Change | undefined {
     const ofBlocks = keysChangedSince(earlier, newest);
     if (ofBlocks === undefined) return undefined;

@@ -18,7 +18,7 @@ import { type PinnedBlock, ReadInterrupted, type StatePin, StatePins } from "./s
 
 /** Steps of isolated code after which a call leaves the consensus thread, and begins again in another. */
 const IN_LINE_STEPS = 10 * STEPS_A_MS;
-/** Most long queries that are remembered, and the length of each. */
+/** Maximum number of long queries that are remembered, and the length of each. */
 const LONG_QUERIES_MAX = 1_000;
 const LONG_QUERY_LENGTH = 1_000;
 
@@ -38,7 +38,7 @@ export class NodeQueries {
   readonly #host: QueryHost;
   readonly #threads: ReaderThreads;
   readonly #chain;
-  /** Queries whose last run was long. They are not tried in line. */
+  /** Queries whose last run was long. They go straight to a thread. */
   readonly #long = new Set<string>();
   #isStopped = false;
 
@@ -120,7 +120,7 @@ export class NodeQueries {
     return this.#finish(call, report, slot);
   }
 
-  /** A dry run has no slot, and neither has a live query, which keeps its own answer. */
+  /** Finds the cache entry of a call. Dry runs are not cached, and a live query keeps its own answer. */
   #findSlot(call: ReaderCall, query: string, isolate: Isolate, pin: StatePin): AnswerSlot | undefined {
     if (!("name" in call) || call.listsReads === true) return undefined;
     return this.answers.findSlot(isolate.code.code + query, pin.node);
@@ -167,7 +167,7 @@ export class NodeQueries {
   }
 }
 
-/** @returns an empty text for a dry run */
+/** Serializes the name and input of a query; empty for a dry run. */
 function describeQuery(call: ReaderCall): string {
   return "name" in call ? JSON.stringify([call.name, call.input]) : "";
 }

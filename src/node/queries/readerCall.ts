@@ -25,7 +25,7 @@ export interface QueryRefusal extends ApplicationRefusal {
 }
 
 export interface ReaderOutcome {
-  /** JSON of the result; undefined if the result is. */
+  /** The result as JSON text; undefined if the query returns undefined. */
   readonly json: Result<string | undefined, QueryRefusal>;
   /** The present time, if the query has read it. */
   readonly now?: number | undefined;
@@ -45,8 +45,9 @@ export function toJson(result: Result<unknown, QueryRefusal>): ReaderOutcome["js
 }
 
 /**
- * @param onNow gets the present time if the application reads it
- * @param reads gets what else the application reads
+ * Runs a query within the read limits.
+ * @param onNow receives the present time if the query reads it
+ * @param reads collects the other inputs that the query reads
  */
 export function runQuery(
   application: Application,
@@ -78,7 +79,7 @@ export function runQuery(
   try {
     return application.ask(name, input, boundedForQuery(reads?.watching(state) ?? state), watched);
   } catch (error) {
-    // An exception concerns this question alone.
+    // An exception fails only this query.
     const { name: kind, message, code } = Object(error) as Readonly<Record<string, unknown>>;
     return err({
       code: typeof code === "string" && /^[A-Z_]+$/.test(code) ? code : "QUERY_FAILED",

@@ -1,4 +1,6 @@
-/** The threads for readers' long calls. One starts when all are busy, so the callers bound their number. */
+/**
+ * The thread pool for long queries and dry runs. A thread starts when all are busy, so the callers bound their number.
+ */
 import { MessageChannel, Worker } from "node:worker_threads";
 import type { Isolate } from "../../application/isolation/isolatedApplication.ts";
 import type { Logger } from "../../system/logging.ts";
@@ -22,7 +24,7 @@ export class ReaderThreads {
     this.#log = log;
   }
 
-  /** Rejects with ReadInterrupted. */
+  /** Runs a call in a free thread. Rejects with ReadInterrupted. */
   async run(isolate: Isolate, call: PlacedCall, pin: StatePin): Promise<ReaderReport> {
     const { port1: sender, port2: values } = new MessageChannel();
     try {

@@ -10,10 +10,10 @@ import { overlayValues } from "./savedValues.ts";
 
 export interface ReaderTask {
   readonly call: PlacedCall;
-  /** Undefined: the code of the task before. */
+  /** The code to load; undefined to reuse the code of the previous task. */
   readonly code: IsolatedCode | undefined;
   readonly tracesStops: boolean;
-  /** Brings the saved values of the pinned state. */
+  /** The port on which the saved values of the pinned state arrive. */
   readonly values: MessagePort;
 }
 

@@ -10,17 +10,20 @@ import type { StateChange } from "../../../chain/state/state.ts";
 import { scaledToMemory } from "../../system/processLimits.ts";
 import { countPackedBytes, overlayValues, packValues } from "./savedValues.ts";
 
-/** Most values that a pin saves at once, which blocks the consensus thread, and the memory of all that it saves. */
+/**
+ * Maximum number of values that a pin saves at once, which blocks the consensus thread, and the memory of all that it
+ * saves.
+ */
 const LIMITS = { keysAtOnce: 20_000, bytes: scaledToMemory(64 * 1024 * 1024) };
 /** Memory of a saved value besides its bytes. */
 const ENTRY_BYTES = 128;
 
-/** A reader's call has no outcome, for a reason that has nothing to do with it. The call may be repeated on a new pin. */
+/** A query or dry run was interrupted through no fault of its own. It may be retried on a new pin. */
 export class ReadInterrupted extends Error {
   override readonly name = "ReadInterrupted";
 }
 
-/** A whole node would keep all its descendants in memory. */
+/** The fields of a block that a pin retains. A whole `BlockNode` would keep all its descendants in memory. */
 export type PinnedBlock = Pick<BlockNode, "height" | "view" | "sets" | "block">;
 
 type Read = StateView["get"];
@@ -44,7 +47,7 @@ export class StatePins {
     return pin;
   }
 
-  /** To be called before the database gets these changes. */
+  /** Lets each pin save the values that a flush replaces. It must be called before state.db gets the changes. */
   onFlush({ height, changes }: { readonly height: number; readonly changes: readonly StateChange[] }): void {
     if (this.open.size === 0) return;
     const keys = changes.map(({ key }) => key);
@@ -86,7 +89,7 @@ export class StatePin {
     return (this.#overlay ??= overlayValues(this.#pins.database, () => this.#saved[next] && this.#saved[next++]));
   }
 
-  /** Gives a listener, in the place of the last one, all values that are saved and will be. Throws ReadInterrupted. */
+  /** Sends all past and future saved values to a listener, which replaces the previous one. Throws ReadInterrupted. */
   subscribe(onSaved: (values: ArrayBuffer) => void): void {
     this.#leaveLedger();
     for (const values of this.#saved) onSaved(values);
@@ -101,7 +104,7 @@ export class StatePin {
       throw new ReadInterrupted("the head has moved");
   }
 
-  /** @param failure is thrown at later reads */
+  /** Releases the pin. @param failure is thrown by later reads */
   release(failure?: Error): void {
     this.#pins.open.delete(this);
     this.#failure ??= failure;

@@ -53,7 +53,7 @@ export interface DryRunRequest {
   readonly author: string | undefined;
   /** Whether the chain runs it as a scheduled call. */
   readonly isScheduled?: boolean | undefined;
-  /** Time of its block, ms since the epoch. Default: the present. */
+  /** Time of the simulated block, ms since the epoch. The default is the present. */
   readonly time?: number | undefined;
   /** Size of the largest transaction that the node takes. */
   readonly transactionBytes: number;
@@ -64,7 +64,7 @@ export type DryRun = Omit<DryRunAnswer, "height">;
 /** A call that is scheduled under a key, or undefined if the key is cancelled. */
 type ScheduleChange = readonly [key: string, call: DryRun["scheduled"][number] | undefined];
 
-/** @returns an error if the node cannot tell what the transaction would do */
+/** Simulates a transaction. @returns an error if the node cannot determine the outcome */
 export function dryRun(setting: DryRunSetting, request: DryRunRequest): Result<DryRun, ApplicationRefusal> {
   const application = applicationUnder(setting.application, setting.next.sets, setting);
   if (!application.ok) return err({ code: "QUERY_FAILED", message: application.error });
@@ -130,7 +130,7 @@ function run(setting: DryRunSetting, bounded: StateView, request: DryRunRequest)
   const warning = warnings.length === 0 ? {} : { warning: warnings.join("; ") };
   const failure = decodeFailure(receipt);
   if (failure !== undefined) {
-    // A receipt has only the name of such an error, because its words may differ among nodes.
+    // A receipt has only the name of an exception, because its message may differ among nodes.
     const words = thrown instanceof Error && { ...failure, message: `${thrown.name}: ${thrown.message}` };
     return { ...failed(failure), ...(words && { error: words }), steps, ...warning };
   }
@@ -164,7 +164,7 @@ function failed(error: ApplicationRefusal): DryRun {
   return { ok: false, error: withApplicationCode(error), events: [], changes: [], scheduled: [], steps: null };
 }
 
-/** The application without its migration. Its changes of the schedule are noted. */
+/** Wraps an application so that it skips its migration and records its changes to the schedule. */
 function noting(application: Application, noted: ScheduleChange[]): Application {
   const { name, version, code, usesAllKeys, usedSteps } = application;
   let saved: number | undefined;

@@ -33,7 +33,7 @@ const RECEIPT_MAX_BYTES = 300;
 const CHAINS_MAX = 1_000;
 
 export const earlierTransactionsMessage = message("EarlierTransactions", {
-  /** Header time from which on all transactions are there, ms; 0: all that there were. */
+  /** Header time from which all transactions are included, ms; 0 if none is left out. */
   since: uint(1),
   records: uint(2),
   /** Ids of the earlier chains: the one that ended last, then those before it. */
@@ -45,7 +45,7 @@ type Head = Decoded<typeof earlierTransactionsMessage>;
 export interface EarlierTransaction {
   readonly chainId: string;
   readonly place: TransactionPlace;
-  /** Undefined: not at hand. */
+  /** The receipt; undefined if it was not retained. */
   readonly receipt: Uint8Array | undefined;
 }
 
@@ -54,7 +54,7 @@ export class EarlierCollector {
   readonly #chains: string[];
   readonly #records: Uint8Array[] = [];
   readonly #receipts: Uint8Array[] = [];
-  /** Places of the receipts so far, because most receipts of a chain are equal. */
+  /** Offsets of the receipts so far, for deduplication: most receipts of a chain are equal. */
   readonly #receiptPlaces = new Map<string, number>();
   #receiptBytes = 0;
   #count = 0;
@@ -66,8 +66,8 @@ export class EarlierCollector {
   /**
    * Adds the transactions of a block.
    * @param ids 32 bytes each
-   * @param receipts undefined: not at hand
-   * @returns whether there was room for all
+   * @param receipts undefined if unavailable
+   * @returns whether all fit
    */
   add(height: number, ids: Uint8Array, receipts: readonly Uint8Array[] | undefined): boolean {
     const count = ids.length / 32;
@@ -102,7 +102,7 @@ export class EarlierCollector {
     return true;
   }
 
-  /** @param since see {@link earlierTransactionsMessage} */
+  /** Encodes the collected outcomes. @param since see {@link earlierTransactionsMessage} */
   encode(since: number): Uint8Array {
     const head = earlierTransactionsMessage.encode({ since, records: this.#count, chains: this.#chains });
     const length = Buffer.alloc(LENGTH_BYTES);
@@ -116,7 +116,7 @@ export class EarlierCollector {
     return bytes + receiptBytes + records * LENGTH_BYTES <= VALUE_MAX_BYTES;
   }
 
-  /** Place of a receipt, counted from 1; 0: the receipt is not kept. */
+  /** Adds a receipt unless an equal one exists. @returns its offset plus 1, or 0 if the receipt is not kept */
   #receiptPlace(receipt: Uint8Array | undefined): number {
     if (receipt === undefined || receipt.length > RECEIPT_MAX_BYTES) return 0;
     const text = Buffer.from(receipt).toString("latin1");
@@ -209,7 +209,7 @@ export class EarlierTransactions {
     return this.#head.records;
   }
 
-  /** Throws the system's error. */
+  /** Finds a transaction by binary search in the file. Throws a system error. */
   find(id: Uint8Array): EarlierTransaction | undefined {
     const wanted = Buffer.from(id.subarray(0, ID_BYTES));
     return this.#read((at) => {
@@ -257,7 +257,7 @@ export class EarlierTransactions {
 }
 
 /**
- * The chains before a node's own. If their transactions are not at hand, the node never says that a transaction is
+ * The chains that this chain continues. If their transactions are unavailable, the node never reports a transaction as
  * absent.
  */
 export class EarlierChains {
@@ -273,13 +273,13 @@ export class EarlierChains {
   }
 
   /**
-   * Opens them; undefined: this chain continues none. @param failed called with the reason why transactions cannot be
-   * looked up
+   * Opens the earlier chains; undefined if this chain continues none.
+   * @param failed called with the reason why transactions cannot be looked up
    */
   static open(dir: string, genesis: Genesis, failed: (why: string) => void): EarlierChains | undefined {
     const { continues, limits, time } = genesis;
     if (continues === undefined) return undefined;
-    // When this chain began, every transaction of the others had expired.
+    // When this chain began, every transaction of the earlier chains had expired.
     const unknown = time + 1;
     try {
       const transactions = EarlierTransactions.open(dir, continues);
@@ -292,7 +292,7 @@ export class EarlierChains {
     }
   }
 
-  /** Throws the system's error. */
+  /** Finds a transaction in the earlier chains. Throws a system error. */
   find(id: Uint8Array): EarlierTransaction | undefined {
     return this.#transactions?.find(id);
   }

@@ -21,7 +21,7 @@ import { readJsonValue } from "../../system/textFile.ts";
 
 export const LOST_BLOCKS_FILE = "lost-blocks.json";
 
-/** Bounds of the file. The oldest blocks give way. */
+/** Limits of `lost-blocks.json`. The oldest blocks are dropped first. */
 const BLOCKS_MAX = 100;
 export const LOST_FILE_MAX_BYTES = 4 * 1024 * 1024;
 /** Room in the file for everything besides the blocks. */
@@ -58,12 +58,12 @@ export class LostBlocks {
   readonly #chainId: string;
   readonly #warn: (message: string) => void;
   #kept: readonly KeptLostBlock[] = [];
-  /** Height of the last irreversible block that was looked at. */
+  /** Height of the last irreversible block that was processed. */
   #height: number;
   #written: Promise<void> = Promise.resolve();
   #isWriteDue = false;
 
-  /** @param height of the irreversible block */
+  /** @param height the irreversible height at the start */
   constructor(dir: string, chainId: string, height: number, warn: (message: string) => void) {
     this.#file = join(dir, LOST_BLOCKS_FILE);
     this.#chainId = chainId;
@@ -74,7 +74,7 @@ export class LostBlocks {
     else warn(`${read.error}; the list of lost blocks starts empty`);
   }
 
-  /** Newest first. */
+  /** All recorded lost blocks, newest first. */
   get all(): readonly KeptLostBlock[] {
     return this.#kept;
   }
@@ -84,7 +84,7 @@ export class LostBlocks {
     return this.#written;
   }
 
-  /** Finds the blocks beside those that became irreversible up to this one, before the ledger forgets them. */
+  /** Records the siblings of newly irreversible blocks, before the ledger drops them. */
   irreversible(newest: BlockNode): void {
     const branches: (readonly [first: BlockNode, winner: BlockNode])[] = [];
     for (let node = newest; node.height > this.#height && node.parent !== undefined; node = node.parent) {

@@ -34,7 +34,7 @@ export interface ProofSource {
   /** The first certificate at or above a height. */
   certificateFor(height: number): StoredCertificate | undefined;
   newestCertificate(): StoredCertificate | undefined;
-  /** Summary of the deleted ids; undefined: they are unknown. */
+  /** Summary of the deleted ids; undefined if they are unknown. */
   deletedIds(): DeletedIds | undefined;
   /** A change of the producer set that a deleted block began. */
   deletedChange(began: number): ChangeMaterial | undefined;
@@ -44,7 +44,7 @@ export interface ProofSource {
   block(height: number): Block | undefined;
 }
 
-/** @param genesis block 0, which is not in the database */
+/** Creates a proof source that reads chain.db. @param genesis block 0, which is not in the database */
 export function storedProofs(chain: ChainReader, genesis: Block): ProofSource {
   return {
     idsFrom: (height, count) => idsFrom(chain, genesis, height, count),
@@ -117,7 +117,7 @@ export class Proofs {
     return { proof: makeBlockProof({ ...material, certificate: certificate.certificate }) };
   }
 
-  /** Proves that the newest certified block goes on from an irreversible one. */
+  /** Proves that the newest certified block descends from an irreversible block. */
   async head({ block, status }: BlockView): Promise<ProofAnswer<HeadProof>> {
     const { height: from } = block.header;
     const newest = this.#source.newestCertificate();

@@ -9,7 +9,10 @@ import { PRODUCER_SET_KEY } from "../../../chain/producers/producerChange.ts";
 /** Keys with `start <= key < end`; `end` undefined: no upper bound. */
 type KeyRange = [start: string, end: string | undefined];
 
-/** Most ranges of a query. Beyond it, neighbours are joined, so the query also runs again for keys between them. */
+/**
+ * Maximum number of ranges in a read set. Beyond it, adjacent ranges are merged, so keys between them also invalidate
+ * the query.
+ */
 const RANGES_MAX = 256;
 /** Memory of a range besides its keys. */
 const RANGE_BYTES = 128;
@@ -35,7 +38,7 @@ export class ReadSet {
     return { ranges: this.#ranges, hasReadBlock: this.hasReadBlock };
   }
 
-  /** A state that notes here what is read from it, including the keys that it does not have. */
+  /** Wraps a state so that its reads are recorded in this set, including reads of absent keys. */
   watching(state: StateView): StateView {
     return {
       get: (key) => {
@@ -74,7 +77,7 @@ export class ReadSet {
     return this.hasReadBlock || this.hasAnyOf(keys);
   }
 
-  /** @param keys sorted */
+  /** Whether any of the sorted keys lies in a range that was read. */
   hasAnyOf(keys: readonly string[]): boolean {
     if (keys.length === 0) return false;
     for (const [start, end] of this.#ranges) {

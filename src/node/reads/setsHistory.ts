@@ -11,7 +11,7 @@ export class SetsHistory {
   readonly #genesis: Genesis;
   readonly #ledger: Ledger;
   readonly #chain: ChainReader;
-  /** The last answers. They hold as long as the same sets follow the irreversible block. */
+  /** The cached history. It is valid while the same producer sets follow the irreversible block. */
   #known:
     { readonly newest: ProducerSets; readonly sets: SetsFrom[]; readonly engines: readonly EngineFrom[] } | undefined;
 

@@ -24,9 +24,9 @@ interface Budget {
 
 /** The passes of a building phase share this budget. */
 const BUDGET: Budget = { ms: 3_000, bytes: 24 * 2 ** 20 };
-/** Factor by which a busy machine may stretch that time. */
+/** Factor by which elapsed time may exceed the CPU budget on a busy machine. */
 const BUSY_TIMES = 2;
-/** Parts of the budget for the other walks. They find few faults, and run mainly to be timed. */
+/** Share of the budget for each kind of scan. Conversions and sweeps find few faults, and run mainly to be timed. */
 const SHARES = { building: 1, converting: 0.3, sweep: 0.05 } as const;
 /** Memory that a written key takes besides its bytes. */
 const KEY_BYTES = 200;
@@ -40,7 +40,7 @@ interface Walk {
   readonly survey: Survey;
   readonly budget: Budget;
   readonly isBeforeSwitch: boolean;
-  /** Undefined for a sweep. */
+  /** The collection of a pass; undefined for a sweep. */
   readonly collection: string | undefined;
   readonly phase: MigrationProgress["phase"];
   rows: number;
@@ -56,7 +56,7 @@ export class BackgroundRun {
   readonly #chain: TrialChain;
   readonly #budget: Budget;
   readonly #walks = new Map<string, Walk>();
-  /** The migration that stands still on the chain. The cursor never jumps over its entry. */
+  /** The migration that has failed on the chain. Sampling never skips its failing entry. */
   readonly #failed: MigrationProgress | undefined;
   /** Collections whose conversion has left out entries. */
   readonly #thinned = new Set<string>();
@@ -69,7 +69,7 @@ export class BackgroundRun {
     this.#failed = before?.failure && before;
   }
 
-  /** @returns why the migration stands still; undefined if it ends */
+  /** Runs the migration to its end. @returns why it has failed, or undefined on success */
   run(): string | undefined {
     const { state } = this.#copy;
     for (let record = readMigration(state); record !== undefined; record = readMigration(state)) {
@@ -100,7 +100,7 @@ export class BackgroundRun {
   }
 
   #runPiece(before: MigrationProgress): void {
-    // A piece may do a small collection in passing.
+    // One piece may complete a small collection and continue with the next.
     for (const pass of before.passes.filter(isUnfinished)) this.#findWalk(before, pass);
     const walk = this.#findWalk(before);
     const [began, usedMs] = [performance.now(), readThreadMs()];
@@ -133,7 +133,7 @@ export class BackgroundRun {
     this.#copy.replaceMigration(record);
   }
 
-  /** @param share part of the pass that should be behind the cursor */
+  /** Chooses the key to which sampling skips. @param share fraction of the pass that should be behind the cursor */
   #chooseCursor({ collection, cursor, last }: Pass, { landmarks }: Survey, share: number): string {
     const wanted = share >= 1 ? last : (landmarks[Math.floor(share * landmarks.length)] ?? "");
     const stop = this.#failed?.collection === collection ? (this.#failed.cursor ?? "") : "";
@@ -180,7 +180,7 @@ function nameWalk({ version, phase, passes, sweeps }: MigrationProgress, pass = 
   return JSON.stringify([version, phase, pass ? [pass.collection, pass.shadow] : sweeps[0]?.prefix]);
 }
 
-/** Finds the part of a walk that the trial has done. */
+/** Computes the fraction of a scan that the trial has executed. */
 function findCoverage({ isSampled, rows, survey }: Walk): number {
   return isSampled ? Math.min(1, rows / survey.count) : 1;
 }

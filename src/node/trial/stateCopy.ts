@@ -13,9 +13,9 @@ const SURVEY_MAX_MS = 5_000;
 /** The stored keys of a range. */
 export interface Survey {
   readonly count: number;
-  /** Keys at equal distances. */
+  /** Evenly spaced sample keys. */
   readonly landmarks: readonly string[];
-  /** False if the time was over before the end of the range. */
+  /** False if the survey timed out before the end of the range. */
   readonly isComplete: boolean;
 }
 

@@ -8,12 +8,12 @@ import { messageOf } from "../../system/systemError.ts";
 import type { StateCopy } from "./stateCopy.ts";
 import type { TrialChain } from "./trialChain.ts";
 
-/** Most pieces of a collection that are compared. */
+/** Maximum number of pieces of a collection that are compared. */
 const SAMPLES = 12;
 /** A piece may not be due in the first block, and small limits give calls only every second one. */
 const PIECE_BLOCKS = 3;
 
-/** A version that follows an earlier one than the state's would convert the entries a second time. @returns the fault */
+/** Detects code that omits the state's version, and so would convert the entries a second time. @returns the fault */
 export function findMissingVersion(application: Application, stored: StateView, rules: number): string | undefined {
   const version = readStateVersion(stored);
   if (!(version > 1 && version < application.version)) return undefined;
@@ -60,7 +60,7 @@ export function findChangedConversion(copy: StateCopy, both: readonly [OpenChain
   return undefined;
 }
 
-/** @param prefix that of the entries which the piece writes */
+/** Runs blocks until a migration piece writes a key with the prefix. */
 function runNextPiece(chain: TrialChain, prefix: string): ReturnType<TrialChain["runCall"]> {
   for (let block = 1; ; block++) {
     const written = chain.runCall();

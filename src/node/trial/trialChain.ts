@@ -21,7 +21,10 @@ export class TrialChain {
     this.#next = first;
   }
 
-  /** @returns the keys that the block has written, and its times. `endMs` is the part after the last step */
+  /**
+   * Executes the upgrade's block.
+   * @returns the written keys and the timings; `endMs` is the time after the last migration step
+   */
   runUpgrade(): { written: BlockUndo; durationMs: number; longestStepMs: number; endMs: number } {
     const began = performance.now();
     const block = this.#beginBlock();

@@ -14,9 +14,9 @@ import type { CheckedCalls, UpgradeTrial } from "../../api/upgrade.ts";
 import { checkWaitingCall } from "../../application/jobs/progress.ts";
 import { MIGRATION_CALL } from "../../application/upgrading/progress.ts";
 
-/** Time for each kind of work, ms. */
+/** Time limit for checking each kind of pending work, ms. */
 const CHECKS_MS = 4_000;
-/** In the second half of that time, only operations with fewer checked calls are checked. */
+/** In the second half of the time limit, an operation is skipped once this many of its calls are checked. */
 const OPERATION_CALLS = 200;
 const EXAMPLES_MAX = 5;
 const MESSAGE_CHARACTERS = 300;
@@ -25,7 +25,10 @@ const FAILED_CALLS_MAX = 2_000;
 
 type Call = Pick<WaitingCall, "key" | "payload">;
 
-/** Repeating calls and the pieces of jobs are among the waiting calls. The piece of a migration does not count. */
+/**
+ * Checks the waiting and failed calls against new code, including repeating calls and job pieces, but not migration
+ * pieces.
+ */
 export function checkCalls(
   application: Application,
   state: StateView,
@@ -74,7 +77,11 @@ function* listWaitingCalls(state: StateView): Generator<Call, void, undefined> {
     yield* rows.flatMap(({ key, value }) => callAt(key, value) ?? []);
 }
 
-/** @param state that after the upgrade's block @param from the version before it */
+/**
+ * Counts the open requests that end with an upgrade or outlast it.
+ * @param state the state after the upgrade's block
+ * @param from the previous version
+ */
 export function checkRequests(
   application: Application,
   state: StateView,

@@ -29,7 +29,7 @@ export function divideAmongMembers(
   for (const [leader, total] of leaders) {
     const included = findIncluded(leader) ?? [];
     const reported = included.reduce((sum, { steps }) => sum + steps, 0);
-    // A report stands for the blocks after it, until the leader owes the next one.
+    // A report is extrapolated to later blocks, until the leader's next report is due.
     const isCurrent = reported * REPORTED_USE_FACTOR >= total;
     for (const { payer, steps } of included)
       addCount(sums, known.get(payer) ?? UNKNOWN, isCurrent ? (steps / reported) * total : steps);

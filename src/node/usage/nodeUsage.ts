@@ -71,7 +71,7 @@ export class NodeUsage {
     this.#height = newest.height;
   }
 
-  /** To be called every second. */
+  /** Samples the saturation and the work outside blocks. The node calls this every second. */
   sample(): void {
     this.saturation.sample();
     const before = this.#outside;

@@ -1,6 +1,6 @@
 /** Tells whether more is submitted than the chain can take. A chain that commits nothing is stalled, and not saturated. */
 
-/** Time for which blocks must have passed over a transaction, ms. Forwarding it takes less. */
+/** Time for which blocks must have skipped a transaction before it counts as a backlog, ms. Forwarding takes less. */
 const PASSED_OVER_MS = 1_000;
 /** The chain is saturated if so many of the last samples show it. One burst or election does not count. */
 const SAMPLES = { needed: 3, kept: 10 };
@@ -27,7 +27,7 @@ export class Saturation {
     this.#hasBacklog = true;
   }
 
-  /** To be called every second. */
+  /** Ends the current sampling interval. The node calls this every second. */
   sample(): void {
     this.#samples = [...this.#samples, this.#hasCommitted && this.#hasBacklog && !this.#isCapped].slice(-SAMPLES.kept);
     this.#hasCommitted = this.#hasBacklog = this.#isCapped = false;

@@ -8,11 +8,11 @@ import type { BlockNode } from "../../../chain/forkDatabase.ts";
 /** Time over which use is summed, and the length of its intervals, ms. */
 export const USAGE_WINDOW_MS = 60_000;
 const INTERVAL_MS = 2_000;
-/** Most authors of an interval. At this number the lighter half is forgotten. */
+/** Maximum number of authors in an interval. At the limit, the half with the fewest steps is dropped. */
 export const AUTHORS_MAX = 256;
 /** Steps of an interval for parsing the operations of all transactions. Further ones are sampled. */
 const PARSING_STEPS = 500_000;
-/** One in so many plain writes is sampled, and costlier ones more often. */
+/** Sampling interval for plain writes. Costlier transactions are sampled more often. */
 const SAMPLED_EVERY = 100;
 /** The payer of scheduled calls, and of what no report accounts for. */
 export const UNKNOWN = "unknown";
@@ -50,7 +50,7 @@ export class UsageWindow {
     const { buffer, offsets } = transactions;
     let [total, unsigned] = [0, 0];
     for (let index = 0; index < transactions.count; index++) {
-      // A view of each transaction would cost more than all the rest.
+      // Offsets are used because a subarray for each transaction would cost more than the rest of this loop.
       const [start, end] = [offsets[2 * index] as number, offsets[2 * index + 1] as number];
       const cost = countFee(buffer, start, end) + (execution?.transactionSteps?.[index] ?? 0);
       const author = looksSigned(buffer, start, end) ? readAuthor(elementAt(transactions, index)) : "";

@@ -13,7 +13,7 @@ import { idReader } from "./deletedBlocks.ts";
 export const CHUNKS_TABLE = `CREATE TABLE IF NOT EXISTS chunks (number INTEGER PRIMARY KEY, root BLOB NOT NULL,
   crc INTEGER NOT NULL)`;
 
-/** Roots that are written together. They take about 20 ms and an fsync, so fewer wait for more. */
+/** Number of roots in one transaction. It takes about 20 ms and an fsync, so no partial batch is written. */
 const SLICE_CHUNKS = 16;
 
 interface Extent {
@@ -23,7 +23,7 @@ interface Extent {
   readonly highest: number | null;
 }
 
-/** Keeps the rows consecutive, and adds to them at both ends. */
+/** Fills the table `chunks` at both ends, and keeps its rows consecutive. */
 export class ChunkRoots {
   readonly #connection: Connection;
   readonly #statements: ReturnType<typeof prepareStatements>;
@@ -39,7 +39,7 @@ export class ChunkRoots {
     try {
       return !this.#hasFailed && this.#fillSlice();
     } catch (error) {
-      // A node goes on with a damaged old block, and so it does without this cache.
+      // A damaged old block must not stop the node, so the cache is just not filled further.
       const isDamage = error instanceof Database.SqliteError && error.code.startsWith("SQLITE_CORRUPT");
       if (!isDamage) throw error;
       this.#hasFailed = true;

@@ -7,7 +7,7 @@ import { dirname } from "node:path";
 import { syncDirectory } from "../../system/diskSync.ts";
 
 const PAGE_BYTES = 4_096;
-/** Steps in which the file grows. */
+/** Increment by which the file is preallocated. */
 const GROW_BYTES = 1024 * 1024;
 /** Longer appends are written in pieces. Only the used part of the buffer takes memory. */
 const BUFFER_BYTES = 8 * 1024 * 1024;
@@ -20,7 +20,7 @@ type OnEnd = (error: unknown) => void;
 export class DurableFile {
   readonly #descriptor: number;
   readonly #head: Uint8Array;
-  /** Begins with the bytes of the last page before the position. */
+  /** A copy of the partly filled last page, which the next append rewrites. */
   readonly #lastPage = new Uint8Array(PAGE_BYTES);
   readonly #buffer = allocateAligned(BUFFER_BYTES);
   readonly #zeros = allocateAligned(GROW_BYTES);
@@ -44,7 +44,7 @@ export class DurableFile {
     return roundUp(this.#head.length + bytes) <= position;
   }
 
-  /** Lets the next append follow the head. */
+  /** Moves the write position back to the end of the file's head. */
   rewind(): void {
     this.#lastPage.set(this.#head);
     this.#position = this.#head.length;
@@ -112,7 +112,7 @@ export class DurableFile {
   }
 }
 
-/** @returns the descriptor of the new file */
+/** Creates the file with its first page, durably. @returns its descriptor */
 function create(file: string, firstPage: Uint8Array, isDirect: boolean): number {
   const { O_CREAT, O_RDWR, O_TRUNC, O_DSYNC, O_DIRECT } = constants;
   const flags = O_CREAT | O_RDWR | O_TRUNC | (SYNCS_BY_ITSELF ? O_DSYNC : 0) | (isDirect ? O_DIRECT : 0);

@@ -14,7 +14,10 @@ import type { StateReader } from "../derived/stateDatabase.ts";
 
 type ReceiptReader = Pick<StateReader, "receipts" | "firstReceiptHeight">;
 
-/** All methods throw StorageError. Block 0 is not stored, and counts with block 1. */
+/**
+ * Reads history from the databases and the archive. All methods throw StorageError. Block 0 is not stored, and counts
+ * with block 1.
+ */
 export class HistoryReader implements KeptBlocks {
   protected readonly chain: ChainReader;
   protected readonly archive: Archive;
@@ -26,7 +29,7 @@ export class HistoryReader implements KeptBlocks {
     this.#state = state;
   }
 
-  /** Height from which on the node has all irreversible blocks; 0: it lacks none. */
+  /** Height from which on the node has all irreversible blocks; 0 if it lacks none. */
   firstHeight(): number {
     return firstKeptHeight(this.chain);
   }
@@ -71,7 +74,7 @@ export class HistoryReader implements KeptBlocks {
   }
 }
 
-/** @returns undefined if the bytes are damaged */
+/** Decodes the receipts of a block; undefined if the bytes are damaged. */
 export function decodeReceipts(bytes: Uint8Array): ByteList | undefined {
   const list = decodeList(bytes, { maxCount: HARD_LIMITS.blockTransactions, maxElementBytes: BLOCK_MAX_BYTES });
   return list.ok ? list.value : undefined;

@@ -23,7 +23,7 @@ export class LocalPages {
     return [...this.#files.values(), ...this.#archive.sources];
   }
 
-  /** Looks for new files. Rejects with the system's error. */
+  /** Rescans the folder for page files. Rejects with a system error. */
   async refresh(): Promise<void> {
     const files = new Map<string, LocalSource>();
     for (const path of listPageFiles(this.#dir)) {

@@ -35,7 +35,7 @@ export interface PagePlace extends HeightRange {
 /** Lists the page files that a node may copy and delete. The parts of a backup in their folder are not its own. */
 export function listPageFiles(dir: string): string[] {
   const folder = join(dir, HISTORY_FOLDER);
-  // The dot makes a file of that name count as no folder.
+  // With the trailing dot, the check fails for a regular file of that name.
   const names = existsSync(`${folder}/.`) ? readdirSync(folder) : [];
   if (names.includes(MANIFEST_FILE)) return [];
   return names.filter((name) => name.endsWith(PAGE_FILE_SUFFIX)).map((name) => join(folder, name));

@@ -19,7 +19,7 @@ export interface MissingBlock {
   readonly time: number;
 }
 
-/** All methods throw StorageError. */
+/** Extends the stored history downward. All methods throw StorageError. */
 export class StoredHistory {
   readonly #chain: ChainStore;
   readonly #derived: DerivedStore;
@@ -53,9 +53,10 @@ export class StoredHistory {
   }
 
   /**
-   * Stores what a page adds. Its last block must be one that {@link findBelow} has named. Receipts and index come first, so
-   * that readers find a block whole.
-   * @param spoiledFrom height of the first block whose producer's signature is wrong, which the node replaces after a start
+   * Stores the missing blocks and receipts of a page. Its last block must be one that {@link findBelow} has returned.
+   * Receipts and index come first, so that readers never find a partial block.
+   * @param spoiledFrom height of the first block whose producer's signature is wrong, which the node replaces after a
+   * start
    */
   async add({ frontier, entries }: OpenedPage, spoiledFrom?: number): Promise<void> {
     const [firstBlock, firstReceipts] = [this.firstBlock, this.#derived.firstReceiptHeight()];
@@ -101,7 +102,7 @@ export class StoredHistory {
   }
 }
 
-/** The first block that can be indexed; undefined: no block is missing. */
+/** The first block that can be indexed; undefined if no block is missing. */
 export function findFirstIndexed(chain: ChainReader): IndexedFrom | undefined {
   const { firstHeight: height = 1 } = chain.meta();
   if (height === 1) return undefined;
