@@ -270,3 +270,7 @@ export function damaged(file: string, why: string): BackupError {
 function adviseRepair(file: string): string {
   return basename(file) === BASE_FILE ? REPAIR : FROM_A_NODE;
 }
+
+export function wrongEnd(folder: string, { file, height, id }: Part): BackupError {
+  return damaged(join(folder, file), `it does not end with block ${height} ${id}, as ${MANIFEST_FILE} says`);
+}

@@ -27,7 +27,8 @@ import { resetDocumentCursor, saveDocuments, type SavedDocuments } from "./backu
 import { adoptSnapshot, fetchSnapshot, NEXT_SNAPSHOT_FILE } from "./backupSnapshot.ts";
 import type { BackupSource } from "./backupSource.ts";
 import { withoutManifest } from "./lostManifest.ts";
-import { addCode, convertParts, repairGenesis, repairParts, requireFirstState } from "./repairBackup.ts";
+import { convertParts } from "./legacy/convertParts.ts";
+import { addCode, repairGenesis, repairParts, requireFirstState } from "./repairBackup.ts";
 import { RECHECK_FILE, requestRecheck, rereadFiles } from "./rereadFiles.ts";
 import { type Run, SIZES } from "./run.ts";
 

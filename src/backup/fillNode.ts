@@ -16,8 +16,8 @@ import { acquireLock, findHolder } from "../storage/lock.ts";
 import { syncDirectory, syncFile } from "../system/diskSync.ts";
 import { handOverNewFiles, makeDirectory, MODES } from "../system/ownership.ts";
 import { type Backup, BACKUP_FORMAT, BackupError, listRanges, MANIFEST_FILE, type Part } from "./backupFolder.ts";
-import { readOldParts } from "./readParts.ts";
-import { writeOldBlocks } from "./repairBackup.ts";
+import { readOldParts } from "./legacy/oldParts.ts";
+import { writeOldBlocks } from "./legacy/convertParts.ts";
 import { checkSuspectFiles } from "./rereadFiles.ts";
 import { SIZES } from "./run.ts";
 

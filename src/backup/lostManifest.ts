@@ -22,7 +22,8 @@ import {
   SNAPSHOT_NAME,
 } from "./backupFolder.ts";
 import { checkSnapshot } from "./backupSnapshot.ts";
-import { readOldRecords, readPages } from "./readParts.ts";
+import { readOldRecords } from "./legacy/oldParts.ts";
+import { readPages } from "./readParts.ts";
 import { type PartContent, summarizeBlock } from "./writeParts.ts";
 
 /**

@@ -1,28 +1,17 @@
 /** Reads the blocks of a backup in any format. Everything here throws BackupError, or the system's error. */
 import { join } from "node:path";
 import { hexBytes } from "../../base/bytes.ts";
-import { type Block, BLOCK_MAX_BYTES, decodeBlock } from "../../chain/block/block.ts";
+import type { Block } from "../../chain/block/block.ts";
 import type { HeightRange } from "../../chain/history/heightRanges.ts";
 import { type OpenedPage, openPage } from "../../chain/history/historyPage.ts";
 import { append, type Frontier, leafHash } from "../../chain/history/merkle.ts";
 import type { ReadBlock } from "../inspect/exportChain.ts";
 import { listPages, readPage } from "../storage/history/pageFile.ts";
 import { StorageError } from "../storage/types.ts";
-import { MessageStreamError, readMessages } from "../system/messageStream.ts";
 import { systemCode } from "../system/systemError.ts";
-// oxlint-disable-next-line no-restricted-imports -- The parts of a backup are binary.
-import { readChunks } from "../system/textFile.ts";
-import {
-  type Backup,
-  BACKUP_FORMAT,
-  type BackupError,
-  damaged,
-  findDamage,
-  MANIFEST_FILE,
-  type Part,
-  readEntry,
-} from "./backupFolder.ts";
+import { type Backup, BACKUP_FORMAT, damaged, findDamage, type Part, wrongEnd } from "./backupFolder.ts";
 import { findCarriedCertificates } from "./certifiedBlock.ts";
+import { readOldParts } from "./legacy/oldParts.ts";
 
 type Folder = Pick<Backup, "folder" | "manifest">;
 
@@ -99,52 +88,4 @@ export function readPageAt(folder: string, part: Part, height: number): OpenedPa
 /** Computes the frontier of the history tree after the last block of a page. */
 export function extendFrontier({ frontier, entries }: OpenedPage): Frontier {
   return entries.reduce((before, { block }) => append(before, leafHash(hexBytes(block.id))), frontier);
-}
-
-/** Reads consecutive parts of the formats 1 and 2. */
-export async function* readOldParts(
-  folder: string,
-  parts: readonly Part[],
-): AsyncGenerator<ReadBlock, void, undefined> {
-  // A block waits for the next record, which may be its certificate, also in the next part.
-  let held: ReadBlock | undefined;
-  try {
-    for (const part of parts) {
-      for await (const record of readOldRecords(join(folder, part.file), readEntry(folder, part))) {
-        if (record instanceof Uint8Array) held &&= { block: held.block, certificate: record };
-        else {
-          if (held !== undefined) yield held;
-          held = { block: record, certificate: undefined };
-        }
-      }
-      if (held === undefined && part.from > part.height) continue;
-      if (held?.block.id !== part.id || held.block.header.height !== part.height) throw wrongEnd(folder, part);
-    }
-  } catch (error) {
-    if (held !== undefined) yield held;
-    throw error;
-  }
-  if (held !== undefined) yield held;
-}
-
-/** Each record follows its length. Its first byte is `b` for a block, or `c` for the certificate of the block before it. */
-export async function* readOldRecords(
-  file: string,
-  bytes: AsyncIterable<Uint8Array> = readChunks(file),
-): AsyncGenerator<Block | Uint8Array, void, undefined> {
-  try {
-    for await (const record of readMessages(bytes, BLOCK_MAX_BYTES + 1)) {
-      const [tag, content] = [String.fromCharCode(record[0] ?? 0), record.subarray(1)];
-      const block = tag === "b" ? decodeBlock(content) : undefined;
-      if (tag === "c") yield content;
-      else if (block?.ok === true) yield block.value;
-      else throw damaged(file, "a record is wrong");
-    }
-  } catch (error) {
-    throw error instanceof MessageStreamError ? damaged(file, error.message) : error;
-  }
-}
-
-function wrongEnd(folder: string, { file, height, id }: Part): BackupError {
-  return damaged(join(folder, file), `it does not end with block ${height} ${id}, as ${MANIFEST_FILE} says`);
 }

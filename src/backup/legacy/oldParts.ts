@@ -1,0 +1,52 @@
+/** Reads the parts of backups in the formats 1 and 2, which releases up to 0.4.0 write. */
+import { join } from "node:path";
+import { type Block, BLOCK_MAX_BYTES, decodeBlock } from "../../../chain/block/block.ts";
+import type { ReadBlock } from "../../inspect/exportChain.ts";
+import { MessageStreamError, readMessages } from "../../system/messageStream.ts";
+// oxlint-disable-next-line no-restricted-imports -- The parts of a backup are binary.
+import { readChunks } from "../../system/textFile.ts";
+import { damaged, type Part, readEntry, wrongEnd } from "../backupFolder.ts";
+
+/** Reads consecutive parts of the formats 1 and 2. */
+export async function* readOldParts(
+  folder: string,
+  parts: readonly Part[],
+): AsyncGenerator<ReadBlock, void, undefined> {
+  // A block waits for the next record, which may be its certificate, also in the next part.
+  let held: ReadBlock | undefined;
+  try {
+    for (const part of parts) {
+      for await (const record of readOldRecords(join(folder, part.file), readEntry(folder, part))) {
+        if (record instanceof Uint8Array) held &&= { block: held.block, certificate: record };
+        else {
+          if (held !== undefined) yield held;
+          held = { block: record, certificate: undefined };
+        }
+      }
+      if (held === undefined && part.from > part.height) continue;
+      if (held?.block.id !== part.id || held.block.header.height !== part.height) throw wrongEnd(folder, part);
+    }
+  } catch (error) {
+    if (held !== undefined) yield held;
+    throw error;
+  }
+  if (held !== undefined) yield held;
+}
+
+/** Each record follows its length. Its first byte is `b` for a block, or `c` for the certificate of the block before it. */
+export async function* readOldRecords(
+  file: string,
+  bytes: AsyncIterable<Uint8Array> = readChunks(file),
+): AsyncGenerator<Block | Uint8Array, void, undefined> {
+  try {
+    for await (const record of readMessages(bytes, BLOCK_MAX_BYTES + 1)) {
+      const [tag, content] = [String.fromCharCode(record[0] ?? 0), record.subarray(1)];
+      const block = tag === "b" ? decodeBlock(content) : undefined;
+      if (tag === "c") yield content;
+      else if (block?.ok === true) yield block.value;
+      else throw damaged(file, "a record is wrong");
+    }
+  } catch (error) {
+    throw error instanceof MessageStreamError ? damaged(file, error.message) : error;
+  }
+}
