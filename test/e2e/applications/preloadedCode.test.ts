@@ -2,17 +2,17 @@
 import { expect, test, vi } from "vitest";
 import { sha256Hex } from "../../../base/hash.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
+import type * as Loading from "../../../src/application/isolation/loadMachine.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { isolatedToy, packedToy } from "../../node/code/packedToy.ts";
 
-type Loading = typeof import("../../../src/application/isolation/loadMachine.ts");
 const NESTED = "(function nest(depth) { return depth && 1 + nest(depth - 1); })(2000);";
 
 test("Preloaded code has the memory, results and steps of code that a block loads, also if it needs a deep stack", async () => {
   vi.stubEnv("NODE_COMPILE_CACHE", scratchDirectory());
   const importBuilt = (path: string) => import(new URL(`../../../dist/src/${path}`, import.meta.url).href);
   const { CodePreloader } = await importBuilt("node/code/codePreloader.js");
-  const loading: Loading = await importBuilt("application/isolation/loadMachine.js");
+  const loading: typeof Loading = await importBuilt("application/isolation/loadMachine.js");
   const deep = { ...isolatedToy(2, 1, [], NESTED), loadsDeeply: true as const };
   const files = [packedToy(2), isolatedToy(2, 2, [], "throw new Error();"), deep, isolatedToy(2, 3)];
   const codes = files.map(({ code }) => code);
