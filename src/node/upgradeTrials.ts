@@ -33,7 +33,7 @@ export class UpgradeTrials {
   #running:
     { readonly application: string; readonly worker: Worker; readonly report: Promise<UpgradeReport> } | undefined;
 
-  /** By default, the memory limit of a trial depends on the limit of the process. */
+  /** The default memory limit of a trial depends on the limit of the process. */
   constructor({ maxMs = TRIAL_MAX_MS, memoryMb, roomBytes = memoryRoomBytes }: TrialBounds = {}) {
     this.#roomBytes = roomBytes;
     this.#maxMs = maxMs;
