@@ -17,9 +17,10 @@ if (!company) throw new Error("name your company: node backend.ts north");
 const key = readNodeKey(`${company}-erp.key`);
 if (!key.ok) throw new Error(key.error.message);
 const { CAIRN_URL = "http://127.0.0.1:26601", CAIRN_TOKEN } = process.env;
-const client = new CairnClient(CAIRN_URL.split(","), { token: CAIRN_TOKEN });
+const urls = CAIRN_URL.split(",");
+const client = new CairnClient(urls, { token: CAIRN_TOKEN });
 const app = client.for<typeof invoices>("invoices", { signer: key.value });
-const documents = new DocumentClient(client, { signer: key.value });
+const documents = new DocumentClient(client, { signer: key.value, ownNodes: urls.slice(0, 1) });
 
 const db = new DatabaseSync(`${company}.db`, { timeout: 30_000 });
 db.exec(`

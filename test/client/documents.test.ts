@@ -1,5 +1,6 @@
-/** The client of documents against two imitated nodes that share their files, in virtual time. */
+/** The client of documents against imitated nodes that share their files, in virtual time. */
 import { randomBytes } from "node:crypto";
+import { Decrypter } from "age-encryption";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { PART_BYTES } from "../../chain/documents/records.ts";
@@ -11,6 +12,7 @@ import { newEncryptionKey } from "../../src/client/sealed/index.ts";
 const HEX = "1".repeat(64);
 const { identity, encryptionKey } = await newEncryptionKey();
 const keys = ["north", "south"].map((name) => ({ name, encryptionKey }));
+const [FOREIGN, ...ownNodes] = [3, 1, 2].map((port) => `http://127.0.0.1:${port}`);
 const about = "a";
 const refuse = (status: number, code: string) => Response.json({ error: { code, message: code } }, { status });
 const expectError = (work: Promise<unknown>, code: string) =>
@@ -23,21 +25,20 @@ class Network {
   status: Record<string, unknown> = {};
   time = 0;
   intercept = (_: URL): Response | undefined => undefined;
-  readonly documents = new DocumentClient(
-    new CairnClient(["http://127.0.0.1:1", "http://127.0.0.1:2"], {
-      platform: {
-        fetch: async (url, init) => this.intercept(new URL(url)) ?? this.answer(new URL(url), init.body),
-        now: () => this.time,
-        // Pauses pass at once, and time limits never do.
-        sleep: async (ms) => (ms <= 2_000 ? void (this.time += ms) : new Promise(() => undefined)),
-      },
-    }),
-    { signer: this.signer, identities: identity, keys },
-  );
+  readonly client = new CairnClient([FOREIGN, ...ownNodes], {
+    platform: {
+      fetch: async (url, init) => this.intercept(new URL(url)) ?? this.answer(new URL(url), init.body),
+      now: () => this.time,
+      // Pauses pass at once, and time limits never do.
+      sleep: async (ms) => (ms <= 2_000 ? void (this.time += ms) : new Promise(() => undefined)),
+    },
+  });
+  readonly documents = new DocumentClient(this.client, { signer: this.signer, identities: identity, ownNodes });
 
   answer({ pathname, searchParams }: URL, body: unknown): Response {
     const [first, second, third, part] = pathname.split("/").slice(3);
     if (first === "accountOfKey") return Response.json({ height: 1, result: { organisation: "north" } });
+    if (first === "listOrganisations") return Response.json({ height: 1, result: keys });
     if (first === "node") return Response.json({ node: HEX, chainId: HEX, time: 1, organisations: ["north"] });
     if (second === "files")
       return new Response(this.files.get(third)!.subarray((Number(searchParams.get("from")) - 1) * PART_BYTES));
@@ -128,6 +129,36 @@ test("No grant passes on the key of files that another member has attached as it
   const reference = await network.send(randomBytes(1));
   const copy = network.record({ ...reference, by: "south", id: `south-${reference.hash}` });
   await expectError(network.documents.grant(copy), "DOCUMENT_BROKEN");
+});
+
+test.each(["run", "are down"])("A foreign node that names false keys gets no secret while the own nodes %s", async (state) => {
+  const [network, thief, decrypter] = [new Network(), await newEncryptionKey(), new Decrypter()];
+  decrypter.addIdentity(thief.identity);
+  const reference = await network.send(randomBytes(1));
+  const result = keys.map(({ name }) => ({ name, encryptionKey: thief.encryptionKey }));
+  const asked = new Set<string>();
+  network.intercept = ({ origin, pathname }) => {
+    asked.add(origin);
+    if (origin !== FOREIGN) return state === "run" ? undefined : refuse(503, "BUSY");
+    return pathname.endsWith("listOrganisations") ? Response.json({ height: 1, result }) : undefined;
+  };
+  const { documents, files } = network;
+  const calls = await Promise.allSettled([documents.attach(randomBytes(1), { about }), documents.grant(reference)]);
+  for (const file of files.values()) await expect(decrypter.decrypt(file, "text")).rejects.toThrow("no identity");
+  expect(asked).not.toContain(FOREIGN);
+  for (const { status } of calls) expect(status).toBe(state === "run" ? "fulfilled" : "rejected");
+});
+
+test("A client with several URLs is refused unless ownNodes chooses among them", () => {
+  const { client, signer } = new Network();
+  for (const wrong of [undefined, [], ["http://127.0.0.1:4"]])
+    expect(() => new DocumentClient(client, { signer, ownNodes: wrong })).toThrow("ownNodes");
+});
+
+test("Checked keys replace those of the nodes", async () => {
+  const { client, signer } = new Network();
+  const documents = new DocumentClient(client, { signer, ownNodes, keys: [] });
+  await expectError(documents.attach(randomBytes(1), { about }), "NO_ENCRYPTION_KEY");
 });
 
 test("A useless key file hides no good one, and a recipient without a key blocks no grant", async () => {

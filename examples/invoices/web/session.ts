@@ -16,5 +16,6 @@ export async function openSession(key: File, identity: File) {
   const app = client.for<typeof invoices>("invoices", { signer });
   const account = await app.query.accountOfKey({ key: signer.publicKey });
   if (!account) throw new Error(`${key.name} belongs to no account`);
-  return { app, account, documents: new DocumentClient(client, { signer, identities: await identity.text() }) };
+  const identities = await identity.text();
+  return { app, account, documents: new DocumentClient(client, { signer, identities, ownNodes: NODES.slice(0, 1) }) };
 }

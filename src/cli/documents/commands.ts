@@ -1,11 +1,14 @@
 /** Declares `cairn documents`. */
 import { type Command, Option } from "@commander-js/extra-typings";
-import { CHANGES_FILE, collect, examples, forNode, KEY, type Runs, SIGNER, type InferFlags } from "../flags.ts";
+import { CHANGES_FILE, collect, DEFAULT_URL, examples, KEY, type Runs, SIGNER, type InferFlags } from "../flags.ts";
 
 const ID = "id of the document, as its reference has it";
 
 function withAccount(command: Command) {
-  return forNode(command)
+  return command
+    .option("--url <url>", `URL of one node of your organisation (default: CAIRN_URL or ${DEFAULT_URL})`, collect)
+    .option("--token <token>", "bearer token of that node (default: CAIRN_TOKEN)", collect)
+    .option("--json", "print JSON")
     .option("--key <file>", `the key of your account: ${KEY} (default: CAIRN_KEY)`)
     .option("--signer <command>", SIGNER);
 }

@@ -13,7 +13,8 @@ import {
 import { ABOUT_MAX } from "../../accounts/documents/shapes.ts";
 import { findLost } from "../../application/lostInJson.ts";
 import { type Schema, validate } from "../../application/schema.ts";
-import type { CairnClient } from "../client.ts";
+import { CairnClient } from "../client.ts";
+import { isSameNode } from "../request/nodes.ts";
 import { newSalt } from "../salt.ts";
 import { IDENTITY_FORM, readIdentities } from "../sealed/identities.ts";
 import type { EncryptionKeys } from "../sealed/index.ts";
@@ -32,7 +33,12 @@ export interface DocumentClientOptions {
   readonly signer: Signer;
   /** The organisation's secret keys, with those that they have replaced, as for `unseal`. Attaching needs none. */
   readonly identities?: string | readonly string[] | undefined;
-  /** Encryption keys that you have checked yourself. Default: the client's nodes are trusted for them. */
+  /**
+   * Those URLs of the client that lead to your organisation's nodes. No other node is asked, because one that names false
+   * keys or recipients could read a document. Required if the client has several URLs.
+   */
+  readonly ownNodes?: readonly string[] | undefined;
+  /** Encryption keys that you have checked yourself. Default: your own nodes are trusted for them. */
   readonly keys?: EncryptionKeys | undefined;
 }
 
@@ -142,12 +148,12 @@ export class DocumentClient {
   readonly #keys: EncryptionKeys | undefined;
   readonly #decrypter: Decrypter | undefined;
 
-  /** @param client has the URLs of your organisation's nodes, which are trusted to name a document's recipients */
-  constructor(client: CairnClient, { signer, identities = [], keys }: DocumentClientOptions) {
+  /** @param client has the URL of one node of your organisation, or else `ownNodes` chooses among its URLs */
+  constructor(client: CairnClient, { signer, identities = [], ownNodes, keys }: DocumentClientOptions) {
     if (client?.caller === undefined) refuseArgument("the first argument must be a CairnClient");
     if (!isId(signer?.publicKey)) refuseArgument("signer must be the key of an account, such as await browserSigner()");
-    this.#client = client;
-    this.#holders = new Holders(client.caller, signer);
+    this.#client = selectOwnNodes(client, ownNodes);
+    this.#holders = new Holders(this.#client.caller, signer);
     this.#keys = keys;
     if (identities.length > 0) this.#decrypter = readIdentities([identities].flat()) ?? refuseArgument(IDENTITY_FORM);
   }
@@ -389,6 +395,19 @@ const UNDELIVERED: Readonly<Record<string, string>> = {
   missing: "no holder has delivered it; ask the sender whether its node runs",
   overQuota: "the sender's quota or the disk is full; raise documents.quotaBytes, or make room",
 };
+
+/** Creates a client that cannot fail over to another member's node. Any node can claim to be ours, so only the user can say. */
+function selectOwnNodes(client: CairnClient, urls: readonly string[] | undefined): CairnClient {
+  const { nodes, platform, onStale } = client.caller;
+  if (urls === undefined && nodes.all.length === 1) return client;
+  if (!isListOf(urls, isText) || urls.length === 0)
+    refuseArgument("list the URLs of your organisation's nodes in ownNodes; another member's node could read your documents");
+  const own = urls.map(
+    (url) => nodes.all.find((node) => isSameNode(node.url, url)) ?? refuseArgument(`ownNodes: the client lacks ${url}`),
+  );
+  const token = Object.fromEntries(own.map((node) => [node.url, node.token]));
+  return new CairnClient(Object.keys(token), { token, platform, onStale });
+}
 
 function listRecipients({ recipients }: DocumentRecord): string[] {
   return recipients.map(({ organisation }) => organisation);

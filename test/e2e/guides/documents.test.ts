@@ -47,6 +47,11 @@ test("A file reaches its recipient, who alone may read the copy", async () => {
   expect(statSync(locate("received.pdf")).mode & 0o777).toBe(0o600);
 });
 
+test("A command takes no second node for failover", async () => {
+  const urls = `http://127.0.0.1:${basePort + 1},http://127.0.0.1:${basePort + 2}`;
+  expect(await run(`attach bill.pdf --about a --key ann --url ${urls} 2>&1; test $? = 2`)).toContain("give one --url");
+});
+
 test("The client's sample compiles and runs", async () => {
   programmer.write("sample.ts", guide.text("Use the client", "ts"));
   const flags = "--noEmit --strict --skipLibCheck --allowImportingTsExtensions --module nodenext --types node";

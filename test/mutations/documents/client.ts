@@ -21,4 +21,11 @@ export const DOCUMENT_CLIENT: readonly MutationSpec[] = [
     find: '? identity : ""',
     replace: "? identity : identity",
   },
+  {
+    file: "src/client/documents/documentClient.ts",
+    tests,
+    name: "the client of documents fails over to a foreign node",
+    find: "selectOwnNodes(client, ownNodes)",
+    replace: "client",
+  },
 ].map((mutation) => ({ tag: "documents", ...mutation }));
