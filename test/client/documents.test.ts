@@ -161,6 +161,18 @@ test("Checked keys replace those of the nodes", async () => {
   await expectError(documents.attach(randomBytes(1), { about }), "NO_ENCRYPTION_KEY");
 });
 
+test("A reference opens its upload at any own node, is checked against the content, and gives no grant", async () => {
+  const [network, content] = [new Network(), randomBytes(9)];
+  const reference = await network.send(content);
+  network.intercept = ({ pathname, port }) => {
+    if (pathname.endsWith(reference.id)) return refuse(404, "NO_DOCUMENT");
+    return pathname.includes("/files/") && port === "1" ? refuse(404, "DOCUMENT_MISSING") : undefined;
+  };
+  expect(await network.read(reference)).toEqual(content);
+  await expectError(network.read({ ...reference, about: "b" }), "DOCUMENT_BROKEN");
+  await expectError(network.documents.grant(reference), "NO_DOCUMENT");
+});
+
 test("A useless key file hides no good one, and a recipient without a key blocks no grant", async () => {
   const network = new Network();
   const [other, reference] = [await network.send(randomBytes(1)), await network.send(randomBytes(2))];

@@ -184,6 +184,7 @@ export const documentFileRoute = route({
   right: "read",
   operationId: "documentFile",
   summary: "An encrypted file of a document",
+  description: "Until an operation attaches the document, only the sender's accounts get its uploaded files.",
   params: fileParams,
   query: z.strictObject({ from: part.default(1).meta({ description: "the first part to send", example: "1" }) }),
   headers,

@@ -50,8 +50,8 @@ function addTransfers(documents: Command, runs: Runs) {
     .addHelpText(...examples("cairn documents attach bill.pdf --about north/17 --to south --key ann > reference.json"));
   attach.action(runs(commands, "attachCommand"));
   const open = withIdentity(documents.command("open"))
-    .description("download and decrypt a document, and check it against the chain")
-    .argument("<id>", ID)
+    .description("download and decrypt a document, and check it against its hash")
+    .argument("<id>", `${ID}; or the reference as JSON, which also opens your organisation's upload`)
     .requiredOption("--out <file>", "a new file, which only you can read; it appears after the check")
     .option(
       "--timeout <duration>",

@@ -1,8 +1,10 @@
 /** `cairn documents attach`, `open`, `status` and `list`. */
 import { stat } from "node:fs/promises";
 import { basename } from "node:path";
+import { isDocument } from "../../accounts/documents/shapes.ts";
 import { requireSize } from "../../client/documents/body.ts";
 import type { DocumentRecord, OpenOptions } from "../../client/documents/index.ts";
+import { parseJson } from "../../client/shape.ts";
 import { printable } from "../../system/shownText.ts";
 import { shareText, type ShowProgress, withProgress } from "../backup/progressLine.ts";
 import { EXIT, type ExitStatus } from "../error.ts";
@@ -27,19 +29,21 @@ export function attachCommand(file: string, flags: Flags["attach"]): Promise<Exi
   });
 }
 
-export function openCommand(id: string, flags: Flags["open"]): Promise<ExitStatus> {
+export function openCommand(named: string, flags: Flags["open"]): Promise<ExitStatus> {
+  const reference = parseJson(named);
+  const document = isDocument(reference) ? reference : { id: named };
   const timeoutMs = flags.timeout === undefined ? undefined : durationMs("--timeout", flags.timeout, {});
   return withDocuments(flags, async (documents) => {
     const opened = await withProgress((show) =>
       writePrivateFile(flags.out, async (sink) => {
         show(() => "waiting for the document");
-        const { stream, ...facts } = await documents.open(id, { timeoutMs, onProgress: showTransfer(show) });
+        const { stream, ...facts } = await documents.open(document, { timeoutMs, onProgress: showTransfer(show) });
         for await (const chunk of stream) await sink(chunk);
-        return { id, file: flags.out, ...facts };
+        return { id: document.id, file: flags.out, ...facts };
       }),
     );
-    const named = opened.name === undefined ? "" : `; the sender calls it ${printable(opened.name)}`;
-    return printResult(flags, opened, ({ file, size }) => `wrote ${file}, ${size} bytes${named}`);
+    const suffix = opened.name === undefined ? "" : `; the sender calls it ${printable(opened.name)}`;
+    return printResult(flags, opened, ({ file, size }) => `wrote ${file}, ${size} bytes${suffix}`);
   });
 }
 

@@ -10,7 +10,7 @@ import {
   isDocumentId,
   RECIPIENTS_MAX,
 } from "../../../chain/documents/records.ts";
-import { ABOUT_MAX } from "../../accounts/documents/shapes.ts";
+import { ABOUT_MAX, isDocument } from "../../accounts/documents/shapes.ts";
 import { findLost } from "../../application/lostInJson.ts";
 import { type Schema, validate } from "../../application/schema.ts";
 import { CairnClient } from "../client.ts";
@@ -158,7 +158,7 @@ export class DocumentClient {
     if (identities.length > 0) this.#decrypter = readIdentities([identities].flat()) ?? refuseArgument(IDENTITY_FORM);
   }
 
-  /** Encrypts a file and uploads it to your node. Nobody else gets it until an operation attaches the reference. */
+  /** Encrypts a file and uploads it to your node. No other organisation gets it until an operation attaches the reference. */
   async attach(content: DocumentContent, options: AttachOptions): Promise<DocumentReference> {
     const blob: Partial<File> = content instanceof Blob ? content : {};
     const { about, name = blob.name, type = blob.type || undefined, signal, onProgress } = options;
@@ -193,9 +193,12 @@ export class DocumentClient {
     return this.attach(json, { type: "application/json", ...options });
   }
 
-  /** Waits until your node has a document, and decrypts it as the stream is read. */
+  /**
+   * Waits until your node has a document, and decrypts it as the stream is read. Given the whole reference, it also opens an
+   * upload of your organisation that no operation has attached yet, such as one in a request that waits for your approval.
+   */
   async open(document: Named, options: OpenOptions = {}): Promise<OpenedDocument> {
-    const unlocked = await this.#unlock(document, options);
+    const unlocked = await this.#unlockForReading(document, options);
     const { header, record } = unlocked;
     return {
       name: header.name,
@@ -207,7 +210,7 @@ export class DocumentClient {
 
   /** Opens a JSON value. Without a schema, the type is only what the sender should have put in. */
   async openJson<T = unknown>(document: Named, schema?: Schema<unknown, T>, options: OpenOptions = {}): Promise<T> {
-    const unlocked = await this.#unlock(document, options);
+    const unlocked = await this.#unlockForReading(document, options);
     if (unlocked.record.size > JSON_MAX_BYTES) throw makeBrokenError("it is too large for a JSON value");
     const chunks: Uint8Array[] = [];
     for await (const chunk of this.#read(unlocked, options)) chunks.push(chunk);
@@ -345,15 +348,28 @@ export class DocumentClient {
     }
   }
 
-  /** Tries each key file as it arrives, so that a useless grant hides no good one. */
-  async #unlock(document: Named, { timeoutMs, signal }: OpenOptions): Promise<Unlocked> {
+  /** Falls back to the upload that a reference names. A grant must not, since no operation has checked its recipients. */
+  async #unlockForReading(document: Named, options: OpenOptions): Promise<Unlocked> {
+    try {
+      return await this.#unlock(document, options);
+    } catch (error) {
+      if (!(error instanceof DocumentError) || error.code !== "NO_DOCUMENT" || !isDocument(document)) throw error;
+      const { id, by, about, hash, size, body, key } = document;
+      const files = [body, key].map((file) => ({ ...file, by }));
+      const record = { by, about, hash, size, files, recipients: [], change: 0 };
+      return this.#unlock(id, options, { id, record, state: "held", heldFiles: [0, 1] });
+    }
+  }
+
+  /** Tries each key file as it arrives, so that a useless grant hides no good one. @param upload replaces the node's status */
+  async #unlock(document: Named, { timeoutMs, signal }: OpenOptions, upload?: DocumentStatus): Promise<Unlocked> {
     const decrypter =
       this.#decrypter ?? refuseArgument("this needs the option identities, your organisation's secret keys");
     const statuses = this.#poll(document, { signal });
     const tried = new Set([0]);
     let firstPart: Uint8Array | undefined;
     for (;;) {
-      const [{ id, record, state, heldFiles }, waitedMs] = (await statuses.next()).value;
+      const [{ id, record, state, heldFiles }, waitedMs] = upload ? [upload, 0] : (await statuses.next()).value;
       for (const [at, file] of heldFiles.includes(0) ? record.files.entries() : []) {
         if (tried.has(at) || !heldFiles.includes(at)) continue;
         tried.add(at);

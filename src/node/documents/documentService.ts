@@ -69,7 +69,7 @@ export class DocumentService {
       const organisation = this.#requireOrganisation(key);
       const record = this.#host.view().readState().findRecord(file.id);
       if (record !== undefined) requireRecipient(record, organisation);
-      else if (file.id.slice(0, file.id.lastIndexOf("-")) !== organisation)
+      else if (parseSender(file.id) !== organisation)
         throw new DocumentRefusal(
           "UPLOAD_INVALID",
           `the id of a new document of ${organisation} is ${organisation}-HASH`,
@@ -115,7 +115,18 @@ export class DocumentService {
   async download(header: Header, id: string, root: string, from: number): Promise<Download> {
     const key = this.#authenticate(header, id);
     await this.#catchUp();
-    return this.#openFile(id, root, from, () => this.#requireRecord(id, this.#requireOrganisation(key)));
+    const upload = await this.#store.findUpload(id, root);
+    // Until an operation attaches a document, the sender's accounts may read its upload, so that they can approve it.
+    const requireFile = (): DocumentFile => {
+      const organisation = this.#requireOrganisation(key);
+      if (parseSender(id) !== organisation || this.#requireCurrent().readState().findRecord(id) !== undefined)
+        return this.#requireFile(id, root, organisation);
+      if (upload !== undefined) return upload;
+      throw new DocumentRefusal("DOCUMENT_MISSING", "this document is not attached, and its upload has expired or is on another node");
+    };
+    return openDownload(requireFile, from, (file, part) =>
+      file === upload ? this.#store.readUploadPart(upload, part) : this.#store.readPiece(file, part),
+    );
   }
 
   /** Lists what a backup lacks, with every erasure that was irreversible when the request came. */
@@ -131,25 +142,15 @@ export class DocumentService {
   }
 
   downloadForBackup(id: string, root: string): Promise<Download> {
-    return this.#openFile(id, root, 1, () => this.#requireRecord(id));
+    const requireFile = (): DocumentFile => this.#requireFile(id, root);
+    return openDownload(requireFile, 1, (file, part) => this.#store.readPiece(file, part));
   }
 
-  /** @param requireRecord runs for each part, so that an erasure or the loss of the account ends the download */
-  async #openFile(id: string, root: string, from: number, requireRecord: () => DocumentRecord): Promise<Download> {
-    const requireFile = (): DocumentFile => {
-      const { files, erased } = requireRecord();
-      const found = files.find((each) => each.root === root);
-      if (found === undefined) throw new DocumentRefusal(erased ? "DOCUMENT_ERASED" : "DOCUMENT_MISSING");
-      return { id, root, bytes: found.bytes };
-    };
-    const file = requireFile();
-    const read = (part: number): Promise<Uint8Array> => this.#store.readPiece(file, part).finally(requireFile);
-    const first = await read(from);
-    const readParts = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
-      yield first;
-      for (let part = from + 1; part <= countParts(file.bytes); part++) yield await read(part);
-    };
-    return { bytes: file.bytes - (from - 1) * PART_BYTES, parts: readParts() };
+  #requireFile(id: string, root: string, organisation?: string): DocumentFile {
+    const { files, erased } = this.#requireRecord(id, organisation);
+    const found = files.find((each) => each.root === root);
+    if (found === undefined) throw new DocumentRefusal(erased ? "DOCUMENT_ERASED" : "DOCUMENT_MISSING");
+    return { id, root, bytes: found.bytes };
   }
 
   #describe(id: string, record: DocumentRecord, organisation: string): DocumentStatus {
@@ -215,6 +216,26 @@ export class DocumentService {
     if (organisation !== undefined) requireRecipient(record, organisation);
     return record;
   }
+}
+
+/** @param requireFile runs after each part, so that an erasure or the loss of the account ends the download */
+async function openDownload(
+  requireFile: () => DocumentFile,
+  from: number,
+  readPart: (file: DocumentFile, part: number) => Promise<Uint8Array>,
+): Promise<Download> {
+  const file = requireFile();
+  const read = (part: number): Promise<Uint8Array> => readPart(file, part).finally(requireFile);
+  const first = await read(from);
+  const readParts = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
+    yield first;
+    for (let part = from + 1; part <= countParts(file.bytes); part++) yield await read(part);
+  };
+  return { bytes: file.bytes - (from - 1) * PART_BYTES, parts: readParts() };
+}
+
+function parseSender(id: string): string {
+  return id.slice(0, id.lastIndexOf("-"));
 }
 
 function requireRecipient({ recipients }: DocumentRecord, name: string): void {

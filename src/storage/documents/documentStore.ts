@@ -18,6 +18,7 @@ import {
   type DocumentFile,
   HeldFiles,
   listNames,
+  readPart,
   removePath,
   removeWithList,
   sealFile,
@@ -110,6 +111,19 @@ export class DocumentStore implements DocumentIndex {
       }
       throw new DocumentRefusal("DOCUMENT_MISSING");
     });
+  }
+
+  findUpload(id: string, root: string): Promise<Upload | undefined> {
+    return this.#enqueue([id], async () => this.#uploads.list(id).find((each) => each.root === root));
+  }
+
+  /** Reads a part of an upload, also if an operation has attached it meanwhile. */
+  async readUploadPart(upload: Upload, part: number): Promise<Uint8Array> {
+    const data = await this.#enqueue([upload.id], async () => {
+      const isThere = this.#uploads.find(upload) === upload && part <= countParts(upload.bytes);
+      return isThere ? readPart(this.#uploads.locate(upload), upload, part) : undefined;
+    });
+    return data ?? this.readPiece(upload, part);
   }
 
   /** @param name identifies the upload among those of all accounts, and is safe as the name of a file */

@@ -205,7 +205,7 @@ export function listNames(folder: string): string[] {
   return existsSync(folder) ? readdirSync(folder).sort() : [];
 }
 
-async function readPart(path: string, { bytes }: FileReference, part: number): Promise<Uint8Array> {
+export async function readPart(path: string, { bytes }: FileReference, part: number): Promise<Uint8Array> {
   const at = (part - 1) * PART_BYTES;
   const data = Buffer.allocUnsafeSlow(Math.min(PART_BYTES, bytes - at));
   const handle = await open(path, "r");

@@ -141,8 +141,12 @@ export class Uploads {
     addCount(this.#used.bytes, upload.organisation, -upload.bytes);
   }
 
+  list(id: string): readonly Upload[] {
+    return this.#waiting.get(id) ?? [];
+  }
+
   find({ id, root, bytes }: DocumentFile): Upload | undefined {
-    return this.#waiting.get(id)?.find((each) => each.root === root && each.bytes === bytes);
+    return this.list(id).find((each) => each.root === root && each.bytes === bytes);
   }
 
   locate({ id, organisation, root }: Upload): string {
@@ -155,11 +159,11 @@ export class Uploads {
 
   /** Lists the documents that have such an upload. */
   listIds(isChosen: (upload: Upload) => boolean): string[] {
-    return [...this.#waiting.keys()].filter((id) => this.#waiting.get(id)!.some(isChosen));
+    return [...this.#waiting.keys()].filter((id) => this.list(id).some(isChosen));
   }
 
   async drop(id: string, isChosen: (upload: Upload) => boolean = () => true): Promise<void> {
-    const { true: chosen, false: kept } = Object.groupBy(this.#waiting.get(id) ?? [], (each) => `${isChosen(each)}`);
+    const { true: chosen, false: kept } = Object.groupBy(this.list(id), (each) => `${isChosen(each)}`);
     if (chosen === undefined) return;
     for (const upload of chosen) await removeWithList(this.locate(upload));
     await syncDirectoryInBackground(this.#folder);
@@ -169,7 +173,7 @@ export class Uploads {
   }
 
   #add(upload: Upload): void {
-    this.#waiting.set(upload.id, [...(this.#waiting.get(upload.id) ?? []), upload]);
+    this.#waiting.set(upload.id, [...this.list(upload.id), upload]);
     this.#count(upload, 1);
   }
 

@@ -61,6 +61,14 @@ test("The client's sample compiles and runs", async () => {
   expect(await (await receive(client, readKey(locate("sam.key")), read("south.agekey"), id)).text()).toBe("a bill");
 });
 
+test("Only a colleague of the sender opens a reference that is not attached yet", async () => {
+  await run("attach bill.pdf --about north/19 --to south --key ann > waiting.json");
+  const open = 'open "$(cat waiting.json)" --out waiting.pdf';
+  expect(await run(`${open} --key sam --identity south.agekey 2>&1; test $? = 1`)).toContain("NO_DOCUMENT");
+  await run(`${open} --key bob --identity north.agekey`);
+  expect(content.equals(readFileSync(locate("waiting.pdf")))).toBe(true);
+});
+
 test("An auditor opens a document only after a grant", async () => {
   const auditor = new DocumentClient(client, { signer: readKey(locate("ada.key")), identities: read("audit.agekey") });
   const grant = JSON.parse(await run("grant ID --to audit --key sam --identity south.agekey"));

@@ -6,7 +6,7 @@ import { makeHttpApp } from "../../../src/http/server.ts";
 import { DocumentService } from "../../../src/node/documents/documentService.ts";
 import { SILENT } from "../../../src/system/logging.ts";
 import { FakeNode, NOW } from "../../http/fakeNode.ts";
-import { findCopies, hold, makeFolder, makeSample, openStore } from "./fixture.ts";
+import { apply, findCopies, hold, makeFolder, makeSample, openStore, upload } from "./fixture.ts";
 
 const [SELF, CHAIN] = ["1".repeat(64), "2".repeat(64)];
 const ORIGIN = "https://app.example.org";
@@ -65,7 +65,7 @@ async function serveDocument(token?: string) {
     };
     return app.inject({ method: payload ? "POST" : "GET", url: `/v1/documents${path}`, headers, payload });
   };
-  return { ...sample, dir, app, ask, record, view, service, fileUrl: `/${sample.id}/files/${sample.file.root}` };
+  return { ...sample, dir, app, ask, record, state, store, view, service, fileUrl: `/${sample.id}/files/${sample.file.root}` };
 }
 
 test("A node serves a document only for a fresh signature of a recipient's account, made for this node and document", async () => {
@@ -112,6 +112,23 @@ test("An erasure ends an open download before the file is deleted", async () => 
   const { parts } = await service.download(sign("north", id), id, file.root, 1);
   Object.assign(record, { files: [], erased: true });
   await expect(Array.fromAsync(parts)).rejects.toMatchObject({ code: "DOCUMENT_ERASED" });
+});
+
+test("An upload is served only to its sender's accounts, also while it is attached, and never after an erasure", async () => {
+  const { ask, service, state, store, record } = await serveDocument();
+  const sample = makeSample();
+  const { id, file, data } = sample;
+  const read = async (who: string, from = 1) => (await ask(`/${id}/files/${file.root}?from=${from}`, sign(who, id))).body;
+  expect(await read("north")).toContain("DOCUMENT_MISSING");
+  await upload(store, sample);
+  expect(await read("west")).toContain("NO_DOCUMENT");
+  expect(await read("north", 3)).toContain("DOCUMENT_MISSING");
+  const { parts } = await service.download(sign("north", id), id, file.root, 1);
+  state.findRecord = () => ({ ...record, files: [], erased: true });
+  expect(await read("north")).toContain("DOCUMENT_ERASED");
+  state.findRecord = () => ({ ...record, files: [file] });
+  await apply(store, [sample]);
+  expect(data.equals(Buffer.concat(await Array.fromAsync(parts)))).toBe(true);
 });
 
 test("A listed page uploads, but only under its own new id or that of a document that it receives", async () => {
