@@ -13,8 +13,9 @@ import {
 import { ABOUT_MAX, isDocument } from "../../accounts/documents/shapes.ts";
 import { findLost } from "../../application/lostInJson.ts";
 import { type Schema, validate } from "../../application/schema.ts";
-import { CairnClient } from "../client.ts";
-import { isSameNode } from "../request/nodes.ts";
+import type { CairnClient } from "../client.ts";
+import { Caller } from "../request/httpRequest.ts";
+import { isSameNode, Nodes } from "../request/nodes.ts";
 import { newSalt } from "../salt.ts";
 import { IDENTITY_FORM, readIdentities } from "../sealed/identities.ts";
 import type { EncryptionKeys } from "../sealed/index.ts";
@@ -143,7 +144,6 @@ const isKeys = listOf(objectWith<EncryptionKeys[number]>({ name: isText }));
  * }
  */
 export class DocumentClient {
-  readonly #client: CairnClient;
   readonly #holders: Holders;
   readonly #keys: EncryptionKeys | undefined;
   readonly #decrypter: Decrypter | undefined;
@@ -152,8 +152,7 @@ export class DocumentClient {
   constructor(client: CairnClient, { signer, identities = [], ownNodes, keys }: DocumentClientOptions) {
     if (client?.caller === undefined) refuseArgument("the first argument must be a CairnClient");
     if (!isId(signer?.publicKey)) refuseArgument("signer must be the key of an account, such as await browserSigner()");
-    this.#client = selectOwnNodes(client, ownNodes);
-    this.#holders = new Holders(this.#client.caller, signer);
+    this.#holders = new Holders(selectOwnNodes(client.caller, ownNodes), signer);
     this.#keys = keys;
     if (identities.length > 0) this.#decrypter = readIdentities([identities].flat()) ?? refuseArgument(IDENTITY_FORM);
   }
@@ -302,7 +301,7 @@ export class DocumentClient {
   async prove(document: Named, options: OpenOptions = {}): Promise<DocumentProof> {
     const unlocked = await this.#unlock(document, options);
     await makeStream(this.#read(unlocked, options)).pipeTo(new WritableStream());
-    return makeProof(this.#client, unlocked.id, unlocked.header.salt, options.signal);
+    return makeProof(this.#holders.caller, unlocked.id, unlocked.header.salt, options.signal);
   }
 
   /** @internal Lists the documents shared with an organisation, unless our newest grant is for the present keys. */
@@ -336,7 +335,7 @@ export class DocumentClient {
     document: Named,
     options: Abortable & { readonly copies?: boolean },
   ): AsyncGenerator<[DocumentStatus, number], never, undefined> {
-    const { platform } = this.#client.caller;
+    const { platform } = this.#holders.caller;
     const start = platform.now();
     for (let attempts = 0; ; attempts++) {
       const status = await this.status(document, options);
@@ -412,17 +411,17 @@ const UNDELIVERED: Readonly<Record<string, string>> = {
   overQuota: "the sender's quota or the disk is full; raise documents.quotaBytes, or make room",
 };
 
-/** Creates a client that cannot fail over to another member's node. Any node can claim to be ours, so only the user can say. */
-function selectOwnNodes(client: CairnClient, urls: readonly string[] | undefined): CairnClient {
-  const { nodes, platform, onStale } = client.caller;
-  if (urls === undefined && nodes.all.length === 1) return client;
+/** Creates a caller that cannot fail over to another member's node. Any node can claim to be ours, so only the user can say. */
+function selectOwnNodes(caller: Caller, urls: readonly string[] | undefined): Caller {
+  const { nodes, platform, onStale } = caller;
+  if (urls === undefined && nodes.all.length === 1) return caller;
   if (!isListOf(urls, isText) || urls.length === 0)
     refuseArgument("list the URLs of your organisation's nodes in ownNodes; another member's node could read your documents");
   const own = urls.map(
     (url) => nodes.all.find((node) => isSameNode(node.url, url)) ?? refuseArgument(`ownNodes: the client lacks ${url}`),
   );
   const token = Object.fromEntries(own.map((node) => [node.url, node.token]));
-  return new CairnClient(Object.keys(token), { token, platform, onStale });
+  return new Caller(new Nodes(Object.keys(token), token, platform), platform, onStale);
 }
 
 function listRecipients({ recipients }: DocumentRecord): string[] {

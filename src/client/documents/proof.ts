@@ -1,10 +1,11 @@
 /** Proves to an outsider that a file is the document that a chain names. */
 import { type DocumentRecord, isDocumentId } from "../../../chain/documents/records.ts";
-import type { CairnClient } from "../client.ts";
 import { shortMessage } from "../errors.ts";
 import { LightClient } from "../light/light.ts";
 import { checkSaved } from "../light/savedProof.ts";
 import { provenEntry } from "../light/state.ts";
+import type { Caller } from "../request/httpRequest.ts";
+import { expecting, read } from "../request/reads.ts";
 import { isObject } from "../shape.ts";
 import { ContentHash, isSalt } from "./body.ts";
 import { DocumentError, throwIfAborted } from "./errors.ts";
@@ -23,19 +24,16 @@ export interface DocumentProof {
 }
 
 export async function makeProof(
-  client: CairnClient,
+  caller: Caller,
   id: string,
   salt: string,
   signal: AbortSignal | undefined,
 ): Promise<DocumentProof> {
-  const { nodes, platform, onStale } = client.caller;
+  const { nodes, platform, onStale } = caller;
   const token = Object.fromEntries(nodes.all.map((node) => [node.url, node.token]));
   try {
-    const light = await LightClient.open(await client.genesis({ signal }), Object.keys(token), {
-      token,
-      platform,
-      onStale,
-    });
+    const genesis = await read("/v1/genesis", { signal }, caller, expecting(isObject));
+    const light = await LightClient.open(genesis, Object.keys(token), { token, platform, onStale });
     const { value, proof, producers } = await light.entry(RECORDS, id);
     if (value === undefined) throw new Error("the nodes prove only a state before the document; try again");
     return { format: FORMAT, id, salt, proof: { ...proof, ...(producers && { producers }) } };

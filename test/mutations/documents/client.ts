@@ -25,7 +25,7 @@ export const DOCUMENT_CLIENT: readonly MutationSpec[] = [
     file: "src/client/documents/documentClient.ts",
     tests,
     name: "the client of documents fails over to a foreign node",
-    find: "selectOwnNodes(client, ownNodes)",
-    replace: "client",
+    find: "selectOwnNodes(client.caller, ownNodes)",
+    replace: "client.caller",
   },
 ].map((mutation) => ({ tag: "documents", ...mutation }));
