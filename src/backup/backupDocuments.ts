@@ -38,11 +38,8 @@ export interface CheckedDocuments {
  * @returns undefined if the node has never held documents
  */
 export async function saveDocuments(run: Run): Promise<SavedDocuments | undefined> {
-  const {
-    source: { name, documents: source },
-    folder,
-    problems,
-  } = run;
+  const { folder, problems } = run;
+  const { name, documents: source } = run.source;
   const files = new HeldFiles(locateDocuments(folder));
   const saved = { files: 0, bytes: 0, erased: 0 };
   try {

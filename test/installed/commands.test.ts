@@ -150,7 +150,6 @@ test("Every command runs", limit, async () => {
   await cairn("snapshot create net/node0 --out state.snapshot");
   await cairn(`snapshot verify state.snapshot ${genesis}`);
   await cairn(`snapshot restore state.snapshot restored ${genesis}`);
-  await cairn("documents prune net/node0");
   expect(await cairn(`documents verify put.json proof.json ${genesis} || test $? = 1`)).toContain("not proven");
   await cairn("backup create net/node0 backup");
   await cairn(`backup verify backup ${genesis}`);

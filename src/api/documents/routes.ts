@@ -131,13 +131,13 @@ export const finishUploadRoute = route({
   path: "/v1/documents/uploads/:upload",
   right: "write",
   operationId: "finishUpload",
-  summary: "Checks an uploaded file, and keeps it until an operation names it",
+  summary: "Checks an uploaded file, and keeps it for 8 days or until an operation names it",
   description: "The root is the SHA-256 of the concatenated SHA-256 hashes of the parts. The request is idempotent.",
   params: z.object({ upload }),
   headers,
   bodies: { "application/json": { schema: file, examples: { body: { id: DOCUMENT_ID, ...BODY } } } },
-  answer: z.object({ expiresAt: time }),
-  example: { expiresAt: TIME },
+  answer: z.object({}),
+  example: {},
   errors: [...ACCOUNT_ERRORS, "NOT_A_RECIPIENT", "UPLOAD_INVALID", "DOCUMENT_ERASED"],
 });
 

@@ -1,22 +1,10 @@
-/** The part of private documents in `cairn backup`, and `cairn documents prune`. */
-import { join } from "node:path";
+/** Saves, checks and restores private documents for `cairn backup`. */
 import { documentBackupRoute } from "../../api/documents/routes.ts";
-import { readDocumentState } from "../../application/documents/documentState.ts";
 import { type CheckedDocuments, checkDocuments } from "../../backup/backupDocuments.ts";
 import type { DocumentSource } from "../../backup/documentSource.ts";
 import { call } from "../../client/call.ts";
 import { type CairnClient, ClientError } from "../../client/index.ts";
-import { NODE_FILES, readWithoutKey } from "../../directory/directory.ts";
-import { readPublicKey } from "../../directory/keys.ts";
 import { describeNaming } from "../../node/documents/holderSteps.ts";
-import { StateReader, stateReader } from "../../storage/derived/stateDatabase.ts";
-import { locateDocuments } from "../../storage/documents/folder.ts";
-import { type Pruned, pruneDocuments } from "../../storage/documents/pruneDocuments.ts";
-import { acquireLock } from "../../storage/lock.ts";
-import { StorageError } from "../../storage/types.ts";
-import type { Flags } from "../documents/commands.ts";
-import { CliError, EXIT, type ExitStatus, orThrow, throwWriteError } from "../error.ts";
-import { printResult } from "../terminal.ts";
 import { withProgress } from "./progressLine.ts";
 import { fetchBytes } from "./snapshot.ts";
 
@@ -55,42 +43,4 @@ export function describeHolderSteps(
   ];
   const note = "That call replaces the organisation's list, so add the keys of its other holders.";
   return ["Before it serves its documents:", ...steps.map((step) => `  - ${step}`), note].join("\n");
-}
-
-export async function documentsPruneCommand(dir: string, flags: Flags["prune"]): Promise<ExitStatus> {
-  const deleted = flags.confirm === true;
-  const pruned = await pruneDirectory(dir, deleted).catch((error: unknown) => {
-    if (error instanceof StorageError && error.code === "LOCKED")
-      throw new CliError(EXIT.unreachable, `a node runs in ${dir}; stop it first`);
-    return throwWriteError(dir, error);
-  });
-  return printResult(flags, { ...pruned, deleted }, () => {
-    const { holdsFor, organisations, documents, bytes, unknown } = pruned;
-    const holds = `${dir} holds documents for ${holdsFor.join(", ") || "no organisation"}`;
-    if (documents + organisations.length === 0) return `${holds}; there is nothing to prune`;
-    const lines = [holds, `${deleted ? "deleted" : "would delete"} ${documents} other documents, ${bytes} bytes`];
-    if (organisations.length > 0) lines.push(`former organisations, whose uploads go too: ${organisations.join(", ")}`);
-    if (unknown > 0) lines.push(`this node's state does not name ${unknown} of the documents, so it may be behind`);
-    if (!deleted) lines.push("Check that another node holds them, and run this command with --confirm");
-    return lines.join("\n");
-  });
-}
-
-async function pruneDirectory(dir: string, isConfirmed: boolean): Promise<Pruned & { readonly holdsFor: string[] }> {
-  const { config, genesis } = orThrow(readWithoutKey(dir, { environment: process.env }));
-  const self = orThrow(readPublicKey(join(dir, NODE_FILES.key)));
-  const agreed = config.documents?.organisations ?? [];
-  const lock = acquireLock(dir);
-  let database: StateReader | undefined;
-  try {
-    database = StateReader.open(dir, genesis.chainId);
-    const state = readDocumentState(stateReader(database));
-    const holdsFor = (agreed.includes("*") ? state.listOrganisations() : agreed).filter((name) =>
-      state.listNodes(name).includes(self),
-    );
-    return { holdsFor, ...(await pruneDocuments(locateDocuments(dir), state, holdsFor, isConfirmed)) };
-  } finally {
-    database?.close();
-    lock.release();
-  }
 }

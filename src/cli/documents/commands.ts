@@ -25,18 +25,7 @@ export type Flags = InferFlags<typeof addCommands>;
 
 export function addCommands(program: Command, runs: Runs) {
   const documents = program.command("documents").description("attach, open and prove private documents");
-  const transfers = addTransfers(documents, runs);
-  const grants = addGrants(documents, runs);
-  const proofs = addProofs(documents, runs);
-  const prune = documents
-    .command("prune")
-    .description("delete the documents of organisations for which a stopped node is not a holder")
-    .argument("<dir>", "directory of the node")
-    .option("--confirm", "delete them (default: only count them)")
-    .option("--json", "print JSON")
-    .addHelpText(...examples("cairn documents prune node0", "cairn documents prune node0 --confirm"));
-  prune.action(runs(() => import("../backup/documents.ts"), "documentsPruneCommand"));
-  return { prune, ...transfers, ...grants, ...proofs };
+  return { ...addTransfers(documents, runs), ...addGrants(documents, runs), ...addProofs(documents, runs) };
 }
 
 function addTransfers(documents: Command, runs: Runs) {

@@ -198,13 +198,8 @@ export class DocumentClient {
    */
   async open(document: Named, options: OpenOptions = {}): Promise<OpenedDocument> {
     const unlocked = await this.#unlockForReading(document, options);
-    const { header, record } = unlocked;
-    return {
-      name: header.name,
-      type: header.type,
-      size: record.size,
-      stream: makeStream(this.#read(unlocked, options)),
-    };
+    const { name, type } = unlocked.header;
+    return { name, type, size: unlocked.record.size, stream: makeStream(this.#read(unlocked, options)) };
   }
 
   /** Opens a JSON value. Without a schema, the type is only what the sender should have put in. */
@@ -234,14 +229,8 @@ export class DocumentClient {
   }
 
   /** Lists your organisation's documents in the order of their last change. One that changes meanwhile comes again. */
-  async *list({
-    state,
-    signal,
-  }: Abortable & { readonly state?: DocumentStatus["state"] | undefined } = {}): AsyncGenerator<
-    DocumentStatus,
-    void,
-    undefined
-  > {
+  async *list(options: Abortable & { readonly state?: DocumentStatus["state"] | undefined } = {}): AsyncGenerator<DocumentStatus, void, undefined> {
+    const { state, signal } = options;
     for (let after: number | null = 0; after !== null;) {
       const path: string = `?after=${after}${state === undefined ? "" : `&state=${state}`}`;
       const { documents, next } = await this.#holders.ask({ path, scope: "list", signal }, isPage);
@@ -288,12 +277,8 @@ export class DocumentClient {
     const to = joinRecipients([], options.to);
     const { id, record, identity } = await this.#unlock(document, options);
     const keys = await chooseKeys(await this.#listKeys(signal), to, joinRecipients(listRecipients(record), to));
-    const key = await this.#uploadKey(
-      id,
-      await makeKeyFile(id, identity, keys),
-      await this.#holders.choose(signal),
-      signal,
-    );
+    const holder = await this.#holders.choose(signal);
+    const key = await this.#uploadKey(id, await makeKeyFile(id, identity, keys), holder, signal);
     return { document: id, by: await this.#holders.findOrganisation(signal), to, key, audience: hashAudience(keys) };
   }
 

@@ -190,11 +190,11 @@ export class Holders {
     return header;
   }
 
-  /** If no node holds for the organisation, returns the first one, whose refusal says how to make it a holder. */
+  /** If no node holds for the organisation, returns any node, whose refusal says how to make it a holder. */
   async #discover(organisation: string, signal: Signal): Promise<Holder> {
     const { nodes, platform } = this.caller;
     const request = { path: "/v1/documents/node", timeoutMs: DISCOVERY_MS, maxBytes: ANSWER_MAX_BYTES, signal };
-    const others = new Map<NodeEntry, Holder>();
+    let other: Holder | undefined;
     const failures: DocumentError[] = [];
     for (const entry of [...nodes.all.slice(this.#first), ...nodes.all.slice(0, this.#first)]) {
       const answer = await this.caller.exchange(entry, request);
@@ -204,11 +204,10 @@ export class Holders {
       else {
         const holder = { ...json, entry, aheadMs: json.time - platform.now() };
         if (json.organisations.includes(organisation)) return holder;
-        others.set(entry, holder);
+        other ??= holder;
       }
     }
     const passing = failures.find(({ code }) => code === "UNREACHABLE");
-    const [other] = nodes.all.flatMap((entry) => others.get(entry) ?? []);
     if (other !== undefined && passing === undefined) return other;
     const { code, message } = passing ?? (failures[0] as DocumentError);
     throw new DocumentError(code, `found no node that holds the documents of ${organisation}: ${message}`);

@@ -62,7 +62,8 @@ export function addDocumentRoutes(app: FastifyInstance, { api, answers, hasToken
     const { data: file } = finishUploadRoute.bodies!["application/json"].schema.safeParse(body);
     if (file === undefined)
       throw httpError("UPLOAD_INVALID", "the body must be JSON with the file's id, root and bytes");
-    return { expiresAt: await requireService(reply).finishUpload(headers[ACCOUNT], params.upload, file) };
+    await requireService(reply).finishUpload(headers[ACCOUNT], params.upload, file);
+    return {};
   });
   serve(app, listDocumentsRoute, ({ headers, query }, reply) =>
     requireService(reply).list(headers[ACCOUNT], query.after, query.state),

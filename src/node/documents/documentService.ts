@@ -61,7 +61,7 @@ export class DocumentService {
     await this.#store.uploadPart(this.#requireOrganisation(key), `${key}.${upload}`, part, data);
   }
 
-  async finishUpload(header: Header, upload: string, file: DocumentFile): Promise<number> {
+  async finishUpload(header: Header, upload: string, file: DocumentFile): Promise<void> {
     const key = this.#authenticate(header, "upload");
     const name = `${key}.${upload}`;
     await this.#catchUp();

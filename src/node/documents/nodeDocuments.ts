@@ -39,13 +39,8 @@ export class NodeDocuments {
 
   /** @param isDev the node of `cairn dev` holds for every organisation, also without being named */
   constructor(options: StartOptions, isDev: boolean, host: DocumentsHost) {
-    const {
-      dir,
-      log,
-      config,
-      genesis: { chainId },
-      key: { publicKey: self },
-    } = options;
+    const { dir, log, config } = options;
+    const [chainId, self] = [options.genesis.chainId, options.key.publicKey];
     const { organisations: agreed = [], quotaBytes = 0 } = config.documents ?? {};
     const organisations = isDev ? ["*"] : agreed;
     this.#options = options;
@@ -122,7 +117,9 @@ export class NodeDocuments {
 
   readHealth(): HealthFacts["documents"] {
     const { holdsFor } = this.#host.view();
-    const names = new Set([...this.replicaStart.organisations, ...this.store.organisations]);
+    // A folder that also has documents of a present organisation must stay, so it is no problem.
+    const former = holdsFor.length === 0 ? this.store.organisations : [];
+    const names = new Set([...this.replicaStart.organisations, ...former]);
     const unserved = [...names].filter((name) => name !== "*" && !holdsFor.includes(name));
     return { unserved, fault: this.store.index.fault ?? this.#findRecentFault() };
   }

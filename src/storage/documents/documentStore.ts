@@ -24,7 +24,7 @@ import {
   sealFile,
   writePiece,
 } from "./heldFiles.ts";
-import { type Upload, UPLOAD_LIFETIME_MS, Uploads } from "./uploads.ts";
+import { type Upload, Uploads } from "./uploads.ts";
 
 interface StoreOptions {
   readonly chainId: string;
@@ -135,16 +135,14 @@ export class DocumentStore implements DocumentIndex {
     });
   }
 
-  /** @returns the time at which the file expires unless an operation names it */
-  finishUpload(name: string, file: DocumentFile): Promise<number> {
+  finishUpload(name: string, file: DocumentFile): Promise<void> {
     return this.#enqueue([name, file.id], async () => {
       try {
         if (this.index.isErased(file.id)) throw new DocumentRefusal("DOCUMENT_ERASED");
         const state = this.#findExactState(file);
-        if (state === "held") return Date.now() + UPLOAD_LIFETIME_MS;
-        const { expiresAt } = this.#uploads.find(file) ?? (await this.#uploads.finish(name, file));
+        if (state === "held") return;
+        if (this.#uploads.find(file) === undefined) await this.#uploads.finish(name, file);
         if (state !== undefined && (await this.#adopt(file))) this.index.setState(file, "held");
-        return expiresAt;
       } finally {
         await this.#uploads.dropUnfinished(name);
       }

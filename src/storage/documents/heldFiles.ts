@@ -58,10 +58,6 @@ export class HeldFiles {
     for (const each of [names, this.folder, dirname(this.folder)]) await syncDirectoryInBackground(each);
   }
 
-  removeOrganisation(name: string): Promise<void> {
-    return removePath(join(this.folder, "organisations", name));
-  }
-
   /** Walks the whole folder, which a running node never does. */
   async *listDocuments(): AsyncGenerator<{ readonly id: string; readonly files: DocumentFile[] }, void, undefined> {
     const held = join(this.folder, "held");

@@ -20,7 +20,7 @@ import {
 } from "./heldFiles.ts";
 
 /** A finished upload outlasts by a day a request that waits for approvals for the default week. */
-export const UPLOAD_LIFETIME_MS = 8 * 86_400_000;
+const UPLOAD_LIFETIME_MS = 8 * 86_400_000;
 const IDLE_MS = 600_000;
 /** Most finished files of one organisation. A document has two, and an account can have 10,000 waiting requests. */
 const WAITING_MAX = 50_000;
@@ -106,7 +106,7 @@ export class Uploads {
   }
 
   /** Checks and syncs an upload, which then waits for its operation. */
-  async finish(name: string, file: DocumentFile): Promise<Upload> {
+  async finish(name: string, file: DocumentFile): Promise<void> {
     const unfinished = this.#unfinished.get(name);
     if (unfinished === undefined)
       throw new DocumentRefusal(
@@ -129,7 +129,6 @@ export class Uploads {
     await sealFile(file, path, list);
     await moveFile(file, path, this.locate(upload));
     this.#add(upload);
-    return upload;
   }
 
   async dropUnfinished(name: string): Promise<void> {

@@ -144,5 +144,4 @@ async function followDocument(consortium: Consortium, basePort: number): Promise
   }
   await consortium.endAll();
   expectOnlyAt();
-  expect((await cairn("documents prune node1/node --confirm")).stdout).toContain("deleted 1 other documents");
 }

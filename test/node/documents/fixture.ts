@@ -42,7 +42,7 @@ export function openStore(dir: string, options: object = {}): DocumentStore {
   return store;
 }
 
-export async function upload(store: DocumentStore, { parts, file }: Sample, organisation = "north"): Promise<number> {
+export async function upload(store: DocumentStore, { parts, file }: Sample, organisation = "north"): Promise<void> {
   const name = randomBytes(16).toString("hex");
   for (const [at, part] of [...parts.entries()].reverse()) await store.uploadPart(organisation, name, at + 1, part);
   return store.finishUpload(name, file);

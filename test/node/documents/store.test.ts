@@ -4,7 +4,6 @@ import { expect, test } from "vitest";
 import { PART_BYTES } from "../../../chain/documents/records.ts";
 import { FILE_OVERHEAD_BYTES } from "../../../consensus/replica/documents/types.ts";
 import type { DocumentStore } from "../../../src/storage/documents/documentStore.ts";
-import { pruneDocuments } from "../../../src/storage/documents/pruneDocuments.ts";
 import { apply, findCopies, hold, makeFolder, makeSample, openStore, type Sample, upload } from "./fixture.ts";
 
 const DAY_MS = 86_400_000;
@@ -161,24 +160,4 @@ test("A fetched file stays held when the index loses its last writes", async () 
   expect(findState(store, sample)).toBe("fetching");
   await store.run({ kind: "defer", file: sample.file, state: "missing", dueAt: 1 });
   expect(findState(store, sample)).toBe("held");
-});
-
-test("Pruning deletes only when confirmed, and only what no present organisation receives", async () => {
-  const [dir, uploaded] = [makeFolder(), makeSample()];
-  const store = openStore(dir);
-  const [shared, foreign] = [await hold(store), await hold(store, makeSample(100), "south")];
-  await upload(store, uploaded, "south");
-  await store.close();
-  const findRecord = (id: string) =>
-    ({
-      recipients: (id === shared.id ? ["south", "north"] : ["south"]).map((organisation) => ({ organisation })),
-    }) as never;
-  for (const isConfirmed of [false, true]) {
-    const pruned = await pruneDocuments(join(dir, "documents"), { findRecord }, ["north"], isConfirmed);
-    expect(pruned).toEqual({ organisations: ["south"], documents: 1, bytes: 100, unknown: 0 });
-    expect([shared, foreign, uploaded].map((each) => findCopies(dir, each).length)).toEqual(
-      isConfirmed ? [1, 0, 0] : [1, 1, 1],
-    );
-  }
-  expect([...openStore(dir).readCursors()]).toEqual([["north", 0]]);
 });
