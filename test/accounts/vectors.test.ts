@@ -1,6 +1,7 @@
 /**
- * Both versions of accounts execute the blocks of users' chains: version 1 since 0.3.0, and version 2 since 0.4.0. If a figure
- * here changes, nodes with the new release refuse those blocks: make a new version instead.
+ * Both versions of accounts execute the blocks of users' chains: version 1 since 0.3.0, and version 2 since 0.4.0.
+ * Documents do since 0.5.0. If a figure here changes, nodes with the new release refuse those blocks: make a new
+ * version instead.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, it } from "vitest";
@@ -15,6 +16,8 @@ import { decodeFailure } from "../../chain/execution/failure.ts";
 import { makeConfiguration } from "../../chain/producers/configuration.ts";
 import { singleSet } from "../../chain/producers/producerSets.ts";
 import { State } from "../../chain/state/state.ts";
+import { FAILURES as DOCUMENT_FAILURES } from "../../src/accounts/documents/changes.ts";
+import { attachDocument, documents, eraseDocument, shareDocument } from "../../src/accounts/documents/index.ts";
 import { accounts, approvedBy } from "../../src/accounts/v1/index.ts";
 import { FAILURES } from "../../src/accounts/v1/state.ts";
 import * as v2 from "../../src/accounts/v2/index.ts";
@@ -253,6 +256,45 @@ it("Version 2 of accounts gives the same receipts and states in every release", 
     "receipts 24044e8e8bfc2453, state 781a8890136f3e48, 3764 accesses",
     "receipts bf1608ac1ac8f94e, state 38bd208197c93001, 27818 accesses",
   ]);
+});
+
+it("Version 1 of documents gives the same receipts and states in every release", () => {
+  const letters = application("bank", {})
+    .use(v2.accounts())
+    .use(documents())
+    .operation("attach", z.any(), ([reference, terms], state) => attachDocument(state, reference, terms))
+    .operation("share", z.any(), ([grant, terms], state) => shareDocument(state, grant, terms))
+    .operation("erase", z.any(), ([id, by], state) => eraseDocument(state, id, { by }));
+  const others = Array.from({ length: 30 }, (_, i) => `o${i}`);
+  const all = ["north", "south", "west", ...others].map((name) => [name, founding(name, name, `${name}b`)]);
+  const chain = new Chain(Object.fromEntries(all), letters, 6);
+  const vectors: string[] = [];
+  for (const nodes of [["x"], [key("a"), key("a")], others.slice(0, 9).map(key), others.slice(0, 8).map(key)])
+    chain.send("north", { setDocumentNodes: { nodes } });
+  vectors.push(chain.approve("northb").vector);
+
+  const file = (name: string, bytes = 8_192) => ({ root: key(name), bytes });
+  const [hash, terms] = [key("letter"), { by: "north", about: "ä", to: ["north", "south"] }];
+  const id = `north-${hash}`;
+  const letter = { ...terms, id, hash, size: 4_096, body: file("body", 6_145), key: file("key") };
+  const sizes = [{ size: 4_095 }, { size: 5_122 }, { key: file("key", 8_193) }];
+  for (const other of [...sizes, { x: 1 }, { about: "" }, { to: ["north"] }, { to: [...terms.to, "east"] }, {}, {}])
+    chain.send("north", { attach: [{ ...letter, ...other }, terms] });
+  vectors.push(chain.vector);
+
+  const grant = (to: string[], name = to.join()) => ({ document: id, by: "south", to, key: file(name), audience: "0".repeat(16) });
+  for (const wrong of [null, grant(["west"]), grant([], "key")]) chain.send("south", { share: [wrong, grant([])] });
+  for (const to of [["north"], ["east"], others, ["west"]]) chain.send("south", { share: [grant(to), grant(to)] });
+  for (let i = 0; i < 9; i++) chain.send("south", { renewDocumentKeys: { grants: [grant([], `${i}`)] } });
+  vectors.push(chain.vector);
+
+  chain.send("north", { erase: ["", "north"] });
+  for (const by of ["west", "south", "north"]) chain.send(by, { erase: [id, by] });
+  chain.send("north", { attach: [letter, terms] }).send("south", { share: [grant([]), grant([])] });
+  vectors.push(chain.send("south", { renewDocumentKeys: { grants: [grant([])] } }).vector);
+
+  expect(chain.codes).toEqual(new Set([...DOCUMENT_FAILURES, "INVALID_INPUT"]));
+  expect(vectors).toEqual(["VECTORS"]);
 });
 
 it("Version 1 of accounts imports only the public interface of applications", () => {

@@ -1,11 +1,12 @@
 /** The client of documents against imitated nodes that share their files, in virtual time. */
 import { randomBytes } from "node:crypto";
+import { readFileSync } from "node:fs";
 import { Decrypter } from "age-encryption";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { PART_BYTES } from "../../chain/documents/records.ts";
 import { isDocument } from "../../src/accounts/documents/index.ts";
-import { DocumentClient, type DocumentReference } from "../../src/client/documents/index.ts";
+import { DocumentClient, type DocumentReference, verifyDocument } from "../../src/client/documents/index.ts";
 import { CairnClient } from "../../src/client/index.ts";
 import { newEncryptionKey } from "../../src/client/sealed/index.ts";
 
@@ -81,6 +82,19 @@ test.each([0, 64_512, 64_513, 68_760, 68_761, 260_872, 260_873, 1_400_000])(
     expect(network.signer.sign).toHaveBeenCalledTimes(2);
   },
 );
+
+// Users keep such files for years, so the sample never changes.
+test("The stored sample of cairn-document/1 opens, and its proof verifies", async () => {
+  const sample = JSON.parse(readFileSync(new URL("../vectors/document.json", import.meta.url), "utf8"));
+  const { content, identities, reference, files, proof, genesis } = sample;
+  const network = new Network();
+  for (const root of Object.keys(files)) network.files.set(root, Buffer.from(files[root], "base64"));
+  const documents = new DocumentClient(network.client, { signer: network.signer, identities, ownNodes });
+  const { name, stream } = await documents.open(network.record(reference));
+  expect([name, await new Response(stream).text()]).toEqual(["bill.txt", content]);
+  expect(await verifyDocument(Buffer.from(content), proof, genesis)).toMatchObject({ id: reference.id, about: "bill" });
+  await expectError(verifyDocument(Buffer.from(content.toUpperCase()), proof, genesis), "NOT_PROVEN");
+});
 
 test("A file keeps its name and type, and JSON hides its exact length", async () => {
   const network = new Network();

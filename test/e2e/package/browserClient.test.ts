@@ -45,7 +45,10 @@ test("The browser bundles are small, and submit, read, stream and verify with no
     expect(bundle.length).toBeLessThan(116 * 1024);
     // The light client has the arithmetic of Ed25519, too.
     expect(light.length).toBeLessThan(128 * 1024);
-    for (const each of [bundle, light]) expect(/["'`]node:|\brequire\(/.test(each)).toBe(false);
+    // The client of documents has age and the light client.
+    const documents = readFileSync(join(dir, "documents.js"), "utf8");
+    expect(documents.length).toBeLessThan(264 * 1024);
+    for (const each of [bundle, light, documents]) expect(/["'`]node:|\brequire\(/.test(each)).toBe(false);
     await network.startAll();
     await network.awaitLeader();
     const url = network.nodes[0]?.url ?? "";
