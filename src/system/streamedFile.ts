@@ -14,11 +14,12 @@ export type Sink = (chunk: Uint8Array) => Promise<void>;
  * `write`, and leaves no file then.
  * @param options.isPrivate whether only the owner may read the file
  * @param options.unfinished the temporary name. Only `kill -9` or a power loss leaves that file behind
+ * @param options.syncEveryBytes spreads the syncs, because one large sync stalls a node that shares the disk
  */
 export async function writeNewFile<T>(
   file: string,
   write: (sink: Sink) => Promise<T>,
-  { isPrivate = false, unfinished = `${file}.${process.pid}.unfinished` } = {},
+  { isPrivate = false, syncEveryBytes = Infinity, unfinished = `${file}.${process.pid}.unfinished` } = {},
 ): Promise<T> {
   refuseExisting(file);
   rmSync(unfinished, { force: true });
@@ -28,7 +29,13 @@ export async function writeNewFile<T>(
   try {
     let result: T;
     try {
-      result = await write((chunk) => handle.writeFile(chunk));
+      let unsynced = 0;
+      result = await write(async (chunk) => {
+        await handle.writeFile(chunk);
+        if ((unsynced += chunk.length) < syncEveryBytes) return;
+        unsynced = 0;
+        await handle.datasync();
+      });
       await handle.sync();
     } finally {
       await handle.close();

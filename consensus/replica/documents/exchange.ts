@@ -37,11 +37,13 @@ export const OPEN_REQUESTS = { perLink: 64, perMember: 16 } as const;
 export const HOLDERS_KEPT = 1_024;
 /** Paths are numbered below this. The number decides every choice of a hop, so a path that has worked can be taken again. */
 const PATHS = 2 ** 30;
+/** Fee in steps for reading and hashing a byte of a served piece. The shell does that work, so no step measures it. */
+const READ_BYTE_FEE = 0.15;
 
 export interface ExchangeParts {
   readonly transport: Pick<Transport, "findNextHop">;
   readonly peerScore: Pick<PeerScore, "fault">;
-  readonly accounts: Pick<WorkAccounts, "bill" | "findFlow">;
+  readonly accounts: Pick<WorkAccounts, "bill" | "charge" | "findFlow">;
 }
 
 /** Answers a request, at once or later. Empty data refuses it. */
@@ -162,9 +164,9 @@ export class DocumentExchange {
     this.#serve(query, request, (data, signed = EMPTY_BYTES) => {
       if (!this.#peers.has(from)) return void this.#received.delete(request);
       const { accounts } = this.#parts;
-      accounts.bill(accounts.findFlow(from, "documents"), () =>
-        this.onAnswer(to, { request, data, signature: signed }),
-      );
+      const flow = accounts.findFlow(from, "documents");
+      accounts.charge(flow, READ_BYTE_FEE * data.length);
+      accounts.bill(flow, () => this.onAnswer(to, { request, data, signature: signed }));
     });
   }
 

@@ -23,6 +23,8 @@ const WORK_SHARES = { busy: 0.06, idle: 0.4, reserve: 0.01 } as const;
 /** Capacity of a work account and of a reserve, ms. */
 const ACCOUNT_MS = 200;
 const RESERVE_MS = 100;
+/** Capacity of the documents' account and of each reserve for them, ms. More would let a large file begin with a burst. */
+const DOCUMENT_BURST_MS = 5;
 /** Time for which a chain counts as busy after a block with transactions, ms. */
 const BUSY_MS = 5_000;
 /** Steps for each byte of a block that pay for forwarding its transactions, for a second copy, or for serving it. */
@@ -106,7 +108,7 @@ export class WorkAccounts {
   readonly #flows = new Map<PeerKey, Map<string, Flow>>();
   readonly #income = { account: { steps: 0 }, reserve: { steps: 0 }, votes: { steps: 0 }, relayed: { steps: 0 } };
   /** A large document empties any account, so all documents share one on which nothing else depends. */
-  readonly #documents = this.#makeAccount();
+  readonly #documents = this.#makeAccount(DOCUMENT_BURST_MS);
   #incomeAt: number;
   #busyUntil = Number.NEGATIVE_INFINITY;
   /** Accounts with waiting flows, the next one first. */
@@ -306,8 +308,8 @@ export class WorkAccounts {
     return account;
   }
 
-  #makeAccount(): Account {
-    const bucket = new Bucket(() => ACCOUNT_MS * this.#stepsAMs, this.#income.account);
+  #makeAccount(capacityMs = ACCOUNT_MS): Account {
+    const bucket = new Bucket(() => capacityMs * this.#stepsAMs, this.#income.account);
     return { bucket, reserves: new Map(), waiting: new Set(), position: 0, steps: 0 };
   }
 
@@ -322,7 +324,8 @@ export class WorkAccounts {
     const name = isShared ? "shared" : kind + origin;
     if (!reserves.has(name)) {
       const { votes, reserve, relayed } = this.#income;
-      if (origin === "") reserves.set(name, new Bucket(() => RESERVE_MS * this.#stepsAMs, hasVotes ? votes : reserve));
+      const capacityMs = kind === "documents" ? DOCUMENT_BURST_MS : RESERVE_MS;
+      if (origin === "") reserves.set(name, new Bucket(() => capacityMs * this.#stepsAMs, hasVotes ? votes : reserve));
       else reserves.set(name, new Bucket(() => (RESERVE_MS * this.#stepsAMs) / this.#producers, relayed));
     }
     return reserves.get(name);

@@ -6,6 +6,8 @@ import { readChunks } from "../../system/textFile.ts";
 import { CliError, EXIT, isSystemError } from "../error.ts";
 import { nameOfInput } from "../input.ts";
 
+const SYNC_EVERY_BYTES = 2 ** 20;
+
 /** @param file `-` is standard input */
 export async function* readDocumentFile(file: string): AsyncGenerator<Uint8Array, void, undefined> {
   try {
@@ -17,7 +19,7 @@ export async function* readDocumentFile(file: string): AsyncGenerator<Uint8Array
 
 /** Writes a new file for its owner alone. It gets its name only if `write` succeeds. */
 export function writePrivateFile<T>(file: string, write: (sink: Sink) => Promise<T>): Promise<T> {
-  return writeNewFile(file, write, { isPrivate: true }).catch((error: unknown) => {
+  return writeNewFile(file, write, { isPrivate: true, syncEveryBytes: SYNC_EVERY_BYTES }).catch((error: unknown) => {
     if (!isSystemError(error)) throw error;
     const exists = systemCode(error) === "EEXIST";
     throw new CliError(

@@ -21,7 +21,7 @@ export interface DocumentFile extends FileReference {
 export const LIST_SUFFIX = ".list";
 const DAMAGED_SUFFIX = ".damaged";
 /** A large file is synced after so many parts, so that a sync of the chain never waits behind much of it. */
-const SYNC_EVERY_PARTS = 16;
+const SYNC_EVERY_PARTS = 4;
 const NEW_FOLDER = { recursive: true, mode: 0o700 };
 
 export class HeldFiles {

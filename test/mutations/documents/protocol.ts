@@ -91,5 +91,12 @@ export const DOCUMENT_PROTOCOL: readonly MutationSpec[] = [
     find: "this.#now() > begunAt + SLOW.afterMs",
     replace: "false",
   },
+  {
+    ...SCENARIOS,
+    file: "consensus/replica/peers/workAccounts.ts",
+    name: "a large document begins with a burst",
+    find: "const DOCUMENT_BURST_MS = ",
+    replace: "const DOCUMENT_BURST_MS = 200 + ",
+  },
   { ...HOLDER, name: "a node confirms a copy without the body", find: "isHeld(0) && ", replace: "" },
 ];

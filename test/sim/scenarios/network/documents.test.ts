@@ -250,6 +250,20 @@ test("A node that holds for nobody reads no state and takes no step for document
   expect(countSteps(true)).toBe(countSteps(false));
 });
 
+test("A holder on a busy chain sends a large file without a burst", () => {
+  const { cluster, attach, listStates } = open();
+  const times: number[] = [];
+  tamper(cluster, 0, (sent) => (sent.data?.length === PART_BYTES && times.push(cluster.simulation.nowMs), [sent]));
+  // The asker's own disk must not set the pace.
+  for (const { documentFiles: files } of cluster.simulation.nodes) {
+    const enqueue = files.enqueue.bind(files);
+    files.enqueue = (...task) => (enqueue(...task), 1);
+  }
+  const id = attach(["south"], 40 * PART_BYTES);
+  cluster.until("the file is held", () => listStates(1, id)[0] === "held", 5_000);
+  expect(times.filter((time) => time < times[0] + 200).length).toBeLessThanOrEqual(20);
+});
+
 test("Requests beyond the work account wait, but pause no lane and throttle no member", () => {
   const { cluster, parties } = open();
   const kinds = new Set<string>();
