@@ -3,6 +3,7 @@ import { expect, it } from "vitest";
 import { z } from "zod";
 import { disclosed, isSealed, requireSealed } from "../../src/accounts/v2/index.ts";
 import { jsonSchemaOf } from "../../src/application/schema.ts";
+import { CairnClient } from "../../src/client/index.ts";
 import { isDisclosureOf, newEncryptionKey, seal, unseal } from "../../src/client/sealed/index.ts";
 import { SAVED_FORMS } from "../system/savedText.ts";
 
@@ -19,6 +20,21 @@ it("The sealer and the recipients open a value, also with a file of several keys
     expect((await unseal(sealed, identity)).value).toEqual(value);
   await expect(unseal(sealed, west.identity)).rejects.toThrow(failure("NOT_A_RECIPIENT"));
   await expect(unseal(sealed, south.encryptionKey)).rejects.toThrow(failure("INVALID_ARGUMENT"));
+});
+
+it("After a failover, seal takes the keys from the first node again", async () => {
+  let isDown = true;
+  const fetch = async (url: string) => {
+    const { port, pathname } = new URL(url);
+    if (port === "1" && isDown) throw new Error("down");
+    const result = port === "1" ? keys : keys.map(({ name }) => ({ name, ...west }));
+    const genesis = { name: "a", application: { name: "a", version: 1 }, producers: [], limits: {} };
+    return Response.json(pathname === "/v1/genesis" ? genesis : { height: 1, result }, { headers: { "cairn-chain-id": "1".repeat(64) } });
+  };
+  const app = new CairnClient(["http://127.0.0.1:1", "http://127.0.0.1:2"], { platform: { fetch } }).for("a");
+  await seal(app, value, terms);
+  isDown = false;
+  expect((await unseal(await seal(app, value, terms), south.identity)).value).toEqual(value);
 });
 
 it("A post-quantum identity opens what was sealed for its recipient", async () => {

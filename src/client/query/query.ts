@@ -30,7 +30,7 @@ export interface QueryAnswer {
  */
 export async function askQuery(
   { name, input }: Query,
-  options: QueryOptions & Begun & { readonly onStale?: OnStale; readonly batcher?: QueryBatcher },
+  options: QueryOptions & Begun & { readonly onStale?: OnStale; readonly batcher?: QueryBatcher; readonly prefersFirstNode?: boolean },
   caller: Caller,
   minHeightOf = (_chainId: string | undefined): number => options.minHeight ?? caller.writtenHeight,
 ): Promise<QueryAnswer> {
@@ -41,6 +41,7 @@ export async function askQuery(
     return value.height < minHeight ? { kind: "behind", height: value.height, minHeight } : { kind: "value", value };
   };
   const { at = "irreversible", linearizable = false, batcher } = options;
+  if (options.prefersFirstNode) caller.nodes.preferFirst();
   const state = `at=${at}${linearizable ? "&linearizable=true" : ""}`;
   const withInput = `/v1/query/${name}?input=${encodeURIComponent(input)}&${state}`;
   if (withInput.length <= URL_LENGTH) {

@@ -57,7 +57,7 @@ export async function newEncryptionKey(): Promise<{ readonly identity: string; r
 
 /**
  * Seals a JSON value for some organisations.
- * @param keys a client, whose node is trusted for the keys, or keys that you have checked yourself
+ * @param keys a client, whose nodes are all trusted for the keys, or keys that you have checked yourself
  * @throws SealError
  * @example
  * import { seal } from "cairn-ledger/client/sealed";
@@ -75,7 +75,7 @@ export async function seal<T>(keys: KeySource | EncryptionKeys, value: T, option
   if (lost !== undefined) throw new SealError("INVALID_ARGUMENT", "JSON cannot keep this value; use text for it");
   const { by, about } = options;
   const to = [...new Set([by, ...(options.to ?? [])])];
-  const organisations = "query" in keys ? await keys.query.listOrganisations() : keys;
+  const organisations = "query" in keys ? await fetchKeys(keys) : keys;
   const findKey = (name: string): string => organisations.find((each) => each.name === name)?.encryptionKey ?? "";
   const encrypter = new Encrypter();
   encrypter.addRecipient({
@@ -106,6 +106,12 @@ export async function seal<T>(keys: KeySource | EncryptionKeys, value: T, option
   const sealed = { by, about, to, hash: hashOf(options, { value, salt }), age };
   if (!isSealed(sealed)) throw new SealError("INVALID_ARGUMENT", "about must be a text of at most 200 characters");
   return sealed;
+}
+
+/** A node that names false keys can read the value, so an earlier failover must not choose the node that is asked. */
+async function fetchKeys(source: KeySource): Promise<EncryptionKeys> {
+  const query: { listOrganisations(input: object, options: object): EncryptionKeys | Promise<EncryptionKeys> } = source.query;
+  return query.listOrganisations({}, { prefersFirstNode: true });
 }
 
 /**
