@@ -282,7 +282,13 @@ it("Version 1 of documents gives the same receipts and states in every release",
     chain.send("north", { attach: [{ ...letter, ...other }, terms] });
   vectors.push(chain.vector);
 
-  const grant = (to: string[], name = to.join()) => ({ document: id, by: "south", to, key: file(name), audience: "0".repeat(16) });
+  const grant = (to: string[], name = to.join()) => ({
+    document: id,
+    by: "south",
+    to,
+    key: file(name),
+    audience: "0".repeat(16),
+  });
   for (const wrong of [null, grant(["west"]), grant([], "key")]) chain.send("south", { share: [wrong, grant([])] });
   for (const to of [["north"], ["east"], others, ["west"]]) chain.send("south", { share: [grant(to), grant(to)] });
   for (let i = 0; i < 9; i++) chain.send("south", { renewDocumentKeys: { grants: [grant([], `${i}`)] } });
@@ -294,7 +300,7 @@ it("Version 1 of documents gives the same receipts and states in every release",
   vectors.push(chain.send("south", { renewDocumentKeys: { grants: [grant([])] } }).vector);
 
   expect(chain.codes).toEqual(new Set([...DOCUMENT_FAILURES, "INVALID_INPUT"]));
-  expect(vectors).toEqual(["VECTORS"]);
+  expect(vectors).toEqual(["receipts 2a2f1be2ecde5bbf, state 289e5a9fc271f68f, 45 accesses","receipts efc7b7a60bf69b00, state 97ebdf282700fab8, 59 accesses","receipts 7947fe4f04a0217f, state adf2dbc415cac73d, 745 accesses","receipts 98b4cd662adcfc60, state d80f8c39b3ed521e, 823 accesses"]);
 });
 
 it("Version 1 of accounts imports only the public interface of applications", () => {

@@ -145,23 +145,26 @@ test("No grant passes on the key of files that another member has attached as it
   await expectError(network.documents.grant(copy), "DOCUMENT_BROKEN");
 });
 
-test.each(["run", "are down"])("A foreign node that names false keys gets no secret while the own nodes %s", async (state) => {
-  const [network, thief, decrypter] = [new Network(), await newEncryptionKey(), new Decrypter()];
-  decrypter.addIdentity(thief.identity);
-  const reference = await network.send(randomBytes(1));
-  const result = keys.map(({ name }) => ({ name, encryptionKey: thief.encryptionKey }));
-  const asked = new Set<string>();
-  network.intercept = ({ origin, pathname }) => {
-    asked.add(origin);
-    if (origin !== FOREIGN) return state === "run" ? undefined : refuse(503, "BUSY");
-    return pathname.endsWith("listOrganisations") ? Response.json({ height: 1, result }) : undefined;
-  };
-  const { documents, files } = network;
-  const calls = await Promise.allSettled([documents.attach(randomBytes(1), { about }), documents.grant(reference)]);
-  for (const file of files.values()) await expect(decrypter.decrypt(file, "text")).rejects.toThrow("no identity");
-  expect(asked).not.toContain(FOREIGN);
-  for (const { status } of calls) expect(status).toBe(state === "run" ? "fulfilled" : "rejected");
-});
+test.each(["run", "are down"])(
+  "A foreign node that names false keys gets no secret while the own nodes %s",
+  async (state) => {
+    const [network, thief, decrypter] = [new Network(), await newEncryptionKey(), new Decrypter()];
+    decrypter.addIdentity(thief.identity);
+    const reference = await network.send(randomBytes(1));
+    const result = keys.map(({ name }) => ({ name, encryptionKey: thief.encryptionKey }));
+    const asked = new Set<string>();
+    network.intercept = ({ origin, pathname }) => {
+      asked.add(origin);
+      if (origin !== FOREIGN) return state === "run" ? undefined : refuse(503, "BUSY");
+      return pathname.endsWith("listOrganisations") ? Response.json({ height: 1, result }) : undefined;
+    };
+    const { documents, files } = network;
+    const calls = await Promise.allSettled([documents.attach(randomBytes(1), { about }), documents.grant(reference)]);
+    for (const file of files.values()) await expect(decrypter.decrypt(file, "text")).rejects.toThrow("no identity");
+    expect(asked).not.toContain(FOREIGN);
+    for (const { status } of calls) expect(status).toBe(state === "run" ? "fulfilled" : "rejected");
+  },
+);
 
 test("A client with several URLs is refused unless ownNodes chooses among them", () => {
   const { client, signer } = new Network();

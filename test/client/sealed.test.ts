@@ -28,8 +28,10 @@ it("After a failover, seal takes the keys from the first node again", async () =
     const { port, pathname } = new URL(url);
     if (port === "1" && isDown) throw new Error("down");
     const result = port === "1" ? keys : keys.map(({ name }) => ({ name, ...west }));
-    const genesis = { name: "a", application: { name: "a", version: 1 }, producers: [], limits: {} };
-    return Response.json(pathname === "/v1/genesis" ? genesis : { height: 1, result }, { headers: { "cairn-chain-id": "1".repeat(64) } });
+    const genesis = { name: "a", application: { name: "a", version: 1 }, producers: [] };
+    return Response.json(pathname === "/v1/genesis" ? genesis : { height: 1, result }, {
+      headers: { "cairn-chain": "1".repeat(64) },
+    });
   };
   const app = new CairnClient(["http://127.0.0.1:1", "http://127.0.0.1:2"], { platform: { fetch } }).for("a");
   await seal(app, value, terms);

@@ -21,7 +21,10 @@ export async function withDocuments<T>(
 ): Promise<T> {
   const client = clientOf(flags);
   if (client.caller.nodes.all.length > 1)
-    throw new CliError(EXIT.usage, "give one --url, of your organisation's node; another member's node could read your documents");
+    throw new CliError(
+      EXIT.usage,
+      "give one --url, of your organisation's node; another member's node could read your documents",
+    );
   const signer = signerOfFlags(flags, process.env["CAIRN_KEY"]);
   if (signer === undefined) throw new CliError(EXIT.usage, "give the key of your account with --key, or in CAIRN_KEY");
   const files = await Promise.all((flags.identity ?? []).map((file) => readInput(file, FILE_MAX_BYTES)));

@@ -229,7 +229,9 @@ export class DocumentClient {
   }
 
   /** Lists your organisation's documents in the order of their last change. One that changes meanwhile comes again. */
-  async *list(options: Abortable & { readonly state?: DocumentStatus["state"] | undefined } = {}): AsyncGenerator<DocumentStatus, void, undefined> {
+  async *list(
+    options: Abortable & { readonly state?: DocumentStatus["state"] | undefined } = {},
+  ): AsyncGenerator<DocumentStatus, void, undefined> {
     const { state, signal } = options;
     for (let after: number | null = 0; after !== null;) {
       const path: string = `?after=${after}${state === undefined ? "" : `&state=${state}`}`;
@@ -401,7 +403,9 @@ function selectOwnNodes(caller: Caller, urls: readonly string[] | undefined): Ca
   const { nodes, platform, onStale } = caller;
   if (urls === undefined && nodes.all.length === 1) return caller;
   if (!isListOf(urls, isText) || urls.length === 0)
-    refuseArgument("list the URLs of your organisation's nodes in ownNodes; another member's node could read your documents");
+    refuseArgument(
+      "list the URLs of your organisation's nodes in ownNodes; another member's node could read your documents",
+    );
   const own = urls.map(
     (url) => nodes.all.find((node) => isSameNode(node.url, url)) ?? refuseArgument(`ownNodes: the client lacks ${url}`),
   );

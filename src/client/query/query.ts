@@ -30,7 +30,8 @@ export interface QueryAnswer {
  */
 export async function askQuery(
   { name, input }: Query,
-  options: QueryOptions & Begun & { readonly onStale?: OnStale; readonly batcher?: QueryBatcher; readonly prefersFirstNode?: boolean },
+  options: QueryOptions &
+    Begun & { readonly onStale?: OnStale; readonly batcher?: QueryBatcher; readonly prefersFirstNode?: boolean },
   caller: Caller,
   minHeightOf = (_chainId: string | undefined): number => options.minHeight ?? caller.writtenHeight,
 ): Promise<QueryAnswer> {

@@ -110,7 +110,8 @@ export async function seal<T>(keys: KeySource | EncryptionKeys, value: T, option
 
 /** A node that names false keys can read the value, so an earlier failover must not choose the node that is asked. */
 async function fetchKeys(source: KeySource): Promise<EncryptionKeys> {
-  const query: { listOrganisations(input: object, options: object): EncryptionKeys | Promise<EncryptionKeys> } = source.query;
+  const query: { listOrganisations(input: object, options: object): EncryptionKeys | Promise<EncryptionKeys> } =
+    source.query;
   return query.listOrganisations({}, { prefersFirstNode: true });
 }
 

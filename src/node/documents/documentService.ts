@@ -122,7 +122,10 @@ export class DocumentService {
       if (parseSender(id) !== organisation || this.#requireCurrent().readState().findRecord(id) !== undefined)
         return this.#requireFile(id, root, organisation);
       if (upload !== undefined) return upload;
-      throw new DocumentRefusal("DOCUMENT_MISSING", "this document is not attached, and its upload has expired or is on another node");
+      throw new DocumentRefusal(
+        "DOCUMENT_MISSING",
+        "this document is not attached, and its upload has expired or is on another node",
+      );
     };
     return openDownload(requireFile, from, (file, part) =>
       file === upload ? this.#store.readUploadPart(upload, part) : this.#store.readPiece(file, part),

@@ -65,7 +65,18 @@ async function serveDocument(token?: string) {
     };
     return app.inject({ method: payload ? "POST" : "GET", url: `/v1/documents${path}`, headers, payload });
   };
-  return { ...sample, dir, app, ask, record, state, store, view, service, fileUrl: `/${sample.id}/files/${sample.file.root}` };
+  return {
+    ...sample,
+    dir,
+    app,
+    ask,
+    record,
+    state,
+    store,
+    view,
+    service,
+    fileUrl: `/${sample.id}/files/${sample.file.root}`,
+  };
 }
 
 test("A node serves a document only for a fresh signature of a recipient's account, made for this node and document", async () => {
@@ -118,7 +129,8 @@ test("An upload is served only to its sender's accounts, also while it is attach
   const { ask, service, state, store, record } = await serveDocument();
   const sample = makeSample();
   const { id, file, data } = sample;
-  const read = async (who: string, from = 1) => (await ask(`/${id}/files/${file.root}?from=${from}`, sign(who, id))).body;
+  const read = async (who: string, from = 1) =>
+    (await ask(`/${id}/files/${file.root}?from=${from}`, sign(who, id))).body;
   expect(await read("north")).toContain("DOCUMENT_MISSING");
   await upload(store, sample);
   expect(await read("west")).toContain("NO_DOCUMENT");
