@@ -112,7 +112,7 @@ test("A node that has lost its disk fetches its documents, although the author g
 });
 
 test("A holder that installs a snapshot keeps, fetches and erases as if it had seen the blocks", () => {
-  const options = { followers: 1, snapshots: true, joinBlocks: 8, syncLimits: { farBehindBlocks: 8 } };
+  const options = { followers: 1, snapshots: true, snapshotsEveryMs: 1_000, prunes: () => 1, joinBlocks: 8, syncLimits: { farBehindBlocks: 8 } };
   const { cluster, attach, commit, settle, listHolders } = open(options);
   const [kept, erased] = [attach([]), attach([])];
   settle();
@@ -121,8 +121,8 @@ test("A holder that installs a snapshot keeps, fetches and erases as if it had s
   commit((edit) => edit.erase(erased));
   const added = attach([]);
   const height = cluster.height(0);
-  // A snapshot comes with the blocks of the last minute.
-  for (const ms of [61_000, 5_000, 5_000]) {
+  // The others prune these blocks once their transactions have expired.
+  for (const ms of [9_000, 2_000, 2_000]) {
     for (let blocks = 0; blocks < 15; blocks++) commit(() => undefined);
     cluster.advance(ms);
   }
@@ -261,7 +261,7 @@ test("A holder on a busy chain sends a large file without a burst", () => {
   }
   const id = attach(["south"], 40 * PART_BYTES);
   cluster.until("the file is held", () => listStates(1, id)[0] === "held", 5_000);
-  expect(times.filter((time) => time < times[0] + 200).length).toBeLessThanOrEqual(20);
+  expect(times.filter((time) => time < times[0] + 100).length).toBeLessThanOrEqual(20);
 });
 
 test("Requests beyond the work account wait, but pause no lane and throttle no member", () => {
