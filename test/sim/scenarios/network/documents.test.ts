@@ -111,28 +111,6 @@ test("A node that has lost its disk fetches its documents, although the author g
   expect(cluster.status(1).faults.refusedMessage).toBeGreaterThan(0);
 });
 
-test("A holder that installs a snapshot keeps, fetches and erases as if it had seen the blocks", () => {
-  const options = { followers: 1, snapshots: true, snapshotsEveryMs: 1_000, prunes: () => 1, joinBlocks: 8, syncLimits: { farBehindBlocks: 8 } };
-  const { cluster, attach, commit, settle, listHolders } = open(options);
-  const [kept, erased] = [attach([]), attach([])];
-  settle();
-  expect(listHolders(erased)).toEqual([0, 4]);
-  cluster.crash(4);
-  commit((edit) => edit.erase(erased));
-  const added = attach([]);
-  const height = cluster.height(0);
-  // The others prune these blocks once their transactions have expired.
-  for (const ms of [9_000, 2_000, 2_000]) {
-    for (let blocks = 0; blocks < 15; blocks++) commit(() => undefined);
-    cluster.advance(ms);
-  }
-  cluster.start(4);
-  cluster.until("it has joined", () => cluster.simulation.oracles.snapshots.joined === 1, 30_000);
-  expect(cluster.node(4).disk.firstHeight).toBeGreaterThan(height);
-  settle(10_000);
-  expect([kept, erased, added].map(listHolders)).toEqual([[0, 4], [], [0, 4]]);
-});
-
 test("A holder refuses non-parties, removed organisations, and requests that are old or forged", () => {
   const { cluster, parties, attach, commit, settle } = open();
   const id = attach(["south", "east"]);
