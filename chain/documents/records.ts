@@ -10,9 +10,9 @@ export const CONTENT_MAX_BYTES = 2 ** 30;
 export const BODY_MAX_BYTES = 2 ** 30 + 2 ** 20;
 export const KEY_FILE_MAX_BYTES = 8_192;
 export const RECIPIENTS_MAX = 32;
-/** Most nodes that hold the documents of one organisation. */
+/** Maximum number of nodes that hold the documents of one organisation. */
 export const NODES_MAX = 8;
-/** Most renewals of one document by one organisation. */
+/** Maximum number of renewals of one document by one organisation. */
 export const RENEWALS_MAX = 8;
 
 /** An encrypted file of a document. */
@@ -24,7 +24,7 @@ export interface FileReference {
 
 /** An uploaded document, as the input of the operation that attaches it. */
 export interface DocumentReference {
-  /** `by`, a hyphen and `hash`. */
+  /** The document's id, which is `by`, a hyphen and `hash`. */
   readonly id: string;
   readonly by: string;
   readonly about: string;
@@ -71,7 +71,7 @@ export interface DocumentState {
   listChanges(organisation: string, after: number, limit: number): { readonly change: number; readonly id: string }[];
   readLastChange(): number;
   listOrganisations(): string[];
-  /** Lists the nodes that an organisation has named. A removed organisation has none. */
+  /** Lists the nodes that an organisation has named as its holders. A removed organisation has none. */
   listNodes(organisation: string): string[];
   /** Finds the organisation of the account for which a key signs. */
   findOrganisation(accountKey: string): string | undefined;

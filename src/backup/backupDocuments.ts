@@ -14,7 +14,7 @@ import type { DocumentSource } from "./documentSource.ts";
 import type { Run } from "./run.ts";
 
 const CURSOR_FILE = "cursor.json";
-/** After so many failed files a run only drops erased ones. */
+/** Number of failed files after which a run stops copying, and only applies erasures. */
 const FAILURES_MAX = 20;
 const cursorSchema = z.object({ epoch: z.string(), cursor: z.int().min(0) });
 
@@ -117,7 +117,7 @@ function readCursor({ folder }: HeldFiles, epoch: string): number {
   }
 }
 
-/** Has the next run read all files again, and copy those that are damaged or absent. */
+/** Makes the next backup run verify all files, and copy those that are damaged or absent. */
 export function resetDocumentCursor(folder: string): Promise<void> {
   return removePath(join(locateDocuments(folder), CURSOR_FILE));
 }

@@ -1,4 +1,4 @@
-/** The private documents of the node that is backed up, and how its directory gives them. */
+/** Reads the private documents of a node's directory for a backup. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { readDocumentState } from "../application/documents/documentState.ts";
 import { type StateReader, stateReader } from "../storage/derived/stateDatabase.ts";
@@ -6,7 +6,7 @@ import { FileIndex, hasApplied, type SettledPage } from "../storage/documents/fi
 import { locateDocuments } from "../storage/documents/folder.ts";
 import { type DocumentFile, HeldFiles } from "../storage/documents/heldFiles.ts";
 
-/** A running node gets so many times so long to apply the changes that its state has. */
+/** Number and interval of the polls with which a backup waits until a running node has applied its change feeds. */
 const FEED_WAIT = { tries: 50, ms: 100 };
 
 export interface DocumentSource {

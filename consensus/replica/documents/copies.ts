@@ -8,7 +8,7 @@ import type { DocumentHolder } from "./holder.ts";
 import { hashCopy } from "./messages.ts";
 import type { DocumentCopy } from "./types.ts";
 
-/** Most searches at a time. A further one finds only this node's own copies. */
+/** Maximum number of concurrent searches for copies. A further search finds only this node's own copies. */
 export const SEARCHES_MAX = 64;
 /** Time after which a search ends with the answers that it has, ms. */
 const SEARCH_MS = 2_000;

@@ -10,7 +10,7 @@ import { DocumentFetcher } from "./fetcher.ts";
 import { DocumentHolder, type HolderParts } from "./holder.ts";
 import type { DocumentInput, DocumentsView } from "./types.ts";
 
-/** Interval at which a holder checks its timeouts and due files, and the shortest one when blocks come, ms. */
+/** Intervals of a holder's timer, ms: the regular one, and the minimum when a new block triggers it. */
 const TICK_MS = { idle: 250, afterBlock: 50 } as const;
 
 export class Documents {

@@ -24,18 +24,18 @@ import {
 
 /** Time for which askers and relays wait for an answer, ms. */
 export const ANSWER_MS = 10_000;
-/** An answer that takes longer is slow, ms. */
+/** Response time above which a path or a holder counts as slow, ms. */
 export const SLOW_ANSWER_MS = 2_000;
-/** Most by which the time of a request may differ from the common time, ms. */
+/** Maximum difference between a request's timestamp and the common time, ms. */
 const REQUEST_AGE_MS = 60_000;
 /**
- * Most open requests from one link to one next hop. Whoever gets a request can replay it in its asker's name, so the requests
- * that wait for a silent node must take no places from those that go elsewhere.
+ * Limits of open requests for each pair of incoming link and next hop. A relay can replay a request in its asker's
+ * name, so requests for a silent node must not use up the slots for other hops.
  */
 export const OPEN_REQUESTS = { perLink: 64, perMember: 16 } as const;
 /** Number of holders whose paths and delays are remembered. */
 export const HOLDERS_KEPT = 1_024;
-/** Paths are numbered below this. The number decides every choice of a hop, so a path that has worked can be taken again. */
+/** Number of path ids. The id seeds every choice of a hop, so a path that has worked can be reused. */
 const PATHS = 2 ** 30;
 /** Fee in steps for reading and hashing a byte of a served piece. The shell does that work, so no step measures it. */
 const READ_BYTE_FEE = 0.15;
@@ -49,7 +49,7 @@ export interface ExchangeParts {
 /** Answers a request, at once or later. Empty data refuses it. */
 export type Reply = (data: Uint8Array, signature?: Uint8Array) => void;
 
-/** A request of this node. */
+/** An outgoing request, with the callbacks for its answer. */
 export interface Question {
   readonly query: Pick<DocumentQuery, "holder" | "organisation" | "id" | "file" | "piece" | "isProbe">;
   /** True to try a random path, which may pass a relay that drops frames. */
@@ -79,7 +79,7 @@ export class DocumentExchange {
   readonly #parts: ExchangeParts;
   readonly #serve: (query: DocumentQuery, request: string, reply: Reply) => void;
   readonly #random: Random;
-  /** Neighbours with the feature. */
+  /** Neighbours that support the feature `documents/1`. */
   readonly #peers = new Set<PeerKey>();
   readonly #asked = new Map<string, Asked>();
   readonly #received = new Map<string, Received>();
@@ -115,7 +115,10 @@ export class DocumentExchange {
     this.#peers.add(peer);
   }
 
-  /** The requests of the peer keep their places, because their answers are still under way. */
+  /**
+   * Fails the requests that were sent to the peer. Requests from the peer keep their slots, because their answers are
+   * still under way.
+   */
   peerDown(peer: PeerKey): void {
     this.#peers.delete(peer);
     if (this.#core.effects.halted !== undefined) return;
@@ -157,7 +160,7 @@ export class DocumentExchange {
     const member = to !== undefined && isRecent && isNew ? this.#findPlace(from, to, query.asker) : undefined;
     if (to === undefined || member === undefined)
       return this.#send(from, { kind: "documentAnswer", ...makeRefusal(request) });
-    // A request that waits for the disk keeps its place, or reads could pile up.
+    // A request that waits for the disk never expires, or disk reads could pile up.
     const expiresAt = to === start.self ? Number.POSITIVE_INFINITY : now() + ANSWER_MS;
     this.#received.set(request, { from, to, member, expiresAt });
     if (to !== start.self) return this.#send(to, { kind: "documentRequest", query, signature, ttl: ttl - 1 });
@@ -184,7 +187,7 @@ export class DocumentExchange {
     const { holder } = question.query;
     const isValid = data.length > 0 && question.isValid(answer);
     if (isValid) this.#notePath(asked);
-    // A relay cannot check what it passes back.
+    // Only the holder is penalized for a wrong answer, because a relay cannot verify it.
     else if (data.length > 0 && from === holder)
       this.#parts.peerScore.fault(from, "refusedMessage", "a wrong answer about a document");
     question.onAnswer(isValid ? data : undefined);
@@ -197,7 +200,7 @@ export class DocumentExchange {
     this.#paths.set(query.holder, { path: to === query.holder ? 0 : path, isSlow });
   }
 
-  /** Forgets expired requests. @returns the member of the asker that has a free place between these nodes */
+  /** Drops expired requests. @returns the member to whom the request counts; undefined if it has no free slot */
   #findPlace(from: PeerKey, to: PeerKey, asker: PeerKey): string | undefined {
     const now = this.#core.now();
     const taken: string[] = [];
@@ -210,7 +213,10 @@ export class DocumentExchange {
     return taken.length < OPEN_REQUESTS.perLink && countPlaces(member) < OPEN_REQUESTS.perMember ? member : undefined;
   }
 
-  /** @param from undefined at the asker, which leaves the route on every path but 0 */
+  /**
+   * Chooses a request's next hop.
+   * @param from undefined at the asker, which follows the routing table only for path 0
+   */
   #findHop({ asker, holder, via, path }: DocumentQuery, from: PeerKey | undefined, ttl: number): PeerKey | undefined {
     if (ttl <= 1) return undefined;
     const peers = [...this.#peers].filter((peer) => peer !== from && peer !== asker);

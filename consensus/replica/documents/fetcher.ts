@@ -12,11 +12,14 @@ import { ANSWER_MS, type DocumentExchange, HOLDERS_KEPT, SLOW_ANSWER_MS } from "
 import { DISK_RETRY_MS, type DocumentHolder } from "./holder.ts";
 import { type DocumentTask, FILE_OVERHEAD_BYTES, type StoredFile } from "./types.ts";
 
-/** Most files that are fetched at a time, most of one payer, and most pieces of a file that are requested or being written. */
+/** Concurrency limits: files in all, files of one payer, and pieces of one file that are requested or being written. */
 export const TRANSFERS = { all: 8, perPayer: 2, pieces: 2 } as const;
-/** Number of a payer's due files among which a small one is sought while a large one is under way. */
+/** Number of a payer's due files that are scanned for a small one while a large one is being fetched. */
 const DUE_FILES = 16;
-/** Rounds for a piece until its file is deferred. A begun file would lose its pieces, so it gets more, with pauses. */
+/**
+ * Number of rounds for a piece before its file is deferred. Deferring discards fetched pieces, so a begun file gets
+ * more.
+ */
 const ROUNDS = { atFirst: 3, whenBegun: 20, pauseMs: 1_000 } as const;
 /** The delay of a deferred file doubles with each try. All files together are tried again at a limited rate. */
 const RETRIES = { firstMs: 250, longestMs: 3_600_000, untilMissing: 5, perSecond: 20 } as const;
@@ -53,7 +56,7 @@ export class DocumentFetcher {
   readonly #holder: DocumentHolder;
   readonly #exchange: DocumentExchange;
   readonly #requests: RequestTable<Piece>;
-  /** A transfer keeps its place until the disk has finished or deferred its file. */
+  /** Active transfers. Each keeps its slot until the store has finished or deferred its file. */
   readonly #transfers = new Set<Transfer>();
   readonly #slowUntil = new RecentMap<PeerKey, number>(HOLDERS_KEPT);
   #lastPayer = "";
@@ -135,7 +138,10 @@ export class DocumentFetcher {
     else this.#requestPieces(transfer);
   }
 
-  /** A file that is being finished may count twice, which only defers another one. */
+  /**
+   * Whether a file fits the disk and its payer's quota. A file that is being finished may count twice, which only
+   * causes a retry.
+   */
   #hasRoom(file: StoredFile): boolean {
     const { index, quotaBytes } = this.#holder.start;
     const fetched = [...this.#transfers].filter(({ pieces, source }) => pieces.size > 0 || source !== undefined);
@@ -176,7 +182,8 @@ export class DocumentFetcher {
     const rank = (node: PeerKey): number => (isSlow(node) ? 2 : 0) + (node === source ? 0 : 1);
     const nodes = [...new Set(listed)].sort((a, b) => rank(a) - rank(b));
     if (source !== undefined) return nodes;
-    // A holder that has refused may have the file by now, and any recipient can name many silent nodes.
+    // An early try gives up quickly: a holder that refused may have the file by now, and a recipient can name many
+    // silent nodes.
     if (tries < SLOW.skippedTries && this.#now() > begunAt + SLOW.afterMs) return [];
     // The further rounds of a file that has not begun only try other paths.
     return nodes.filter(

@@ -11,13 +11,13 @@ import type { Reply } from "./exchange.ts";
 import { type DocumentQuery, hashCopy } from "./messages.ts";
 import type { DocumentsStart, DocumentsView, DocumentTask, StoredFile } from "./types.ts";
 
-/** Most rows of a feed in one task. */
+/** Maximum number of rows of a change feed in one task. */
 const FEED_ROWS = 64;
-/** Time for which a node may be out of sync and stay current, ms. On a busy chain every node is so for moments. */
+/** Time for which a node may be out of sync and still serve documents, ms. On a busy chain every node lags briefly. */
 const LAG_MS = 1_000;
 /** Pause after a task that has failed, ms. */
 export const DISK_RETRY_MS = 1_000;
-/** Number of open tasks from which a node reads no more pieces for others. */
+/** Number of open storage tasks at which a node refuses to read pieces for peers. */
 export const READ_TASKS_MAX = 256;
 
 export interface HolderParts {
@@ -39,7 +39,7 @@ export class DocumentHolder implements DocumentsView {
   #listed: { readonly height: number; readonly organisations: readonly string[] } | undefined;
   /** Irreversible height at which all feeds were found to be applied. */
   #drainedHeight = -1;
-  /** Time from which rows may be applied, ms; Infinity while a task applies some. */
+  /** Earliest time for the next batch of a change feed, ms; Infinity while a batch is being applied. */
   #applyAt = 0;
   #turn = 0;
 
@@ -133,7 +133,7 @@ export class DocumentHolder implements DocumentsView {
     if (file === undefined || this.start.index.findState(id, file.root) !== "held") return reply(EMPTY_BYTES);
     const parts = countParts(file.bytes);
     if (piece > parts || (piece === 0 && parts === 1) || this.#tasks.size >= READ_TASKS_MAX) return reply(EMPTY_BYTES);
-    // The document may be erased while the disk reads.
+    // The permission is checked again, because the document may be erased during the read.
     this.run({ kind: "read", id, file, piece }, (ok, data = EMPTY_BYTES) =>
       reply(ok && this.#findPermitted(query) !== undefined ? data : EMPTY_BYTES),
     );
@@ -150,7 +150,10 @@ export class DocumentHolder implements DocumentsView {
     return record?.recipients.some((each) => each.organisation === organisation) === true ? record : undefined;
   }
 
-  /** A linearizable read shows that the state has every erasure from before it. */
+  /**
+   * Starts a linearizable read when the node is in sync again. Its success proves that the state has all earlier
+   * erasures.
+   */
   #catchUp(): void {
     const now = this.#core.now();
     if (!this.#parts.isSynced()) {
@@ -196,7 +199,10 @@ export class DocumentHolder implements DocumentsView {
   }
 }
 
-/** The organisation that brings a document here pays for the files that it has then, so sharing cannot spend the author's quota. */
+/**
+ * Assigns a payer to each file. Whoever shares a document with this node pays for its existing files, so sharing cannot
+ * spend the author's quota.
+ */
 function listStoredFiles(id: string, { files, recipients }: DocumentRecord, followed: readonly string[]): StoredFile[] {
   const first = recipients.find(({ organisation }) => followed.includes(organisation));
   const sharer = first && files[first.file]?.by;

@@ -4,9 +4,9 @@ import { bool, bytes, type Decoded, fixedBytes, hash, message, nested, text, uin
 import { signingDigest } from "../../../chain/block/signing.ts";
 import { PART_BYTES } from "../../../chain/documents/records.ts";
 
-/** Most links that a request crosses. */
+/** Maximum number of links that a request crosses. */
 export const DOCUMENT_HOPS_MAX = 8;
-/** Second byte of a frame. */
+/** Message kinds, as encoded in the second byte of a frame. */
 const KINDS = { documentRequest: 0, documentAnswer: 1 } as const;
 
 export const documentQueryMessage = message("DocumentQuery", {

@@ -1,14 +1,14 @@
-/** The border between the protocol of private documents and the shell, which stores their files. */
+/** The interface between the protocol of private documents and the shell, which stores their files. */
 import type { DocumentState, FileReference } from "../../../chain/documents/records.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 
-/** What a file counts towards a quota beyond its length, so that tiny files cannot fill a disk. */
+/** Bytes that each file adds to a quota beyond its length, so that tiny files cannot fill a disk. */
 export const FILE_OVERHEAD_BYTES = 8_192;
 
 export interface DocumentsStart {
   /** Organisations whose documents the operator agrees to hold; "*" stands for all. */
   readonly organisations: readonly string[];
-  /** The most that each other organisation can store here. */
+  /** Maximum number of bytes that each other organisation can store on this node. */
   readonly quotaBytes: number;
   readState(view: StateView): DocumentState;
   readonly index: DocumentIndex;
@@ -22,7 +22,7 @@ export interface StoredFile extends FileReference {
 
 export type FileState = "held" | "fetching" | "missing" | "overQuota";
 
-/** Synchronous point reads. They show the result of a task by the time that it is answered. */
+/** Synchronous reads of the file index. They reflect every task that has been answered. */
 export interface DocumentIndex {
   /** Reads the last applied change of every organisation for which this node has ever held documents. */
   readCursors(): ReadonlyMap<string, number>;
@@ -34,7 +34,7 @@ export interface DocumentIndex {
   listDue(payer: string, time: number, limit: number): (StoredFile & { readonly tries: number })[];
   /** Sums up a payer's held files, each with {@link FILE_OVERHEAD_BYTES}. */
   countBytes(payer: string): number;
-  /** Whether the disk takes these bytes and still leaves the chain its reserve. */
+  /** Whether these bytes fit on the disk without using the space reserved for the chain. */
   hasRoom(bytes: number): boolean;
 }
 
@@ -77,7 +77,7 @@ export type DocumentInput =
   /** The replica answers by `documentCopies` within 3 s, unless it halts. */
   | { readonly kind: "findDocumentCopies"; readonly request: number; readonly id: string };
 
-/** What the shell reads of the protocol. */
+/** The state of the document protocol, as the shell reads it. */
 export interface DocumentsView {
   /** Whether the state has all erasures from before the node's start, and from before it last fell behind. */
   readonly isCurrent: boolean;

@@ -1,4 +1,4 @@
-/** The forms of references and grants, which the client makes and operations check. */
+/** Schemas of the references and grants that clients create and operations check. */
 import {
   BODY_MAX_BYTES,
   CONTENT_MAX_BYTES,
@@ -10,7 +10,7 @@ import {
 } from "../../../chain/documents/records.ts";
 import { object, type Shape, shape, text } from "../v1/shapes.ts";
 
-/** The plaintext of a body begins with so many bytes, which hold the salt, the name and the type. */
+/** Length of the header at the start of a body's plaintext. It holds the salt, the name and the type. */
 export const HEADER_BYTES = 1_024;
 export const ABOUT_MAX = 200;
 
@@ -58,7 +58,7 @@ export const grantShape = object<DocumentGrant>({ document: documentId, by, to, 
 export function isDocument(value: unknown): value is DocumentReference {
   if (referenceShape.issueOf(value) !== undefined) return false;
   const reference = value as DocumentReference;
-  // An operation that limits `size` thereby limits what nodes store.
+  // The overhead is bounded, so an operation that limits `size` also limits the stored bytes.
   const overhead = reference.body.bytes - reference.size - HEADER_BYTES;
   return (
     reference.id === `${reference.by}-${reference.hash}` &&

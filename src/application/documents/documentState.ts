@@ -17,9 +17,9 @@ import { AUTHOR_NAMES } from "../authorNames.ts";
 import { collectionPrefix } from "../collection.ts";
 import { decodeKey, encodeKey, type Key } from "../key.ts";
 
-/** Each recipient adds one key file and its renewals to the body. */
+/** Maximum number of files in a record: the body, and a key file and its renewals for each recipient. */
 const FILES_MAX = 1 + RECIPIENTS_MAX * (1 + RENEWALS_MAX);
-/** Most organisations that are listed. A chain with accounts has fewer. */
+/** Maximum number of listed organisations, which is above the limit of accounts. */
 const LISTED_MAX = 256;
 
 type Fields = Readonly<Record<string, unknown>>;

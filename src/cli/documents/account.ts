@@ -1,4 +1,4 @@
-/** Makes the client of documents that the flags of a command name. */
+/** Creates a DocumentClient from a command's flags. */
 import { DocumentClient, DocumentError, type DocumentErrorCode } from "../../client/documents/index.ts";
 import type { CairnClient, Signer } from "../../client/index.ts";
 import { FILE_MAX_BYTES } from "../../system/textFile.ts";

@@ -17,7 +17,7 @@ export async function* readDocumentFile(file: string): AsyncGenerator<Uint8Array
   }
 }
 
-/** Writes a new file for its owner alone. It gets its name only if `write` succeeds. */
+/** Writes a new file that only its owner can read. The file appears only if `write` succeeds. */
 export function writePrivateFile<T>(file: string, write: (sink: Sink) => Promise<T>): Promise<T> {
   return writeNewFile(file, write, { isPrivate: true, syncEveryBytes: SYNC_EVERY_BYTES }).catch((error: unknown) => {
     if (!isSystemError(error)) throw error;

@@ -9,7 +9,7 @@ import { printJson, printResult } from "../terminal.ts";
 import { withDocuments } from "./account.ts";
 import type { Flags } from "./commands.ts";
 
-/** A transaction has about so many recipients in all its grants, since each of them costs two writes. */
+/** A batch is submitted once its grants have this many recipients in all, since each recipient costs two writes. */
 const BATCH_RECIPIENTS = 50;
 /** These errors concern one document, so the others can still be renewed. */
 const SKIPPED = new Set(["DOCUMENT_MISSING", "DOCUMENT_BROKEN", "WRONG_IDENTITY"]);

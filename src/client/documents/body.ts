@@ -1,4 +1,4 @@
-/** The body of a document is an age file of a header and the content, for an identity that opens nothing else. */
+/** Encrypts and decrypts a document's body: an age file of a header and the content, with an identity of its own. */
 import { hmac } from "@noble/hashes/hmac.js";
 import { sha256 } from "@noble/hashes/sha2.js";
 import { Decrypter, Encrypter, identityToRecipient } from "age-encryption";
@@ -15,9 +15,9 @@ export interface Header {
   readonly type?: string | undefined;
 }
 
-/** The header of age for one recipient is shorter. The bound keeps a sender from making a reader try thousands of keys. */
+/** Upper bound of an age header with one recipient. It keeps a sender from making a reader try thousands of keys. */
 const AGE_HEADER_BYTES = 1_024;
-/** So many bytes of an age file reach beyond its first chunk, which has 64 KiB. */
+/** Length of a prefix of an age file that contains its whole first chunk of 64 KiB. */
 const AGE_START_BYTES = 70_000;
 
 export function isSalt(value: unknown): value is string {
@@ -61,7 +61,7 @@ export function requireSize(bytes: number): void {
   if (bytes > CONTENT_MAX_BYTES) throw new DocumentError("INVALID_ARGUMENT", "a document has at most 1 GiB; split it");
 }
 
-/** @param hash is complete when the stream has ended */
+/** @param hash receives the content, and is complete when the returned stream has ended */
 export async function encryptBody(
   content: Chunks,
   header: Header,
@@ -107,7 +107,7 @@ export async function readHeader(firstPart: Uint8Array, identity: string): Promi
   return undefined;
 }
 
-/** Yields the content, and throws at its end unless it is the one that the record names. */
+/** Yields the decrypted content, and throws at the end if its hash or size differs from the record. */
 export async function* decryptBody(body: Chunks, identity: string, salt: string, record: DocumentRecord): Chunks {
   const hash = new ContentHash(salt, record);
   let skipped = 0;

@@ -83,7 +83,7 @@ export interface DocumentStatus {
   readonly id: string;
   readonly record: DocumentRecord;
   readonly state: "held" | "fetching" | "missing" | "overQuota" | "erased";
-  /** Positions in `record.files`. */
+  /** Indexes in `record.files` of the files that the node holds. */
   readonly heldFiles: readonly number[];
   /** The nodes that confirm a copy on their disk, if they were asked. */
   readonly copies?: readonly { readonly organisation: string; readonly node: string }[];
@@ -102,7 +102,7 @@ interface Unlocked {
 const DELIVERY_MS = 30_000;
 const COPY_MS = 300_000;
 const JSON_MAX_BYTES = 16 * 2 ** 20;
-/** JSON is padded to a multiple of this length, so that the public size does not tell the length of a name. */
+/** JSON is padded to a multiple of this length, so that the public size does not reveal the length of a short value. */
 const JSON_PADDING_BYTES = 256;
 
 const isRecord = objectWith<DocumentRecord>({
@@ -202,7 +202,7 @@ export class DocumentClient {
     return { name, type, size: unlocked.record.size, stream: makeStream(this.#read(unlocked, options)) };
   }
 
-  /** Opens a JSON value. Without a schema, the type is only what the sender should have put in. */
+  /** Opens a JSON value. Without a schema, nothing checks that the value has the type `T`. */
   async openJson<T = unknown>(document: Named, schema?: Schema<unknown, T>, options: OpenOptions = {}): Promise<T> {
     const unlocked = await this.#unlockForReading(document, options);
     if (unlocked.record.size > JSON_MAX_BYTES) throw makeBrokenError("it is too large for a JSON value");
@@ -222,13 +222,16 @@ export class DocumentClient {
   ): Promise<DocumentStatus> {
     const id: unknown = isText(document) ? document : document?.id;
     if (!isDocumentId(id)) refuseArgument("the id of a document is ORGANISATION-HASH, as its reference has it");
-    // The id has the hash, so no node can pass off other content.
+    // The id contains the content's hash, so a node cannot substitute other content.
     const isAnswer = (value: unknown): value is DocumentStatus =>
       isStatus(value) && value.id === id && `${value.record.by}-${value.record.hash}` === id;
     return this.#holders.ask({ path: `/${id}?copies=${copies}`, scope: id, signal }, isAnswer);
   }
 
-  /** Lists your organisation's documents in the order of their last change. One that changes meanwhile comes again. */
+  /**
+   * Lists your organisation's documents in the order of their last change. A document that changes meanwhile is listed
+   * again.
+   */
   async *list(
     options: Abortable & { readonly state?: DocumentStatus["state"] | undefined } = {},
   ): AsyncGenerator<DocumentStatus, void, undefined> {
@@ -317,7 +320,7 @@ export class DocumentClient {
     return { root, bytes };
   }
 
-  /** Yields the status of a live document without end, from one holder after another, with the time since the call. */
+  /** Polls a document's status, and yields it with the elapsed ms. Throws once the document is erased. */
   async *#poll(
     document: Named,
     options: Abortable & { readonly copies?: boolean },
@@ -347,7 +350,10 @@ export class DocumentClient {
     }
   }
 
-  /** Tries each key file as it arrives, so that a useless grant hides no good one. @param upload replaces the node's status */
+  /**
+   * Finds the identity that decrypts the body. Every key file is tried, so an invalid grant cannot hide a valid one.
+   * @param upload replaces the node's status
+   */
   async #unlock(document: Named, { timeoutMs, signal }: OpenOptions, upload?: DocumentStatus): Promise<Unlocked> {
     const decrypter =
       this.#decrypter ?? refuseArgument("this needs the option identities, your organisation's secret keys");

@@ -1,4 +1,4 @@
-/** Refusals of a node that keep their code. Any other becomes REFUSED. */
+/** Error codes of a node that the client passes on unchanged. */
 export const NODE_CODES = [
   "ACCOUNT_REQUIRED",
   "DOCUMENT_ERASED",

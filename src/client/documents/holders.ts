@@ -13,11 +13,11 @@ import { readRefusal } from "../submit/outcome.ts";
 import type { Signer } from "../submit/signer.ts";
 import { DocumentError, NODE_CODES, throwIfAborted } from "./errors.ts";
 
-/** A request is repeated for this long after its first failure. */
+/** Time for which a request is retried after its first failure. */
 const RETRY_MS = 30_000;
 const ANSWER_MS = 60_000;
 const DISCOVERY_MS = 5_000;
-/** Nodes accept a signature for five minutes, and the rest allows for a drifting clock. */
+/** Lifetime of an access signature. Nodes accept five minutes; the margin allows for clock drift. */
 const SIGNATURE_MS = 240_000;
 const ANSWER_MAX_BYTES = 16 * 2 ** 20;
 
@@ -54,12 +54,12 @@ const isAccount = orNull(objectWith<{ organisation: string }>({ organisation: is
 export class Holders {
   readonly caller: Caller;
   readonly #signer: Signer;
-  /** A key stays with its first organisation for ever. */
+  /** The signer's organisation is cached, because a key never moves to another one. */
   #organisation: string | undefined;
   #holder: Holder | undefined;
   /** Position of the node that is asked first. */
   #first = 0;
-  /** The newest header is used again, because a hardware key may need a touch for each signature. */
+  /** The last signed header is reused, because a hardware key may need a touch for each signature. */
   #access: { holder: Holder; scope: string; time: number; header: Promise<string> } | undefined;
 
   constructor(caller: Caller, signer: Signer) {
@@ -87,13 +87,13 @@ export class Holders {
     throw new DocumentError("ACCOUNT_REQUIRED", `the key ${key} signs for no account`);
   }
 
-  /** Finds a holder that answers at present. */
+  /** Selects a reachable holder, ignoring the cached one. */
   choose(signal: Signal): Promise<Holder> {
     this.#holder = undefined;
     return this.retry((holder) => Promise.resolve(holder), signal);
   }
 
-  /** Repeats work that a holder cannot do at present. @param only the holder to stay with; default: one after another */
+  /** Retries `work` after transient errors. @param only pins all attempts to one holder; by default they fail over */
   async retry<T>(work: (holder: Holder) => Promise<T>, signal: Signal, only?: Holder): Promise<T> {
     const { platform, nodes } = this.caller;
     const organisation = await this.findOrganisation(signal);
@@ -106,7 +106,7 @@ export class Holders {
       } catch (error) {
         throwIfAborted(signal);
         const code = error instanceof DocumentError ? error.code : undefined;
-        // Since it was found, the node may have got another key or clock, or may have lost a file or its role.
+        // Since discovery, the node's key, clock, files or role may have changed.
         const mayBeOutdated = code === "NOT_A_HOLDER" || code === "ACCOUNT_REQUIRED" || code === "DOCUMENT_MISSING";
         if (!mayBeOutdated && code !== "UNREACHABLE" && code !== "DOCUMENTS_BEHIND") throw error;
         if (holder !== undefined) this.passOver(holder);
@@ -139,7 +139,10 @@ export class Holders {
     return this.retry(work, request.signal, only);
   }
 
-  /** Sends a request once, and throws unless it succeeds. @param connection must abort when the response is of no more use */
+  /**
+   * Sends a request once, and throws unless it succeeds.
+   * @param connection the caller aborts it to release the response
+   */
   async send(holder: Holder, { path, scope, body, signal }: HolderRequest, connection: AbortSignal): Promise<Response> {
     const { entry } = holder;
     const { platform } = this.caller;

@@ -17,7 +17,7 @@ export async function chooseKeys(
   const keys: string[] = [];
   for (const name of new Set([...required, ...optional])) {
     const key = all.find((each) => each.name === name)?.encryptionKey ?? "";
-    // Only an encryption shows a key of low order.
+    // A trial encryption is the only way to detect a low-order key.
     if (await encrypt("", [key]).catch(() => undefined)) keys.push(key);
     else if (required.includes(name)) {
       const remedy = "its administrators publish one with setEncryptionKey";

@@ -6,7 +6,7 @@ import { DocumentError, throwIfAborted } from "./errors.ts";
 export type DocumentContent = Blob | Uint8Array | ReadableStream<Uint8Array> | AsyncIterable<Uint8Array>;
 export type Chunks = AsyncGenerator<Uint8Array, void, undefined>;
 
-/** Encryption works through a whole chunk before it lets anything else run. */
+/** Maximum size of a chunk, because encrypting one blocks the event loop. */
 const CHUNK_BYTES = 65_536;
 
 export async function* readContent(content: DocumentContent): Chunks {
@@ -50,7 +50,7 @@ export function makeStream(chunks: Chunks): ReadableStream<Uint8Array> {
   );
 }
 
-/** Yields parts of exactly this size, and then the rest. */
+/** Regroups chunks into parts of exactly `bytes`. The last part may be shorter. */
 export async function* cutParts(chunks: Chunks, bytes: number): Chunks {
   let [part, used] = [new Uint8Array(bytes), 0];
   for await (const chunk of chunks) {

@@ -1,4 +1,4 @@
-/** Uploads and downloads the encrypted files of documents in parts, so that a failure repeats little. */
+/** Uploads and downloads the encrypted files of documents in parts, so that a retry repeats only one part. */
 import { toHex } from "../../../base/bytes.ts";
 import { sha256, sha256Of } from "../../../base/hash.ts";
 import { countParts } from "../../../chain/documents/pieces.ts";
@@ -12,7 +12,7 @@ const PARTS_IN_FLIGHT = 4;
 
 interface Upload {
   readonly holder: Holder;
-  /** It is called after the last part, because the id of a new document depends on all its content. */
+  /** Returns the document's id. It is called after the last part, because a new id depends on the whole content. */
   readonly findId: () => string;
   readonly signal: AbortSignal | undefined;
   readonly onSent?: (bytes: number) => void;
@@ -38,7 +38,7 @@ export async function uploadFile(
         bytes += part.length;
         onSent?.(bytes);
       });
-      // A failure is thrown when it is this part's turn to be awaited.
+      // This prevents an unhandled rejection. The error is thrown when the part is awaited.
       sent.catch(() => undefined);
       if (inFlight.push(sent) === PARTS_IN_FLIGHT) await inFlight.shift();
     }

@@ -22,7 +22,7 @@ import { bufferChunks } from "../json/blockJson.ts";
 import { serve } from "../serve.ts";
 
 const ACCOUNT = "cairn-account";
-/** A download holds its first part, the one that it sends, and the next. */
+/** Memory reserved for a download: its first part, the part being sent, and the next one. */
 const DOWNLOAD_BYTES = 3 * PART_BYTES;
 
 export function addDocumentRoutes(app: FastifyInstance, { api, answers, hasToken }: HttpContext): void {
@@ -82,7 +82,7 @@ export function addDocumentRoutes(app: FastifyInstance, { api, answers, hasToken
   );
 }
 
-/** Small writes show the progress of a slow reader. */
+/** Splits parts into small chunks, so that the server can tell a slow reader from a stalled one. */
 async function* cutParts(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer, void, undefined> {
   for await (const { buffer, byteOffset, length } of parts)
     yield* bufferChunks(Buffer.from(buffer, byteOffset, length));

@@ -18,14 +18,14 @@ import { describeConsent, describeNaming } from "./holderSteps.ts";
 const HEADER = /^([0-9a-f]{64})\.(\d{1,16})\.([\w-]{86})$/;
 const HEADER_LIFETIME_MS = 300_000;
 const PAGE_ROWS = 200;
-/** A backup waits so many times so long for the feeds. */
+/** Number and interval of the polls with which a backup request waits until the change feeds are applied. */
 const FEED_WAIT = { tries: 100, ms: 50 };
 const WORST_FIRST = ["overQuota", "missing", "fetching"] as const;
 
 export interface ServiceHost {
   readonly self: string;
   readonly chainId: string;
-  /** The organisations to which the operator agrees. */
+  /** The organisations in the setting `documents.organisations`. */
   readonly organisations: readonly string[];
   readonly view: () => DocumentsView;
   readonly now: () => number;
@@ -56,7 +56,7 @@ export class DocumentService {
   async uploadPart(header: Header, upload: string, part: number, data: Uint8Array): Promise<void> {
     const key = this.#authenticate(header, "upload");
     const view = this.#host.view();
-    // Only a refusal needs the newest state, because the end of the upload is checked again.
+    // A linearizable read is needed only before a refusal, because `finishUpload` checks the account again.
     if (!view.holdsFor.includes(view.readState().findOrganisation(key) ?? "")) await this.#catchUp();
     await this.#store.uploadPart(this.#requireOrganisation(key), `${key}.${upload}`, part, data);
   }
@@ -132,7 +132,7 @@ export class DocumentService {
     );
   }
 
-  /** Lists what a backup lacks, with every erasure that was irreversible when the request came. */
+  /** Lists the files and erasures after a backup's cursor, including every erasure committed before the request. */
   async listForBackup(after: number): Promise<RouteAnswer<typeof documentBackupRoute>> {
     await this.#catchUp();
     const cursors = this.#store.readCursors();
@@ -212,7 +212,7 @@ export class DocumentService {
     );
   }
 
-  /** @param organisation must be a recipient; a backup has none */
+  /** @param organisation must be a recipient; undefined skips that check, for a backup */
   #requireRecord(id: string, organisation?: string): DocumentRecord {
     const record = this.#requireCurrent().readState().findRecord(id);
     if (record === undefined) throw new DocumentRefusal("NO_DOCUMENT");

@@ -1,4 +1,4 @@
-/** Words the two steps by which a node becomes a holder of an organisation's documents. */
+/** Instructions for the two steps by which a node becomes a holder of an organisation's documents. */
 
 export function describeConsent(organisation: string): string {
   return `add "${organisation}" to documents.organisations in this node's config.toml, and restart it`;

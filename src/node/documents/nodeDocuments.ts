@@ -18,7 +18,7 @@ import type { StartOptions } from "../startTypes.ts";
 import { DocumentService, type ServiceHost } from "./documentService.ts";
 
 const EXPIRE_EVERY_MS = 60_000;
-/** A failed task is tried again, so a lasting fault renews its report within this time. */
+/** Time for which a storage fault is reported. Failed tasks are retried, so a lasting fault stays visible. */
 const FAULT_SHOWN_MS = 120_000;
 
 interface DocumentsHost extends Pick<ServiceHost, "view" | "now" | "linearizable"> {
@@ -45,7 +45,7 @@ export class NodeDocuments {
     const organisations = isDev ? ["*"] : agreed;
     this.#options = options;
     this.#host = host;
-    // A replay with other code can number the changes differently.
+    // The index is rebuilt, because a replay with changed code can number the changes differently.
     if (isDev) removeIndex(locateDocuments(dir));
     this.store = new DocumentStore(locateDocuments(dir), {
       chainId,
@@ -78,7 +78,7 @@ export class NodeDocuments {
     await this.store.close();
   }
 
-  /** Answers the clients that wait for a replica which has halted or stopped. */
+  /** Resolves the pending searches for copies with an empty result, when the replica halts or stops. */
   endWaits(): void {
     for (const resolve of this.#awaitedCopies.values()) resolve([]);
   }

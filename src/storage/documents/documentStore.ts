@@ -44,7 +44,7 @@ export class DocumentStore implements DocumentIndex {
   readonly #files: HeldFiles;
   readonly #uploads: Uploads;
   readonly #cursors: Map<string, number>;
-  /** The end of the last work for each document or upload. The replica and the HTTP server bound what waits. */
+  /** The tail of the task queue of each document or upload. The replica and the HTTP server bound the queues. */
   readonly #queues = new Map<string, Promise<unknown>>();
   #loaded: Promise<void> | undefined;
   #isClosed = false;
@@ -189,7 +189,7 @@ export class DocumentStore implements DocumentIndex {
     switch (task.kind) {
       case "write":
         this.#requireRoom(task.data.length);
-        // A client waits for a file that is arriving, and gives up on one that is missing.
+        // The state returns to "fetching", because clients stop waiting for a "missing" file.
         if (state !== "fetching") this.index.setState(file, "fetching");
         return writePiece(path, task.piece, task.data);
       case "finish":
@@ -204,7 +204,7 @@ export class DocumentStore implements DocumentIndex {
     }
   }
 
-  /** Takes a file from the uploads if it is there. @returns whether it is among the held files */
+  /** Moves a matching upload to the held files. @returns whether the file is held */
   async #adopt(file: DocumentFile): Promise<boolean> {
     const upload = this.#uploads.find(file);
     if (upload !== undefined) {
@@ -215,7 +215,10 @@ export class DocumentStore implements DocumentIndex {
     return this.#files.has(file);
   }
 
-  /** A record can name one root with two lengths. The wrong one must not make the right file look damaged. */
+  /**
+   * Finds a file's state only if its length matches too, so that a record with a wrong length cannot mark the file as
+   * damaged.
+   */
   #findExactState({ id, root, bytes }: DocumentFile): FileState | undefined {
     const known = this.index.findFile(id, root);
     return known?.bytes === bytes ? known.state : undefined;
@@ -232,7 +235,7 @@ export class DocumentStore implements DocumentIndex {
     if (!this.hasRoom(bytes)) throw new DocumentRefusal("DOCUMENT_QUOTA", "the node's disk is nearly full");
   }
 
-  /** Runs before the first work, so that the node's start does not wait for it. */
+  /** Deletes partial files and loads the uploads. This runs lazily, so that it does not delay the node's start. */
   #load(): Promise<void> {
     return (this.#loaded ??= removePath(this.#files.partial)
       .then(() => this.#uploads.load())

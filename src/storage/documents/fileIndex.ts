@@ -55,7 +55,7 @@ export class FileIndex {
   readonly #isWriter: boolean;
   readonly #statements = new Map<string, Database.Statement>();
   #connection: Connection | undefined;
-  /** The replica polls the totals, so they are kept until the next write. */
+  /** The totals are cached until the next write, because the replica polls them. */
   #totals: readonly Total[] | undefined;
 
   constructor(folder: string, chainId: string, mode: "read" | "write") {
@@ -123,7 +123,7 @@ export class FileIndex {
     return { epoch, entries, cursor: rows.at(-1)?.serial ?? after, isLast: rows.length < PAGE_ENTRIES };
   }
 
-  /** Records a step of a feed in one transaction. */
+  /** Records a batch of a change feed and its new cursor in one transaction. */
   apply(
     organisation: string,
     cursor: number,
@@ -143,18 +143,18 @@ export class FileIndex {
     });
   }
 
-  /** Changes the state of a known file. A time for the next try also counts a try. */
+  /** Changes the state of a known file. A `dueAt` above 0 also increments its count of tries. */
   setState({ id, root }: DocumentFile, state: FileState, dueAt = 0): void {
     const sql = "UPDATE files SET state = ?, serial = ?, dueAt = ?, tries = tries + (? > 0) WHERE id = ? AND root = ?";
     this.#write(() => this.#run(sql, state, state === "held" ? this.#takeSerial() : null, dueAt, dueAt, id, root));
   }
 
-  /** Has the files of a document tried again at once, if the node has given up on them. */
+  /** Schedules an immediate retry for a document's files that are missing or over quota. */
   makeDue(id: string): void {
     this.#write(() => this.#run("UPDATE files SET dueAt = 0 WHERE id = ? AND state IN ('missing', 'overQuota')", id));
   }
 
-  /** Serials follow the clock, so an index that has lost its last writes gives none out again that a backup has passed. */
+  /** Serials follow the clock, so an index that loses its last writes never reuses a serial below a backup's cursor. */
   #takeSerial(): number {
     const last = this.#prepare("SELECT max(serial) FROM files WHERE serial IS NOT NULL").pluck().get();
     return Math.max(Number(last) + 1, Date.now() * 1_000);
@@ -221,7 +221,7 @@ export class FileIndex {
   }
 }
 
-/** Whether the feeds are applied up to a change. */
+/** Whether every organisation's change feed is applied up to the change `last`. */
 export function hasApplied(state: DocumentState, cursors: ReadonlyMap<string, number>, last: number): boolean {
   return [...cursors].every(([name, cursor]) => (state.listChanges(name, cursor, 1)[0]?.change ?? Infinity) > last);
 }

@@ -1,7 +1,7 @@
-/** The few names of private documents that every node loads. Only a holder loads the store. */
+/** The path and the error class of private documents. They are apart from the store, which only a holder loads. */
 import { join } from "node:path";
 
-/** Names the folder of documents in a node's directory or in a backup. */
+/** Returns the path of the documents folder in a node's directory or in a backup. */
 export function locateDocuments(dir: string): string {
   return join(dir, "documents");
 }

@@ -20,7 +20,7 @@ export interface DocumentFile extends FileReference {
 /** The hashes of a file's parts lie beside it under this suffix, if it has several parts. */
 export const LIST_SUFFIX = ".list";
 const DAMAGED_SUFFIX = ".damaged";
-/** A large file is synced after so many parts, so that a sync of the chain never waits behind much of it. */
+/** Number of parts between two syncs of a large file. Small syncs do not delay those of the journal. */
 const SYNC_EVERY_PARTS = 4;
 const NEW_FOLDER = { recursive: true, mode: 0o700 };
 
@@ -49,7 +49,7 @@ export class HeldFiles {
     return listNames(join(this.folder, "organisations")).filter(isOrganisation);
   }
 
-  /** Creates the folder if need be. This comes before the organisation's first file. */
+  /** Durably records that this folder holds an organisation's documents. Call it before storing the first of them. */
   async addOrganisation(name: string): Promise<void> {
     if (!isOrganisation(name)) throw new Error("an organisation has a malformed name");
     const names = join(this.folder, "organisations");
@@ -58,7 +58,7 @@ export class HeldFiles {
     for (const each of [names, this.folder, dirname(this.folder)]) await syncDirectoryInBackground(each);
   }
 
-  /** Walks the whole folder, which a running node never does. */
+  /** Lists all stored documents by scanning the folder. Only backups do this. */
   async *listDocuments(): AsyncGenerator<{ readonly id: string; readonly files: DocumentFile[] }, void, undefined> {
     const held = join(this.folder, "held");
     for (const group of listNames(held).filter((name) => name.length === 2))
@@ -70,12 +70,12 @@ export class HeldFiles {
       }
   }
 
-  /** Checks only name and length. */
+  /** Whether a file of this name and length exists. Its content is not checked. */
   async has(file: DocumentFile): Promise<boolean> {
     return (await stat(this.locate(file)).catch(ignoreLost))?.size === file.bytes;
   }
 
-  /** Moves a synced file and its list here. */
+  /** Moves a synced file and its hash list to the held files. */
   async adopt(file: DocumentFile, from: string): Promise<void> {
     const path = this.locate(file);
     await moveFile(file, from, path);
@@ -83,7 +83,7 @@ export class HeldFiles {
     await syncDirectoryInBackground(join(this.folder, "held"));
   }
 
-  /** Stores a file from elsewhere. @returns false if the bytes do not match the root */
+  /** Verifies and stores a file from a stream. @returns false if the bytes do not match the root */
   async copy(file: DocumentFile, chunks: AsyncIterable<Uint8Array>): Promise<boolean> {
     const path = join(this.partial, "copy");
     await removePath(this.partial);
@@ -107,7 +107,7 @@ export class HeldFiles {
     yield* createReadStream(this.locate(file), { highWaterMark: PART_BYTES });
   }
 
-  /** Reads a whole file. @returns its list; undefined if the file is damaged or absent */
+  /** Hashes a whole file. @returns the hashes of its parts; undefined if the file is damaged or absent */
   verify(file: DocumentFile): Promise<Uint8Array | undefined> {
     return computeList(file, this.read(file)).catch(ignoreLost);
   }
@@ -122,7 +122,7 @@ export class HeldFiles {
     return data !== undefined && isPiece(file, piece, data, list) ? data : undefined;
   }
 
-  /** Writes a file's list again, or else sets the file aside until a good copy arrives. @returns whether it is intact */
+  /** Rebuilds the hash list of an intact file, or quarantines a damaged file. @returns whether the file is intact */
   async repair(file: DocumentFile): Promise<boolean> {
     const path = this.locate(file);
     const list = await this.verify(file);
@@ -163,7 +163,10 @@ export async function writePiece(path: string, piece: number, data: Uint8Array):
   }
 }
 
-/** Syncs a file whose parts are written. @param list its piece 0, unless that is written too */
+/**
+ * Checks the length of a written file, and syncs it.
+ * @param list the hashes of its parts, unless they are written already
+ */
 export async function sealFile(file: FileReference, path: string, list?: Uint8Array): Promise<void> {
   if (list !== undefined && countParts(file.bytes) > 1) await writePiece(path, 0, list);
   const handle = await open(path, "r+");
@@ -175,7 +178,7 @@ export async function sealFile(file: FileReference, path: string, list?: Uint8Ar
   }
 }
 
-/** Moves a file with its list, and syncs the new name and that of its folder. A lost list is computed when it is read. */
+/** Moves a file with its hash list, and syncs the directories. A missing list is rebuilt at the next read. */
 export async function moveFile(file: FileReference, from: string, to: string): Promise<void> {
   await mkdir(dirname(to), NEW_FOLDER);
   if (countParts(file.bytes) > 1) await rename(from + LIST_SUFFIX, to + LIST_SUFFIX).catch(ignoreLost);
@@ -238,7 +241,7 @@ async function computeList(
   return isPiece(file, 0, list) ? list : undefined;
 }
 
-/** Other errors, such as a lack of descriptors, say nothing about the file. */
+/** Ignores errors that mean a lost file. Others, such as EMFILE, are thrown again. */
 function ignoreLost(error: unknown): undefined {
   if (systemCode(error) === "ENOENT" || systemCode(error) === "EIO") return undefined;
   throw error;

@@ -1,4 +1,7 @@
-/** Files that clients upload, until an operation names them or they expire. The store orders the calls for one name or id. */
+/**
+ * Stores uploaded files until an operation attaches them or they expire. The store serializes the calls for one name or
+ * id.
+ */
 import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import { addCount } from "../../../base/counts.ts";
@@ -19,10 +22,13 @@ import {
   writePiece,
 } from "./heldFiles.ts";
 
-/** A finished upload outlasts by a day a request that waits for approvals for the default week. */
+/** Lifetime of a finished upload: the default week of a request for approvals, and one more day. */
 const UPLOAD_LIFETIME_MS = 8 * 86_400_000;
 const IDLE_MS = 600_000;
-/** Most finished files of one organisation. A document has two, and an account can have 10,000 waiting requests. */
+/**
+ * Maximum number of finished uploads of one organisation. A document has two, and an account can have 10,000 waiting
+ * requests.
+ */
 const WAITING_MAX = 50_000;
 const UNFINISHED_MAX = 256;
 const PARTS_MAX = countParts(BODY_MAX_BYTES);
@@ -31,7 +37,7 @@ interface Unfinished {
   readonly organisation: string;
   readonly list: Uint8Array;
   readonly lengths: Uint32Array;
-  /** The end of the highest part. */
+  /** Offset of the end of the highest part that was written. */
   bytes: number;
   expiresAt: number;
 }
@@ -48,7 +54,7 @@ export class Uploads {
   readonly #unfinished = new Map<string, Unfinished>();
   /** Finished uploads by the id of their document. */
   readonly #waiting = new Map<string, Upload[]>();
-  /** The use of each organisation. */
+  /** Quota usage by organisation. */
   readonly #used = {
     bytes: new Map<string, number>(),
     waiting: new Map<string, number>(),
@@ -156,7 +162,7 @@ export class Uploads {
     return [...this.#unfinished].flatMap(([name, { expiresAt }]) => (expiresAt <= time ? name : []));
   }
 
-  /** Lists the documents that have such an upload. */
+  /** Lists the ids of the documents that have an upload which matches the predicate. */
   listIds(isChosen: (upload: Upload) => boolean): string[] {
     return [...this.#waiting.keys()].filter((id) => this.list(id).some(isChosen));
   }

@@ -51,7 +51,7 @@ export class DocumentFiles implements DocumentIndex {
     this.organisations = organisations;
   }
 
-  /** Recovers from the end of the last process. */
+  /** Simulates a restart, which loses open tasks, partial files and unsynced rows of the index. */
   open(): DocumentsStart {
     this.#tasks = [];
     this.#partial.clear();

@@ -40,7 +40,7 @@ export class DocumentOracle implements Listener {
   /** All documents that were submitted, and the contents of their files. */
   readonly ids: string[] = [];
   readonly contents = new Map<string, Uint8Array>();
-  /** Numbers of judged events, which show that a run has tested something. */
+  /** Counts of the checked events, which show that a run has exercised the protocol. */
   readonly counts = { served: 0, fetched: 0, erased: 0, copies: 0 };
   readonly #simulation: Simulation;
   readonly #erased = new Set<string>();

@@ -56,7 +56,7 @@ export class DocumentParties {
     }
   }
 
-  /** Lets everybody act until the faults end. */
+  /** Starts random transactions and requests, which continue until fault injection ends. */
   begin(): void {
     this.#simulation.listeners.push({
       sent: (node, _to, lane, [frame]) => {
@@ -67,7 +67,7 @@ export class DocumentParties {
     this.#actLater();
   }
 
-  /** Lets each organisation name the nodes that agree to it. */
+  /** Makes each organisation name as holders the nodes that are configured for it. */
   nameNodes(edit: DocumentEdit): void {
     for (const name of ORGANISATIONS) {
       const agreeing = this.#simulation.nodes.filter((node) => node.documentFiles?.organisations.includes(name));
