@@ -300,7 +300,12 @@ it("Version 1 of documents gives the same receipts and states in every release",
   vectors.push(chain.send("south", { renewDocumentKeys: { grants: [grant([])] } }).vector);
 
   expect(chain.codes).toEqual(new Set([...DOCUMENT_FAILURES, "INVALID_INPUT"]));
-  expect(vectors).toEqual(["receipts 2a2f1be2ecde5bbf, state 289e5a9fc271f68f, 45 accesses","receipts efc7b7a60bf69b00, state 97ebdf282700fab8, 59 accesses","receipts 7947fe4f04a0217f, state adf2dbc415cac73d, 745 accesses","receipts 98b4cd662adcfc60, state d80f8c39b3ed521e, 823 accesses"]);
+  expect(vectors).toEqual([
+    "receipts 2a2f1be2ecde5bbf, state 289e5a9fc271f68f, 45 accesses",
+    "receipts efc7b7a60bf69b00, state 97ebdf282700fab8, 59 accesses",
+    "receipts 7947fe4f04a0217f, state adf2dbc415cac73d, 745 accesses",
+    "receipts 98b4cd662adcfc60, state d80f8c39b3ed521e, 823 accesses",
+  ]);
 });
 
 it("Version 1 of accounts imports only the public interface of applications", () => {
