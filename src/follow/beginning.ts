@@ -36,7 +36,7 @@ export async function lateStart(
 /** Height from which on the client's nodes have every block; 0 if they lack none. */
 async function oldestHeight(
   client: CairnClient,
-  { firstHeight = 0, archived = [] }: NodeStatus,
+  { firstHeight, archived = [] }: NodeStatus,
   signal: AbortSignal,
 ): Promise<number> {
   if (firstHeight === 0) return 0;

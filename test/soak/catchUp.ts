@@ -254,7 +254,7 @@ export function join(bySnapshot: boolean, options: SoakOptions): Promise<SoakRep
       await load.stop();
       await network.awaitEqual();
       for (const node of joining) {
-        const { firstHeight = 1 } = await node.status();
+        const { firstHeight } = await node.status();
         if (bySnapshot && firstHeight === 1) faults.push(`${node.node.name} has replayed the chain`);
       }
       figures["memory of a producer, MB"] = usageOf(first).mostResidentMegabytes;

@@ -107,7 +107,7 @@ function checkSecrecy(text: string): string {
 }
 
 async function readProblems(node: NodeProcess): Promise<string[]> {
-  const { problems = [] } = await node.status();
+  const { problems } = await node.status();
   return problems
     .filter(({ code, severity }) => severity !== "notice" && !OF_MACHINE.test(code))
     .map(({ code }) => code);

@@ -93,7 +93,7 @@ test("a chain moves to isolated code, and a producer that has missed three upgra
   const back = await start(dirOf(2));
   const advice = new Set<string>();
   await until(() => {
-    const { problems = [], irreversible } = back.api.status();
+    const { problems, irreversible } = back.api.status();
     for (const { message, action } of problems) advice.add(`${message}: ${action}`);
     return irreversible.height >= height;
   });

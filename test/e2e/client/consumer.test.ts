@@ -127,7 +127,7 @@ test(`A consumer misses only what errors name, and repeats nothing (seed ${seed}
     poll("pruning", WAIT_MS, async () => {
       await write(producer);
       const running = await Promise.all(network.nodes.filter((each) => each.running).map((each) => each.status()));
-      return running.every(({ firstHeight = 0 }) => firstHeight > height) || undefined;
+      return running.every(({ firstHeight }) => firstHeight > height) || undefined;
     });
   const faults = [
     ...[producer, follower].map((node) => async () => {

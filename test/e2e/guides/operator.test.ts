@@ -39,7 +39,7 @@ async function settled(ports: readonly number[]): Promise<void> {
     return {
       blocks: ids.size,
       problems: all
-        .flatMap(({ problems = [] }) => problems.map(({ code }) => code))
+        .flatMap(({ problems }) => problems.map(({ code }) => code))
         .filter((code) => !code.startsWith("DISK_")),
     };
   };
