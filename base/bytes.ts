@@ -10,9 +10,9 @@ export const EMPTY_BYTES = new Uint8Array(0);
 
 /** V8 keeps arrays up to this length in its heap. Asking for their `buffer` moves them out, which takes a microsecond. */
 const HEAP_ARRAY_BYTES = 64;
-const shortCopy = typeof Buffer === "undefined" ? undefined : Buffer.alloc(HEAP_ARRAY_BYTES);
+const shortCopyBuffer = typeof Buffer === "undefined" ? undefined : Buffer.alloc(HEAP_ARRAY_BYTES);
 
-function textByBuffer(bytes: Uint8Array, encoding: "hex" | "latin1", short: Buffer): string {
+function decodeWithBuffer(bytes: Uint8Array, encoding: "hex" | "latin1", short: Buffer): string {
   if (bytes.length > HEAP_ARRAY_BYTES)
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString(encoding);
   short.set(bytes);
@@ -21,7 +21,7 @@ function textByBuffer(bytes: Uint8Array, encoding: "hex" | "latin1", short: Buff
 
 /** Lower-case hex of `bytes`. */
 export function toHex(bytes: Uint8Array): string {
-  if (shortCopy !== undefined) return textByBuffer(bytes, "hex", shortCopy);
+  if (shortCopyBuffer !== undefined) return decodeWithBuffer(bytes, "hex", shortCopyBuffer);
   let text = "";
   for (const byte of bytes) text += DIGITS[byte];
   return text;
@@ -31,17 +31,17 @@ export function toHex(bytes: Uint8Array): string {
 export function fromHex(text: string): Uint8Array | undefined {
   if (!HEX.test(text)) return undefined;
   const bytes = new Uint8Array(text.length / 2);
-  for (let i = 0; i < bytes.length; i++) bytes[i] = 16 * digitAt(text, 2 * i) + digitAt(text, 2 * i + 1);
+  for (let i = 0; i < bytes.length; i++) bytes[i] = 16 * readHexDigit(text, 2 * i) + readHexDigit(text, 2 * i + 1);
   return bytes;
 }
 
-function digitAt(hex: string, at: number): number {
+function readHexDigit(hex: string, at: number): number {
   const code = hex.charCodeAt(at);
   return code - (code < 0x61 ? 0x30 : 0x61 - 10);
 }
 
 /** Decodes hex that this program has produced. Invalid hex is a bug, and throws. */
-export function hexBytes(text: string): Uint8Array {
+export function fromTrustedHex(text: string): Uint8Array {
   if (typeof Buffer !== "undefined") {
     const bytes = Buffer.from(text, "hex");
     if (bytes.length * 2 === text.length) return bytes;
@@ -66,7 +66,7 @@ export function fromUtf8(bytes: Uint8Array): string | undefined {
 }
 
 /** Decodes UTF-8 and keeps a byte order mark; undefined for malformed bytes. */
-export function exactText(bytes: Uint8Array): string | undefined {
+export function fromUtf8KeepingBom(bytes: Uint8Array): string | undefined {
   try {
     return exactDecoder.decode(bytes);
   } catch {
@@ -107,7 +107,7 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
  * order of the bytes, and a quarter of the heap of a `Uint8Array`.
  */
 export function toBinaryString(bytes: Uint8Array): string {
-  if (shortCopy !== undefined) return textByBuffer(bytes, "latin1", shortCopy);
+  if (shortCopyBuffer !== undefined) return decodeWithBuffer(bytes, "latin1", shortCopyBuffer);
   let text = "";
   for (const byte of bytes) text += String.fromCharCode(byte);
   return text;

@@ -11,7 +11,7 @@ import { err, ok, type Result } from "./result.ts";
  * Why a value has no canonical text. `path` leads to the offending part, such as `.producers[2].key`; it is empty for
  * the whole value.
  */
-export interface NotCanonical {
+export interface CanonicalJsonError {
   readonly code: "NOT_CANONICAL_JSON";
   readonly message: string;
   readonly path: string;
@@ -23,9 +23,9 @@ export interface NotCanonical {
 const MAX_DEPTH = 64;
 
 /** Canonical text of a JSON value as `JSON.parse` gives it. */
-export function canonicalJson(value: unknown): Result<string, NotCanonical> {
+export function toCanonicalJson(value: unknown): Result<string, CanonicalJsonError> {
   try {
-    return ok(write(value, "", 0));
+    return ok(writeValue(value, "", 0));
   } catch (error) {
     if (error instanceof Refusal)
       return err({ code: "NOT_CANONICAL_JSON", message: error.message, path: error.path, isNumber: error.isNumber });
@@ -43,7 +43,7 @@ class Refusal extends Error {
   }
 }
 
-function write(value: unknown, path: string, depth: number): string {
+function writeValue(value: unknown, path: string, depth: number): string {
   if (depth > MAX_DEPTH) throw new Refusal(path, `more than ${MAX_DEPTH} levels`);
   switch (typeof value) {
     case "boolean":
@@ -72,7 +72,7 @@ function writeString(text: string, path: string): string {
 
 function writeArray(values: readonly unknown[], path: string, depth: number): string {
   // Reading by index turns a hole into undefined, which is refused.
-  const parts = Array.from({ length: values.length }, (_, i) => write(values[i], `${path}[${i}]`, depth + 1));
+  const parts = Array.from({ length: values.length }, (_, i) => writeValue(values[i], `${path}[${i}]`, depth + 1));
   return `[${parts.join(",")}]`;
 }
 
@@ -86,7 +86,7 @@ function writeObject(object: object, path: string, depth: number): string {
     .sort()
     .map((name) => {
       const value = (object as Record<string, unknown>)[name];
-      return `${writeString(name, path)}:${write(value, `${path}.${name}`, depth + 1)}`;
+      return `${writeString(name, path)}:${writeValue(value, `${path}.${name}`, depth + 1)}`;
     });
   return `{${members.join(",")}}`;
 }

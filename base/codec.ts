@@ -17,7 +17,7 @@
  *     const result = ack.decode(bytes);
  */
 import { utf8 } from "./bytes.ts";
-import { Slabs } from "./memory.ts";
+import { SlabAllocator } from "./memory.ts";
 import { err, ok, type Result } from "./result.ts";
 import { Malformed, WireReader, WireWriter } from "./wire.ts";
 
@@ -80,7 +80,7 @@ export type Decoded<M> = M extends Message<infer T> ? T : never;
 const VARINT = 0;
 const LENGTH_DELIMITED = 2;
 /** Sentinel tag for the end of a message. */
-const END = -1;
+const END_TAG = -1;
 
 /** Describes a message. Field numbers must ascend in the order written. */
 export function message<S extends Shape>(name: string, shape: S): Message<ShapeValue<S>> {
@@ -107,12 +107,12 @@ export function message<S extends Shape>(name: string, shape: S): Message<ShapeV
   };
   const readFrom = (reader: WireReader, end: number): Record<string, unknown> => {
     const value: Record<string, unknown> = {};
-    let tag = reader.at < end ? reader.varint() : END;
+    let tag = reader.at < end ? reader.readVarint() : END_TAG;
     // Fields are read in the order of their numbers, so a field that is left at the end is unknown or out of order.
     for (const [key, field] of entries) {
       if (field.repeated) {
         const elements: unknown[] = [];
-        for (; tag === field.tag; tag = reader.at < end ? reader.varint() : END) {
+        for (; tag === field.tag; tag = reader.at < end ? reader.readVarint() : END_TAG) {
           if (elements.push(field.read(reader)) > field.maxCount)
             throw new Malformed(`${key}: more than ${field.maxCount}`);
           if (reader.at > end) throw new Malformed(`${key}: past the end`);
@@ -123,23 +123,23 @@ export function message<S extends Shape>(name: string, shape: S): Message<ShapeV
         if (reader.at > end) throw new Malformed(`${key}: past the end`);
         if (field.isDefault(item)) throw new Malformed("not the one valid encoding");
         value[key] = item;
-        tag = reader.at < end ? reader.varint() : END;
+        tag = reader.at < end ? reader.readVarint() : END_TAG;
       } else if (field.required) throw new Malformed(`${key}: missing`);
       else if (field.absent !== undefined) value[key] = field.absent;
     }
-    if (tag !== END) throw unexpected(tag);
+    if (tag !== END_TAG) throw unexpected(tag);
     return value;
   };
   const encode = (value: Record<string, unknown>): Uint8Array => {
-    WRITER.reset();
-    writeTo(WRITER, value);
-    return WRITER.finish();
+    SHARED_WRITER.reset();
+    writeTo(SHARED_WRITER, value);
+    return SHARED_WRITER.finish();
   };
   const encodeAs = (kind: number, value: Record<string, unknown>): Uint8Array => {
-    WRITER.reset();
-    WRITER.byte(kind);
-    writeTo(WRITER, value);
-    return WRITER.finishInto(SENT.take(WRITER.length));
+    SHARED_WRITER.reset();
+    SHARED_WRITER.writeByte(kind);
+    writeTo(SHARED_WRITER, value);
+    return SHARED_WRITER.finishInto(SEND_SLABS.allocate(SHARED_WRITER.length));
   };
   const decode = (bytes: Uint8Array): Result<Record<string, unknown>, DecodeError> => {
     try {
@@ -157,12 +157,12 @@ export function message<S extends Shape>(name: string, shape: S): Message<ShapeV
 }
 
 /** The writer that all messages share. Encoding one message never starts another one in between. */
-const WRITER = new WireWriter();
+const SHARED_WRITER = new WireWriter();
 /** Memory for messages that are about to be sent. */
-const SENT = new Slabs();
+const SEND_SLABS = new SlabAllocator();
 
 function writeField(writer: WireWriter, field: Field<unknown>, value: unknown): void {
-  writer.varint(field.tag);
+  writer.writeVarint(field.tag);
   field.write(writer, value);
 }
 
@@ -181,18 +181,18 @@ export function uint(number: number): Field<number> {
   return scalar<number>(number, { kind: "uint64" }, 0, {
     write: (writer, value) => {
       if (!Number.isSafeInteger(value) || value < 0) throw new RangeError(`${value} is no unsigned integer`);
-      writer.varint(value);
+      writer.writeVarint(value);
     },
-    read: (reader) => reader.varint(),
+    read: (reader) => reader.readVarint(),
     isDefault: (value) => value === 0,
   });
 }
 
 export function bool(number: number): Field<boolean> {
   return scalar<boolean>(number, { kind: "bool" }, false, {
-    write: (writer, value) => writer.varint(value ? 1 : 0),
+    write: (writer, value) => writer.writeVarint(value ? 1 : 0),
     read: (reader) => {
-      const value = reader.varint();
+      const value = reader.readVarint();
       if (value > 1) throw new Malformed("neither true nor false");
       return value === 1;
     },
@@ -204,7 +204,7 @@ export function bool(number: number): Field<boolean> {
 export function bytes(number: number, maxBytes: number): Field<Uint8Array> {
   return scalar<Uint8Array>(number, { kind: "bytes", minBytes: 0, maxBytes, hex: false }, new Uint8Array(0), {
     write: (writer, value) => writeBytes(writer, value, 0, maxBytes),
-    read: (reader) => reader.bytes(0, maxBytes),
+    read: (reader) => reader.readBytes(0, maxBytes),
     isDefault: (value) => value.length === 0,
   });
 }
@@ -213,7 +213,7 @@ export function bytes(number: number, maxBytes: number): Field<Uint8Array> {
 export function fixedBytes(number: number, length: number): Field<Uint8Array> {
   return scalar<Uint8Array>(number, { kind: "bytes", minBytes: length, maxBytes: length, hex: false }, undefined, {
     write: (writer, value) => writeBytes(writer, value, length, length),
-    read: (reader) => reader.bytes(length, length),
+    read: (reader) => reader.readBytes(length, length),
     isDefault: () => false,
   });
 }
@@ -221,8 +221,8 @@ export function fixedBytes(number: number, length: number): Field<Uint8Array> {
 /** A 32-byte hash or key, lower-case hex in memory, always present. */
 export function hash(number: number): Field<string> {
   return scalar<string>(number, { kind: "bytes", minBytes: 32, maxBytes: 32, hex: true }, undefined, {
-    write: (writer, value) => writer.hex(value, 32),
-    read: (reader) => reader.hex(32),
+    write: (writer, value) => writer.writeHex(value, 32),
+    read: (reader) => reader.readHex(32),
     isDefault: () => false,
   });
 }
@@ -238,7 +238,7 @@ export function text(number: number, maxBytes: number): Field<string> {
       if (!value.isWellFormed()) throw new RangeError("not well-formed Unicode");
       writeBytes(writer, utf8(value), 0, maxBytes);
     },
-    read: (reader) => strictUtf8.decode(reader.bytes(0, maxBytes)),
+    read: (reader) => strictUtf8.decode(reader.readBytes(0, maxBytes)),
     isDefault: (value) => value === "",
   });
 }
@@ -246,9 +246,9 @@ export function text(number: number, maxBytes: number): Field<string> {
 /** A message inside a message, always present. */
 export function nested<T>(number: number, inner: Message<T>): Field<T> {
   return scalar<T>(number, { kind: "message", message: inner }, undefined, {
-    write: (writer, value) => writer.nested(() => inner.writeTo(writer, value)),
+    write: (writer, value) => writer.writeNested(() => inner.writeTo(writer, value)),
     read: (reader) => {
-      const length = reader.varint();
+      const length = reader.readVarint();
       const end = reader.at + length;
       if (end > reader.length) throw new Malformed("past the end");
       return inner.readFrom(reader, end);
@@ -269,5 +269,5 @@ export function repeated<T>(field: Field<T>, maxCount: number): Field<readonly T
 
 function writeBytes(writer: WireWriter, value: Uint8Array, minBytes: number, maxBytes: number): void {
   if (value.length < minBytes || value.length > maxBytes) throw new RangeError(`${value.length} bytes`);
-  writer.bytes(value);
+  writer.writeBytes(value);
 }

@@ -38,7 +38,7 @@ export const sha256Hex: (bytes: Uint8Array) => string =
     : (bytes) => createHash("sha256").update(bytes).digest("hex");
 
 /** SHA-256 of several buffers in order, without joining them first. */
-export function sha256Of(parts: Iterable<Uint8Array>): Uint8Array {
+export function sha256Parts(parts: Iterable<Uint8Array>): Uint8Array {
   const hasher = createHash("sha256");
   for (const part of parts) hasher.update(part);
   return hasher.digest();

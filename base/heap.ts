@@ -22,19 +22,19 @@ export class Heap<T extends HeapItem> {
 
   add(item: T): void {
     invariant(this.#items[item.index] !== item, "an item is in a heap once");
-    this.#settle(item, this.#items.push(item) - 1);
+    this.#sift(item, this.#items.push(item) - 1);
   }
 
   /** @returns whether this heap had the item */
   delete(item: T): boolean {
     if (this.#items[item.index] !== item) return false;
     const last = this.#items.pop() as T;
-    if (last !== item) this.#settle(last, item.index);
+    if (last !== item) this.#sift(last, item.index);
     return true;
   }
 
   /** Sifts an item up or down from a free index until the heap is ordered. */
-  #settle(item: T, from: number): void {
+  #sift(item: T, from: number): void {
     const items = this.#items;
     let at = from;
     while (at > 0 && (items[(at - 1) >> 1] as T).rank > item.rank) at = this.#move((at - 1) >> 1, at);

@@ -1,13 +1,13 @@
 /** Indents JSON for people. Indentation grows with depth times width, so a megabyte of input could become hundreds. */
 
 /** Limits of the indentation's size: a fixed number of characters, plus a multiple of the compact text's length. */
-const FREE_LENGTH = 64 * 1024;
-const GROWTH_MAX = 3;
+const INDENT_BASE_CHARACTERS = 64 * 1024;
+const INDENT_RATIO_MAX = 3;
 
 /** Writes JSON with `width` spaces for each level, or on one line if the spaces would be most of a long text. */
 export function indentJson(value: unknown, width = 2): string {
   const plain = JSON.stringify(value ?? null);
-  const isModest = width * countIndents(value, 0) <= FREE_LENGTH + GROWTH_MAX * plain.length;
+  const isModest = width * countIndents(value, 0) <= INDENT_BASE_CHARACTERS + INDENT_RATIO_MAX * plain.length;
   return isModest ? JSON.stringify(value ?? null, null, width) : plain;
 }
 

@@ -2,13 +2,15 @@
 
 const [QUOTE, BACKSLASH, COLON, OPEN_OBJECT, CLOSE_OBJECT] = [0x22, 0x5c, 0x3a, 0x7b, 0x7d];
 /** Maximum length of a member name in an error message. */
-const SHOWN = 60;
+const NAME_MAX_CHARACTERS = 60;
 
 /** One object has two members with the same name. The message follows the name of the file. */
 export class RepeatedName extends Error {
   override readonly name = "RepeatedName";
   constructor(member: string, line: number, firstLine: number) {
-    const shown = JSON.stringify(member.length > SHOWN ? `${member.slice(0, SHOWN)}...` : member);
+    const shown = JSON.stringify(
+      member.length > NAME_MAX_CHARACTERS ? `${member.slice(0, NAME_MAX_CHARACTERS)}...` : member,
+    );
     const where = line === firstLine ? `in line ${line}` : `in lines ${firstLine} and ${line}`;
     super(`has the name ${shown} twice, ${where}; rename or remove one of them`);
   }
@@ -17,7 +19,7 @@ export class RepeatedName extends Error {
 /** Parses JSON, and refuses duplicate member names. Throws SyntaxError or {@link RepeatedName}. */
 export function parseJsonText(text: string): unknown {
   const value: unknown = JSON.parse(text);
-  const repeated = repeatedName(text);
+  const repeated = findRepeatedName(text);
   if (repeated !== undefined) throw repeated;
   return value;
 }
@@ -28,7 +30,7 @@ export function parseJsonText(text: string): unknown {
  * @param firstLine the number of the text's first line in its file
  * @param comment a name that may be repeated
  */
-export function repeatedName(text: string, firstLine = 1, comment?: string): RepeatedName | undefined {
+export function findRepeatedName(text: string, firstLine = 1, comment?: string): RepeatedName | undefined {
   const lineAt = (place: number): number => {
     let line = firstLine;
     for (let at = text.indexOf("\n"); at !== -1 && at < place; at = text.indexOf("\n", at + 1)) line++;

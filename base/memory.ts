@@ -11,22 +11,22 @@
 import { utf8 } from "./bytes.ts";
 
 /** Largest piece that is cut from a slab. Longer arrays get memory of their own. */
-const SLAB_PIECE_BYTES = 4 * 1024;
+const SLAB_ALLOCATION_MAX_BYTES = 4 * 1024;
 const SLAB_BYTES = 64 * 1024;
 /** Longest text that a loop copies faster than a call of `TextEncoder` does. */
-const LOOP_CHARACTERS = 64;
+const LOOP_COPY_MAX_CHARACTERS = 64;
 const encoder = new TextEncoder();
 /** Largest scratch array that is kept for reuse. */
 const SCRATCH_BYTES = 1024 * 1024;
 
 /** Allocator of short arrays: cuts them from slabs of 64 KiB. A slab is freed when none of its pieces is in use. */
-export class Slabs {
+export class SlabAllocator {
   #slab = new Uint8Array(0);
   #used = 0;
 
   /** Returns zeroed bytes that nobody else uses. */
-  take(bytes: number): Uint8Array {
-    if (bytes > SLAB_PIECE_BYTES) return new Uint8Array(bytes);
+  allocate(bytes: number): Uint8Array {
+    if (bytes > SLAB_ALLOCATION_MAX_BYTES) return new Uint8Array(bytes);
     if (this.#used + bytes > this.#slab.length) {
       this.#slab = new Uint8Array(SLAB_BYTES);
       this.#used = 0;
@@ -37,11 +37,12 @@ export class Slabs {
   }
 
   /** Encodes text as UTF-8. Short ASCII, which most JSON is, takes a fifth of the time of `TextEncoder`. */
-  utf8(text: string): Uint8Array {
-    if (text.length > SLAB_PIECE_BYTES) return utf8(text);
-    const bytes = this.take(text.length);
+  encodeUtf8(text: string): Uint8Array {
+    if (text.length > SLAB_ALLOCATION_MAX_BYTES) return utf8(text);
+    const bytes = this.allocate(text.length);
     // Only ASCII fits into as many bytes as it has characters.
-    if (text.length > LOOP_CHARACTERS) return encoder.encodeInto(text, bytes).read === text.length ? bytes : utf8(text);
+    if (text.length > LOOP_COPY_MAX_CHARACTERS)
+      return encoder.encodeInto(text, bytes).read === text.length ? bytes : utf8(text);
     for (let i = 0; i < bytes.length; i++) {
       const code = text.charCodeAt(i);
       if (code > 0x7f) return utf8(text);
@@ -52,11 +53,11 @@ export class Slabs {
 }
 
 /** Reusable temporary memory, for data that is needed only until the next call. */
-export class Scratch {
+export class ScratchBuffer {
   #bytes = new Uint8Array(0);
 
   /** Returns `bytes` bytes with arbitrary content. The next call returns the same memory again. */
-  take(bytes: number): Uint8Array {
+  borrow(bytes: number): Uint8Array {
     if (bytes > SCRATCH_BYTES) return new Uint8Array(bytes);
     if (bytes > this.#bytes.length) this.#bytes = new Uint8Array(Math.min(SCRATCH_BYTES, 2 * bytes));
     return this.#bytes.subarray(0, bytes);

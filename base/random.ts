@@ -7,7 +7,7 @@ export interface Random {
   below(bound: number): number;
 }
 
-export function seededRandom(seed: number): Random {
+export function createSeededRandom(seed: number): Random {
   let state = seed >>> 0;
   const next32 = (): number => {
     state = (state + 0x9e3779b9) >>> 0;

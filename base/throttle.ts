@@ -21,10 +21,10 @@ export class Throttle<To, News> {
   }
 
   /** @param isUrgent sends at once, without a pause */
-  tell(to: To, news: News, now: number, isUrgent = false): void {
+  send(to: To, news: News, now: number, isUrgent = false): void {
     const told = this.#told.get(to);
     if (told !== undefined && !isUrgent && now < told.at + this.#pauseMs) told.waiting = news;
-    else this.#now(to, news, now);
+    else this.#sendNow(to, news, now);
   }
 
   /** Delays a value by the pause even if nothing was sent recently, so that it can still be withdrawn. */
@@ -40,19 +40,19 @@ export class Throttle<To, News> {
 
   tick(now: number): void {
     for (const [to, { at, waiting }] of this.#told)
-      if (waiting !== undefined && now >= at + this.#pauseMs) this.#now(to, waiting, now);
+      if (waiting !== undefined && now >= at + this.#pauseMs) this.#sendNow(to, waiting, now);
   }
 
   /** Sends all waiting values at once. */
-  hurry(now: number): void {
-    for (const [to, { waiting }] of this.#told) if (waiting !== undefined) this.#now(to, waiting, now);
+  flush(now: number): void {
+    for (const [to, { waiting }] of this.#told) if (waiting !== undefined) this.#sendNow(to, waiting, now);
   }
 
-  forget(to: To): void {
+  removeReceiver(to: To): void {
     this.#told.delete(to);
   }
 
-  #now(to: To, news: News, now: number): void {
+  #sendNow(to: To, news: News, now: number): void {
     this.#told.set(to, { at: now, waiting: undefined });
     this.#tell(to, news);
   }

@@ -24,7 +24,7 @@ export class WireReader {
   }
 
   /** Reads a minimal varint of at most 2^53 - 1. */
-  varint(): number {
+  readVarint(): number {
     const bytes = this.#bytes;
     const first = bytes[this.at];
     if (first !== undefined && first < 0x80) {
@@ -48,16 +48,16 @@ export class WireReader {
   }
 
   /** Reads a length and returns a view of that many bytes. */
-  bytes(minBytes: number, maxBytes: number): Uint8Array {
-    const start = this.#content(minBytes, maxBytes);
+  readBytes(minBytes: number, maxBytes: number): Uint8Array {
+    const start = this.#skipLengthDelimited(minBytes, maxBytes);
     // The view is a plain Uint8Array, not a Buffer.
     const { buffer, byteOffset } = this.#bytes;
     return new Uint8Array(buffer, byteOffset + start, this.at - start);
   }
 
   /** Reads a length and returns that many bytes as lower-case hex. */
-  hex(length: number): string {
-    const start = this.#content(length, length);
+  readHex(length: number): string {
+    const start = this.#skipLengthDelimited(length, length);
     const bytes = this.#bytes;
     if (typeof Buffer !== "undefined") return (bytes as Buffer).toString("hex", start, this.at);
     let text = "";
@@ -69,8 +69,8 @@ export class WireReader {
   }
 
   /** Reads a length and skips that many bytes. @returns the offset where they start */
-  #content(minBytes: number, maxBytes: number): number {
-    const length = this.varint();
+  #skipLengthDelimited(minBytes: number, maxBytes: number): number {
+    const length = this.readVarint();
     if (length < minBytes || length > maxBytes) throw new Malformed(`${length} bytes`);
     const start = this.at;
     this.at += length;
@@ -107,12 +107,12 @@ export class WireWriter {
     this.#at = 0;
   }
 
-  byte(value: number): void {
+  writeByte(value: number): void {
     this.#reserve(1);
     this.#buffer[this.#at++] = value;
   }
 
-  varint(value: number): void {
+  writeVarint(value: number): void {
     this.#reserve(8);
     let rest = value;
     while (rest >= 128) {
@@ -122,17 +122,17 @@ export class WireWriter {
     this.#buffer[this.#at++] = rest;
   }
 
-  bytes(value: Uint8Array): void {
-    this.varint(value.length);
+  writeBytes(value: Uint8Array): void {
+    this.writeVarint(value.length);
     this.#reserve(value.length);
     this.#buffer.set(value, this.#at);
     this.#at += value.length;
   }
 
   /** Writes lower-case hex as raw bytes. Throws for other text, which is a bug and never bad input. */
-  hex(text: string, length: number): void {
+  writeHex(text: string, length: number): void {
     if (text.length !== 2 * length) throw new RangeError(`${text.length} hex digits`);
-    this.varint(length);
+    this.writeVarint(length);
     this.#reserve(length);
     const buffer = this.#buffer;
     for (let i = 0; i < text.length; i += 2) {
@@ -144,7 +144,7 @@ export class WireWriter {
   }
 
   /** Writes the output of `content` with its length in front. */
-  nested(content: () => void): void {
+  writeNested(content: () => void): void {
     this.#reserve(1);
     const start = ++this.#at;
     content();
@@ -155,7 +155,7 @@ export class WireWriter {
       const more = length < 16_384 ? 1 : length < 2_097_152 ? 2 : 3;
       this.#reserve(1 + more + length);
       this.#buffer.copyWithin(start + more, start, start + length);
-      this.varint(length);
+      this.writeVarint(length);
       this.#at = start + more + length;
     }
   }

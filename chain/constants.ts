@@ -72,4 +72,4 @@ export const REJECTED_BLOCKS_MAX = 1_000;
 export const UNFLUSHED_MAX_TRANSACTIONS = 200_000;
 
 /** Largest packed application. It travels between nodes in one frame. */
-export const PACKED_MAX_BYTES = 4 * 1024 * 1024;
+export const PACKED_CODE_MAX_BYTES = 4 * 1024 * 1024;

@@ -69,7 +69,7 @@ export const DEEP_LOADING_RULES = 7;
 export const VERSION_MAX = 1_000_000;
 
 /** Newest versions that this program contains, for a given application. */
-export function knownVersions({ version }: { readonly version: number }): Versions {
+export function getSupportedVersions({ version }: { readonly version: number }): Versions {
   return { rules: RULES_VERSION, application: version };
 }
 
@@ -81,13 +81,13 @@ export interface MissingVersion {
 }
 
 /** @param known newest versions that the program contains */
-export function missingVersion(known: Versions, inForce: Versions): MissingVersion | undefined {
+export function findMissingVersion(known: Versions, inForce: Versions): MissingVersion | undefined {
   const of = known.rules < inForce.rules ? "rules" : "application";
   return known[of] < inForce[of] ? { code: "VERSION_MISSING", of, version: inForce[of] } : undefined;
 }
 
 /** @param who name of the program */
-export function missingVersionText(who: string, { of, version }: MissingVersion): string {
+export function describeMissingVersion(who: string, { of, version }: MissingVersion): string {
   return of === "rules"
     ? `${who} lacks version ${version} of the rules of the chain, which is in force: install a newer release`
     : `${who} lacks version ${version} of the application, which is in force: install a newer release of the application`;

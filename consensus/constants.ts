@@ -70,7 +70,7 @@ export const IDLE_AFTER_MS = 3_000;
 export const IDLE_EXPECTED_AFTER_MS = 1_500;
 
 /** Returns the time by which an idle leader lengthens its heartbeat interval, ms. */
-export function idleMsOf({ heartbeatMs, electionTimeoutMs }: ConsensusSettings): number {
+export function computeIdleExtensionMs({ heartbeatMs, electionTimeoutMs }: ConsensusSettings): number {
   return Math.max(0, Math.min(IDLE_HEARTBEATS * heartbeatMs, electionTimeoutMs) - heartbeatMs);
 }
 
@@ -78,21 +78,21 @@ export function idleMsOf({ heartbeatMs, electionTimeoutMs }: ConsensusSettings):
 export const LEADER_STALL_TIMEOUTS = 20;
 
 /** Minimum time between two heartbeat rounds for linearizable reads, ms. Many reads share one round. */
-export const READ_ROUND_EVERY_MS = 2;
+export const READ_ROUND_INTERVAL_MS = 2;
 
 /**
  * Longest step between the times of two blocks under BFT while the chain is ahead of the clocks, ms. A producer that was
  * away does not know when the others prepared the last block, so this limits what a Byzantine producer gains from it.
  */
-export const AHEAD_STEP_MAX_MS = 250;
+export const AHEAD_TIME_STEP_MAX_MS = 250;
 
 /** Time after which a waiting transaction is forwarded to the leader again, ms. */
-export const FORWARD_AGAIN_MS = 2_000;
+export const FORWARD_RETRY_MS = 2_000;
 
 /** Maximum size of the transactions in one forwarded message. */
-export const FORWARD_BYTES = 256 * 1024;
+export const FORWARD_MAX_BYTES = 256 * 1024;
 
 /** Maximum number of votes per signer that are kept because their block has not arrived: eight windows in two phases. */
 export const EARLY_VOTES_MAX = 1_024;
 /** Time that an early vote is kept, ms. After that its block has arrived, or the vote is sent again with the block. */
-export const EARLY_VOTE_LIFE_MS = 10_000;
+export const EARLY_VOTE_TTL_MS = 10_000;

@@ -5,14 +5,14 @@
 import { type Decoded, type Message, message, nested, uint } from "../base/codec.ts";
 import { clockReadingMessage } from "./clockReading.ts";
 
-const SHAPE = {
+const NOTICE_FIELDS = {
   /** Time of signing, ms. It grows from notice to notice. */
   at: uint(1),
   clock: nested(2, clockReadingMessage),
 };
-export const nodeStartingMessage = message("NodeStarting", SHAPE);
-export const nodePresenceMessage = message("NodePresence", SHAPE);
-export const nodeStoppingMessage = message("NodeStopping", SHAPE);
+export const nodeStartingMessage = message("NodeStarting", NOTICE_FIELDS);
+export const nodePresenceMessage = message("NodePresence", NOTICE_FIELDS);
+export const nodeStoppingMessage = message("NodeStopping", NOTICE_FIELDS);
 
 export type NoticeKind = "nodeStarting" | "nodePresence" | "nodeStopping";
 
@@ -28,8 +28,8 @@ export const NOTICES: Readonly<
   nodePresence: { number: 65, codec: nodePresenceMessage },
   nodeStopping: { number: 66, codec: nodeStoppingMessage },
 };
-const BY_NUMBER = new Map((Object.keys(NOTICES) as NoticeKind[]).map((kind) => [NOTICES[kind].number, kind]));
+const KIND_BY_NUMBER = new Map((Object.keys(NOTICES) as NoticeKind[]).map((kind) => [NOTICES[kind].number, kind]));
 
-export function noticeKind(number: number): NoticeKind | undefined {
-  return BY_NUMBER.get(number);
+export function getNoticeKind(number: number): NoticeKind | undefined {
+  return KIND_BY_NUMBER.get(number);
 }

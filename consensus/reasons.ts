@@ -2,14 +2,14 @@
  * Why a node halts, receives no blocks, or does not vote. Programs branch on the codes, which never change their
  * meaning. `src/node/health/reasonTexts.ts` writes the sentences.
  */
-import type { Lack } from "../chain/execution/code.ts";
-import { type BlockNode, type InvalidReason, OPERATOR_REJECTED, rootCauseOf } from "../chain/forkDatabase.ts";
+import type { MissingRequirement } from "../chain/execution/codeSelection.ts";
+import { type BlockNode, type InvalidReason, OPERATOR_REJECTED, findRootCause } from "../chain/forkDatabase.ts";
 import { EXECUTION_DIFFERS } from "../chain/ledger.ts";
-import type { SetEnd } from "./sync/shownChain.ts";
+import type { ProducerSetEnd } from "./sync/chainComparison.ts";
 
 /** Why a replica has stopped for good. `src/api/codes.ts` has the meaning of each code. */
-export type Halt =
-  | Lack
+export type HaltReason =
+  | MissingRequirement
   | {
       readonly code: "EXECUTION_DIFFERS" | "OPERATOR_REJECTED" | "CERTIFIED_BLOCK_INVALID";
       /** Id of the certified block. The cause may be in one of its ancestors. */
@@ -28,12 +28,12 @@ export type Halt =
       readonly part: number | undefined;
     }
   | { readonly code: "TRUSTED_BLOCK_DIFFERS"; readonly height: number; readonly own: string; readonly other: string }
-  | { readonly code: "TWO_CHAINS"; readonly first: SetEnd; readonly second: SetEnd }
-  | { readonly code: "FALSE_CHAIN"; readonly own: string; readonly end: SetEnd }
+  | { readonly code: "TWO_CHAINS"; readonly first: ProducerSetEnd; readonly second: ProducerSetEnd }
+  | { readonly code: "FALSE_CHAIN"; readonly own: string; readonly end: ProducerSetEnd }
   | { readonly code: "INVARIANT_VIOLATED"; readonly invariant: string };
 
 /** Why a node that is behind receives no blocks. */
-export interface Stall {
+export interface StallReason {
   readonly code:
     | "TRUSTED_BLOCK_UNSEEN"
     | "SNAPSHOT_NOT_SERVED"
@@ -47,7 +47,7 @@ export interface Stall {
 }
 
 /** Why a producer with the status `recovering` does not vote [S6, S13]. */
-export type Abstention =
+export type AbstentionReason =
   | { readonly code: "RECORD_LOST" }
   | { readonly code: "AWAITS_PRODUCERS"; readonly producers: readonly string[] }
   | { readonly code: "AWAITS_QUORUM" }
@@ -55,12 +55,12 @@ export type Abstention =
   | { readonly code: "AWAITS_BLOCK"; readonly height: number };
 
 /** Returns the reason to halt for a certified block that the ledger has marked as invalid. */
-export function invalidBlockHalt(node: BlockNode): Halt {
-  return refusedBlockHalt(node.id, rootCauseOf(node));
+export function toInvalidBlockHalt(node: BlockNode): HaltReason {
+  return toRefusedBlockHalt(node.id, findRootCause(node));
 }
 
 /** Returns the reason to halt for a certified block that this node cannot accept. */
-export function refusedBlockHalt(id: string, cause: InvalidReason): Halt {
+export function toRefusedBlockHalt(id: string, cause: InvalidReason): HaltReason {
   const { code } = cause;
   return {
     code: code === EXECUTION_DIFFERS || code === OPERATOR_REJECTED ? code : "CERTIFIED_BLOCK_INVALID",

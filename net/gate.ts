@@ -21,15 +21,15 @@ export interface GateLink {
   /** Sends a frame to the peer's gate. Frames arrive in order, or the connection ends. */
   send(frame: Uint8Array): void;
   /** Sends this node's full Init message, if it was withheld. */
-  unveil(): void;
+  sendFullInit(): void;
   /** Lets the connection become a link. */
-  pass(): void;
+  admit(): void;
   close(reason: CloseReason, detail: string): void;
 }
 
 export interface GateConnection {
   receive(frame: Uint8Array): void;
-  ended(): void;
+  onClosed(): void;
 }
 
 export interface Gate {

@@ -9,6 +9,6 @@ export async function runAsScript(url: string, main: () => Promise<number | void
 }
 
 /** Writes a progress message to standard error. */
-export function note(text: string): void {
+export function logProgress(text: string): void {
   process.stderr.write(`${text}\n`);
 }

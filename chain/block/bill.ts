@@ -3,9 +3,9 @@
  * caps has bills. They are no part of the state, because code that stands in for earlier code counts other steps.
  */
 import { type Decoded, fixedBytes, hash, message, nested, repeated, uint } from "../../base/codec.ts";
-import { hexBytes } from "../../base/bytes.ts";
+import { fromTrustedHex } from "../../base/bytes.ts";
 import { HARD_LIMITS, PRODUCERS_MAX, SIGNATURE_BYTES } from "../constants.ts";
-import { type SignatureClaim, signingDigest } from "./signing.ts";
+import { type SignatureClaim, computeSigningDigest } from "./signing.ts";
 
 /** Most transactions of a voucher. A block holds all their ids, even if it has only one of them. */
 export const VOUCHER_IDS_MAX = 16;
@@ -51,10 +51,10 @@ export function readBill(encoded: Uint8Array | undefined): Bill {
   return decoded?.ok === true ? decoded.value : EMPTY_BILL;
 }
 
-export function voucherDigest(chainId: string, ids: readonly string[]): Uint8Array {
-  return signingDigest("voucher", chainId, hexBytes(ids.join("")));
+export function computeVoucherDigest(chainId: string, ids: readonly string[]): Uint8Array {
+  return computeSigningDigest("voucher", chainId, fromTrustedHex(ids.join("")));
 }
 
-export function voucherClaim(chainId: string, { signer, ids, signature }: Voucher): SignatureClaim {
-  return { key: signer, digest: voucherDigest(chainId, ids), signature };
+export function toVoucherClaim(chainId: string, { signer, ids, signature }: Voucher): SignatureClaim {
+  return { key: signer, digest: computeVoucherDigest(chainId, ids), signature };
 }

@@ -3,7 +3,7 @@
  * checked for consistency. Header and body are kept as the received bytes, from which ids, hashes and storage are made.
  * `proto/chain.proto` describes the format.
  */
-import { hexBytes, toHex } from "../../base/bytes.ts";
+import { fromTrustedHex, toHex } from "../../base/bytes.ts";
 import type { DecodeError } from "../../base/codec.ts";
 import { sha256Hex } from "../../base/hash.ts";
 import { err, ok, type Result } from "../../base/result.ts";
@@ -18,9 +18,9 @@ import {
   VIEW_MAX,
 } from "../constants.ts";
 import { type Header, headerMessage } from "./header.ts";
-import { leafHashesOf, rootOfLeafHashes } from "../history/merkle.ts";
-import { lengthDelimitedBytes, scanLengthDelimited, writeLengthPrefix } from "./scan.ts";
-import { type SignatureClaim, signingDigest } from "./signing.ts";
+import { hashLeaves, computeMerkleRoot } from "../history/merkle.ts";
+import { countDelimitedBytes, scanLengthDelimited, writeLengthPrefix } from "./scan.ts";
+import { type SignatureClaim, computeSigningDigest } from "./signing.ts";
 
 export interface Block {
   readonly id: string;
@@ -76,14 +76,14 @@ export function decodeBlock(bytes: Uint8Array): Result<Block, BlockError> {
 /** Splits an encoded block into its three parts, as views. Their content is not checked. */
 export function splitBlock(bytes: Uint8Array): Result<Pick<Block, "headerBytes" | "signature" | "body">, DecodeError> {
   const header = scanLengthDelimited(bytes, 0, HEADER_TAG);
-  if (header === undefined) return err(undecodable("header"));
+  if (header === undefined) return err(makeDecodeError("header"));
   const signature = scanLengthDelimited(bytes, header.end, SIGNATURE_TAG);
-  if (signature === undefined) return err(undecodable("signature"));
+  if (signature === undefined) return err(makeDecodeError("signature"));
   let body = { start: signature.end, end: signature.end };
   if (signature.end !== bytes.length) {
     const scanned = scanLengthDelimited(bytes, signature.end, BODY_TAG);
-    if (scanned === undefined || scanned.end !== bytes.length) return err(undecodable("body"));
-    if (scanned.start === scanned.end) return err(undecodable("an empty body is left out"));
+    if (scanned === undefined || scanned.end !== bytes.length) return err(makeDecodeError("body"));
+    if (scanned.start === scanned.end) return err(makeDecodeError("an empty body is left out"));
     body = scanned;
   }
   return ok({
@@ -97,13 +97,13 @@ export function splitBlock(bytes: Uint8Array): Result<Pick<Block, "headerBytes" 
  * Extracts the producer's signature claim from an encoded block; undefined if its header does not decode. The body is
  * not decoded.
  */
-export function claimOfEncoded(chainId: string, bytes: Uint8Array): SignatureClaim | undefined {
+export function readBlockClaim(chainId: string, bytes: Uint8Array): SignatureClaim | undefined {
   const parts = splitBlock(bytes);
   if (!parts.ok || parts.value.signature.length !== SIGNATURE_BYTES) return undefined;
   const { headerBytes, signature } = parts.value;
   const header = headerMessage.decode(headerBytes);
   if (!header.ok) return undefined;
-  return blockClaim(chainId, { id: sha256Hex(headerBytes), header: header.value, signature });
+  return toBlockClaim(chainId, { id: sha256Hex(headerBytes), header: header.value, signature });
 }
 
 /** Builds a block from its three parts, with the checks of {@link decodeBlock}. */
@@ -112,24 +112,27 @@ export function assembleBlock(
   signature: Uint8Array,
   body: Uint8Array,
 ): Result<Block, BlockError> {
-  if (headerBytes.length > HEADER_MAX_BYTES) return err(undecodable("header too long"));
-  if (signature.length !== SIGNATURE_BYTES) return err(undecodable("signature length"));
+  if (headerBytes.length > HEADER_MAX_BYTES) return err(makeDecodeError("header too long"));
+  if (signature.length !== SIGNATURE_BYTES) return err(makeDecodeError("signature length"));
   const header = headerMessage.decode(headerBytes);
   if (!header.ok) return header;
-  if (header.value.view > VIEW_MAX) return err(undecodable("view out of range"));
+  if (header.value.view > VIEW_MAX) return err(makeDecodeError("view out of range"));
   const parts = decodeBody(body);
   if (!parts.ok) return parts;
   const { transactions, nextConfiguration, entry, proof, bill } = parts.value;
-  const transactionIds = leafHashesOf(body, transactions.offsets);
+  const transactionIds = hashLeaves(body, transactions.offsets);
   const id = sha256Hex(headerBytes);
-  if (toHex(rootOfLeafHashes(transactionIds)) !== header.value.transactionRoot) {
+  if (toHex(computeMerkleRoot(transactionIds)) !== header.value.transactionRoot) {
     return err({ code: "BODY_DOES_NOT_MATCH", id, field: "transactionRoot" });
   }
   if (nextConfiguration?.hash !== header.value.nextConfiguration)
     return err({ code: "BODY_DOES_NOT_MATCH", id, field: "nextConfiguration" });
-  if (hashOf(entry) !== header.value.entryHash) return err({ code: "BODY_DOES_NOT_MATCH", id, field: "entryHash" });
-  if (hashOf(proof) !== header.value.proofHash) return err({ code: "BODY_DOES_NOT_MATCH", id, field: "proofHash" });
-  if (hashOf(bill) !== header.value.billHash) return err({ code: "BODY_DOES_NOT_MATCH", id, field: "billHash" });
+  if (hashAttachment(entry) !== header.value.entryHash)
+    return err({ code: "BODY_DOES_NOT_MATCH", id, field: "entryHash" });
+  if (hashAttachment(proof) !== header.value.proofHash)
+    return err({ code: "BODY_DOES_NOT_MATCH", id, field: "proofHash" });
+  if (hashAttachment(bill) !== header.value.billHash)
+    return err({ code: "BODY_DOES_NOT_MATCH", id, field: "billHash" });
   return ok({
     id,
     header: header.value,
@@ -149,9 +152,9 @@ export function assembleBlock(
 export function encodeBlockParts(block: Pick<Block, "headerBytes" | "signature" | "body">): Uint8Array[] {
   const { headerBytes, signature, body } = block;
   const prefix = new Uint8Array(
-    lengthDelimitedBytes(headerBytes.length) +
-      lengthDelimitedBytes(signature.length) +
-      (body.length === 0 ? 0 : lengthDelimitedBytes(body.length) - body.length),
+    countDelimitedBytes(headerBytes.length) +
+      countDelimitedBytes(signature.length) +
+      (body.length === 0 ? 0 : countDelimitedBytes(body.length) - body.length),
   );
   let at = writeLengthPrefix(prefix, 0, HEADER_TAG, headerBytes.length);
   prefix.set(headerBytes, at);
@@ -163,37 +166,37 @@ export function encodeBlockParts(block: Pick<Block, "headerBytes" | "signature" 
 }
 
 /** Approximate size of a block on the wire and on disk, for budgets. */
-export function blockBytes(block: Pick<Block, "headerBytes" | "signature" | "body">): number {
+export function estimateBlockBytes(block: Pick<Block, "headerBytes" | "signature" | "body">): number {
   return block.headerBytes.length + block.signature.length + block.body.length + 16;
 }
 
 /** Approximate memory of a decoded block. With empty transactions, that is over 20 times its size on the wire. */
-export function decodedBlockBytes(block: Block): number {
-  return blockBytes(block) + block.transactionIds.length + block.transactions.offsets.buffer.byteLength;
+export function estimateBlockMemory(block: Block): number {
+  return estimateBlockBytes(block) + block.transactionIds.length + block.transactions.offsets.buffer.byteLength;
 }
 
 /** The claim that `block.header.producer` has signed the block. */
-export function blockClaim(chainId: string, block: Pick<Block, "id" | "header" | "signature">): SignatureClaim {
+export function toBlockClaim(chainId: string, block: Pick<Block, "id" | "header" | "signature">): SignatureClaim {
   return {
     key: block.header.producer,
-    digest: signingDigest("block", chainId, hexBytes(block.id)),
+    digest: computeSigningDigest("block", chainId, fromTrustedHex(block.id)),
     signature: block.signature,
   };
 }
 
 /** Size of a body without its attachments, in bytes. The genesis limits this size. */
-export function transactionBytes({ body, ...attachments }: Pick<Block, "body"> & Attachments): number {
-  return encodedAttachments(attachments).reduce(
-    (left, [, bytes]) => left - lengthDelimitedBytes(bytes.length),
+export function countTransactionBytes({ body, ...attachments }: Pick<Block, "body"> & Attachments): number {
+  return encodeAttachments(attachments).reduce(
+    (left, [, bytes]) => left - countDelimitedBytes(bytes.length),
     body.length,
   );
 }
 
 /** Encodes a body: the transactions, then the attachments. */
 export function encodeBody(transactions: Uint8Array, attachments: Attachments = {}): Uint8Array {
-  const encoded = encodedAttachments(attachments);
+  const encoded = encodeAttachments(attachments);
   if (encoded.length === 0) return transactions;
-  const attached = encoded.reduce((sum, [, bytes]) => sum + lengthDelimitedBytes(bytes.length), 0);
+  const attached = encoded.reduce((sum, [, bytes]) => sum + countDelimitedBytes(bytes.length), 0);
   const body = new Uint8Array(transactions.length + attached);
   body.set(transactions);
   let at = transactions.length;
@@ -205,11 +208,11 @@ export function encodeBody(transactions: Uint8Array, attachments: Attachments = 
   return body;
 }
 
-export function hashOf(attachment: Uint8Array | undefined): string | undefined {
+export function hashAttachment(attachment: Uint8Array | undefined): string | undefined {
   return attachment && sha256Hex(attachment);
 }
 
-function encodedAttachments({ nextConfiguration, entry, proof, bill }: Attachments): (readonly [number, Uint8Array])[] {
+function encodeAttachments({ nextConfiguration, entry, proof, bill }: Attachments): (readonly [number, Uint8Array])[] {
   const encoded: (readonly [number, Uint8Array])[] = [];
   if (nextConfiguration !== undefined) encoded.push([CONFIGURATION_TAG, encodeConfiguration(nextConfiguration)]);
   if (entry !== undefined) encoded.push([ENTRY_TAG, entry]);
@@ -231,10 +234,10 @@ function decodeBody(body: Uint8Array): Result<BodyParts, DecodeError> {
   const proof = scanLengthDelimited(body, entry?.end ?? set?.end ?? end, PROOF_TAG);
   const billStart = proof?.end ?? entry?.end ?? set?.end ?? end;
   const bill = scanLengthDelimited(body, billStart, BILL_TAG);
-  if ((bill?.end ?? billStart) !== body.length) return err(undecodable("unknown field in the body"));
-  if (body.length - end > ATTACHMENTS_MAX_BYTES) return err(undecodable("attachments too long"));
+  if ((bill?.end ?? billStart) !== body.length) return err(makeDecodeError("unknown field in the body"));
+  if (body.length - end > ATTACHMENTS_MAX_BYTES) return err(makeDecodeError("attachments too long"));
   const nextConfiguration = set && decodeConfiguration(body.subarray(set.start, set.end));
-  if (set !== undefined && nextConfiguration === undefined) return err(undecodable("no producer set"));
+  if (set !== undefined && nextConfiguration === undefined) return err(makeDecodeError("no producer set"));
   return ok({
     transactions: list,
     ...(nextConfiguration && { nextConfiguration }),
@@ -244,6 +247,6 @@ function decodeBody(body: Uint8Array): Result<BodyParts, DecodeError> {
   });
 }
 
-function undecodable(detail: string): DecodeError {
+function makeDecodeError(detail: string): DecodeError {
   return { code: "UNDECODABLE", message: "Block", detail };
 }

@@ -5,7 +5,7 @@
  */
 import type { DecodeError } from "../../base/codec.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { lengthDelimitedBytes, scanLengthDelimited, writeLengthPrefix } from "./scan.ts";
+import { countDelimitedBytes, scanLengthDelimited, writeLengthPrefix } from "./scan.ts";
 
 const ELEMENT_TAG = 0x0a;
 
@@ -16,12 +16,12 @@ export interface ByteList {
   readonly count: number;
 }
 
-export function elementAt(list: ByteList, index: number): Uint8Array {
+export function getElement(list: ByteList, index: number): Uint8Array {
   return list.buffer.subarray(list.offsets[2 * index], list.offsets[2 * index + 1]);
 }
 
-export function elementsOf(list: ByteList): Uint8Array[] {
-  return Array.from({ length: list.count }, (_, index) => elementAt(list, index));
+export function listElements(list: ByteList): Uint8Array[] {
+  return Array.from({ length: list.count }, (_, index) => getElement(list, index));
 }
 
 export interface ListBounds {
@@ -44,9 +44,9 @@ export function scanList(
   let at = start;
   while (at < buffer.length && buffer[at] === ELEMENT_TAG) {
     const range = scanLengthDelimited(buffer, at, ELEMENT_TAG);
-    if (range === undefined) return err(undecodable("an element is cut short or its length is not minimal"));
-    if (range.end - range.start > bounds.maxElementBytes) return err(undecodable("an element is too long"));
-    if (count === bounds.maxCount) return err(undecodable(`more than ${bounds.maxCount} elements`));
+    if (range === undefined) return err(makeDecodeError("an element is cut short or its length is not minimal"));
+    if (range.end - range.start > bounds.maxElementBytes) return err(makeDecodeError("an element is too long"));
+    if (count === bounds.maxCount) return err(makeDecodeError(`more than ${bounds.maxCount} elements`));
     if (2 * count === offsets.length) {
       const larger = new Uint32Array(offsets.length * 4);
       larger.set(offsets);
@@ -64,13 +64,13 @@ export function scanList(
 export function decodeList(buffer: Uint8Array, bounds: ListBounds): Result<ByteList, DecodeError> {
   const scanned = scanList(buffer, 0, bounds);
   if (!scanned.ok) return scanned;
-  if (scanned.value.end !== buffer.length) return err(undecodable("trailing bytes"));
+  if (scanned.value.end !== buffer.length) return err(makeDecodeError("trailing bytes"));
   return ok(scanned.value.list);
 }
 
 export function encodeList(elements: readonly Uint8Array[]): ByteList {
   let bytes = 0;
-  for (const element of elements) bytes += lengthDelimitedBytes(element.length);
+  for (const element of elements) bytes += countDelimitedBytes(element.length);
   const buffer = new Uint8Array(bytes);
   const offsets = new Uint32Array(2 * elements.length);
   let at = 0;
@@ -87,6 +87,6 @@ export function encodeList(elements: readonly Uint8Array[]): ByteList {
 
 export const EMPTY_LIST: ByteList = encodeList([]);
 
-function undecodable(detail: string): DecodeError {
+function makeDecodeError(detail: string): DecodeError {
   return { code: "UNDECODABLE", message: "ByteList", detail };
 }

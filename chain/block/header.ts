@@ -59,7 +59,7 @@ export interface BlockRef extends BlockRank {
 export const refMessage = message("BlockRef", { view: uint(1), height: uint(2), id: hash(3) });
 
 /** Copies the reference out of a larger object. */
-export function refOf({ view, height, id }: BlockRef): BlockRef {
+export function toBlockRef({ view, height, id }: BlockRef): BlockRef {
   return { view, height, id };
 }
 
@@ -68,11 +68,11 @@ export function compareRanks(a: BlockRank, b: BlockRank): number {
   return a.view !== b.view ? a.view - b.view : a.height - b.height;
 }
 
-export function isGreater(a: BlockRank, b: BlockRank): boolean {
+export function isRankGreater(a: BlockRank, b: BlockRank): boolean {
   return compareRanks(a, b) > 0;
 }
 
-export function isAtLeast(a: BlockRank, b: BlockRank): boolean {
+export function isRankAtLeast(a: BlockRank, b: BlockRank): boolean {
   return compareRanks(a, b) >= 0;
 }
 

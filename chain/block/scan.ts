@@ -44,15 +44,15 @@ export function scanVarint(buffer: Uint8Array, at: number): { value: number; end
   return undefined;
 }
 
-export function varintBytes(value: number): number {
+export function countVarintBytes(value: number): number {
   let bytes = 1;
   for (let rest = value; rest >= 128; rest = Math.floor(rest / 128)) bytes++;
   return bytes;
 }
 
 /** Size of a length-delimited field with a one-byte tag. */
-export function lengthDelimitedBytes(length: number): number {
-  return 1 + varintBytes(length) + length;
+export function countDelimitedBytes(length: number): number {
+  return 1 + countVarintBytes(length) + length;
 }
 
 /** Writes a varint. @returns the offset behind it */

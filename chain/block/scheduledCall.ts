@@ -23,7 +23,7 @@ export interface CallOrigin {
  * Encodes the nonce of a scheduled call. Nonces sort in the order in which calls run: by their times, and then as they
  * were scheduled.
  */
-export function scheduledNonce(at: number, { height, index, ordinal }: CallOrigin): Uint8Array {
+export function encodeScheduledNonce(at: number, { height, index, ordinal }: CallOrigin): Uint8Array {
   const nonce = new Uint8Array(NONCE_BYTES);
   const view = new DataView(nonce.buffer);
   for (const [offset, value] of [
@@ -38,11 +38,11 @@ export function scheduledNonce(at: number, { height, index, ordinal }: CallOrigi
   return nonce;
 }
 
-export function timeInNonce(nonce: Uint8Array): number {
+export function readNonceTime(nonce: Uint8Array): number {
   return nonce.subarray(0, 6).reduce((time, byte) => 256 * time + byte, 0);
 }
 
 /** Time for which a transaction of a block was scheduled, ms; undefined if it was submitted. */
-export function scheduledTimeOf({ nonce, expiresAt }: Pick<Transaction, "nonce" | "expiresAt">): number | undefined {
-  return expiresAt === SCHEDULED_EXPIRY ? timeInNonce(nonce) : undefined;
+export function getScheduledTime({ nonce, expiresAt }: Pick<Transaction, "nonce" | "expiresAt">): number | undefined {
+  return expiresAt === SCHEDULED_EXPIRY ? readNonceTime(nonce) : undefined;
 }

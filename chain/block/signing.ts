@@ -1,7 +1,7 @@
 /** What signatures cover: a hash of (kind, chain id, content). So a signature cannot be used for anything else [S8]. */
-import { concatBytes, hexBytes, utf8 } from "../../base/bytes.ts";
+import { concatBytes, fromTrustedHex, utf8 } from "../../base/bytes.ts";
 import { sha256 } from "../../base/hash.ts";
-import { Scratch } from "../../base/memory.ts";
+import { ScratchBuffer } from "../../base/memory.ts";
 import { FORMAT_VERSION } from "../constants.ts";
 
 export const SIGNED_KINDS = [
@@ -50,24 +50,24 @@ export interface SignatureClaim {
 }
 
 /** Cached domain separation prefixes of the last chain. Most processes serve a single chain. */
-let prefixes = { chainId: "", byKind: new Map<SignedKind, Uint8Array>() };
+let prefixCache = { chainId: "", byKind: new Map<SignedKind, Uint8Array>() };
 /** Reused memory for the input of the hash. */
-const digestInput = new Scratch();
+const digestInput = new ScratchBuffer();
 
 /** Digest to be signed for `content` of this kind on this chain, 32 bytes. */
-export function signingDigest(kind: SignedKind, chainId: string, content: Uint8Array): Uint8Array {
-  const prefix = prefixOf(kind, chainId);
-  const input = digestInput.take(prefix.length + content.length);
+export function computeSigningDigest(kind: SignedKind, chainId: string, content: Uint8Array): Uint8Array {
+  const prefix = getDomainPrefix(kind, chainId);
+  const input = digestInput.borrow(prefix.length + content.length);
   input.set(prefix);
   input.set(content, prefix.length);
   return sha256(input);
 }
 
-function prefixOf(kind: SignedKind, chainId: string): Uint8Array {
-  if (prefixes.chainId !== chainId) prefixes = { chainId, byKind: new Map() };
-  const known = prefixes.byKind.get(kind);
+function getDomainPrefix(kind: SignedKind, chainId: string): Uint8Array {
+  if (prefixCache.chainId !== chainId) prefixCache = { chainId, byKind: new Map() };
+  const known = prefixCache.byKind.get(kind);
   if (known !== undefined) return known;
-  const prefix = concatBytes(utf8(`cairn/${FORMAT_VERSION}/${kind}\0`), hexBytes(chainId));
-  prefixes.byKind.set(kind, prefix);
+  const prefix = concatBytes(utf8(`cairn/${FORMAT_VERSION}/${kind}\0`), fromTrustedHex(chainId));
+  prefixCache.byKind.set(kind, prefix);
   return prefix;
 }

@@ -11,7 +11,7 @@ export function countParts(bytes: number): number {
 }
 
 /** @param list the verified piece 0, without which no part of a file of several parts is accepted */
-export function isPiece(file: FileReference, piece: number, data: Uint8Array, list?: Uint8Array): boolean {
+export function isValidPiece(file: FileReference, piece: number, data: Uint8Array, list?: Uint8Array): boolean {
   const parts = countParts(file.bytes);
   if (piece === 0) return data.length === parts * HASH_BYTES && sha256Hex(data) === file.root;
   if (piece < 0 || piece > parts) return false;

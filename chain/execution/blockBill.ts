@@ -3,7 +3,7 @@ import { BILL_VOUCHERS_MAX, billMessage, readBill, type Voucher } from "../block
 import type { Block } from "../block/block.ts";
 import { type Caps, findCaps } from "../producers/caps.ts";
 import { isMember, type ProducerSets } from "../producers/producerSets.ts";
-import { type CapAccount, type Cost, openAccounts } from "./capAccounts.ts";
+import { type CapAccount, type Cost, restoreCapAccounts } from "./capAccounts.ts";
 
 export interface Billing {
   readonly producer: string;
@@ -25,9 +25,9 @@ export class BlockBill {
   /** For each cap account, the time from the block's start until it has room again, ms. */
   readonly waitsMs: ReadonlyMap<number, number>;
   /** The vouchers that a received block names, by the ids for which they pay. */
-  readonly #named = new Map<string, Voucher>();
+  readonly #declaredVouchers = new Map<string, Voucher>();
   /** The vouchers used so far, each with a bit mask of the transactions that it pays for. */
-  readonly #redeemed = new Map<Voucher, number>();
+  readonly #redeemedVouchers = new Map<Voucher, number>();
 
   constructor(
     { producer, parent, block }: Billing,
@@ -37,38 +37,42 @@ export class BlockBill {
     this.#producer = producer;
     this.#sets = sets;
     this.#caps = findCaps(sets);
-    this.#accounts = openAccounts(this.#caps, { block: parent, sets: setsBefore }, time);
-    this.waitsMs = new Map([...this.#accounts].map(([number, account]) => [number, account.findWaitMs()]));
+    this.#accounts = restoreCapAccounts(this.#caps, { block: parent, sets: setsBefore }, time);
+    this.waitsMs = new Map([...this.#accounts].map(([number, account]) => [number, account.computeWaitMs()]));
     for (const { voucher, paid } of readBill(block?.bill).vouchers)
-      for (const [bit, id] of voucher.ids.entries()) if (paid & (1 << bit)) this.#named.set(id, voucher);
+      for (const [bit, id] of voucher.ids.entries()) if (paid & (1 << bit)) this.#declaredVouchers.set(id, voucher);
   }
 
   /** Checks a submitted transaction's voucher and its payer's cap; undefined if the transaction may run. */
-  findRefusal(id: string, voucher = this.#named.get(id)): BillRefusal | undefined {
+  findRefusal(id: string, voucher = this.#declaredVouchers.get(id)): BillRefusal | undefined {
     if (voucher !== undefined && !(isMember(this.#sets, voucher.signer) && voucher.ids.includes(id)))
       return { code: "NOT_VOUCHED", detail: "no producer has signed its voucher" };
     const payer = voucher?.signer ?? this.#producer;
     const cap = this.#caps.get(payer);
-    if (cap !== undefined && this.#accounts.get(cap.account)?.findWaitMs() !== 0)
+    if (cap !== undefined && this.#accounts.get(cap.account)?.computeWaitMs() !== 0)
       return { code: "CAP_REACHED", detail: `producer ${payer} has used its cap` };
-    if (this.#isNeeded(voucher) && !this.#redeemed.has(voucher) && this.#redeemed.size === BILL_VOUCHERS_MAX)
+    if (
+      this.#isVoucherRequired(voucher) &&
+      !this.#redeemedVouchers.has(voucher) &&
+      this.#redeemedVouchers.size === BILL_VOUCHERS_MAX
+    )
       return { code: "BLOCK_FULL", detail: `the block has ${BILL_VOUCHERS_MAX} vouchers` };
     return undefined;
   }
 
   /** Notes the voucher of a submitted transaction that has run. */
-  redeem(id: string, voucher = this.#named.get(id)): void {
-    if (this.#isNeeded(voucher))
-      this.#redeemed.set(voucher, (this.#redeemed.get(voucher) ?? 0) | (1 << voucher.ids.indexOf(id)));
+  redeem(id: string, voucher = this.#declaredVouchers.get(id)): void {
+    if (this.#isVoucherRequired(voucher))
+      this.#redeemedVouchers.set(voucher, (this.#redeemedVouchers.get(voucher) ?? 0) | (1 << voucher.ids.indexOf(id)));
   }
 
   /** The account that pays for a submitted transaction; undefined if its payer has no cap. */
-  findAccount(id: string, voucher = this.#named.get(id)): number | undefined {
+  findAccount(id: string, voucher = this.#declaredVouchers.get(id)): number | undefined {
     return this.#caps.get(voucher?.signer ?? this.#producer)?.account;
   }
 
   /** Whether the bill must include a voucher. It need not if signer and producer have the same cap, or none. */
-  #isNeeded(voucher: Voucher | undefined): voucher is Voucher {
+  #isVoucherRequired(voucher: Voucher | undefined): voucher is Voucher {
     return voucher !== undefined && this.#caps.get(voucher.signer) !== this.#caps.get(this.#producer);
   }
 
@@ -78,7 +82,7 @@ export class BlockBill {
 
   /** Encodes the bill; undefined if it is empty. */
   encode(): Uint8Array | undefined {
-    const vouchers = [...this.#redeemed].map(([voucher, paid]) => ({ voucher, paid }));
+    const vouchers = [...this.#redeemedVouchers].map(([voucher, paid]) => ({ voucher, paid }));
     const uses = [...this.#accounts].flatMap(([account, { used }]) =>
       used.steps + used.bytes === 0 ? [] : { account, ...used },
     );

@@ -2,17 +2,17 @@
 import { equalBytes, utf8 } from "../../base/bytes.ts";
 import type { ApplicationRefusal, Scheduler } from "./application.ts";
 import { advancePace, type CallPace, findResumeTime, PACED_BLOCK_STEPS, type PacedTier } from "./calls/callPace.ts";
-import { CallScheduler, NOT_ISOLATED, type SchedulerSetting } from "./calls/callScheduler.ts";
-import { dequeueCall, restLane } from "./calls/lanes.ts";
+import { CallScheduler, NOT_ISOLATED_REFUSAL, type SchedulerContext } from "./calls/callScheduler.ts";
+import { dequeueCall, suspendLane } from "./calls/lanes.ts";
 import { ENVELOPE_BYTES, findPayloadBytesMax, SCHEDULE_LIMITS } from "./calls/limits.ts";
 import { findDueCalls, type NextCall } from "./calls/nextCalls.ts";
-import { spendRoom } from "./calls/scheduleRoom.ts";
+import { consumeCapacity } from "./calls/scheduleCapacity.ts";
 import { BudgetedState } from "./executionBudget.ts";
 import { recordFailedCall } from "./failedCalls.ts";
 import { decodeFailure } from "./failure.ts";
-import { transactionOf } from "./schedule.ts";
+import { encodeCallTransaction } from "./schedule.ts";
 
-export interface ScheduleSetting extends SchedulerSetting {
+export interface ScheduleContext extends SchedulerContext {
   readonly parentTime: number;
   /** The pacing state of scheduled calls after the parent block. */
   readonly pace: CallPace;
@@ -21,7 +21,7 @@ export interface ScheduleSetting extends SchedulerSetting {
   /** Number of transactions that the duplicate window allows in the block, from rules 7 on. */
   readonly windowRoom: number;
   /** Number of transactions in the duplicate window, with those of the block so far. */
-  readonly windowCount: () => number;
+  readonly countWindowTransactions: () => number;
 }
 
 /** The leader's load, by which it defers calls without priority to a later block. */
@@ -35,7 +35,7 @@ export interface LeaderLoad {
 }
 
 export class BlockSchedule {
-  readonly #setting: ScheduleSetting;
+  readonly #setting: ScheduleContext;
   readonly #scheduler: CallScheduler;
   readonly #payloadBytesMax: number;
   /** Calls without priority leave at least half of a block to submitted transactions. */
@@ -44,13 +44,13 @@ export class BlockSchedule {
   readonly #tiers: PacedTier[] = [];
   readonly #steps = { chain: 0, parties: 0 };
   /** Whether a submitted transaction is in the block, so that no call may follow. */
-  #isOver = false;
+  #isCallPhaseOver = false;
   /** The running transaction's index, its scheduled call if it is one, and the cap account that pays for it. */
   #index = 0;
   #running: NextCall | undefined;
   #account: number | undefined;
 
-  constructor(setting: ScheduleSetting) {
+  constructor(setting: ScheduleContext) {
     this.#setting = setting;
     this.#scheduler = new CallScheduler(setting);
     const { blockBytes, blockTransactions } = setting.limits;
@@ -78,9 +78,9 @@ export class BlockSchedule {
   }
 
   /** Lists the scheduled calls that may be the block's next transaction [Q2]. */
-  #listAllowed(): NextCall[] {
-    if (this.#isOver) return [];
-    const { state, time, knowsSteps, limits, windowCount, hasShares } = this.#setting;
+  #listAllowedCalls(): NextCall[] {
+    if (this.#isCallPhaseOver) return [];
+    const { state, time, knowsSteps, limits, countWindowTransactions: windowCount, hasShares } = this.#setting;
     const due = findDueCalls(state, time);
     if (due[0]?.tier === "priority") return due;
     // Calls that repeat would otherwise take each place of the window as soon as it is free.
@@ -97,34 +97,36 @@ export class BlockSchedule {
    * Encodes a call as a transaction. If lowered limits make it too large for any block, it gets an empty payload, and
    * fails.
    */
-  encode(call: NextCall): Uint8Array {
-    return transactionOf(utf8(call.payload).length > this.#payloadBytesMax ? { ...call, payload: "{}" } : call);
+  encodeCall(call: NextCall): Uint8Array {
+    return encodeCallTransaction(utf8(call.payload).length > this.#payloadBytesMax ? { ...call, payload: "{}" } : call);
   }
 
   /** Finds the due call that encodes to these bytes, if that call may run next. */
-  match(bytes: Uint8Array): NextCall | undefined {
-    return this.#isOver ? undefined : this.#listAllowed().find((call) => equalBytes(bytes, this.encode(call)));
+  findMatchingCall(bytes: Uint8Array): NextCall | undefined {
+    return this.#isCallPhaseOver
+      ? undefined
+      : this.#listAllowedCalls().find((call) => equalBytes(bytes, this.encodeCall(call)));
   }
 
   /** The call that a leader runs next. Without a load, no pace applies. */
-  choose(load?: LeaderLoad): NextCall | undefined {
+  chooseNextCall(load?: LeaderLoad): NextCall | undefined {
     const { hasShares, height, time, pace } = this.#setting;
-    const allowed = this.#listAllowed();
+    const allowed = this.#listAllowedCalls();
     if (load === undefined || !hasShares || allowed[0]?.tier === "priority") return allowed[0];
     const { isLate = false, othersWait = false, uncommitted = 0 } = load;
     const { last } = pace;
     // Step counts underestimate slow machines, so paced calls also wait until their previous block is committed.
     const isInFlight = last !== undefined && last.height >= height - uncommitted && pace.owedSteps > 0;
     if (isLate || isInFlight || this.#pacedSteps >= PACED_BLOCK_STEPS) return undefined;
-    const paceNow = { ...this.findPace(0, othersWait), last };
+    const paceNow = { ...this.computePace(0, othersWait), last };
     const ready = allowed.filter(({ tier }) => findResumeTime(paceNow, tier) <= time);
     // One call can fill a block, so the tiers come first in turn.
     return ready.find(({ tier }) => tier !== last?.tier) ?? ready[0];
   }
 
   /** The call that must come before a submitted transaction; undefined if there is none [Q3]. */
-  owed(): NextCall | undefined {
-    const [next] = this.#listAllowed();
+  findRequiredCall(): NextCall | undefined {
+    const [next] = this.#listAllowedCalls();
     if (this.#setting.hasShares) return next?.tier === "priority" ? next : undefined;
     // Substitute code cannot tell whether earlier calls have reached the block's step limit, so it requires only the
     // first call.
@@ -132,20 +134,20 @@ export class BlockSchedule {
   }
 
   /** Sets the running call for a dry run, without touching the schedule. */
-  assumeRunning(call: NextCall | undefined): void {
+  setDryRunCall(call: NextCall | undefined): void {
     this.#running = call;
   }
 
   /** Notes a transaction of the block before it runs. A call leaves the schedule, whatever its result will be. */
-  take(index: number, call: NextCall | undefined, account: number | undefined): void {
+  onTransactionStart(index: number, call: NextCall | undefined, account: number | undefined): void {
     this.#account = account;
     this.#index = index;
     this.#running = call;
-    this.#isOver ||= call === undefined;
+    this.#isCallPhaseOver ||= call === undefined;
     if (call === undefined) return;
     const { state, height, time, capWaitsMs } = this.#setting;
     dequeueCall(state, call, { height, time, index, capWaitsMs }, call.steps);
-    spendRoom(state, call, time);
+    consumeCapacity(state, call, time);
   }
 
   /**
@@ -154,12 +156,12 @@ export class BlockSchedule {
    */
   beginAttempt(author: string | undefined): ApplicationRefusal | undefined {
     this.#scheduler.begin({ index: this.#index, author, call: this.#running, account: this.#account });
-    return this.#running === undefined || this.#setting.runsCalls ? undefined : NOT_ISOLATED;
+    return this.#running === undefined || this.#setting.runsCalls ? undefined : NOT_ISOLATED_REFUSAL;
   }
 
-  /** See {@link CallScheduler.saveCount}. */
-  saveCount(): () => void {
-    return this.#scheduler.saveCount();
+  /** See {@link CallScheduler.saveCallCount}. */
+  saveCallCount(): () => void {
+    return this.#scheduler.saveCallCount();
   }
 
   onCallEnded(call: NextCall, id: string, receipt: Uint8Array, steps: number): void {
@@ -168,7 +170,7 @@ export class BlockSchedule {
     const failed = failure && this.#scheduler.onCallFailed(call);
     if (failure && failed) recordFailedCall(state, failed, failure, { id, height, index: this.#index, time });
     if (call.tier === "priority") return;
-    restLane(state, call, { height, time, index: this.#index, capWaitsMs }, steps);
+    suspendLane(state, call, { height, time, index: this.#index, capWaitsMs }, steps);
     this.#tiers.push(call.tier);
     this.#steps[call.tier] += steps;
   }
@@ -178,10 +180,10 @@ export class BlockSchedule {
    * @param otherSteps steps of the block's other transactions
    * @param othersWait whether submitted transactions will follow
    */
-  findPace(otherSteps: number, othersWait = false): CallPace {
+  computePace(otherSteps: number, othersWait = false): CallPace {
     const { hasShares, height, time, parentTime, pace } = this.#setting;
     if (!hasShares) return pace;
-    const [steps, tier, hasSubmitted] = [this.#steps, this.#tiers[0], this.#isOver || othersWait];
+    const [steps, tier, hasSubmitted] = [this.#steps, this.#tiers[0], this.#isCallPhaseOver || othersWait];
     return advancePace(pace, { height, time, parentTime, steps, otherSteps, tier, hasSubmitted });
   }
 }

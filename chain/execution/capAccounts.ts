@@ -3,7 +3,7 @@ import { readBill } from "../block/bill.ts";
 import type { Block } from "../block/block.ts";
 import { type Cap, type Caps, encodeCap, findCaps } from "../producers/caps.ts";
 import type { ProducerSets } from "../producers/producerSets.ts";
-import { countAccrued } from "./windowRoom.ts";
+import { countAccrued } from "./windowCapacity.ts";
 
 export interface Cost {
   readonly steps: number;
@@ -34,7 +34,7 @@ export class CapAccount {
    * Time until a transaction may begin, ms; Infinity under a cap of zero.
    * @param before the cost of the transactions that come before it
    */
-  findWaitMs(before = NO_COST): number {
+  computeWaitMs(before = NO_COST): number {
     let waitMs = 0;
     for (const { unit, limit, periodMs } of BUCKETS) {
       const size = this.cap[limit];
@@ -46,7 +46,7 @@ export class CapAccount {
 }
 
 /** Restores the cap accounts from a block's bill, drained up to `time` (ms). `sets` are that block's producer sets. */
-export function openAccounts(
+export function restoreCapAccounts(
   caps: Caps,
   { block: { header, bill }, sets }: { readonly block: Block; readonly sets: ProducerSets },
   time: number,

@@ -1,5 +1,5 @@
 /** The cost of a transaction, in steps: those of isolated code, and fees for the work that every node does around it. */
-import { looksSigned } from "../block/transaction.ts";
+import { hasSignatureField } from "../block/transaction.ts";
 
 /**
  * Fees in steps. A signature costs about the time of its check. A byte costs more than its CPU time, because each link and each
@@ -8,6 +8,6 @@ import { looksSigned } from "../block/transaction.ts";
 export const FEES = { transaction: 400, byte: 4, signature: 8_000 } as const;
 
 /** Fee of an encoded transaction, whatever its result, in steps. */
-export function countFee(bytes: Uint8Array, start = 0, end = bytes.length): number {
-  return FEES.transaction + FEES.byte * (end - start) + (looksSigned(bytes, start, end) ? FEES.signature : 0);
+export function computeFee(bytes: Uint8Array, start = 0, end = bytes.length): number {
+  return FEES.transaction + FEES.byte * (end - start) + (hasSignatureField(bytes, start, end) ? FEES.signature : 0);
 }

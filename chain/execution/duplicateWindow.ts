@@ -15,7 +15,7 @@ const MIN_CAPACITY = 1024;
 /** Maximum number of ids: 2 GiB of them. More places would leave no bits for the hash in the entries of the table. */
 const MAX_CAPACITY = 2 ** 26;
 /** The ring shrinks to a quarter when less than this share of it is used. So growing and shrinking cannot alternate. */
-const SHRINK_BELOW = 1 / 8;
+const SHRINK_THRESHOLD = 1 / 8;
 
 export interface WindowBlock {
   readonly height: number;
@@ -57,10 +57,10 @@ export class DuplicateWindow {
   #blocks: BlockEntry[] = [];
   #firstBlock = 0;
   /** Sequence numbers of the oldest id in the window, and of the next id to come. */
-  #first = 0;
+  #firstSequence = 0;
   #next = 0;
   /** Place of the oldest id in the ring. Newer ids follow it, and continue at the start of the ring. */
-  #firstPlace = 0;
+  #firstRingIndex = 0;
 
   #ring = new Uint8Array(MIN_CAPACITY * ID_BYTES);
   /**
@@ -79,7 +79,7 @@ export class DuplicateWindow {
 
   /** Number of ids in the window. */
   get size(): number {
-    return this.#next - this.#first;
+    return this.#next - this.#firstSequence;
   }
 
   /** Number of blocks in the window, including empty ones. */
@@ -118,13 +118,13 @@ export class DuplicateWindow {
 
   /** Adds a block like {@link push}, but returns the index of the first duplicate. The window is unchanged then. */
   tryPush({ height, time, ids }: WindowBlock): number | undefined {
-    this.#assertNext(height, time, ids);
+    this.#assertNextBlock(height, time, ids);
     const count = ids.length / ID_BYTES;
     const start = this.#next;
     this.#reserve(this.size + count);
     this.#copyIn(ids);
     for (let i = 0; i < count; i++) {
-      if (!this.#index(this.#placeFor(this.#next))) {
+      if (!this.#addToTable(this.#toRingIndex(this.#next))) {
         this.#removeFrom(start);
         return i;
       }
@@ -136,7 +136,7 @@ export class DuplicateWindow {
 
   /** Starts a block at the head; {@link add} adds its ids. Throws a RangeError like {@link push}. */
   beginBlock(height: number, time: number): void {
-    this.#assertNext(height, time, NO_IDS);
+    this.#assertNextBlock(height, time, NO_IDS);
     this.#blocks.push({ height, time, start: this.#next });
   }
 
@@ -145,10 +145,10 @@ export class DuplicateWindow {
     if (this.blockCount === 0) throw new RangeError("the duplicate window has no block");
     if (offset < 0 || offset + ID_BYTES > ids.length) throw new RangeError(`no id at ${offset} of ${ids.length} bytes`);
     this.#reserve(this.size + 1);
-    const place = this.#placeFor(this.#next);
+    const place = this.#toRingIndex(this.#next);
     const at = place * ID_BYTES;
     for (let i = 0; i < ID_BYTES; i++) this.#ring[at + i] = ids[offset + i] as number;
-    if (!this.#index(place)) return false;
+    if (!this.#addToTable(place)) return false;
     this.#next++;
     return true;
   }
@@ -167,15 +167,15 @@ export class DuplicateWindow {
    * Block and index of the transaction with the id `ids[offset, offset + 32)`; undefined if it is not in the window.
    */
   find(ids: Uint8Array, offset: number): WindowPosition | undefined {
-    const place = this.#placeOf(ids, offset, this.#hash(ids, offset));
+    const place = this.#findRingIndex(ids, offset, this.#hash(ids, offset));
     if (place < 0) return undefined;
-    const sequence = this.#first + ((place - this.#firstPlace) & (this.#capacity - 1));
-    const { height, start } = this.#blockOf(sequence);
+    const sequence = this.#firstSequence + ((place - this.#firstRingIndex) & (this.#capacity - 1));
+    const { height, start } = this.#findBlock(sequence);
     return { height, index: sequence - start };
   }
 
   has(ids: Uint8Array, offset: number): boolean {
-    return this.#placeOf(ids, offset, this.#hash(ids, offset)) >= 0;
+    return this.#findRingIndex(ids, offset, this.#hash(ids, offset)) >= 0;
   }
 
   /** Number of transactions in blocks whose time is `time` or later. */
@@ -208,7 +208,7 @@ export class DuplicateWindow {
       this.#blocks = this.#blocks.slice(this.#firstBlock);
       this.#firstBlock = 0;
     }
-    if (this.#capacity > MIN_CAPACITY && this.size < this.#capacity * SHRINK_BELOW) {
+    if (this.#capacity > MIN_CAPACITY && this.size < this.#capacity * SHRINK_THRESHOLD) {
       this.#resize(Math.max(MIN_CAPACITY, this.#capacity / 4));
     }
   }
@@ -217,7 +217,7 @@ export class DuplicateWindow {
     return (this.#mask + 1) / 2;
   }
 
-  #assertNext(height: number, time: number, ids: Uint8Array): void {
+  #assertNextBlock(height: number, time: number, ids: Uint8Array): void {
     if (ids.length % ID_BYTES !== 0) throw new RangeError(`${ids.length} bytes are not a list of ids`);
     if (this.blockCount === 0) return;
     const newest = this.#blocks.at(-1) as BlockEntry;
@@ -230,7 +230,7 @@ export class DuplicateWindow {
    * Block that contains the id with this sequence number. An empty block has the same `start` as the next one, so the
    * last match counts.
    */
-  #blockOf(sequence: number): BlockEntry {
+  #findBlock(sequence: number): BlockEntry {
     let low = this.#firstBlock;
     let high = this.#blocks.length - 1;
     while (low < high) {
@@ -241,8 +241,8 @@ export class DuplicateWindow {
     return this.#blocks[low] as BlockEntry;
   }
 
-  #placeFor(sequence: number): number {
-    return (this.#firstPlace + (sequence - this.#first)) & (this.#capacity - 1);
+  #toRingIndex(sequence: number): number {
+    return (this.#firstRingIndex + (sequence - this.#firstSequence)) & (this.#capacity - 1);
   }
 
   /** Hash of 32 bits over the first 8 bytes of the id and the seed. */
@@ -266,18 +266,18 @@ export class DuplicateWindow {
   }
 
   /** Finds the ring index of an id; -1 if it is absent. */
-  #placeOf(ids: Uint8Array, offset: number, hash: number): number {
+  #findRingIndex(ids: Uint8Array, offset: number, hash: number): number {
     const slots = this.#slots;
     const mask = this.#mask;
     for (let slot = hash & mask; ; slot = (slot + 1) & mask) {
       const entry = slots[slot] as number;
       if (entry === 0) return -1;
       // The hash bits in the entry rule out most other ids without reading the ring, which would be a cache miss.
-      if (((entry ^ hash) & ~mask) === 0 && this.#isAt((entry & mask) - 1, ids, offset)) return (entry & mask) - 1;
+      if (((entry ^ hash) & ~mask) === 0 && this.#isIdAt((entry & mask) - 1, ids, offset)) return (entry & mask) - 1;
     }
   }
 
-  #isAt(place: number, ids: Uint8Array, offset: number): boolean {
+  #isIdAt(place: number, ids: Uint8Array, offset: number): boolean {
     const ring = this.#ring;
     const at = place * ID_BYTES;
     for (let i = 0; i < ID_BYTES; i++) if (ring[at + i] !== ids[offset + i]) return false;
@@ -285,14 +285,14 @@ export class DuplicateWindow {
   }
 
   /** Adds the id at a place of the ring to the hash table. Returns false if an equal id is in the table. */
-  #index(place: number): boolean {
+  #addToTable(place: number): boolean {
     const slots = this.#slots;
     const mask = this.#mask;
     const ring = this.#ring;
     const hash = this.#hash(ring, place * ID_BYTES);
     let slot = hash & mask;
     for (let entry; (entry = slots[slot] as number) !== 0; slot = (slot + 1) & mask) {
-      if (((entry ^ hash) & ~mask) === 0 && this.#isAt((entry & mask) - 1, ring, place * ID_BYTES)) return false;
+      if (((entry ^ hash) & ~mask) === 0 && this.#isIdAt((entry & mask) - 1, ring, place * ID_BYTES)) return false;
     }
     slots[slot] = (hash & ~mask) | (place + 1);
     return true;
@@ -300,16 +300,16 @@ export class DuplicateWindow {
 
   #removeFrom(start: number): void {
     while (this.#next > start) {
-      this.#unindex(this.#placeFor(this.#next - 1));
+      this.#removeFromTable(this.#toRingIndex(this.#next - 1));
       this.#next--;
     }
   }
 
   #removeBelow(end: number): void {
-    while (this.#first < end) {
-      this.#unindex(this.#firstPlace);
-      this.#first++;
-      this.#firstPlace = (this.#firstPlace + 1) & (this.#capacity - 1);
+    while (this.#firstSequence < end) {
+      this.#removeFromTable(this.#firstRingIndex);
+      this.#firstSequence++;
+      this.#firstRingIndex = (this.#firstRingIndex + 1) & (this.#capacity - 1);
     }
   }
 
@@ -317,7 +317,7 @@ export class DuplicateWindow {
    * Removes the id at a place of the ring from the hash table. Later entries move up, so that no deletion marks are
    * needed.
    */
-  #unindex(place: number): void {
+  #removeFromTable(place: number): void {
     const slots = this.#slots;
     const mask = this.#mask;
     let gap = this.#hash(this.#ring, place * ID_BYTES) & mask;
@@ -336,7 +336,7 @@ export class DuplicateWindow {
 
   /** Copies ids into the ring behind the newest one. The caller has reserved the room. */
   #copyIn(ids: Uint8Array): void {
-    const at = this.#placeFor(this.#next) * ID_BYTES;
+    const at = this.#toRingIndex(this.#next) * ID_BYTES;
     const untilWrap = Math.min(ids.length, this.#ring.length - at);
     this.#ring.set(ids.subarray(0, untilWrap), at);
     this.#ring.set(ids.subarray(untilWrap), 0);
@@ -344,7 +344,7 @@ export class DuplicateWindow {
 
   /** Copies the ids from sequence number `start` to the newest one into `out`. */
   #copyOut(start: number, out: Uint8Array): void {
-    const at = this.#placeFor(start) * ID_BYTES;
+    const at = this.#toRingIndex(start) * ID_BYTES;
     const length = (this.#next - start) * ID_BYTES;
     const untilWrap = Math.min(length, this.#ring.length - at);
     out.set(this.#ring.subarray(at, at + untilWrap), 0);
@@ -361,11 +361,11 @@ export class DuplicateWindow {
   /** Moves all ids to a ring and a hash table of another size. Takes about 30 ns per id. */
   #resize(capacity: number): void {
     const ring = new Uint8Array(capacity * ID_BYTES);
-    this.#copyOut(this.#first, ring);
+    this.#copyOut(this.#firstSequence, ring);
     this.#ring = ring;
-    this.#firstPlace = 0;
+    this.#firstRingIndex = 0;
     this.#mask = 2 * capacity - 1;
     this.#slots = new Uint32Array(2 * capacity);
-    for (let place = 0; place < this.size; place++) this.#index(place);
+    for (let place = 0; place < this.size; place++) this.#addToTable(place);
   }
 }

@@ -1,25 +1,25 @@
 /**
  * Migrates the state as soon as the last block of the old version is executed. All nodes thus work at the same time, whoever
- * leads, and the first block of the new version only repeats the writes (preparation.ts).
+ * leads, and the first block of the new version only repeats the writes (migrationCache.ts).
  */
 import type { BlockNode } from "../forkDatabase.ts";
-import { versionsOf } from "../producers/producerSets.ts";
+import { getSetVersions } from "../producers/producerSets.ts";
 import type { Versions } from "../versions.ts";
-import { BlockExecution, type ExecutionSetting } from "./execution.ts";
+import { BlockExecution, type ExecutionEnvironment } from "./execution.ts";
 
 /** Whether the children of a block have another version of the application. @param first versions of the genesis */
 export function endsVersion({ sets, setsAfter }: BlockNode, first: Versions): boolean {
-  return sets !== setsAfter && versionsOf(sets, first).application !== versionsOf(setsAfter, first).application;
+  return sets !== setsAfter && getSetVersions(sets, first).application !== getSetVersions(setsAfter, first).application;
 }
 
 export class EarlyMigration {
-  readonly #setting: ExecutionSetting;
+  readonly #setting: ExecutionEnvironment;
   /** A provisional block in which the migration runs. It is always aborted. */
   #execution: BlockExecution | undefined;
   /** Id of the last block above which a migration was begun. */
   #parent: string | undefined;
 
-  constructor(setting: ExecutionSetting) {
+  constructor(setting: ExecutionEnvironment) {
     // A failed migration is reported when the real block repeats it.
     this.#setting = { ...setting, unprepared: undefined };
   }
@@ -35,12 +35,12 @@ export class EarlyMigration {
   }
 
   /** Advances the migration on top of the executed tip. */
-  proceed({ id, height, view, block, sets, setsAfter }: BlockNode): void {
+  advance({ id, height, view, block, sets, setsAfter }: BlockNode): void {
     const parentTime = block.header.time;
     const place = { height: height + 1, time: parentTime + 1, parentTime, view, parent: id };
     this.#parent = id;
     this.#execution ??= new BlockExecution(this.#setting, { ...place, sets: setsAfter, setsBefore: sets });
-    if (this.#execution.prepareSome()) this.stop();
+    if (this.#execution.runMigrationBatch()) this.stop();
   }
 
   /** Undoes the writes, and leaves the work to the next block with the same parent. */

@@ -13,7 +13,7 @@ import { SCHEDULE_LIMITS } from "./calls/limits.ts";
 import {
   addToCounter,
   CHAIN_PARTY,
-  encodeText,
+  encodeKeyPart,
   findFirstSuffix,
   parseRecord,
   readCounter,
@@ -23,12 +23,12 @@ import {
 import type { TransactionFailure } from "./failure.ts";
 import type { WaitingCall } from "./schedule.ts";
 
-const CALLS = `${SCHEDULE_PREFIX}fc`;
+const CALLS_PREFIX = `${SCHEDULE_PREFIX}fc`;
 const CALLS_END = `${SCHEDULE_PREFIX}fd`;
-const BY_KEY = `${SCHEDULE_PREFIX}fk`;
-const BY_AGE = `${SCHEDULE_PREFIX}fo`;
-const BY_OWNER = `${SCHEDULE_PREFIX}fp`;
-const COUNT = `${SCHEDULE_PREFIX}fn`;
+const KEY_INDEX_PREFIX = `${SCHEDULE_PREFIX}fk`;
+const AGE_INDEX_PREFIX = `${SCHEDULE_PREFIX}fo`;
+const OWNER_INDEX_PREFIX = `${SCHEDULE_PREFIX}fp`;
+const COUNT_KEY = `${SCHEDULE_PREFIX}fn`;
 
 /** The transaction in which a call ran. The height is the one that the application sees. */
 interface CallRun {
@@ -45,7 +45,7 @@ export interface FailedCall extends CallRun, Omit<WaitingCall, "nonce" | "credit
 }
 
 export function countFailedCalls(state: StateView): number {
-  return readCounter(state, COUNT);
+  return readCounter(state, COUNT_KEY);
 }
 
 /** The newest failed calls, or the newest before a transaction, newest first. */
@@ -55,12 +55,12 @@ export function listFailedCalls(
   before?: Pick<CallRun, "height" | "index">,
 ): FailedCall[] {
   if (countFailedCalls(state) === 0) return [];
-  const end = before === undefined ? CALLS_END : CALLS + encodePlace(before);
-  return state.range(CALLS, end, limit, true).flatMap(({ value }) => parseFailedCall(value) ?? []);
+  const end = before === undefined ? CALLS_END : CALLS_PREFIX + encodePosition(before);
+  return state.range(CALLS_PREFIX, end, limit, true).flatMap(({ value }) => parseFailedCall(value) ?? []);
 }
 
 export function findFailedCall(state: StateView, key: string): FailedCall | undefined {
-  return readFailedCall(state, parseRecord(state.get(BY_KEY + encodeText(key))));
+  return readFailedCall(state, parseRecord(state.get(KEY_INDEX_PREFIX + encodeKeyPart(key))));
 }
 
 export function recordFailedCall(
@@ -73,36 +73,42 @@ export function recordFailedCall(
   const end = failure.code === "TRANSACTION_FAILED" ? failure.message.indexOf(": ") : -1;
   const code = end > 0 ? failure.message.slice(0, end) : failure.code;
   const message = end > 0 ? failure.message.slice(end + 2) : failure.message;
-  const [place, owner] = [encodePlace(run), encodeOwner(call)];
-  dismissFailedCall(state, key);
-  if (readCounter(state, COUNT + owner) >= SCHEDULE_LIMITS.partyFailures) dismissOldest(state, BY_OWNER + owner);
-  else if (countFailedCalls(state) >= SCHEDULE_LIMITS.failures) dismissOldest(state, BY_AGE);
+  const [place, owner] = [encodePosition(run), encodeOwner(call)];
+  removeFailedCall(state, key);
+  if (readCounter(state, COUNT_KEY + owner) >= SCHEDULE_LIMITS.partyFailures)
+    evictOldest(state, OWNER_INDEX_PREFIX + owner);
+  else if (countFailedCalls(state) >= SCHEDULE_LIMITS.failures) evictOldest(state, AGE_INDEX_PREFIX);
   const kept = { key, payload, kind, steps, places, party, account, plannedAt, hasRepeated };
-  writeRecord(state, CALLS + place, { ...kept, code, message, ...run });
-  writeRecord(state, BY_KEY + encodeText(key), place);
-  writeRecord(state, BY_OWNER + owner + place, 0);
-  if (party !== CHAIN_PARTY) writeRecord(state, BY_AGE + place, 0);
-  for (const counter of [COUNT, COUNT + owner]) addToCounter(state, counter, 1);
+  writeRecord(state, CALLS_PREFIX + place, { ...kept, code, message, ...run });
+  writeRecord(state, KEY_INDEX_PREFIX + encodeKeyPart(key), place);
+  writeRecord(state, OWNER_INDEX_PREFIX + owner + place, 0);
+  if (party !== CHAIN_PARTY) writeRecord(state, AGE_INDEX_PREFIX + place, 0);
+  for (const counter of [COUNT_KEY, COUNT_KEY + owner]) addToCounter(state, counter, 1);
 }
 
 /** Removes the failed call with this key, and returns it. */
-export function dismissFailedCall(state: StateAccess, key: string): FailedCall | undefined {
+export function removeFailedCall(state: StateAccess, key: string): FailedCall | undefined {
   const failed = findFailedCall(state, key);
   if (failed === undefined) return undefined;
-  const [place, owner] = [encodePlace(failed), encodeOwner(failed)];
-  for (const entry of [CALLS + place, BY_AGE + place, BY_KEY + encodeText(key), BY_OWNER + owner + place])
+  const [place, owner] = [encodePosition(failed), encodeOwner(failed)];
+  for (const entry of [
+    CALLS_PREFIX + place,
+    AGE_INDEX_PREFIX + place,
+    KEY_INDEX_PREFIX + encodeKeyPart(key),
+    OWNER_INDEX_PREFIX + owner + place,
+  ])
     state.delete(entry);
-  for (const counter of [COUNT, COUNT + owner]) addToCounter(state, counter, -1);
+  for (const counter of [COUNT_KEY, COUNT_KEY + owner]) addToCounter(state, counter, -1);
   return failed;
 }
 
-function dismissOldest(state: StateAccess, prefix: string): void {
+function evictOldest(state: StateAccess, prefix: string): void {
   const oldest = readFailedCall(state, findFirstSuffix(state, prefix));
-  if (oldest !== undefined) dismissFailedCall(state, oldest.key);
+  if (oldest !== undefined) removeFailedCall(state, oldest.key);
 }
 
 function readFailedCall(state: StateView, place: unknown): FailedCall | undefined {
-  return typeof place === "string" ? parseFailedCall(state.get(CALLS + place)) : undefined;
+  return typeof place === "string" ? parseFailedCall(state.get(CALLS_PREFIX + place)) : undefined;
 }
 
 /** Parses and validates a failed call, because an application with raw keys can write anything under its key. */
@@ -113,11 +119,11 @@ function parseFailedCall(value: Uint8Array | undefined): FailedCall | undefined 
   return hasTexts && [steps, height, index, time].every(Number.isFinite) ? call : undefined;
 }
 
-function encodePlace({ height, index }: Pick<CallRun, "height" | "index">): string {
+function encodePosition({ height, index }: Pick<CallRun, "height" | "index">): string {
   return String(height).padStart(15, "0") + String(index).padStart(5, "0");
 }
 
 /** Encodes a failed call's owner as a prefix-free part of a key. */
 function encodeOwner({ party, kind }: Pick<WaitingCall, "party" | "kind">): string {
-  return encodeText(JSON.stringify([party, kind === "background"]));
+  return encodeKeyPart(JSON.stringify([party, kind === "background"]));
 }

@@ -22,4 +22,4 @@ export const LOAD_STEPS_MAX = 5 * CALL_STEPS_MAX;
  * Steps that an ordinary application takes in a millisecond. No result depends on it. A step took 12.3 ns in `pay` of
  * examples/trade and 13.2 ns in the benchmarks' order: the thread's CPU time on an AMD EPYC, median of 15 warm batches of 100.
  */
-export const STEPS_A_MS = 80_000;
+export const STEPS_PER_MS = 80_000;

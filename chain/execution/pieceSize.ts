@@ -13,7 +13,7 @@ import { CALL_STEPS_MAX } from "./isolation.ts";
 import { CHAIN_PARTY, type WaitingCall } from "./schedule.ts";
 
 /** Resource use after which a background call processes no further entry. Results depend on these values. */
-const PIECE = { operations: 800, bytes: 256 * 1024, steps: 4_000_000 } as const;
+const PIECE_LIMITS = { operations: 800, bytes: 256 * 1024, steps: 4_000_000 } as const;
 
 export class PieceSize implements PieceControl {
   readonly #access: BudgetedState;
@@ -27,8 +27,8 @@ export class PieceSize implements PieceControl {
 
   admit(steps = 0): boolean {
     const entries = this.#entries;
-    const isHeavy = steps > PIECE.steps && (entries & (entries - 1)) === 0;
-    if (entries > 0 && (entries >= this.#entriesMax || isHeavy || this.#access.hasUsed(PIECE))) return false;
+    const isHeavy = steps > PIECE_LIMITS.steps && (entries & (entries - 1)) === 0;
+    if (entries > 0 && (entries >= this.#entriesMax || isHeavy || this.#access.hasUsed(PIECE_LIMITS))) return false;
     this.#entries++;
     return true;
   }

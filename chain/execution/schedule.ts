@@ -8,15 +8,15 @@
  *     PREFIX 2 NONCE        a flexible or background call
  *     PREFIX k KEY          queue and nonce of the call with this key
  *
- * calls/lanes.ts, calls/scheduleRoom.ts and failedCalls.ts have further keys.
+ * calls/lanes.ts, calls/scheduleCapacity.ts and failedCalls.ts have further keys.
  */
 import { fromBinaryString, toBinaryString, utf8 } from "../../base/bytes.ts";
-import { SCHEDULED_EXPIRY, timeInNonce } from "../block/scheduledCall.ts";
+import { SCHEDULED_EXPIRY, readNonceTime } from "../block/scheduledCall.ts";
 import { encodeTransaction } from "../block/transaction.ts";
 import { NONCE_BYTES } from "../constants.ts";
 import { SCHEDULE_RULES } from "../versions.ts";
 import type { Application, CallTerms, RunningCall, StateAccess, StateView } from "./application.ts";
-import { keyOfName, parseRecord, SCHEDULE_PREFIX, writeRecord } from "./calls/records.ts";
+import { toCallIndexKey, parseRecord, SCHEDULE_PREFIX, writeRecord } from "./calls/records.ts";
 
 export { CHAIN_PARTY, SCHEDULE_PREFIX } from "./calls/records.ts";
 
@@ -57,8 +57,8 @@ export interface WaitingCall {
   readonly hasRepeated?: boolean | undefined;
 }
 
-export function describeRunningCall({ key, steps, nonce, plannedAt, hasRepeated = false }: WaitingCall): RunningCall {
-  return { key, steps, plannedAt: plannedAt ?? timeInNonce(nonce), hasRepeated };
+export function toRunningCall({ key, steps, nonce, plannedAt, hasRepeated = false }: WaitingCall): RunningCall {
+  return { key, steps, plannedAt: plannedAt ?? readNonceTime(nonce), hasRepeated };
 }
 
 export function hasSchedule({ usesAllKeys }: Pick<Application, "usesAllKeys">, rules: number): boolean {
@@ -69,7 +69,7 @@ export function isCallKind(kind: unknown): boolean {
   return kind === "deadline" || kind === "flexible" || kind === "background";
 }
 
-export function queueOf({ kind, credit = 0 }: Pick<WaitingCall, "kind" | "credit">): Queue {
+export function getCallQueue({ kind, credit = 0 }: Pick<WaitingCall, "kind" | "credit">): Queue {
   if (kind === undefined) return credit > 0 ? 0 : 1;
   return kind === "deadline" ? 0 : 2;
 }
@@ -79,10 +79,10 @@ export function queueOf({ kind, credit = 0 }: Pick<WaitingCall, "kind" | "credit
  * [Q7].
  */
 export function hasPriority(call: WaitingCall): boolean {
-  return call.kind === "flexible" ? call.booked > 0 : queueOf(call) === 0;
+  return call.kind === "flexible" ? call.booked > 0 : getCallQueue(call) === 0;
 }
 
-export function transactionOf({ payload, nonce }: WaitingCall): Uint8Array {
+export function encodeCallTransaction({ payload, nonce }: WaitingCall): Uint8Array {
   return encodeTransaction({ payload: utf8(payload), nonce, expiresAt: SCHEDULED_EXPIRY });
 }
 
@@ -93,28 +93,28 @@ export function countCalls(state: StateView): [number, number, number] {
 }
 
 /** The first calls of each queue. A state without calls costs one read, and no range. */
-export function waitingCalls(state: StateView, limit: number): WaitingCall[] {
+export function listFirstWaitingCalls(state: StateView, limit: number): WaitingCall[] {
   const counts = countCalls(state);
   return QUEUES.flatMap((queue) => (counts[queue] > 0 ? listQueue(state, queue, limit) : []));
 }
 
 export function listQueue(state: StateView, queue: Queue, limit: number): WaitingCall[] {
   const rows = state.range(`${SCHEDULE_PREFIX}${queue}`, `${SCHEDULE_PREFIX}${queue + 1}`, limit);
-  return rows.flatMap(({ key, value }) => callAt(key, value) ?? []);
+  return rows.flatMap(({ key, value }) => parseQueueEntry(key, value) ?? []);
 }
 
-export function callWithKey(state: StateView, key: string): WaitingCall | undefined {
-  const place = parseRecord(state.get(keyOfName(key)));
+export function findCallByKey(state: StateView, key: string): WaitingCall | undefined {
+  const place = parseRecord(state.get(toCallIndexKey(key)));
   return typeof place === "string" ? readCall(state, place) : undefined;
 }
 
 /** @param place queue and nonce */
 export function readCall(state: StateView, place: string): WaitingCall | undefined {
-  return callAt(SCHEDULE_PREFIX + place, state.get(SCHEDULE_PREFIX + place));
+  return parseQueueEntry(SCHEDULE_PREFIX + place, state.get(SCHEDULE_PREFIX + place));
 }
 
 /** Reads an entry of a queue. Under earlier rules, an application with its own keys could write anything there. */
-export function callAt(place: string, value: Uint8Array | undefined): WaitingCall | undefined {
+export function parseQueueEntry(place: string, value: Uint8Array | undefined): WaitingCall | undefined {
   const record = Object(parseRecord(value)) as Partial<WaitingCall>;
   const { key, payload, kind, credit, steps, booked, party, places, account, plannedAt, hasRepeated } = record;
   if (typeof key !== "string" || typeof payload !== "string" || typeof party !== "string") return undefined;
@@ -130,22 +130,22 @@ export function callAt(place: string, value: Uint8Array | undefined): WaitingCal
 /** Adds a call with an unused key to its queue. `enqueueCall` also adds it to its lane. */
 export function addCall(state: StateAccess, call: WaitingCall): void {
   const { key, payload, kind, credit, steps, booked, party, places, account, plannedAt, hasRepeated } = call;
-  const queue = queueOf(call);
+  const queue = getCallQueue(call);
   const place = `${queue}${toBinaryString(call.nonce)}`;
   const record = { key, payload, kind, credit, steps, booked, party, places, account, plannedAt, hasRepeated };
   writeRecord(state, SCHEDULE_PREFIX + place, record);
-  writeRecord(state, keyOfName(key), place);
-  count(state, queue, 1);
+  writeRecord(state, toCallIndexKey(key), place);
+  updateQueueCount(state, queue, 1);
 }
 
 export function removeCall(state: StateAccess, call: WaitingCall): void {
-  const queue = queueOf(call);
+  const queue = getCallQueue(call);
   state.delete(`${SCHEDULE_PREFIX}${queue}${toBinaryString(call.nonce)}`);
-  state.delete(keyOfName(call.key));
-  count(state, queue, -1);
+  state.delete(toCallIndexKey(call.key));
+  updateQueueCount(state, queue, -1);
 }
 
-function count(state: StateAccess, queue: Queue, more: number): void {
+function updateQueueCount(state: StateAccess, queue: Queue, more: number): void {
   const counts = countCalls(state);
   counts[queue] += more;
   if (counts[0] + counts[1] + counts[2] === 0) state.delete(COUNTS_KEY);

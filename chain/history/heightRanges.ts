@@ -22,14 +22,14 @@ export function listGaps(firstHeight: number, archived: readonly HeightRange[]):
   return gaps;
 }
 
-export interface KeptBlocks {
+export interface RetainedBlocks {
   firstHeight(): number;
   archived(): readonly HeightRange[];
   isBackfilling?(): boolean;
 }
 
 /** Finds the missing range around a height. Block 0 counts with block 1. */
-export function findGap(kept: KeptBlocks, height: number): HeightRange | undefined {
+export function findGap(kept: RetainedBlocks, height: number): HeightRange | undefined {
   return findRange(listGaps(kept.firstHeight(), kept.archived()), Math.max(1, height));
 }
 

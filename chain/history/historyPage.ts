@@ -8,7 +8,14 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { type Block, BLOCK_MAX_BYTES, decodeBlock, encodeBlockParts } from "../block/block.ts";
 import { decodeList } from "../block/byteList.ts";
 import { ATTACHMENTS_MAX_BYTES, HARD_LIMITS } from "../constants.ts";
-import { type Frontier, frontierMessage, frontierOf, frontierRoot, leafHashesOf, rootOfLeafHashes } from "./merkle.ts";
+import {
+  type Frontier,
+  frontierMessage,
+  toFrontier,
+  computeFrontierRoot,
+  hashLeaves,
+  computeMerkleRoot,
+} from "./merkle.ts";
 
 /** Target size of a history page, bytes. */
 export const PAGE_BYTES = 1024 * 1024;
@@ -33,14 +40,14 @@ export const historyPageMessage = message("HistoryPage", {
 });
 export type HistoryPage = Decoded<typeof historyPageMessage>;
 
-export interface OpenedEntry extends Omit<PageEntry, "block"> {
+export interface VerifiedPageEntry extends Omit<PageEntry, "block"> {
   readonly block: Block;
 }
 
 /** A decoded history page whose hashes are consistent. It has at least one entry. */
-export interface OpenedPage {
+export interface VerifiedHistoryPage {
   readonly frontier: Frontier;
-  readonly entries: readonly OpenedEntry[];
+  readonly entries: readonly VerifiedPageEntry[];
 }
 
 export function makePageEntry(
@@ -60,14 +67,16 @@ export function countEntryBytes({ block, receipts, certificate }: PageEntry): nu
  * and the frontier. The caller compares an id with one that it trusts, and checks the producers' signatures, which no id
  * covers. @returns the first fault, in words
  */
-export function openPage(page: HistoryPage): Result<OpenedPage, string> {
-  const steps = openPageInSteps(page);
+export function verifyHistoryPage(page: HistoryPage): Result<VerifiedHistoryPage, string> {
+  const steps = verifyHistoryPageInSteps(page);
   for (let step = steps.next(); ; step = steps.next()) if (step.done === true) return step.value;
 }
 
-/** Does what {@link openPage} does, and yields each block on the way. */
-export function* openPageInSteps(page: HistoryPage): Generator<Block, Result<OpenedPage, string>, undefined> {
-  const entries: OpenedEntry[] = [];
+/** Does what {@link verifyHistoryPage} does, and yields each block on the way. */
+export function* verifyHistoryPageInSteps(
+  page: HistoryPage,
+): Generator<Block, Result<VerifiedHistoryPage, string>, undefined> {
+  const entries: VerifiedPageEntry[] = [];
   for (const entry of page.entries) {
     const height = page.frontier.size + entries.length;
     const decoded = decodeBlock(entry.block);
@@ -84,8 +93,8 @@ export function* openPageInSteps(page: HistoryPage): Generator<Block, Result<Ope
   }
   const first = entries[0]?.block.header;
   if (first === undefined || first.height === 0) return err("a page has no blocks, or begins with block 0");
-  const frontier = frontierOf(page.frontier);
-  if (!frontier.ok || toHex(frontierRoot(frontier.value)) !== first.historyRoot)
+  const frontier = toFrontier(page.frontier);
+  if (!frontier.ok || toHex(computeFrontierRoot(frontier.value)) !== first.historyRoot)
     return err(`the history before block ${first.height} does not match its header`);
   return ok({ frontier: frontier.value, entries });
 }
@@ -93,5 +102,5 @@ export function* openPageInSteps(page: HistoryPage): Generator<Block, Result<Ope
 /** Computes the Merkle root of a block's encoded receipts; undefined if they do not decode. */
 export function hashReceipts(receipts: Uint8Array): string | undefined {
   const list = decodeList(receipts, { maxCount: HARD_LIMITS.blockTransactions, maxElementBytes: receipts.length });
-  return list.ok ? toHex(rootOfLeafHashes(leafHashesOf(list.value.buffer, list.value.offsets))) : undefined;
+  return list.ok ? toHex(computeMerkleRoot(hashLeaves(list.value.buffer, list.value.offsets))) : undefined;
 }

@@ -9,7 +9,7 @@
 import { equalBytes } from "../../base/bytes.ts";
 import { type DecodeError, type Decoded, fixedBytes, message, repeated, uint } from "../../base/codec.ts";
 import { HASH_BYTES, sha256, sha256Into } from "../../base/hash.ts";
-import { Scratch } from "../../base/memory.ts";
+import { ScratchBuffer } from "../../base/memory.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 
 const LEAF_PREFIX = 0x00;
@@ -26,17 +26,17 @@ nodeInput[0] = NODE_PREFIX;
 const LEAF_INPUT_BYTES = 64 * 1024;
 const leafInput = new Uint8Array(1 + LEAF_INPUT_BYTES);
 leafInput[0] = LEAF_PREFIX;
-const levels = new Scratch();
+const levelScratch = new ScratchBuffer();
 
 /** Hash of a leaf: SHA-256(0x00 || bytes). The id of a transaction is this hash. */
-export function leafHash(bytes: Uint8Array): Uint8Array {
-  const input = leafInputOf(bytes.length);
+export function hashLeaf(bytes: Uint8Array): Uint8Array {
+  const input = getLeafBuffer(bytes.length);
   input.set(bytes, 1);
   return sha256(input);
 }
 
 /** Hash of an inner node: SHA-256(0x01 || left || right). */
-export function nodeHash(left: Uint8Array, right: Uint8Array): Uint8Array {
+export function hashNode(left: Uint8Array, right: Uint8Array): Uint8Array {
   nodeInput.set(left, 1);
   nodeInput.set(right, 1 + HASH_BYTES);
   return sha256(nodeInput);
@@ -48,23 +48,23 @@ export function nodeHash(left: Uint8Array, right: Uint8Array): Uint8Array {
  * @param ranges start and end (exclusive) of each leaf, 2n numbers
  * @throws RangeError for a range outside the buffer
  */
-export function leafHashesOf(buffer: Uint8Array, ranges: Uint32Array): Uint8Array {
+export function hashLeaves(buffer: Uint8Array, ranges: Uint32Array): Uint8Array {
   const count = ranges.length >>> 1;
   const hashes = new Uint8Array(count * HASH_BYTES);
-  let input = leafInputOf(0);
+  let input = getLeafBuffer(0);
   for (let i = 0; i < count; i++) {
     const start = ranges[2 * i] as number;
     const end = ranges[2 * i + 1] as number;
     if (start > end || end > buffer.length) throw new RangeError(`leaf ${i}: ${start} to ${end} of ${buffer.length}`);
     // Transactions of one block often have the same length, so the view is reused until the length changes.
-    if (input.length !== 1 + end - start) input = leafInputOf(end - start);
+    if (input.length !== 1 + end - start) input = getLeafBuffer(end - start);
     input.set(buffer.subarray(start, end), 1);
     sha256Into(input, hashes, i * HASH_BYTES);
   }
   return hashes;
 }
 
-function leafInputOf(leafBytes: number): Uint8Array {
+function getLeafBuffer(leafBytes: number): Uint8Array {
   if (leafBytes <= LEAF_INPUT_BYTES) return leafInput.subarray(0, 1 + leafBytes);
   const input = new Uint8Array(1 + leafBytes);
   input[0] = LEAF_PREFIX;
@@ -72,32 +72,32 @@ function leafInputOf(leafBytes: number): Uint8Array {
 }
 
 /** Merkle root of n leaf hashes (n x 32 bytes): MTH(D[n]), section 2.1.1. `hashes` is not changed. */
-export function rootOfLeafHashes(hashes: Uint8Array): Uint8Array {
-  const count = leafCount(hashes);
-  return count === 0 ? Uint8Array.from(EMPTY_ROOT) : rootOfRange(hashes, 0, count);
+export function computeMerkleRoot(hashes: Uint8Array): Uint8Array {
+  const count = countLeaves(hashes);
+  return count === 0 ? Uint8Array.from(EMPTY_ROOT) : computeRangeRoot(hashes, 0, count);
 }
 
 /** Merkle root of the leaves `start` to `end` (exclusive), at least one. */
-function rootOfRange(hashes: Uint8Array, start: number, end: number): Uint8Array {
-  const level = levels.take((end - start) * HASH_BYTES);
+function computeRangeRoot(hashes: Uint8Array, start: number, end: number): Uint8Array {
+  const level = levelScratch.borrow((end - start) * HASH_BYTES);
   level.set(hashes.subarray(start * HASH_BYTES, end * HASH_BYTES));
   for (let nodes = end - start; nodes > 1; nodes = foldLevel(level, nodes));
-  return copyOf(level, 0, 1);
+  return copyHashes(level, 0, 1);
 }
 
 /**
- * Merkle root of `count` equal leaves, at least one. Gives the same as {@link rootOfLeafHashes} with at most two hashes
+ * Merkle root of `count` equal leaves, at least one. Gives the same as {@link computeMerkleRoot} with at most two hashes
  * per level.
  */
-export function rootOfEqualLeaves(leafHash: Uint8Array, count: number): Uint8Array {
+export function computeUniformRoot(leafHash: Uint8Array, count: number): Uint8Array {
   if (!isCount(count) || count === 0) throw new RangeError(`${count} leaves`);
   /** Hash of all nodes of a level except the last one. */
   let each = leafHash;
   let last = leafHash;
   for (let nodes = count; nodes > 1; nodes = Math.ceil(nodes / 2)) {
-    const pair = nodes > 2 ? nodeHash(each, each) : each;
+    const pair = nodes > 2 ? hashNode(each, each) : each;
     // An odd last node moves up unhashed.
-    if (nodes % 2 === 0) last = last === each && nodes > 2 ? pair : nodeHash(each, last);
+    if (nodes % 2 === 0) last = last === each && nodes > 2 ? pair : hashNode(each, last);
     each = pair;
   }
   return last;
@@ -121,14 +121,14 @@ function foldLevel(level: Uint8Array, nodes: number): number {
  *
  * @throws RangeError if the leaf does not exist
  */
-export function inclusionProof(hashes: Uint8Array, index: number): Uint8Array[] {
-  let nodes = leafCount(hashes);
+export function buildInclusionProof(hashes: Uint8Array, index: number): Uint8Array[] {
+  let nodes = countLeaves(hashes);
   if (!isCount(index) || index >= nodes) throw new RangeError(`leaf ${index} of ${nodes}`);
-  const level = copyOf(hashes, 0, nodes);
+  const level = copyHashes(hashes, 0, nodes);
   const proof: Uint8Array[] = [];
   for (let at = index; nodes > 1; at >>>= 1) {
     const sibling = at ^ 1;
-    if (sibling < nodes) proof.push(copyOf(level, sibling, sibling + 1));
+    if (sibling < nodes) proof.push(copyHashes(level, sibling, sibling + 1));
     nodes = foldLevel(level, nodes);
   }
   return proof;
@@ -147,11 +147,11 @@ export function verifyInclusion(
 ): boolean {
   if (!isCount(index) || !isCount(treeSize) || index >= treeSize) return false;
   if (!isHash(leafHash) || !proof.every(isHash)) return false;
-  const path = new Path(index, treeSize - 1);
+  const path = new ProofCursor(index, treeSize - 1);
   let hash = leafHash;
   for (const sibling of proof) {
     if (path.last === 0) return false;
-    hash = path.siblingIsLeft() ? nodeHash(sibling, hash) : nodeHash(hash, sibling);
+    hash = path.isSiblingLeft() ? hashNode(sibling, hash) : hashNode(hash, sibling);
     path.ascend();
   }
   return path.last === 0 && equalBytes(hash, root);
@@ -164,8 +164,8 @@ export function verifyInclusion(
  *
  * @throws RangeError if `firstSize` is greater than the tree
  */
-export function consistencyProof(hashes: Uint8Array, firstSize: number): Uint8Array[] {
-  const count = leafCount(hashes);
+export function buildConsistencyProof(hashes: Uint8Array, firstSize: number): Uint8Array[] {
+  const count = countLeaves(hashes);
   if (!isCount(firstSize) || firstSize > count) throw new RangeError(`first ${firstSize} leaves of ${count}`);
   if (firstSize === 0 || firstSize === count) return [];
   const proof: Uint8Array[] = [];
@@ -174,18 +174,18 @@ export function consistencyProof(hashes: Uint8Array, firstSize: number): Uint8Ar
   let first = firstSize; // leaves of the first tree in start..end
   let known = true; // the first tree is start..end itself and its root is known to the verifier
   while (first < end - start) {
-    const split = start + largestPowerBelow(end - start);
+    const split = start + findPowerOfTwoBelow(end - start);
     if (first <= split - start) {
-      proof.push(rootOfRange(hashes, split, end));
+      proof.push(computeRangeRoot(hashes, split, end));
       end = split;
     } else {
-      proof.push(rootOfRange(hashes, start, split));
+      proof.push(computeRangeRoot(hashes, start, split));
       first -= split - start;
       start = split;
       known = false;
     }
   }
-  if (!known) proof.push(rootOfRange(hashes, start, end));
+  if (!known) proof.push(computeRangeRoot(hashes, start, end));
   return proof.reverse();
 }
 
@@ -206,7 +206,7 @@ export function verifyConsistency(
   if (firstSize === secondSize) return proof.length === 0 && equalBytes(firstRoot, secondRoot);
   if (firstSize === 0) return proof.length === 0;
 
-  const path = new Path(firstSize - 1, secondSize - 1);
+  const path = new ProofCursor(firstSize - 1, secondSize - 1);
   path.ascendWhileRight();
   // If the first tree is one complete subtree, the proof leaves out its root, with which the path starts.
   const nodes = path.at === 0 ? [firstRoot, ...proof] : proof;
@@ -216,11 +216,11 @@ export function verifyConsistency(
   let second = start;
   for (const node of rest) {
     if (path.last === 0) return false;
-    if (path.siblingIsLeft()) {
-      first = nodeHash(node, first);
-      second = nodeHash(node, second);
+    if (path.isSiblingLeft()) {
+      first = hashNode(node, first);
+      second = hashNode(node, second);
     } else {
-      second = nodeHash(second, node);
+      second = hashNode(second, node);
     }
     path.ascend();
   }
@@ -231,7 +231,7 @@ export function verifyConsistency(
  * Position of a node on its level, and last position of the level: `fn` and `sn` in the RFC's algorithms. They may be
  * up to 2^53 - 1, so they are halved without 32-bit operators.
  */
-class Path {
+class ProofCursor {
   at: number;
   last: number;
 
@@ -244,21 +244,21 @@ class Path {
    * Whether the next sibling is on the left: the node is a right child, or an odd last node that moves up until it is
    * one.
    */
-  siblingIsLeft(): boolean {
+  isSiblingLeft(): boolean {
     return this.at % 2 === 1 || this.at === this.last;
   }
 
   /** Moves to the parent. An odd last node first moves up to the level where it is a right child. */
   ascend(): void {
-    if (this.siblingIsLeft()) while (this.at % 2 === 0 && this.at !== 0) this.halve();
-    this.halve();
+    if (this.isSiblingLeft()) while (this.at % 2 === 0 && this.at !== 0) this.ascendOneLevel();
+    this.ascendOneLevel();
   }
 
   ascendWhileRight(): void {
-    while (this.at % 2 === 1) this.halve();
+    while (this.at % 2 === 1) this.ascendOneLevel();
   }
 
-  private halve(): void {
+  private ascendOneLevel(): void {
     this.at = Math.floor(this.at / 2);
     this.last = Math.floor(this.last / 2);
   }
@@ -278,23 +278,23 @@ export interface Frontier {
 export const EMPTY_FRONTIER: Frontier = { size: 0, peaks: [] };
 
 /** Adds a leaf. The new frontier shares peaks with the old one, and computes one hash on average. */
-export function append(frontier: Frontier, leaf: Uint8Array): Frontier {
+export function appendLeaf(frontier: Frontier, leaf: Uint8Array): Frontier {
   let kept = frontier.peaks.length;
   let peak = leaf;
   for (let rest = frontier.size; rest % 2 === 1; rest = (rest - 1) / 2) {
-    peak = nodeHash(frontier.peaks[--kept] as Uint8Array, peak);
+    peak = hashNode(frontier.peaks[--kept] as Uint8Array, peak);
   }
   const peaks = frontier.peaks.slice(0, kept);
   peaks.push(peak);
   return { size: frontier.size + 1, peaks };
 }
 
-/** Merkle root of the tree, as {@link rootOfLeafHashes} gives for all its leaves. */
-export function frontierRoot(frontier: Frontier): Uint8Array {
+/** Merkle root of the tree, as {@link computeMerkleRoot} gives for all its leaves. */
+export function computeFrontierRoot(frontier: Frontier): Uint8Array {
   const { peaks } = frontier;
   let root = peaks.at(-1);
   if (root === undefined) return Uint8Array.from(EMPTY_ROOT);
-  for (let i = peaks.length - 2; i >= 0; i--) root = nodeHash(peaks[i] as Uint8Array, root);
+  for (let i = peaks.length - 2; i >= 0; i--) root = hashNode(peaks[i] as Uint8Array, root);
   return root;
 }
 
@@ -313,13 +313,13 @@ export function encodeFrontier(frontier: Frontier): Uint8Array {
 /** Decodes a frontier. Refuses a wrong number of peaks. */
 export function decodeFrontier(bytes: Uint8Array): Result<Frontier, DecodeError> {
   const decoded = frontierMessage.decode(bytes);
-  return decoded.ok ? frontierOf(decoded.value) : decoded;
+  return decoded.ok ? toFrontier(decoded.value) : decoded;
 }
 
 /**
  * Converts a frontier that was part of another message. Copies the peaks, so that the message's memory can be freed.
  */
-export function frontierOf(decoded: Decoded<typeof frontierMessage>): Result<Frontier, DecodeError> {
+export function toFrontier(decoded: Decoded<typeof frontierMessage>): Result<Frontier, DecodeError> {
   const { size, peaks } = decoded;
   if (peaks.length !== countOnes(size)) {
     return err({ code: "UNDECODABLE", message: "Frontier", detail: `${peaks.length} peaks for size ${size}` });
@@ -327,13 +327,13 @@ export function frontierOf(decoded: Decoded<typeof frontierMessage>): Result<Fro
   return ok({ size, peaks: peaks.map((peak) => Uint8Array.from(peak)) });
 }
 
-function leafCount(hashes: Uint8Array): number {
+function countLeaves(hashes: Uint8Array): number {
   if (hashes.length % HASH_BYTES !== 0) throw new RangeError(`${hashes.length} bytes are not a list of hashes`);
   return hashes.length / HASH_BYTES;
 }
 
 /** Copies the hashes `start` to `end`. `slice` would not do: a Buffer's slice is a view. */
-function copyOf(hashes: Uint8Array, start: number, end: number): Uint8Array {
+function copyHashes(hashes: Uint8Array, start: number, end: number): Uint8Array {
   const copy = new Uint8Array((end - start) * HASH_BYTES);
   copy.set(hashes.subarray(start * HASH_BYTES, end * HASH_BYTES));
   return copy;
@@ -348,7 +348,7 @@ function isHash(bytes: Uint8Array): boolean {
 }
 
 /** Largest power of two below `count`, which must be from 2 to 2^31. */
-function largestPowerBelow(count: number): number {
+function findPowerOfTwoBelow(count: number): number {
   return 2 ** (31 - Math.clz32(count - 1));
 }
 
@@ -360,10 +360,10 @@ function countOnes(value: number): number {
 
 /** Takes the frontier of the leaves before a leaf from that leaf's inclusion proof, whose left siblings are its peaks. */
 export function extractFrontier(index: number, treeSize: number, proof: readonly Uint8Array[]): Frontier {
-  const path = new Path(index, treeSize - 1);
+  const path = new ProofCursor(index, treeSize - 1);
   const peaks: Uint8Array[] = [];
   for (const node of proof) {
-    if (path.siblingIsLeft()) peaks.unshift(node);
+    if (path.isSiblingLeft()) peaks.unshift(node);
     path.ascend();
   }
   return { size: index, peaks };

@@ -9,22 +9,22 @@ export interface Retention {
   readonly keepDays?: number | undefined;
 }
 
-export type DatedHeight = Pick<Header, "height" | "time">;
+export type HeightAndTime = Pick<Header, "height" | "time">;
 
-export function keepsAll({ keepBlocks, keepDays }: Retention): boolean {
+export function retainsAllBlocks({ keepBlocks, keepDays }: Retention): boolean {
   return keepBlocks === undefined && keepDays === undefined;
 }
 
 /** A block is wanted if either setting wants it, and then so are all later blocks. Age counts from the newest block. */
-export function wantsBlock(retention: Retention, block: DatedHeight, newest: DatedHeight): boolean {
+export function shouldRetainBlock(retention: Retention, block: HeightAndTime, newest: HeightAndTime): boolean {
   const { keepBlocks = 0, keepDays } = retention;
-  if (keepsAll(retention) || newest.height - block.height < keepBlocks) return true;
+  if (retainsAllBlocks(retention) || newest.height - block.height < keepBlocks) return true;
   return keepDays !== undefined && newest.time - block.time <= keepDays * DAY_MS;
 }
 
 /** Estimates the number of wanted blocks from the chain's average rate. */
-export function countWanted(retention: Retention, newest: DatedHeight, genesisTime: number): number {
-  if (keepsAll(retention)) return newest.height;
+export function estimateRetainedBlocks(retention: Retention, newest: HeightAndTime, genesisTime: number): number {
+  if (retainsAllBlocks(retention)) return newest.height;
   const { keepBlocks = 0, keepDays = 0 } = retention;
   return Math.max(keepBlocks, (newest.height * keepDays * DAY_MS) / Math.max(1, newest.time - genesisTime));
 }

@@ -1,5 +1,5 @@
 /** Caps: the clauses that limit what a member may put into the chain (docs/design/protocol.md, section 4, "Caps"). */
-import { CLAUSE, clausesIn, subjectsOf } from "./clauses.ts";
+import { CLAUSE, parseClauses, listClausesByPrefix } from "./clauses.ts";
 import type { ProducerSets } from "./producerSets.ts";
 
 /** A member's cap. A null leaves that resource unlimited. */
@@ -33,18 +33,18 @@ export function decodeCap(text: string): Cap | undefined {
 
 export function readCaps(clauses: string | undefined): Map<string, Cap> {
   const caps = new Map<string, Cap>();
-  for (const [key, text] of subjectsOf(clausesIn(clauses), CLAUSE.cap)) {
+  for (const [key, text] of listClausesByPrefix(parseClauses(clauses), CLAUSE.cap)) {
     const cap = decodeCap(text);
     if (cap !== undefined) caps.set(key, cap);
   }
   return caps;
 }
 
-const CAPS = new WeakMap<ProducerSets, Caps>();
+const CAPS_CACHE = new WeakMap<ProducerSets, Caps>();
 
 /** The caps for the blocks that these sets commit. While a key is being replaced, both keys have its cap. */
 export function findCaps(sets: ProducerSets): Caps {
-  const known = CAPS.get(sets);
+  const known = CAPS_CACHE.get(sets);
   if (known !== undefined) return known;
   const caps = readCaps(sets.current.clauses);
   const byAccount = new Map([...caps.values()].map((cap) => [cap.account, cap]));
@@ -52,20 +52,23 @@ export function findCaps(sets: ProducerSets): Caps {
     const cap = byAccount.get(account);
     if (cap !== undefined && !caps.has(key)) caps.set(key, cap);
   }
-  CAPS.set(sets, caps);
+  CAPS_CACHE.set(sets, caps);
   return caps;
 }
 
 export function describeCap(cap: Omit<Cap, "account"> | null): string {
   if (cap === null) return "none";
-  return listAmounts({ "steps a second": cap.stepsPerSecond, "bytes a day": cap.bytesPerDay });
+  return formatAmounts({ "steps a second": cap.stepsPerSecond, "bytes a day": cap.bytesPerDay });
 }
 
-export function describeRest({ stepsLeft, bytesLeft }: Record<"stepsLeft" | "bytesLeft", number | null>): string {
-  return `${listAmounts({ steps: stepsLeft, bytes: bytesLeft })} are left`;
+export function describeRemainingCap({
+  stepsLeft,
+  bytesLeft,
+}: Record<"stepsLeft" | "bytesLeft", number | null>): string {
+  return `${formatAmounts({ steps: stepsLeft, bytes: bytesLeft })} are left`;
 }
 
-function listAmounts(byUnit: Readonly<Record<string, number | null>>): string {
+function formatAmounts(byUnit: Readonly<Record<string, number | null>>): string {
   return Object.entries(byUnit)
     .flatMap(([unit, amount]) => (amount === null ? [] : `${amount} ${unit}`))
     .join(" and ");

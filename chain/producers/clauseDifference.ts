@@ -1,27 +1,27 @@
 /** The difference between two texts of clauses, as data. */
 import { type Cap, encodeCap, readCaps } from "./caps.ts";
-import { CLAUSE, type Clauses, clausesIn, governanceKeyOf, subjectsOf } from "./clauses.ts";
+import { CLAUSE, type Clauses, parseClauses, getGovernanceKey, listClausesByPrefix } from "./clauses.ts";
 import type { ProducerEntry } from "./producerChange.ts";
 import type { Terms } from "./terms.ts";
 
 /** The changes between two sets of clauses. A field is absent if it does not change. */
 export interface ClauseDifference {
   /** Changed governance keys. Null means that the producer has none. */
-  readonly governanceKeys?: readonly (Shift & { readonly producer: ProducerEntry })[];
+  readonly governanceKeys?: readonly (ValueChange & { readonly producer: ProducerEntry })[];
   /** Changed limits, spelled as in clauses. Null stands for the genesis value if that is unknown here. */
-  readonly limits?: readonly (Shift & { readonly name: string })[];
+  readonly limits?: readonly (ValueChange & { readonly name: string })[];
   /** Changed caps. Null means that the producer has none. */
-  readonly caps?: readonly (Shift<Cap> & { readonly producer: ProducerEntry })[];
+  readonly caps?: readonly (ValueChange<Cap> & { readonly producer: ProducerEntry })[];
   readonly barred?: readonly string[];
   readonly unbarred?: readonly string[];
 }
 
-interface Shift<T = string> {
+interface ValueChange<T = string> {
   readonly from: T | null;
   readonly to: T | null;
 }
 
-interface Side {
+interface ComparedClauses {
   readonly producers: readonly ProducerEntry[];
   readonly terms: Terms;
   /** The limits in force, if they are known. */
@@ -29,12 +29,12 @@ interface Side {
 }
 
 /** @param newKeys producers that get another node key, and are expected to keep their governance key and cap */
-export function clauseDifference(
-  before: Side,
-  after: Side,
+export function diffClauses(
+  before: ComparedClauses,
+  after: ComparedClauses,
   newKeys: readonly Record<"from" | "to", ProducerEntry>[],
 ): ClauseDifference {
-  const [was, is] = [clausesIn(before.terms.clauses), clausesIn(after.terms.clauses)];
+  const [was, is] = [parseClauses(before.terms.clauses), parseClauses(after.terms.clauses)];
   const findFormer = (producer: ProducerEntry): ProducerEntry =>
     newKeys.find(({ to }) => to.key === producer.key)?.from ?? producer;
   const [capsBefore, capsAfter] = [readCaps(before.terms.clauses), readCaps(after.terms.clauses)];
@@ -45,18 +45,18 @@ export function clauseDifference(
   const governanceKeys = after.producers.flatMap((producer) => {
     const former = findFormer(producer);
     const isKnown = before.producers.some(({ key }) => key === former.key);
-    const from = (isKnown ? governanceKeyOf(was, former.key) : undefined) ?? null;
-    const to = governanceKeyOf(is, producer.key) ?? null;
+    const from = (isKnown ? getGovernanceKey(was, former.key) : undefined) ?? null;
+    const to = getGovernanceKey(is, producer.key) ?? null;
     return from === to ? [] : { producer, from, to };
   });
-  const limitOf = ({ limits = {} }: Side, clauses: Clauses, name: string): string | null =>
+  const getLimit = ({ limits = {} }: ComparedClauses, clauses: Clauses, name: string): string | null =>
     clauses.get(CLAUSE.limit + name) ?? (Object.hasOwn(limits, name) ? String(Reflect.get(limits, name)) : null);
-  const names = new Set([was, is].flatMap((each) => subjectsOf(each, CLAUSE.limit).map(([name]) => name)));
+  const names = new Set([was, is].flatMap((each) => listClausesByPrefix(each, CLAUSE.limit).map(([name]) => name)));
   const limits = [...names]
-    .map((name) => ({ name, from: limitOf(before, was, name), to: limitOf(after, is, name) }))
+    .map((name) => ({ name, from: getLimit(before, was, name), to: getLimit(after, is, name) }))
     .filter(({ from, to }) => from !== to);
   const barredOnlyIn = (one: Clauses, other: Clauses): string[] =>
-    subjectsOf(one, CLAUSE.barred).flatMap(([key]) => (other.has(CLAUSE.barred + key) ? [] : key));
+    listClausesByPrefix(one, CLAUSE.barred).flatMap(([key]) => (other.has(CLAUSE.barred + key) ? [] : key));
   const all = { governanceKeys, limits, caps, barred: barredOnlyIn(is, was), unbarred: barredOnlyIn(was, is) };
   return Object.fromEntries(Object.entries(all).filter(([, list]) => list.length > 0));
 }

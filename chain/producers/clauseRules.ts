@@ -1,23 +1,23 @@
 /** Validates the clauses of a proposal, and derives the clause `keptLongerMs`. */
-import { lengthDelimitedBytes } from "../block/scan.ts";
+import { countDelimitedBytes } from "../block/scan.ts";
 import { LIMIT_RANGES } from "../constants.ts";
 import { type ChainLimits, PRODUCER_APPROVALS } from "../genesis.ts";
 import { decodeCap, readCaps } from "./caps.ts";
 import {
   CLAUSE,
-  clausesIn,
-  clausesText,
-  deciderOf,
-  keptLongerMs,
+  parseClauses,
+  formatClauses,
+  getApproverKey,
+  getWindowExtensionMs,
   limitsUnder,
-  limitValue,
-  subjectsOf,
+  parseLimitValue,
+  listClausesByPrefix,
 } from "./clauses.ts";
 import { CLAUSES_MAX_BYTES } from "./configuration.ts";
 import type { Terms } from "./terms.ts";
 
 /** Smallest values to which a proposal can lower a limit. Below them the proposal that undoes it might not get through. */
-const FLOORS: Readonly<Record<string, number>> = {
+const LIMIT_MINIMUMS: Readonly<Record<string, number>> = {
   // Scheduled calls may take half of each block, and at least one place.
   blockTransactions: 2,
   // A full duplicate window blocks proposals, too.
@@ -28,10 +28,10 @@ const FLOORS: Readonly<Record<string, number>> = {
 };
 
 /** Maximum size of the proposed clauses. It leaves room for the clause `keptLongerMs`, which the chain adds. */
-const DECIDED_MAX_BYTES = CLAUSES_MAX_BYTES - 32;
+const PROPOSED_CLAUSES_MAX_BYTES = CLAUSES_MAX_BYTES - 32;
 
 const isKey = (text: string): boolean => /^[0-9a-f]{64}$/.test(text);
-const isCount = (text: string): boolean => Number.isSafeInteger(limitValue(text));
+const isCount = (text: string): boolean => Number.isSafeInteger(parseLimitValue(text));
 
 /** Validators by kind of clause. Each returns an error text, or a false value for a valid clause. */
 const CLAUSE_KINDS: Readonly<
@@ -41,24 +41,24 @@ const CLAUSE_KINDS: Readonly<
   [CLAUSE.cap]: (_, value) => decodeCap(value) === undefined && "must have a cap ACCOUNT,STEPS,BYTES",
   [CLAUSE.governanceKey]: (key, value) => !(isKey(key) && isKey(value)) && "must name two keys",
   [CLAUSE.keptLongerMs]: (_, value) => !isCount(value) && "must be a number",
-  [CLAUSE.limit]: limitFault,
+  [CLAUSE.limit]: findLimitError,
   [CLAUSE.revision]: (_, value) => !isCount(value) && "must be a number",
 };
 
 /** Lowest and highest value that a proposal can give a limit, which has the value `first` in the genesis. */
-export function proposableRange(name: keyof typeof LIMIT_RANGES, first: number): [min: number, max: number] {
+export function getProposableRange(name: keyof typeof LIMIT_RANGES, first: number): [min: number, max: number] {
   const [lowest, max] = LIMIT_RANGES[name];
-  return [Math.min(FLOORS[name] ?? lowest, first), max];
+  return [Math.min(LIMIT_MINIMUMS[name] ?? lowest, first), max];
 }
 
-function limitFault(name: string, text: string, first: ChainLimits): string | undefined {
-  const value = limitValue(text);
+function findLimitError(name: string, text: string, first: ChainLimits): string | undefined {
+  const value = parseLimitValue(text);
   if (name === "signaturesRequired") return typeof value === "boolean" ? undefined : "must be true or false";
   if (name === "producerApproval")
     return PRODUCER_APPROVALS.some((each) => each === value) ? undefined : `must be ${PRODUCER_APPROVALS.join(" or ")}`;
   if (!Object.hasOwn(LIMIT_RANGES, name)) return `is no limit; the limits are ${Object.keys(first).join(", ")}`;
   const limit = name as keyof typeof LIMIT_RANGES;
-  const [min, max] = proposableRange(limit, first[limit]);
+  const [min, max] = getProposableRange(limit, first[limit]);
   return typeof value === "number" && value >= min && value <= max ? undefined : `must be from ${min} to ${max}`;
 }
 
@@ -66,12 +66,13 @@ function limitFault(name: string, text: string, first: ChainLimits): string | un
  * Says why a set of producers cannot have these clauses; undefined if it can.
  * @param first limits of the genesis
  */
-export function clausesFault(text: string, producers: readonly string[], first: ChainLimits): string | undefined {
-  const added = clausesIn(text).get(CLAUSE.keptLongerMs);
-  const addedBytes = added === undefined ? 0 : clausesText([[CLAUSE.keptLongerMs, added]]).length;
-  if (text.length - addedBytes > DECIDED_MAX_BYTES) return `the clauses have more than ${DECIDED_MAX_BYTES} bytes`;
-  const clauses = clausesIn(text);
-  if (clausesText(clauses) !== text) return "the clauses are not lines NAME=VALUE in the order of their names";
+export function findClausesError(text: string, producers: readonly string[], first: ChainLimits): string | undefined {
+  const added = parseClauses(text).get(CLAUSE.keptLongerMs);
+  const addedBytes = added === undefined ? 0 : formatClauses([[CLAUSE.keptLongerMs, added]]).length;
+  if (text.length - addedBytes > PROPOSED_CLAUSES_MAX_BYTES)
+    return `the clauses have more than ${PROPOSED_CLAUSES_MAX_BYTES} bytes`;
+  const clauses = parseClauses(text);
+  if (formatClauses(clauses) !== text) return "the clauses are not lines NAME=VALUE in the order of their names";
   for (const [name, value] of clauses) {
     const kind = name.slice(0, name.indexOf("/") + 1) || name;
     const subject = name.slice(kind.length);
@@ -85,26 +86,26 @@ export function clausesFault(text: string, producers: readonly string[], first: 
   const outsider = [...caps.keys()].find((key) => !producers.includes(key));
   if (outsider !== undefined) return `${outsider} would have a cap without being a producer`;
   if (new Set([...caps.values()].map(({ account }) => account)).size < caps.size) return "two caps have one account";
-  const governanceKeys = subjectsOf(clauses, CLAUSE.governanceKey).map(([, key]) => key);
-  const deciders = producers.map((key) => deciderOf(clauses, key));
+  const governanceKeys = listClausesByPrefix(clauses, CLAUSE.governanceKey).map(([, key]) => key);
+  const deciders = producers.map((key) => getApproverKey(clauses, key));
   const shared =
     governanceKeys.find((key) => producers.includes(key)) ??
     deciders.find((key, index) => deciders.indexOf(key) < index);
   if (shared !== undefined) return `the governance key ${shared} is also another key of a producer`;
   const { transactionBytes, blockBytes } = limitsUnder({ clauses: text }, { limits: first });
-  if (lengthDelimitedBytes(transactionBytes) <= blockBytes) return undefined;
+  if (countDelimitedBytes(transactionBytes) <= blockBytes) return undefined;
   return `a transaction of ${transactionBytes} bytes would not fit a block of ${blockBytes} bytes`;
 }
 
 /** Whether clauses name a governance key for a node outside the set. Approvers would not see it, and that node might join. */
-export function governsOutsider(text: string, producers: readonly string[]): boolean {
-  return subjectsOf(clausesIn(text), CLAUSE.governanceKey).some(([key]) => !producers.includes(key));
+export function hasNonProducerGovernanceKey(text: string, producers: readonly string[]): boolean {
+  return listClausesByPrefix(parseClauses(text), CLAUSE.governanceKey).some(([key]) => !producers.includes(key));
 }
 
-/** Sets the clause of {@link keptLongerMs} in approved clauses, replacing any proposed value. */
-export function withWindow(decided: string, before: Terms, first: ChainLimits): string {
+/** Sets the clause of {@link getWindowExtensionMs} in approved clauses, replacing any proposed value. */
+export function withWindowExtension(decided: string, before: Terms, first: ChainLimits): string {
   const { expiryAheadMs } = limitsUnder({ clauses: decided }, { limits: first });
-  const longerMs = Math.max(keptLongerMs(before), expiryAheadMs - first.expiryAheadMs);
-  const others = [...clausesIn(decided)].filter(([name]) => name !== CLAUSE.keptLongerMs);
-  return clausesText(longerMs === 0 ? others : [...others, [CLAUSE.keptLongerMs, String(longerMs)]]);
+  const longerMs = Math.max(getWindowExtensionMs(before), expiryAheadMs - first.expiryAheadMs);
+  const others = [...parseClauses(decided)].filter(([name]) => name !== CLAUSE.keptLongerMs);
+  return formatClauses(longerMs === 0 ? others : [...others, [CLAUSE.keptLongerMs, String(longerMs)]]);
 }

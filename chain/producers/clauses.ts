@@ -16,7 +16,7 @@ export const CLAUSE = {
   cap: "cap/",
   /** The governance key of the producer with this node key. */
   governanceKey: "governanceKey/",
-  /** See {@link keptLongerMs}. The chain sets this clause itself. */
+  /** See {@link getWindowExtensionMs}. The chain sets this clause itself. */
   keptLongerMs: "keptLongerMs",
   /** A limit that replaces the one of the genesis. */
   limit: "limit/",
@@ -25,62 +25,62 @@ export const CLAUSE = {
 } as const;
 
 /** Terms of the genesis, which hold until producers decide about others. */
-interface First {
+interface GenesisTerms {
   readonly terms?: Terms | undefined;
 }
 
-export function clausesText(clauses: Iterable<readonly [string, string]>): string {
+export function formatClauses(clauses: Iterable<readonly [string, string]>): string {
   const sorted = [...new Map(clauses)].sort(([one], [other]) => (one < other ? -1 : 1));
   return sorted.map(([name, value]) => `${name}=${value}\n`).join("");
 }
 
 /** Cache of the last parsed clauses, because every block reads the same text. */
-let last: { readonly text: string; readonly clauses: Clauses } = { text: "", clauses: new Map() };
+let parseCache: { readonly text: string; readonly clauses: Clauses } = { text: "", clauses: new Map() };
 
-export function clausesIn(text = ""): Clauses {
-  if (text !== last.text) {
+export function parseClauses(text = ""): Clauses {
+  if (text !== parseCache.text) {
     const lines = text.split("\n").filter((line) => line.includes("="));
     const cut = (line: string, at = line.indexOf("=")): [string, string] => [line.slice(0, at), line.slice(at + 1)];
-    last = { text, clauses: new Map(lines.map((line) => cut(line))) };
+    parseCache = { text, clauses: new Map(lines.map((line) => cut(line))) };
   }
-  return last.clauses;
+  return parseCache.clauses;
 }
 
 /** The clauses that are in force under a configuration. */
-export function clausesUnder(configuration: Terms, { terms }: First): Clauses {
-  return clausesIn(configuration.clauses ?? terms?.clauses);
+export function getClausesInForce(configuration: Terms, { terms }: GenesisTerms): Clauses {
+  return parseClauses(configuration.clauses ?? terms?.clauses);
 }
 
 /** Subjects and values of the clauses whose names begin with a prefix. */
-export function subjectsOf(clauses: Clauses, prefix: string): [subject: string, value: string][] {
+export function listClausesByPrefix(clauses: Clauses, prefix: string): [subject: string, value: string][] {
   return [...clauses].flatMap(([name, value]) => (name.startsWith(prefix) ? [[name.slice(prefix.length), value]] : []));
 }
 
-export function governanceKeyOf(clauses: Clauses, producer: string): string | undefined {
+export function getGovernanceKey(clauses: Clauses, producer: string): string | undefined {
   return clauses.get(CLAUSE.governanceKey + producer);
 }
 
 /** The key that proposes, approves and withdraws for a producer: its governance key, or else its node key. */
-export function deciderOf(clauses: Clauses, producer: string): string {
-  return governanceKeyOf(clauses, producer) ?? producer;
+export function getApproverKey(clauses: Clauses, producer: string): string {
+  return getGovernanceKey(clauses, producer) ?? producer;
 }
 
 /** Parses the value of a limit clause as a boolean, a number or text. */
-export function limitValue(text: string): boolean | number | string {
+export function parseLimitValue(text: string): boolean | number | string {
   if (text === "true" || text === "false") return text === "true";
   return /^(?:0|[1-9]\d*)$/.test(text) ? Number(text) : text;
 }
 
-const LIMITS = new WeakMap<Terms, { readonly first: ChainLimits; readonly limits: ChainLimits }>();
+const LIMITS_CACHE = new WeakMap<Terms, { readonly first: ChainLimits; readonly limits: ChainLimits }>();
 
 /** The limits that are in force under a configuration. A genesis has no clauses about limits. */
 export function limitsUnder(configuration: Terms, { limits: first }: { readonly limits: ChainLimits }): ChainLimits {
   if (configuration.clauses === undefined) return first;
-  const known = LIMITS.get(configuration);
+  const known = LIMITS_CACHE.get(configuration);
   if (known?.first === first) return known.limits;
-  const changed = subjectsOf(clausesIn(configuration.clauses), CLAUSE.limit);
-  const limits = { ...first, ...Object.fromEntries(changed.map(([name, value]) => [name, limitValue(value)])) };
-  LIMITS.set(configuration, { first, limits });
+  const changed = listClausesByPrefix(parseClauses(configuration.clauses), CLAUSE.limit);
+  const limits = { ...first, ...Object.fromEntries(changed.map(([name, value]) => [name, parseLimitValue(value)])) };
+  LIMITS_CACHE.set(configuration, { first, limits });
   return limits;
 }
 
@@ -88,6 +88,6 @@ export function limitsUnder(configuration: Terms, { limits: first }: { readonly 
  * Time by which the blocks under a configuration stay in the duplicate window longer than the genesis says, ms. It grows with
  * `expiryAheadMs` and never falls, so blocks leave the window in their order, and no node needs a block that it has deleted.
  */
-export function keptLongerMs({ clauses }: Terms): number {
-  return clauses === undefined ? 0 : Number(clausesIn(clauses).get(CLAUSE.keptLongerMs) ?? 0);
+export function getWindowExtensionMs({ clauses }: Terms): number {
+  return clauses === undefined ? 0 : Number(parseClauses(clauses).get(CLAUSE.keptLongerMs) ?? 0);
 }

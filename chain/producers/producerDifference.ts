@@ -4,14 +4,14 @@
  */
 import type { ChainLimits } from "../genesis.ts";
 import { describeCap } from "./caps.ts";
-import { type ClauseDifference, clauseDifference } from "./clauseDifference.ts";
+import { type ClauseDifference, diffClauses } from "./clauseDifference.ts";
 import { ENGINE_NAMES, type EngineName } from "./engineName.ts";
 import type { ProducerEntry, ProducerProposal } from "./producerChange.ts";
-import { type Terms, termsOf } from "./terms.ts";
+import { type Terms, getTermsInForce } from "./terms.ts";
 import type { Versions } from "../versions.ts";
 
 /** The settings that producers govern by proposals. */
-export interface Governed {
+export interface GovernedSettings {
   readonly producers: readonly ProducerEntry[];
   readonly engine: EngineName;
   readonly versions: Versions;
@@ -21,13 +21,13 @@ export interface Governed {
 }
 
 /** How many producers may fail while the others go on committing. */
-export interface Tolerance {
+export interface FaultTolerance {
   readonly crashed: number;
   /** Number of producers that may be Byzantine. They count as crashed ones, too. */
   readonly lying: number;
 }
 
-interface Shift<T> {
+interface ValueChange<T> {
   readonly from: T;
   readonly to: T;
 }
@@ -37,38 +37,38 @@ export interface ProducerDifference extends ClauseDifference {
   readonly joins: readonly ProducerEntry[];
   readonly leaves: readonly ProducerEntry[];
   /** Key rotations: one key leaves, and another joins under the same name. */
-  readonly newKeys: readonly Shift<ProducerEntry>[];
+  readonly newKeys: readonly ValueChange<ProducerEntry>[];
   /** Producers that keep their key, and get another name or address. */
-  readonly edited: readonly Shift<ProducerEntry>[];
+  readonly edited: readonly ValueChange<ProducerEntry>[];
   /** Names that several producers of the new set have. */
   readonly sharedNames: readonly string[];
   /** True if producers that stay get another order, in which they lead. */
   readonly reordered?: boolean;
-  readonly engine?: Shift<EngineName>;
-  readonly rules?: Shift<number>;
-  readonly application?: Shift<number>;
-  readonly code?: Shift<string | null>;
-  readonly private?: Shift<boolean>;
-  readonly tolerates: Shift<Tolerance & { readonly producers: number }>;
+  readonly engine?: ValueChange<EngineName>;
+  readonly rules?: ValueChange<number>;
+  readonly application?: ValueChange<number>;
+  readonly code?: ValueChange<string | null>;
+  readonly private?: ValueChange<boolean>;
+  readonly tolerates: ValueChange<FaultTolerance & { readonly producers: number }>;
   /** True if the change does not wait for all new producers. */
   readonly force?: boolean;
   /** True if a change that waits for its new producers is given up. */
   readonly cancelsWaiting?: boolean;
 }
 
-export function toleranceOf(producers: number, engine: EngineName): Tolerance {
+export function computeFaultTolerance(producers: number, engine: EngineName): FaultTolerance {
   const crashed = Math.floor((producers - 1) / (engine === "bft" ? 3 : 2));
   return { crashed, lying: engine === "bft" ? crashed : 0 };
 }
 
-export function differenceOf(before: Governed, after: Governed): ProducerDifference {
-  const withKey = ({ producers }: Governed, key: string): ProducerEntry | undefined =>
+export function diffGovernedSettings(before: GovernedSettings, after: GovernedSettings): ProducerDifference {
+  const withKey = ({ producers }: GovernedSettings, key: string): ProducerEntry | undefined =>
     producers.find((each) => each.key === key);
   const leaves = before.producers.filter(({ key }) => withKey(after, key) === undefined);
   const staying = before.producers.filter(({ key }) => withKey(after, key) !== undefined);
   const joins: ProducerEntry[] = [];
-  const newKeys: Shift<ProducerEntry>[] = [];
-  const edited: Shift<ProducerEntry>[] = [];
+  const newKeys: ValueChange<ProducerEntry>[] = [];
+  const edited: ValueChange<ProducerEntry>[] = [];
   for (const to of after.producers) {
     const from = withKey(before, to.key);
     const namesake = leaves.findIndex(({ name }) => name !== "" && name === to.name);
@@ -79,11 +79,11 @@ export function differenceOf(before: Governed, after: Governed): ProducerDiffere
   }
   const names = after.producers.map(({ name }) => name);
   const order = after.producers.filter(({ key }) => withKey(before, key) !== undefined);
-  const engine = shiftOf(before.engine, after.engine);
-  const rules = shiftOf(before.versions.rules, after.versions.rules);
-  const application = shiftOf(before.versions.application, after.versions.application);
-  const code = shiftOf(before.terms.code ?? null, after.terms.code ?? null);
-  const isPrivate = shiftOf(before.terms.private === true, after.terms.private === true);
+  const engine = toValueChange(before.engine, after.engine);
+  const rules = toValueChange(before.versions.rules, after.versions.rules);
+  const application = toValueChange(before.versions.application, after.versions.application);
+  const code = toValueChange(before.terms.code ?? null, after.terms.code ?? null);
+  const isPrivate = toValueChange(before.terms.private === true, after.terms.private === true);
   return {
     joins,
     leaves,
@@ -96,8 +96,8 @@ export function differenceOf(before: Governed, after: Governed): ProducerDiffere
     ...(application && { application }),
     ...(code && { code }),
     ...(isPrivate && { private: isPrivate }),
-    ...clauseDifference(before, after, newKeys),
-    tolerates: { from: toleranceIn(before), to: toleranceIn(after) },
+    ...diffClauses(before, after, newKeys),
+    tolerates: { from: computeSetTolerance(before), to: computeSetTolerance(after) },
   };
 }
 
@@ -106,131 +106,132 @@ export function differenceOf(before: Governed, after: Governed): ProducerDiffere
  * @param before what the proposal replaces, from a source that the reader trusts
  * @param isWaiting whether an accepted change waits for its new producers
  */
-export function proposedDifference(
-  before: Governed,
+export function diffProposal(
+  before: GovernedSettings,
   proposal: ProducerProposal,
   isWaiting = false,
 ): ProducerDifference {
   const { producers, rulesVersion: rules = before.versions.rules } = proposal;
   const { applicationVersion: application = before.versions.application } = proposal;
   const engine = ENGINE_NAMES[proposal.engine ?? -1] ?? before.engine;
-  const after = { producers, engine, versions: { rules, application }, terms: termsOf(proposal, before.terms) };
+  const after = { producers, engine, versions: { rules, application }, terms: getTermsInForce(proposal, before.terms) };
   return {
-    ...differenceOf(before, after),
+    ...diffGovernedSettings(before, after),
     ...(proposal.force === true && { force: true }),
     ...(isWaiting && { cancelsWaiting: true }),
   };
 }
 
-function shiftOf<T>(from: T, to: T): Shift<T> | undefined {
+function toValueChange<T>(from: T, to: T): ValueChange<T> | undefined {
   return from === to ? undefined : { from, to };
 }
 
-function toleranceIn({ producers, engine }: Governed): ProducerDifference["tolerates"]["to"] {
-  return { producers: producers.length, ...toleranceOf(producers.length, engine) };
+function computeSetTolerance({ producers, engine }: GovernedSettings): ProducerDifference["tolerates"]["to"] {
+  return { producers: producers.length, ...computeFaultTolerance(producers.length, engine) };
 }
 
 /** A difference as lines, each with a label. New keys and code are written in full, so that people can compare them. */
-export function differenceLines(difference: ProducerDifference): [label: string, text: string][] {
+export function formatDifferenceLines(difference: ProducerDifference): [label: string, text: string][] {
   const { joins, leaves, newKeys, edited, sharedNames, engine, rules, application, code, tolerates } = difference;
   const lines: [string, string][] = [];
-  for (const each of leaves) lines.push(["leaves", producerText(each)]);
+  for (const each of leaves) lines.push(["leaves", formatProducer(each)]);
   for (const { key, name, address } of joins)
-    lines.push(["joins", `${quoted(name)} at ${quoted(address)}, with the key ${key}`]);
+    lines.push(["joins", `${quoteIfUnusual(name)} at ${quoteIfUnusual(address)}, with the key ${key}`]);
   for (const { from, to } of newKeys) {
-    lines.push(["new key", `${producerText(from)} leaves, and another key takes its name: ${to.key}`]);
-    if (from.address !== to.address) lines.push(["address", movedText(from, to)]);
+    lines.push(["new key", `${formatProducer(from)} leaves, and another key takes its name: ${to.key}`]);
+    if (from.address !== to.address) lines.push(["address", formatAddressChange(from, to)]);
   }
   for (const { from, to } of edited) {
-    if (from.name !== to.name) lines.push(["name", `${producerText(from)} is renamed to ${quoted(to.name)}`]);
-    if (from.address !== to.address) lines.push(["address", movedText(from, to)]);
+    if (from.name !== to.name) lines.push(["name", `${formatProducer(from)} is renamed to ${quoteIfUnusual(to.name)}`]);
+    if (from.address !== to.address) lines.push(["address", formatAddressChange(from, to)]);
   }
-  for (const name of sharedNames) lines.push(["warning", `several keys have the name ${quoted(name)}`]);
+  for (const name of sharedNames) lines.push(["warning", `several keys have the name ${quoteIfUnusual(name)}`]);
   if (difference.reordered === true) lines.push(["order", "the producers lead in another order"]);
   if (engine) lines.push(["engine", `${engine.from} -> ${engine.to}`]);
   if (rules) lines.push(["rules", `version ${rules.from} -> ${rules.to}`]);
   if (application) lines.push(["application", `version ${application.from} -> ${application.to}`]);
   if (code) lines.push(["code", `${code.from ?? "not named"} -> ${code.to ?? "not named"}`]);
-  if (difference.private) lines.push(["access", difference.private.to ? TO_PRIVATE : TO_OPEN]);
+  if (difference.private) lines.push(["access", difference.private.to ? TO_PRIVATE_NOTE : TO_OPEN_NOTE]);
   for (const { producer, from, to } of difference.governanceKeys ?? [])
-    lines.push(["governance key", `${producerText(producer)}: ${from ?? "none"} -> ${to ?? NO_GOVERNANCE_KEY}`]);
+    lines.push(["governance key", `${formatProducer(producer)}: ${from ?? "none"} -> ${to ?? NO_GOVERNANCE_KEY}`]);
   for (const { name, from, to } of difference.limits ?? []) {
-    lines.push(["limit", `${quoted(name)}: ${limitText(from)} -> ${limitText(to)}`]);
-    if (name === "expiryAheadMs" && Number(to) > Number(from)) lines.push(["warning", LONGER_WINDOW]);
+    lines.push(["limit", `${quoteIfUnusual(name)}: ${formatLimit(from)} -> ${formatLimit(to)}`]);
+    if (name === "expiryAheadMs" && Number(to) > Number(from)) lines.push(["warning", LONGER_WINDOW_NOTE]);
   }
   for (const { producer, from, to } of difference.caps ?? []) {
     const reset = from && to && from.account !== to.account ? ", and its use so far is forgotten" : "";
-    lines.push(["cap", `${producerText(producer)}: ${describeCap(from)} -> ${describeCap(to)}${reset}`]);
+    lines.push(["cap", `${formatProducer(producer)}: ${describeCap(from)} -> ${describeCap(to)}${reset}`]);
   }
-  for (const key of difference.barred ?? []) lines.push(["barred", `${quoted(key)} gets no links, whoever admits it`]);
+  for (const key of difference.barred ?? [])
+    lines.push(["barred", `${quoteIfUnusual(key)} gets no links, whoever admits it`]);
   for (const key of difference.unbarred ?? [])
-    lines.push(["unbarred", `${quoted(key)} gets links again while a producer admits it`]);
+    lines.push(["unbarred", `${quoteIfUnusual(key)} gets links again while a producer admits it`]);
   if (difference.force === true) lines.push(["forced", "the change begins before all new producers can vote"]);
   if (difference.cancelsWaiting === true) lines.push(["cancels", "the change that waits for its new producers"]);
-  const [from, to] = [failuresText(tolerates.from), failuresText(tolerates.to)];
+  const [from, to] = [formatFaultTolerance(tolerates.from), formatFaultTolerance(tolerates.to)];
   lines.push(["tolerates", from === to ? `${to}, as before` : `${from} -> ${to}`]);
   return lines;
 }
 
 const NO_GOVERNANCE_KEY = "none, so its node key decides";
-const LONGER_WINDOW =
+const LONGER_WINDOW_NOTE =
   "the chain takes only duplicateWindowCount transactions within this time, even if it is lowered again";
-const TO_PRIVATE = "open -> private: only admitted nodes get links";
-const TO_OPEN = "private -> open: anybody who reaches a node's peer port can read and write";
+const TO_PRIVATE_NOTE = "open -> private: only admitted nodes get links";
+const TO_OPEN_NOTE = "private -> open: anybody who reaches a node's peer port can read and write";
 
 /** Maximum number of changes in a one-line summary. */
-const PARTS_SHOWN = 6;
+const SUMMARY_CHANGES_MAX = 6;
 
 /** A difference in one short line: "node2 leaves, rules 5". */
-export function differenceSummary(difference: ProducerDifference): string {
+export function summarizeDifference(difference: ProducerDifference): string {
   const { joins, leaves, newKeys, edited, engine, rules, application, code } = difference;
   const parts = [
-    ...leaves.map((each) => `${shortName(each)} leaves`),
-    ...joins.map((each) => `${shortName(each)} joins`),
-    ...newKeys.map(({ from }) => `another key for ${shortName(from)}`),
+    ...leaves.map((each) => `${formatShortName(each)} leaves`),
+    ...joins.map((each) => `${formatShortName(each)} joins`),
+    ...newKeys.map(({ from }) => `another key for ${formatShortName(from)}`),
     ...(engine ? [`engine ${engine.to}`] : []),
     ...(rules ? [`rules version ${rules.to}`] : []),
     ...(application ? [`application version ${application.to}`] : []),
     ...(code ? [`code ${code.to?.slice(0, 12) ?? "not named"}`] : []),
     ...(difference.private ? [difference.private.to ? "private chain" : "open chain"] : []),
-    ...(difference.governanceKeys ?? []).map(({ producer }) => `governance key of ${shortName(producer)}`),
-    ...(difference.limits ?? []).map(({ name, to }) => `${quoted(name)} ${limitText(to)}`),
-    ...(difference.caps ?? []).map(({ producer }) => `cap of ${shortName(producer)}`),
-    ...(difference.barred ?? []).map((key) => `${quoted(key.slice(0, 12))} is barred`),
-    ...(difference.unbarred ?? []).map((key) => `${quoted(key.slice(0, 12))} is unbarred`),
-    ...edited.map(({ from }) => `another name or address for ${shortName(from)}`),
+    ...(difference.governanceKeys ?? []).map(({ producer }) => `governance key of ${formatShortName(producer)}`),
+    ...(difference.limits ?? []).map(({ name, to }) => `${quoteIfUnusual(name)} ${formatLimit(to)}`),
+    ...(difference.caps ?? []).map(({ producer }) => `cap of ${formatShortName(producer)}`),
+    ...(difference.barred ?? []).map((key) => `${quoteIfUnusual(key.slice(0, 12))} is barred`),
+    ...(difference.unbarred ?? []).map((key) => `${quoteIfUnusual(key.slice(0, 12))} is unbarred`),
+    ...edited.map(({ from }) => `another name or address for ${formatShortName(from)}`),
     ...(difference.reordered === true ? ["another order"] : []),
     ...(difference.cancelsWaiting === true ? ["the waiting change is cancelled"] : []),
   ];
-  const more = parts.length > PARTS_SHOWN ? [`and ${parts.length - PARTS_SHOWN} more`] : [];
-  return [...parts.slice(0, PARTS_SHOWN), ...more].join(", ");
+  const more = parts.length > SUMMARY_CHANGES_MAX ? [`and ${parts.length - SUMMARY_CHANGES_MAX} more`] : [];
+  return [...parts.slice(0, SUMMARY_CHANGES_MAX), ...more].join(", ");
 }
 
-type Named = Pick<ProducerEntry, "key" | "name">;
+type NamedProducer = Pick<ProducerEntry, "key" | "name">;
 
 /** A producer's name, or the beginning of its key if it has no name. */
-export function shortName({ key, name }: Named): string {
-  return name === "" ? key.slice(0, 12) : quoted(name);
+export function formatShortName({ key, name }: NamedProducer): string {
+  return name === "" ? key.slice(0, 12) : quoteIfUnusual(name);
 }
 
-export function producerText({ key, name }: Named): string {
-  return `${quoted(name)} (${key.slice(0, 12)})`;
+export function formatProducer({ key, name }: NamedProducer): string {
+  return `${quoteIfUnusual(name)} (${key.slice(0, 12)})`;
 }
 
 /** Quotes user text with unusual characters, so that it cannot be mistaken for the surrounding output. */
-function quoted(text: string): string {
+function quoteIfUnusual(text: string): string {
   return text === "" ? "-" : /^[\w.:/[\]-]+$/.test(text) ? text : JSON.stringify(text);
 }
 
-function limitText(value: string | null): string {
-  return value === null ? "as in the genesis" : quoted(value);
+function formatLimit(value: string | null): string {
+  return value === null ? "as in the genesis" : quoteIfUnusual(value);
 }
 
-function movedText(from: ProducerEntry, to: ProducerEntry): string {
-  return `${producerText(to)}: ${quoted(from.address)} -> ${quoted(to.address)}`;
+function formatAddressChange(from: ProducerEntry, to: ProducerEntry): string {
+  return `${formatProducer(to)}: ${quoteIfUnusual(from.address)} -> ${quoteIfUnusual(to.address)}`;
 }
 
-function failuresText({ producers, crashed, lying }: ProducerDifference["tolerates"]["to"]): string {
+function formatFaultTolerance({ producers, crashed, lying }: ProducerDifference["tolerates"]["to"]): string {
   const kind = lying > 0 ? "Byzantine failure" : "crash";
   const count = crashed === 0 ? "no failure" : `${crashed} ${kind}${crashed === 1 ? "" : lying > 0 ? "s" : "es"}`;
   return `${count} among ${producers} ${producers === 1 ? "producer" : "producers"}`;

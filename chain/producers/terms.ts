@@ -16,7 +16,7 @@ export interface Terms {
 export type PresentTerms = { readonly [Name in keyof Terms]?: NonNullable<Terms[Name]> };
 
 /** Copies the terms that are present out of a larger object. */
-export function termsIn({ private: isPrivate, code, clauses }: Terms): PresentTerms {
+export function pickTerms({ private: isPrivate, code, clauses }: Terms): PresentTerms {
   return {
     ...(isPrivate !== undefined && { private: isPrivate }),
     ...(code !== undefined && { code }),
@@ -32,17 +32,17 @@ export function hasTerms(terms: Terms): boolean {
  * Terms that are in force under a producer set.
  * @param first terms of the genesis
  */
-export function termsOf(configuration: Terms, first: Terms = {}): PresentTerms & { readonly private: boolean } {
-  const terms = { ...termsIn(first), ...termsIn(configuration) };
+export function getTermsInForce(configuration: Terms, first: Terms = {}): PresentTerms & { readonly private: boolean } {
+  const terms = { ...pickTerms(first), ...pickTerms(configuration) };
   return { ...terms, private: terms.private === true };
 }
 
 /** Terms that the next configuration names. It leaves out a term that has never changed, so that one set has one hash. */
-export function termsAfter(configuration: Terms, first: Terms | undefined, wanted: Terms): Terms {
-  const now = termsOf(configuration, first);
+export function computeNextTerms(configuration: Terms, first: Terms | undefined, wanted: Terms): Terms {
+  const now = getTermsInForce(configuration, first);
   const { private: isPrivate = now.private, code = now.code, clauses = now.clauses ?? "" } = wanted;
   return {
-    ...termsIn(configuration),
+    ...pickTerms(configuration),
     ...(isPrivate !== now.private && { private: isPrivate }),
     ...(code !== now.code && { code }),
     ...(clauses !== (now.clauses ?? "") && { clauses }),

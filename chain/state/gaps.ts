@@ -16,27 +16,27 @@ export class Gaps {
   #gaps: OrderedMap<Gap> | undefined;
 
   /** First key from `start` on that may have an entry. */
-  after(start: string): string {
-    return this.#around(start)?.to ?? start;
+  skipForward(start: string): string {
+    return this.#findContaining(start)?.to ?? start;
   }
 
   /** Lowers the exclusive end of a range past a known gap. */
-  below(end: string): string {
-    const gap = this.#lastBelow(end);
+  skipBackward(end: string): string {
+    const gap = this.#findLastBelow(end);
     return gap !== undefined && end <= gap.to ? gap.from : end;
   }
 
   /** Records that there is no entry with `from <= key < to`. */
   add(from: string, to: string): void {
     const gaps = (this.#gaps ??= new OrderedMap());
-    const joined = { from: this.below(from), to: this.after(to) };
+    const joined = { from: this.skipBackward(from), to: this.skipForward(to) };
     for (const key of Array.from(gaps.keys(joined.from, joined.to, false))) gaps.delete(key);
     gaps.set(joined.from, joined);
   }
 
   /** Splits the gap around a key that may have an entry again. */
-  fill(key: string): void {
-    const gap = this.#around(key);
+  splitAt(key: string): void {
+    const gap = this.#findContaining(key);
     if (gap === undefined) return;
     this.#gaps?.delete(gap.from);
     for (const part of [
@@ -46,14 +46,14 @@ export class Gaps {
       if (part.from < part.to) this.#gaps?.set(part.from, part);
   }
 
-  #around(key: string): Gap | undefined {
+  #findContaining(key: string): Gap | undefined {
     if (this.#gaps === undefined) return undefined;
-    const gap = this.#lastBelow(`${key}\0`);
+    const gap = this.#findLastBelow(`${key}\0`);
     return gap !== undefined && key < gap.to ? gap : undefined;
   }
 
   /** The last gap that begins below a key. */
-  #lastBelow(key: string): Gap | undefined {
+  #findLastBelow(key: string): Gap | undefined {
     const from = this.#gaps?.keys("", key, true).next().value;
     return from === undefined ? undefined : this.#gaps?.get(from);
   }

@@ -7,15 +7,15 @@
  * Maximum length of a sorted array. Longer arrays cost more to change, and shorter arrays are more numerous. From 128 to 1,024
  * it makes no difference.
  */
-const RUN_KEYS = 512;
+const RUN_KEYS_MAX = 512;
 /**
  * A group drops its sorted index after this many changes per key without a range read, because sorting again is
  * cheaper.
  */
-const UNREAD_CHANGES = 4;
+const CHANGES_BEFORE_INDEX_DROP = 4;
 const LAST_GROUP = 0xff;
 
-function groupOf(key: string): number {
+function getGroupIndex(key: string): number {
   return key === "" ? 0 : Math.min(LAST_GROUP, key.charCodeAt(0));
 }
 
@@ -35,33 +35,33 @@ export class OrderedMap<V> {
   }
 
   get(key: string): V | undefined {
-    return this.#groups[groupOf(key)]?.values.get(key);
+    return this.#groups[getGroupIndex(key)]?.values.get(key);
   }
 
   set(key: string, value: V): void {
-    const group = (this.#groups[groupOf(key)] ??= { values: new Map(), sorted: undefined, unread: 0 });
+    const group = (this.#groups[getGroupIndex(key)] ??= { values: new Map(), sorted: undefined, unread: 0 });
     const { size } = group.values;
     if (group.values.set(key, value).size === size) return;
     this.#size++;
-    orderToChange(group)?.add(key);
+    getIndexForUpdate(group)?.add(key);
   }
 
   delete(key: string): void {
-    const group = this.#groups[groupOf(key)];
+    const group = this.#groups[getGroupIndex(key)];
     if (group?.values.delete(key) !== true) return;
     this.#size--;
-    orderToChange(group)?.delete(key);
+    getIndexForUpdate(group)?.delete(key);
   }
 
   /** Yields the keys with `start <= key < end` (undefined: no upper bound). The map must not change while they are read. */
   *keys(start: string, end: string | undefined, reverse: boolean): Generator<string, undefined, undefined> {
-    const [first, last] = [groupOf(start), end === undefined ? LAST_GROUP : groupOf(end)];
+    const [first, last] = [getGroupIndex(start), end === undefined ? LAST_GROUP : getGroupIndex(end)];
     for (let i = first; i <= last; i++) {
       const group = this.#groups[reverse ? first + last - i : i];
       if (group === undefined || group.values.size === 0) continue;
       group.unread = 0;
       group.sorted ??= new SortedKeys(group.values.keys());
-      for (const key of reverse ? group.sorted.below(end) : group.sorted.from(start)) {
+      for (const key of reverse ? group.sorted.descendBelow(end) : group.sorted.ascendFrom(start)) {
         if (reverse ? key < start : end !== undefined && key >= end) return undefined;
         yield key;
       }
@@ -71,8 +71,9 @@ export class OrderedMap<V> {
 }
 
 /** Counts a change of a group. @returns its sorted keys, if they are still worth keeping */
-function orderToChange(group: Group<unknown>): SortedKeys | undefined {
-  if (group.sorted !== undefined && ++group.unread > UNREAD_CHANGES * group.values.size) group.sorted = undefined;
+function getIndexForUpdate(group: Group<unknown>): SortedKeys | undefined {
+  if (group.sorted !== undefined && ++group.unread > CHANGES_BEFORE_INDEX_DROP * group.values.size)
+    group.sorted = undefined;
   return group.sorted;
 }
 
@@ -84,20 +85,20 @@ class SortedKeys {
   /** @param keys at least one key */
   constructor(keys: Iterable<string>) {
     const sorted = [...keys].sort();
-    for (let at = 0; at < sorted.length; at += RUN_KEYS) this.#runs.push(sorted.slice(at, at + RUN_KEYS));
+    for (let at = 0; at < sorted.length; at += RUN_KEYS_MAX) this.#runs.push(sorted.slice(at, at + RUN_KEYS_MAX));
   }
 
   delete(key: string): void {
-    const index = this.#runOf(key);
+    const index = this.#findRunIndex(key);
     const run = this.#runs[index] as string[];
-    run.splice(placeIn(run, key), 1);
+    run.splice(findLowerBound(run, key), 1);
     if (run.length === 0) this.#runs.splice(index, 1);
   }
 
   /** Yields the keys from `start` on, ascending. */
-  *from(start: string): Generator<string, undefined, undefined> {
-    let index = this.#runOf(start);
-    let at = placeIn(this.#runs[index] as string[], start);
+  *ascendFrom(start: string): Generator<string, undefined, undefined> {
+    let index = this.#findRunIndex(start);
+    let at = findLowerBound(this.#runs[index] as string[], start);
     for (; index < this.#runs.length; index++, at = 0) {
       const run = this.#runs[index] as string[];
       for (; at < run.length; at++) yield run[at] as string;
@@ -106,10 +107,10 @@ class SortedKeys {
   }
 
   /** Yields the keys below `end` (undefined: all), descending. */
-  *below(end: string | undefined): Generator<string, undefined, undefined> {
-    let index = end === undefined ? this.#runs.length - 1 : this.#runOf(end);
+  *descendBelow(end: string | undefined): Generator<string, undefined, undefined> {
+    let index = end === undefined ? this.#runs.length - 1 : this.#findRunIndex(end);
     let run = this.#runs[index] as string[];
-    for (let at = end === undefined ? run.length : placeIn(run, end); ; at = run.length) {
+    for (let at = end === undefined ? run.length : findLowerBound(run, end); ; at = run.length) {
       while (at > 0) yield run[--at] as string;
       if (index === 0) return undefined;
       run = this.#runs[--index] as string[];
@@ -117,18 +118,18 @@ class SortedKeys {
   }
 
   add(key: string): void {
-    const index = this.#runOf(key);
+    const index = this.#findRunIndex(key);
     const run = this.#runs[index] as string[];
-    const at = placeIn(run, key);
+    const at = findLowerBound(run, key);
     run.splice(at, 0, key);
-    if (run.length <= RUN_KEYS) return;
+    if (run.length <= RUN_KEYS_MAX) return;
     // If keys are added in ascending order, this leaves full arrays behind.
-    const half = at === RUN_KEYS ? RUN_KEYS : RUN_KEYS / 2;
+    const half = at === RUN_KEYS_MAX ? RUN_KEYS_MAX : RUN_KEYS_MAX / 2;
     this.#runs.splice(index + 1, 0, run.splice(half));
   }
 
   /** Index of the last array that begins at or below a key; 0 if there is none. */
-  #runOf(key: string): number {
+  #findRunIndex(key: string): number {
     let low = 1;
     let high = this.#runs.length;
     while (low < high) {
@@ -141,7 +142,7 @@ class SortedKeys {
 }
 
 /** Index of the first key in an array that is not below `key`. */
-function placeIn(run: readonly string[], key: string): number {
+function findLowerBound(run: readonly string[], key: string): number {
   let low = 0;
   let high = run.length;
   while (low < high) {

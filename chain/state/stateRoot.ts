@@ -2,7 +2,7 @@
  * Computes the state hash in a block's header. Under rules 1 and 2 it is a chain of digests over the changes. From
  * version 3 on it is the root of a tree over the whole state, by which a node proves values [U3].
  */
-import { type BlockUndo, nextStateHash, type State } from "./state.ts";
+import { type BlockUndo, computeNextStateHash, type State } from "./state.ts";
 
 /** First version of the rules with a Merkle tree over the state. */
 export const TREE_RULES = 3;
@@ -35,7 +35,7 @@ export class StateRoot {
   /** Ends the open block, and computes its state hash. */
   end(parentStateHash: string): { readonly undo: BlockUndo; readonly stateHash: string } {
     const state = this.#state;
-    const earlier = this.#hasTree ? undefined : nextStateHash(parentStateHash, state.blockDigest);
+    const earlier = this.#hasTree ? undefined : computeNextStateHash(parentStateHash, state.blockDigest);
     const undo = state.endBlock();
     return { undo, stateHash: earlier ?? state.tree.stateHash };
   }

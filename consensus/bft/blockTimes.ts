@@ -4,16 +4,16 @@
  * [B13].
  */
 import type { BlockNode } from "../../chain/forkDatabase.ts";
-import { AHEAD_STEP_MAX_MS } from "../constants.ts";
-import { reportedBy } from "./certificates.ts";
+import { AHEAD_TIME_STEP_MAX_MS } from "../constants.ts";
+import { findReportedBlock } from "./certificates.ts";
 import type { BftHost } from "./host.ts";
-import { faultsOf } from "./rules.ts";
+import { getMaxFaults } from "./rules.ts";
 
 export class BlockTimes {
   readonly #host: BftHost;
   readonly #isJudged: (node: BlockNode) => boolean;
   /** Time at which a block that was ahead of the clocks was last accepted, ms. */
-  #hurriedAt = 0;
+  #aheadAcceptedAt = 0;
 
   /** @param isJudged whether a quorum or this producer has accepted the time of a block before */
   constructor(host: BftHost, isJudged: (node: BlockNode) => boolean) {
@@ -27,17 +27,17 @@ export class BlockTimes {
    * @returns 0 if it may be prepared; otherwise the time until the next attempt, ms. Clock readings and certificates
    * that arrive meanwhile may change the answer.
    */
-  waitMs(node: BlockNode, timeoutMs: number): number {
+  computeWaitMs(node: BlockNode, timeoutMs: number): number {
     if (this.#isJudged(node)) return 0;
     const { heartbeatMs } = this.#host.settings;
-    if (this.#hasUnjudgedParent(node) || this.#isLate(node, timeoutMs)) return heartbeatMs;
-    const earlyByMs = this.#host.earlyByMs(node);
+    if (this.#hasUnvotedParent(node) || this.#isLate(node, timeoutMs)) return heartbeatMs;
+    const earlyByMs = this.#host.computeEarlyMs(node);
     if (earlyByMs === 0) return 0;
     // If block times are already ahead of the clocks, they may advance no faster than real time.
     const now = this.#host.now();
-    const waitMs = this.#stepMs(node) - (now - this.#hurriedAt);
+    const waitMs = this.#computeAheadDelayMs(node) - (now - this.#aheadAcceptedAt);
     if (waitMs > 0) return Math.min(waitMs, earlyByMs, heartbeatMs);
-    this.#hurriedAt = now;
+    this.#aheadAcceptedAt = now;
     return 0;
   }
 
@@ -45,7 +45,7 @@ export class BlockTimes {
    * Whether a block opens its view above blocks that nobody has voted for. They would commit with it, whatever their times.
    * An honest leader builds on a certified block.
    */
-  #hasUnjudgedParent(node: BlockNode): boolean {
+  #hasUnvotedParent(node: BlockNode): boolean {
     return node.parent !== undefined && opensAboveReports(node) && !this.#isJudged(node.parent);
   }
 
@@ -56,7 +56,7 @@ export class BlockTimes {
   #isLate(node: BlockNode, timeoutMs: number): boolean {
     if (node.block.header.producer === this.#host.self) return false;
     const failedViews = node.view - this.#host.ledger.committed.view - 1;
-    return this.#host.lateByMs(node) > timeoutMs * 2 ** Math.max(0, failedViews - faultsOf(node.sets.current));
+    return this.#host.computeLateMs(node) > timeoutMs * 2 ** Math.max(0, failedViews - getMaxFaults(node.sets.current));
   }
 
   /**
@@ -64,18 +64,18 @@ export class BlockTimes {
    * make it right. It is the step from the newest ancestor whose time was judged: by a quorum, by this producer, or by
    * the clocks. If no block is ahead yet, only steps of one millisecond a block lead there.
    */
-  #stepMs(node: BlockNode): number {
+  #computeAheadDelayMs(node: BlockNode): number {
     let base = node.parent;
-    while (base !== undefined && this.#host.earlyByMs(base) > 0 && !this.#isJudged(base)) base = base.parent;
+    while (base !== undefined && this.#host.computeEarlyMs(base) > 0 && !this.#isJudged(base)) base = base.parent;
     if (base === undefined) return Number.POSITIVE_INFINITY;
     const stepMs = node.block.header.time - base.block.header.time;
-    const mayStep = this.#host.earlyByMs(base) > 0 || stepMs === node.height - base.height;
-    return mayStep && stepMs <= AHEAD_STEP_MAX_MS ? stepMs : Number.POSITIVE_INFINITY;
+    const mayStep = this.#host.computeEarlyMs(base) > 0 || stepMs === node.height - base.height;
+    return mayStep && stepMs <= AHEAD_TIME_STEP_MAX_MS ? stepMs : Number.POSITIVE_INFINITY;
   }
 }
 
 /** Whether a block opens its view, and its parent is higher than the greatest block that its entry reports. */
 export function opensAboveReports({ block: { entry }, height }: BlockNode): boolean {
-  const reported = entry && reportedBy(entry);
+  const reported = entry && findReportedBlock(entry);
   return reported !== undefined && height - 1 > reported.height;
 }

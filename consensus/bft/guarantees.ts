@@ -5,10 +5,10 @@
  */
 
 /** Longest time until a valid transaction that has reached an honest node is irreversible, ms. */
-export const INCLUSION_MS = 5_000;
+export const INCLUSION_MAX_MS = 5_000;
 
 /** Greatest difference between the time of a block and the honest producers' clocks when it commits, ms. */
-export const BLOCK_TIME_OFF_MS = 4_000;
+export const BLOCK_TIME_SKEW_MAX_MS = 4_000;
 
 /** Least share of its rate that a chain keeps, whatever a Byzantine producer does. */
 export const RATE_SHARE_MIN = 0.5;

@@ -6,13 +6,13 @@ import type { BlockRef } from "../../chain/block/header.ts";
 import type { Configuration } from "../../chain/producers/configuration.ts";
 import { TIMEOUT_GROWTH_MAX } from "../constants.ts";
 import { AdaptiveTimeout } from "../leading/adaptiveTimeout.ts";
-import { faultsOf } from "./rules.ts";
+import { getMaxFaults } from "./rules.ts";
 
 /**
  * The timeout is three times the commit latency: a received block commits after two message delays, and a new
  * transaction after four. It decays from the maximum to the minimum in 20 fast commits.
  */
-const LEARNING = { silences: 3, fade: 0.9 };
+const TIMEOUT_TUNING = { silences: 3, fade: 0.9 };
 
 export class LearnedTimeout {
   /** Longest timeout, ms. */
@@ -20,14 +20,14 @@ export class LearnedTimeout {
   readonly #timeout: AdaptiveTimeout;
   readonly #producers: () => Configuration;
   /** Each leader's last commit latency, ms. */
-  readonly #tookMs = new Map<string, number>();
+  readonly #commitLatencyMs = new Map<string, number>();
   /** The block whose commit latency is being measured, with its arrival time. Only one block is sampled at a time. */
-  #timed: { readonly view: number; readonly height: number; readonly at: number } | undefined;
+  #measuredBlock: { readonly view: number; readonly height: number; readonly at: number } | undefined;
 
   /** @param minMs the timeout of a fast network */
   constructor(minMs: number, producers: () => Configuration) {
     this.maxMs = TIMEOUT_GROWTH_MAX * minMs;
-    this.#timeout = new AdaptiveTimeout({ minMs, maxMs: this.maxMs, ...LEARNING });
+    this.#timeout = new AdaptiveTimeout({ minMs, maxMs: this.maxMs, ...TIMEOUT_TUNING });
     this.#producers = producers;
   }
 
@@ -35,30 +35,31 @@ export class LearnedTimeout {
     return this.#timeout.ms;
   }
 
-  arrived({ view, height }: BlockRef, now: number): void {
-    if (this.#timed === undefined || view > this.#timed.view) this.#timed = { view, height, at: now };
+  onBlockArrived({ view, height }: BlockRef, now: number): void {
+    if (this.#measuredBlock === undefined || view > this.#measuredBlock.view)
+      this.#measuredBlock = { view, height, at: now };
   }
 
   /** Drops the measurement under way, because a slow transaction says nothing about the network. */
-  discard(): void {
-    this.#timed = undefined;
+  discardSample(): void {
+    this.#measuredBlock = undefined;
   }
 
-  committed({ view, height }: BlockRef, leader: string, now: number): void {
-    const timed = this.#timed;
+  onCommit({ view, height }: BlockRef, leader: string, now: number): void {
+    const timed = this.#measuredBlock;
     if (timed === undefined || view < timed.view || (view === timed.view && height < timed.height)) return;
-    this.#timed = undefined;
+    this.#measuredBlock = undefined;
     // A block that a later view has committed or given up has waited for a view change, not for the network.
     if (view > timed.view) return;
     const tookMs = now - timed.at;
-    this.#tookMs.set(leader, tookMs);
-    this.#timeout.heardAfter(Math.min(tookMs, this.#honestMs, this.maxMs / LEARNING.silences));
+    this.#commitLatencyMs.set(leader, tookMs);
+    this.#timeout.onMessageGap(Math.min(tookMs, this.#honestMs, this.maxMs / TIMEOUT_TUNING.silences));
   }
 
   /** The (f + 1)th highest commit latency among the leaders, which at least one honest leader has reached, ms. */
   get #honestMs(): number {
     const set = this.#producers();
-    for (const key of this.#tookMs.keys()) if (!set.producers.includes(key)) this.#tookMs.delete(key);
-    return [...this.#tookMs.values()].sort((a, b) => b - a)[faultsOf(set)] ?? 0;
+    for (const key of this.#commitLatencyMs.keys()) if (!set.producers.includes(key)) this.#commitLatencyMs.delete(key);
+    return [...this.#commitLatencyMs.values()].sort((a, b) => b - a)[getMaxFaults(set)] ?? 0;
   }
 }

@@ -4,10 +4,10 @@
  */
 import type { Header } from "../../chain/block/header.ts";
 import type { Configuration } from "../../chain/producers/configuration.ts";
-import { faultsOf } from "./rules.ts";
+import { getMaxFaults } from "./rules.ts";
 
 /** Number of views for which a slow step is remembered. */
-const VIEWS_KEPT = 64;
+const RETAINED_VIEWS = 64;
 /** Upper bound for a recorded slow step, ms. Isolated code reaches its limit in this time on a twelfth of a core. */
 const STEP_MAX_MS = 15_000;
 
@@ -15,17 +15,17 @@ export class SlowSteps {
   /** The longest step for the blocks of each recent view. */
   readonly #byView = new Map<number, { readonly leader: string; readonly ms: number }>();
 
-  note({ view, producer }: Pick<Header, "view" | "producer">, ms: number): void {
+  record({ view, producer }: Pick<Header, "view" | "producer">, ms: number): void {
     const longestMs = Math.max(ms, this.#byView.get(view)?.ms ?? 0);
     this.#byView.set(view, { leader: producer, ms: Math.min(STEP_MAX_MS, longestMs) });
   }
 
   onView(current: number): void {
-    for (const view of this.#byView.keys()) if (view <= current - VIEWS_KEPT) this.#byView.delete(view);
+    for (const view of this.#byView.keys()) if (view <= current - RETAINED_VIEWS) this.#byView.delete(view);
   }
 
   /** Finds the longest step of a view, ms; 0 if it had no slow one. */
-  findMs(view: number): number {
+  findLongestMs(view: number): number {
     return this.#byView.get(view)?.ms ?? 0;
   }
 
@@ -42,9 +42,9 @@ export class SlowSteps {
    * chain's usual work, and a check and an execution may come in a row.
    * @param judged the leader whose own blocks do not count
    */
-  estimateMs(current: number, judged: string, set: Configuration): number {
+  estimateSilenceMs(current: number, judged: string, set: Configuration): number {
     const steps = [...this.#byView].filter(([, { leader }]) => leader !== judged).sort(([, a], [, b]) => b.ms - a.ms);
-    const usual = steps.filter(([view]) => view > current - set.producers.length)[faultsOf(set)];
+    const usual = steps.filter(([view]) => view > current - set.producers.length)[getMaxFaults(set)];
     return Math.max(steps[0]?.[1].ms ?? 0, 2 * (usual?.[1].ms ?? 0));
   }
 }

@@ -8,32 +8,32 @@ import { EMPTY_BLOCKS_MAX } from "./guarantees.ts";
 
 /**
  * Part of each idle period that counts towards a turn, as a share of the view timeout. A leader thus gains nothing by
- * withholding a transaction, of which voters learn within {@link REMIND_AFTER}. The leader counts both times, so it
+ * withholding a transaction, of which voters learn within {@link REBROADCAST_DELAY_SHARE}. The leader counts both times, so it
  * never measures a shorter turn than the voters.
  */
-const VOTER_PAUSE = 0.15;
-export const REMIND_AFTER = 0.1;
-const LEADER_PAUSE = VOTER_PAUSE + REMIND_AFTER;
+const VOTER_PAUSE_SHARE = 0.15;
+export const REBROADCAST_DELAY_SHARE = 0.1;
+const LEADER_PAUSE_SHARE = VOTER_PAUSE_SHARE + REBROADCAST_DELAY_SHARE;
 /**
  * Length from which a pause proves that no transaction was pending, as a share of the view timeout. The leader's
  * threshold is higher, because it may learn of a transaction only from a reminder.
  */
-const VOTER_IDLE = 0.17;
-const LEADER_IDLE = 0.29;
+const VOTER_IDLE_SHARE = 0.17;
+const LEADER_IDLE_SHARE = 0.29;
 /**
  * Time that a long pause adds to a turn, as a share of the view timeout. A leader can delay each write by two reminders
  * at this cost, so a lower value would let it take over half of a client's rate.
  */
-const IDLE_COUNTS = 0.075;
+const IDLE_CHARGE_SHARE = 0.075;
 
 /** Factor by which a turn may be longer for the voters. The closing block needs time to reach them. */
-export const VOTERS_ALLOW = 1.5;
+export const VOTER_GRACE_FACTOR = 1.5;
 /**
  * Factor by which voters extend a turn once the closing block is certified, which adds the third of a timeout that a
  * commit may take. An honest successor opens its view by that certificate, so a Byzantine leader gains this time only
  * if its successor fails, too.
  */
-export const CLOSING_ALLOWS = 1.25;
+export const CLOSING_GRACE_FACTOR = 1.25;
 
 export type TurnSettings = Pick<ConsensusSettings, "tenureBlocks" | "tenureMs" | "viewTimeoutMs">;
 
@@ -51,7 +51,7 @@ export class Turn {
   /** Length of the current pause, ms; undefined while there is work. */
   #pausedMs: number | undefined;
   /** A voter's counters from before the current work began. They are restored if the work ends without a block. */
-  #before: { readonly usedMs: number; readonly pausedMs: number } | undefined;
+  #savedCounters: { readonly usedMs: number; readonly pausedMs: number } | undefined;
 
   /** @param isIdleFree whether long pauses hardly count */
   constructor(settings: TurnSettings, isIdleFree = (): boolean => false) {
@@ -64,14 +64,14 @@ export class Turn {
   }
 
   /** Adds the time since the last call to the turn. A new view starts a new turn. */
-  count(view: number, isOwn: boolean, now: number): void {
+  addElapsed(view: number, isOwn: boolean, now: number): void {
     const passedMs = Math.max(0, now - this.#countedAt);
     this.#countedAt += passedMs;
     this.#isOwn = isOwn;
     if (view !== this.#view) {
       this.#view = view;
       this.#usedMs = this.#blocks = this.#emptyBlocks = 0;
-      this.#before = undefined;
+      this.#savedCounters = undefined;
     } else if (this.#pausedMs === undefined) this.#usedMs += passedMs;
     else {
       const countedMs = this.#countPause(this.#pausedMs);
@@ -82,33 +82,39 @@ export class Turn {
 
   /** Returns the part of a pause that counts as work, ms. */
   #countPause(pausedMs: number): number {
-    if (this.#isIdle(pausedMs)) return IDLE_COUNTS * this.#settings.viewTimeoutMs;
+    if (this.#isIdle(pausedMs)) return IDLE_CHARGE_SHARE * this.#settings.viewTimeoutMs;
     return Math.min(pausedMs, this.#countedPauseMs);
   }
 
   #isIdle(pausedMs: number): boolean {
-    return pausedMs >= (this.#isOwn ? LEADER_IDLE : VOTER_IDLE) * this.#settings.viewTimeoutMs && this.#isIdleFree();
+    return (
+      pausedMs >= (this.#isOwn ? LEADER_IDLE_SHARE : VOTER_IDLE_SHARE) * this.#settings.viewTimeoutMs &&
+      this.#isIdleFree()
+    );
   }
 
   /** Sets whether work is pending, which decides how the following time counts towards the turn. */
-  works(hasWork: boolean): void {
-    const before = this.#before;
+  setHasWork(hasWork: boolean): void {
+    const before = this.#savedCounters;
     if (hasWork) {
       if (this.#pausedMs !== undefined && !this.#isOwn)
-        this.#before = { usedMs: this.#usedMs, pausedMs: this.#pausedMs };
+        this.#savedCounters = { usedMs: this.#usedMs, pausedMs: this.#pausedMs };
       this.#pausedMs = undefined;
     } else if (before === undefined) this.#pausedMs ??= 0;
     else {
       // The work has vanished without a block, so the leader may never have heard of it.
-      [this.#usedMs, this.#pausedMs, this.#before] = [before.usedMs, before.pausedMs, undefined];
+      [this.#usedMs, this.#pausedMs, this.#savedCounters] = [before.usedMs, before.pausedMs, undefined];
     }
   }
 
-  blockArrived({ header, transactions }: Pick<Block, "header" | "transactions">): void {
+  onBlockArrived({ header, transactions }: Pick<Block, "header" | "transactions">): void {
     if (header.view !== this.#view) return;
-    if (this.#before !== undefined && this.#isIdle(this.#before.pausedMs))
-      this.#usedMs = Math.max(this.#before.usedMs, this.#usedMs - REMIND_AFTER * this.#settings.viewTimeoutMs);
-    this.#pausedMs = this.#before = undefined;
+    if (this.#savedCounters !== undefined && this.#isIdle(this.#savedCounters.pausedMs))
+      this.#usedMs = Math.max(
+        this.#savedCounters.usedMs,
+        this.#usedMs - REBROADCAST_DELAY_SHARE * this.#settings.viewTimeoutMs,
+      );
+    this.#pausedMs = this.#savedCounters = undefined;
     this.#blocks++;
     if (transactions.count === 0) this.#emptyBlocks++;
   }
@@ -124,23 +130,23 @@ export class Turn {
    */
   isOver(turnMs: number): boolean {
     const isFull = this.#blocks > this.#settings.tenureBlocks || 2 * this.#emptyBlocks >= EMPTY_BLOCKS_MAX;
-    return (this.#isOwn && isFull) || this.#usedMs >= this.#limitMs(turnMs);
+    return (this.#isOwn && isFull) || this.#usedMs >= this.#computeLimitMs(turnMs);
   }
 
   /** Time at which the turn is over, ms; Infinity during a pause, or if it is over already. */
-  endsAt(turnMs: number): number {
-    const leftMs = this.#limitMs(turnMs) - this.#usedMs;
+  computeEndTime(turnMs: number): number {
+    const leftMs = this.#computeLimitMs(turnMs) - this.#usedMs;
     return this.#pausedMs === undefined && leftMs > 0
       ? this.#countedAt + Math.max(1, leftMs)
       : Number.POSITIVE_INFINITY;
   }
 
   /** Returns the turn's time limit. Settings can shorten a leader's own turn, but cannot extend it. */
-  #limitMs(turnMs: number): number {
-    return this.#isOwn ? Math.min(this.#settings.tenureMs, turnMs) : VOTERS_ALLOW * turnMs;
+  #computeLimitMs(turnMs: number): number {
+    return this.#isOwn ? Math.min(this.#settings.tenureMs, turnMs) : VOTER_GRACE_FACTOR * turnMs;
   }
 
   get #countedPauseMs(): number {
-    return (this.#isOwn ? LEADER_PAUSE : VOTER_PAUSE) * this.#settings.viewTimeoutMs;
+    return (this.#isOwn ? LEADER_PAUSE_SHARE : VOTER_PAUSE_SHARE) * this.#settings.viewTimeoutMs;
   }
 }

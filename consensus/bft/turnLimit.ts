@@ -3,21 +3,21 @@
  * has time for one slow transaction in a turn, and a faulty one gains nothing by more [B15].
  */
 import type { Header } from "../../chain/block/header.ts";
-import { CALL_STEPS_MAX, STEPS_A_MS } from "../../chain/execution/isolation.ts";
+import { CALL_STEPS_MAX, STEPS_PER_MS } from "../../chain/execution/isolation.ts";
 import type { BlockNode } from "../../chain/forkDatabase.ts";
 import type { BftHost } from "./host.ts";
-import { Overdrafts } from "./overdrafts.ts";
+import { TurnOverruns } from "./turnOverruns.ts";
 import type { Pacemaker } from "./pacemaker.ts";
-import { faultsOf } from "./rules.ts";
+import { getMaxFaults } from "./rules.ts";
 import { SlowSteps } from "./slowSteps.ts";
-import { CLOSING_ALLOWS, type Turn, VOTERS_ALLOW } from "./turn.ts";
+import { CLOSING_GRACE_FACTOR, type Turn, VOTER_GRACE_FACTOR } from "./turn.ts";
 
 /** Time allowances for a slow transaction, ms: to start within the turn, to propagate its block, and to commit. */
-const START_MS = 450;
-const WAY_MS = 200;
-const COMMIT_MS = 400;
+const START_ALLOWANCE_MS = 450;
+const PROPAGATION_ALLOWANCE_MS = 200;
+const COMMIT_ALLOWANCE_MS = 400;
 /** Expected duration of a transaction that reaches the step limit of isolated code, ms. */
-const CALL_MS = CALL_STEPS_MAX / STEPS_A_MS;
+const LONGEST_CALL_MS = CALL_STEPS_MAX / STEPS_PER_MS;
 
 export class TurnLimit {
   readonly #host: BftHost;
@@ -25,16 +25,16 @@ export class TurnLimit {
   readonly #pacemaker: Pacemaker;
   readonly #certified: () => BlockNode;
   readonly #slowSteps = new SlowSteps();
-  readonly #overdrafts = new Overdrafts();
+  readonly #overdrafts = new TurnOverruns();
   /** Factor that scales the time allowances down if the view timeout is below a second. */
   readonly #scale: number;
   #view = -1;
   #leader = "";
   #owesTurn = false;
   /** Whether a slow step has ended the turn early. */
-  #isCut = false;
+  #isEndedEarly = false;
   /** Expected longest silence of the leader, estimated from the slow blocks of other leaders, ms. */
-  #seenMs = 0;
+  #expectedSilenceMs = 0;
   /** Time until which a slow closing block may commit although the turn is spent, ms. */
   #graceUntil = 0;
 
@@ -50,23 +50,23 @@ export class TurnLimit {
   /**
    * Adds the time since the last call to the turn. A new view starts a new turn, and settles its leader's overdraft.
    */
-  count(view: number, leader: string): void {
+  addElapsed(view: number, leader: string): void {
     const { self } = this.#host;
     const now = this.#host.now();
     const before = this.#leader;
     this.#leader = leader;
     if (view !== this.#view) {
-      this.#turn.count(this.#view, before === self, now);
+      this.#turn.addElapsed(this.#view, before === self, now);
       this.#overdrafts.onTurnEnded(before, this.#turn.usedMs);
       this.#view = view;
       this.#graceUntil = 0;
-      this.#isCut = false;
+      this.#isEndedEarly = false;
       this.#estimateSilence();
       // Leader and voters execute a block in sequence, so the delay of slow machines is allowed twice.
-      const turnMs = this.#pacemaker.usualTurnMs + 2 * Math.max(0, this.#seenMs - CALL_MS);
-      this.#owesTurn = this.#overdrafts.settle(leader, turnMs, this.#certified().setsAfter.current);
+      const turnMs = this.#pacemaker.usualTurnMs + 2 * Math.max(0, this.#expectedSilenceMs - LONGEST_CALL_MS);
+      this.#owesTurn = this.#overdrafts.settleLastTurn(leader, turnMs, this.#certified().setsAfter.current);
     }
-    this.#turn.count(view, leader === self, now);
+    this.#turn.addElapsed(view, leader === self, now);
   }
 
   /** Charges a slow step to the turn at once, because the next step may execute a block before it reads the clock. */
@@ -75,26 +75,27 @@ export class TurnLimit {
     // A voter attributes only block execution to the leader, because any member can cause other work, such as signature
     // checks.
     const cause = executed ?? (this.#isOwn ? { view: this.#view, producer: this.#leader } : undefined);
-    if (cause !== undefined) this.#slowSteps.note(cause, ms);
+    if (cause !== undefined) this.#slowSteps.record(cause, ms);
     this.#estimateSilence();
     const isHead = executed === this.#host.ledger.head.block.header;
-    if (isHead && executed.closing && !this.#isSpent) this.#graceUntil = endedAt + this.#scale * COMMIT_MS;
-    if (this.isSlow) this.#turn.works(true);
-    this.#turn.count(this.#view, this.#isOwn, endedAt);
+    if (isHead && executed.closing && !this.#isSpent) this.#graceUntil = endedAt + this.#scale * COMMIT_ALLOWANCE_MS;
+    if (this.isSlow) this.#turn.setHasWork(true);
+    this.#turn.addElapsed(this.#view, this.#isOwn, endedAt);
     // Nodes relay only executed blocks, so a producer from which the leader hides a block needs its execution time
     // again.
-    if (executed?.view === this.#view && !isHead) this.#isCut ||= this.#turn.isOver(this.#turnMs - ms / VOTERS_ALLOW);
+    if (executed?.view === this.#view && !isHead)
+      this.#isEndedEarly ||= this.#turn.isOver(this.#turnMs - ms / VOTER_GRACE_FACTOR);
   }
 
-  /** Time at which {@link isOverstayed} may change, ms. */
+  /** Time at which {@link isTurnExpired} may change, ms. */
   get deadline(): number {
     const graceAt = this.#graceUntil > this.#host.now() ? this.#graceUntil : Number.POSITIVE_INFINITY;
-    return Math.min(this.#turn.endsAt(this.#turnMs), graceAt);
+    return Math.min(this.#turn.computeEndTime(this.#turnMs), graceAt);
   }
 
   /** Time that a block may need until it arrives, ms. */
   get usualTimeoutMs(): number {
-    return Math.max(this.#pacemaker.usualMs, this.#seenMs);
+    return Math.max(this.#pacemaker.usualMs, this.#expectedSilenceMs);
   }
 
   /**
@@ -102,19 +103,19 @@ export class TurnLimit {
    * blocks.
    */
   get silenceMs(): number {
-    return Math.max(this.#slowMs, this.#isOwn ? this.#slowSteps.longestMs : 0) + this.#scale * COMMIT_MS;
+    return Math.max(this.#slowMs, this.#isOwn ? this.#slowSteps.longestMs : 0) + this.#scale * COMMIT_ALLOWANCE_MS;
   }
 
   /** Whether this turn has had a slow step. Then the others may be in its view, and too busy to say so. */
   get isSlow(): boolean {
-    return this.#slowSteps.findMs(this.#view) > 0;
+    return this.#slowSteps.findLongestMs(this.#view) > 0;
   }
 
   /**
    * Whether another producer's turn is over. A closing block ends the turn only when it commits: with one voter gone ahead,
    * the leader decides when each certified block does [B12].
    */
-  isOverstayed(view: number): boolean {
+  isTurnExpired(view: number): boolean {
     return view === this.#view && this.#isSpent && this.#host.now() >= this.#graceUntil;
   }
 
@@ -122,12 +123,12 @@ export class TurnLimit {
    * Whether the remaining blocks of an expired turn stay unexecuted. This applies only to leaders that have made slow
    * blocks.
    */
-  holdsBlocks(view: number): boolean {
+  shouldDeferBlocks(view: number): boolean {
     return view === this.#view && this.#isSpent && this.#slowSteps.has(this.#leader);
   }
 
   /** Whether any recent block of a producer was slow to execute. */
-  hasSlowed(producer: string): boolean {
+  hasSlowBlocks(producer: string): boolean {
     return this.#slowSteps.has(producer);
   }
 
@@ -136,18 +137,21 @@ export class TurnLimit {
    */
   get isOwed(): boolean {
     const { view, setsAfter } = this.#host.ledger.committed;
-    return this.#owesTurn && this.#view - view <= 2 * faultsOf(setsAfter.current);
+    return this.#owesTurn && this.#view - view <= 2 * getMaxFaults(setsAfter.current);
   }
 
   /** Whether enough of the turn is left for a transaction that reaches the step limit. */
   get isEarly(): boolean {
-    return this.#turn.usedMs <= Math.max(START_MS, VOTERS_ALLOW * this.#pacemaker.usualTurnMs - CALL_MS);
+    return (
+      this.#turn.usedMs <=
+      Math.max(START_ALLOWANCE_MS, VOTER_GRACE_FACTOR * this.#pacemaker.usualTurnMs - LONGEST_CALL_MS)
+    );
   }
 
   /** Whether this leader has done slow work, and more of it would end after the voters have given up its turn. */
   get isOutOfTime(): boolean {
-    if (this.#slowSteps.findMs(this.#view) < WAY_MS) return false;
-    const limitMs = Math.max(this.#slowMs + this.#scale * START_MS, this.#pacemaker.usualTurnMs);
+    if (this.#slowSteps.findLongestMs(this.#view) < PROPAGATION_ALLOWANCE_MS) return false;
+    const limitMs = Math.max(this.#slowMs + this.#scale * START_ALLOWANCE_MS, this.#pacemaker.usualTurnMs);
     return this.#turn.usedMs + this.#slowSteps.longestMs > limitMs;
   }
 
@@ -156,15 +160,18 @@ export class TurnLimit {
   }
 
   get #isSpent(): boolean {
-    return !this.#isOwn && (this.isOwed || this.#isCut || this.#turn.isOver(this.#turnMs));
+    return !this.#isOwn && (this.isOwed || this.#isEndedEarly || this.#turn.isOver(this.#turnMs));
   }
 
   /** Length of the turn, ms. A closing block that is certified gets the time that it needs to commit. */
   get #turnMs(): number {
     const { view, block } = this.#certified();
-    const slowMs = this.#isOwn ? 0 : (this.#slowMs + this.#scale * (START_MS + WAY_MS)) / VOTERS_ALLOW;
+    const slowMs = this.#isOwn
+      ? 0
+      : (this.#slowMs + this.#scale * (START_ALLOWANCE_MS + PROPAGATION_ALLOWANCE_MS)) / VOTER_GRACE_FACTOR;
     return (
-      Math.max(this.#pacemaker.turnMs, slowMs) * (view === this.#view && block.header.closing ? CLOSING_ALLOWS : 1)
+      Math.max(this.#pacemaker.turnMs, slowMs) *
+      (view === this.#view && block.header.closing ? CLOSING_GRACE_FACTOR : 1)
     );
   }
 
@@ -172,11 +179,15 @@ export class TurnLimit {
    * Time allowed for one transaction, ms. With isolated code it covers the step limit, even before any block was slow.
    */
   get #slowMs(): number {
-    return Math.max(this.#host.isMetered() ? this.#scale * CALL_MS : 0, this.#seenMs);
+    return Math.max(this.#host.isMetered() ? this.#scale * LONGEST_CALL_MS : 0, this.#expectedSilenceMs);
   }
 
   #estimateSilence(): void {
     this.#slowSteps.onView(this.#view);
-    this.#seenMs = this.#slowSteps.estimateMs(this.#view, this.#leader, this.#certified().setsAfter.current);
+    this.#expectedSilenceMs = this.#slowSteps.estimateSilenceMs(
+      this.#view,
+      this.#leader,
+      this.#certified().setsAfter.current,
+    );
   }
 }

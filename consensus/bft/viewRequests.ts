@@ -6,19 +6,19 @@
 import { PRODUCERS_MAX } from "../../chain/constants.ts";
 
 /** Request id 0 marks a summary as a request to enter its view. Earlier releases answer it like a recovery request. */
-export const VIEW_REQUEST = 0;
+export const VIEW_REQUEST_ID = 0;
 
 /** Time after a producer's first request until its second one counts, ms. */
-const FIRST_PAUSE_MS = 10_000;
+const INITIAL_BACKOFF_MS = 10_000;
 
 export class ViewRequests {
   /** Highest view that was requested and granted. */
-  #wanted = 0;
+  #highestGranted = 0;
   readonly #granted = new Map<string, { readonly at: number; readonly pauseMs: number }>();
 
   /** Whether a producer waits for a view above this one. */
-  isAbove(view: number): boolean {
-    return this.#wanted > view;
+  hasRequestAbove(view: number): boolean {
+    return this.#highestGranted > view;
   }
 
   /**
@@ -27,14 +27,14 @@ export class ViewRequests {
    * @param view the view of this producer
    * @returns whether the request was granted
    */
-  take(producer: string, wanted: number, view: number, faults: number, now: number): boolean {
-    if (wanted <= Math.max(view, this.#wanted) || wanted > view + 2 * (faults + 2)) return false;
+  tryGrant(producer: string, wanted: number, view: number, faults: number, now: number): boolean {
+    if (wanted <= Math.max(view, this.#highestGranted) || wanted > view + 2 * (faults + 2)) return false;
     const last = this.#granted.get(producer);
     if (last !== undefined && now < last.at + last.pauseMs) return false;
     this.#granted.delete(producer);
-    this.#granted.set(producer, { at: now, pauseMs: last === undefined ? FIRST_PAUSE_MS : 2 * last.pauseMs });
+    this.#granted.set(producer, { at: now, pauseMs: last === undefined ? INITIAL_BACKOFF_MS : 2 * last.pauseMs });
     if (this.#granted.size > 2 * PRODUCERS_MAX) this.#granted.delete(this.#granted.keys().next().value as string);
-    this.#wanted = wanted;
+    this.#highestGranted = wanted;
     return true;
   }
 }

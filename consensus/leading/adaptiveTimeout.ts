@@ -14,10 +14,10 @@ export interface AdaptiveTimeoutLimits {
 }
 
 /** The timeout as a multiple of this node's longest recent step, and the upper bound of that product, ms. */
-const BUSY_TIMES = 3;
+const BUSY_FACTOR = 3;
 const BUSY_MAX_MS = 10_000;
 /** Factor by which the longest recent step decays with each message. */
-const BUSY_FADE = 0.99;
+const BUSY_DECAY = 0.99;
 
 export class AdaptiveTimeout {
   readonly #limits: AdaptiveTimeoutLimits;
@@ -31,17 +31,17 @@ export class AdaptiveTimeout {
   get ms(): number {
     const { minMs, maxMs, silences } = this.#limits;
     const forSilence = Math.min(maxMs, Math.max(minMs, silences * this.#silenceMs));
-    return Math.max(forSilence, Math.min(BUSY_MAX_MS, BUSY_TIMES * this.#busyMs));
+    return Math.max(forSilence, Math.min(BUSY_MAX_MS, BUSY_FACTOR * this.#busyMs));
   }
 
   /** Reports the time between two messages, ms. */
-  heardAfter(silenceMs: number): void {
+  onMessageGap(silenceMs: number): void {
     this.#silenceMs = Math.max(Math.min(silenceMs, this.#limits.maxMs), this.#silenceMs * this.#limits.fade);
-    this.#busyMs *= BUSY_FADE;
+    this.#busyMs *= BUSY_DECAY;
   }
 
   /** Reports a long step, during which this node could neither receive nor send, ms. */
-  wasBusy(ms: number): void {
+  onBusy(ms: number): void {
     this.#busyMs = Math.max(this.#busyMs, ms);
   }
 }

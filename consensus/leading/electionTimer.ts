@@ -2,7 +2,7 @@
  * Election timeout: the time after which a producer that hears no leader starts an election. It is random, longer after
  * failed attempts, and shorter after the link to the leader broke.
  */
-import { IDLE_EXPECTED_AFTER_MS, idleMsOf, TIMEOUT_GROWTH, TIMEOUT_GROWTH_MAX } from "../constants.ts";
+import { IDLE_EXPECTED_AFTER_MS, computeIdleExtensionMs, TIMEOUT_GROWTH, TIMEOUT_GROWTH_MAX } from "../constants.ts";
 import type { EngineHost } from "../engine.ts";
 import { AdaptiveTimeout } from "./adaptiveTimeout.ts";
 
@@ -13,17 +13,17 @@ import { AdaptiveTimeout } from "./adaptiveTimeout.ts";
 const RETRY_MIN_MS = 20;
 
 /** Factor of the first timeout after a start. Other producers may be starting, too. */
-export const START_TIMEOUTS = 2;
+export const STARTUP_TIMEOUT_FACTOR = 2;
 
 /** Maximum silence of the leader before an election, in election timeouts. */
-const PATIENCE_TIMEOUTS_MAX = 2;
+const SILENCE_TIMEOUTS_MAX = 2;
 /** The election timeout is at least three times the longest recent gap between two heartbeats. */
-const PATIENCE = { silences: 3, fade: 0.99 };
+const TIMEOUT_TUNING = { silences: 3, fade: 0.99 };
 
 /** Number of consecutive disk writes that an election needs. */
-const DISKS = 2;
+const ELECTION_DISK_WRITES = 2;
 
-type ElectionTimerHost = Pick<EngineHost, "settings" | "now" | "random" | "diskMs">;
+type ElectionTimerHost = Pick<EngineHost, "settings" | "now" | "random" | "getDiskMs">;
 
 export class ElectionTimer {
   readonly #host: ElectionTimerHost;
@@ -32,9 +32,9 @@ export class ElectionTimer {
   readonly #attemptMaxMs: number;
   #growth: number;
   /** Time of the last heartbeat, ms. */
-  #heardAt: number | undefined;
+  #lastHeartbeatAt: number | undefined;
   /** Time of the last block of a leader, or of the last request to it, ms. */
-  #usedAt = Number.NEGATIVE_INFINITY;
+  #lastActivityAt = Number.NEGATIVE_INFINITY;
   /** Extra silence that is tolerated from an idle leader, ms. */
   #idleMs = 0;
   /**
@@ -43,16 +43,16 @@ export class ElectionTimer {
    */
   #isLeaderLost = false;
   /** True if the next attempt is the first one after the link to the leader broke. */
-  #isFirst = false;
+  #isFirstAttempt = false;
 
   /** @param timeouts minimum silence of the leader, in election timeouts; more if replacing it costs more */
   constructor(host: ElectionTimerHost, timeouts = 1) {
     this.#host = host;
     const { electionTimeoutMs } = host.settings;
-    const maxMs = PATIENCE_TIMEOUTS_MAX * electionTimeoutMs;
-    this.#patience = new AdaptiveTimeout({ minMs: timeouts * electionTimeoutMs, maxMs, ...PATIENCE });
+    const maxMs = SILENCE_TIMEOUTS_MAX * electionTimeoutMs;
+    this.#patience = new AdaptiveTimeout({ minMs: timeouts * electionTimeoutMs, maxMs, ...TIMEOUT_TUNING });
     this.#attemptMaxMs = maxMs;
-    this.#growth = START_TIMEOUTS / timeouts;
+    this.#growth = STARTUP_TIMEOUT_FACTOR / timeouts;
   }
 
   /**
@@ -60,17 +60,17 @@ export class ElectionTimer {
    * then those of the voters. Only the speed of this disk is known, but in most networks all are similar.
    */
   get at(): number {
-    return this.#isFirst ? this.#at : this.#at + DISKS * this.#host.diskMs();
+    return this.#isFirstAttempt ? this.#at : this.#at + ELECTION_DISK_WRITES * this.#host.getDiskMs();
   }
 
   /** Silence after which the leader counts as gone, ms. */
-  get patienceMs(): number {
+  get maxSilenceMs(): number {
     return this.#patience.ms + this.#idleMs;
   }
 
-  /** See {@link AdaptiveTimeout.wasBusy}. */
-  wasBusy(ms: number): void {
-    this.#patience.wasBusy(ms);
+  /** See {@link AdaptiveTimeout.onBusy}. */
+  onBusy(ms: number): void {
+    this.#patience.onBusy(ms);
   }
 
   /** @param isAttempt whether this producer tries to be elected, and does not wait for a busy leader */
@@ -78,52 +78,58 @@ export class ElectionTimer {
     const { electionTimeoutMs, electionSpread, brokenLinkJitterMs } = this.#host.settings;
     const grown = this.#isLeaderLost
       ? Math.min(electionTimeoutMs, Math.max(RETRY_MIN_MS, 2 * brokenLinkJitterMs) * this.#growth)
-      : (isAttempt ? Math.min(this.patienceMs, this.#attemptMaxMs) : this.patienceMs) * this.#growth;
+      : (isAttempt ? Math.min(this.maxSilenceMs, this.#attemptMaxMs) : this.maxSilenceMs) * this.#growth;
     this.#at = this.#host.now() + grown * (1 + electionSpread * this.#host.random());
-    this.#isFirst = false;
+    this.#isFirstAttempt = false;
   }
 
   /** Lengthens the timeout after a failed attempt. */
-  grow(): void {
+  backOff(): void {
     this.#growth = Math.min(TIMEOUT_GROWTH_MAX, this.#growth * TIMEOUT_GROWTH);
   }
 
   /** Returns to the normal timeout, because a leader was just heard. */
-  leaderHeard(): void {
+  onLeaderContact(): void {
     const now = this.#host.now();
-    if (this.#heardAt !== undefined) this.#patience.heardAfter(Math.max(0, now - this.#heardAt - this.#idleMs));
-    this.#heardAt = now;
-    this.#idleMs = now < this.#usedAt + IDLE_EXPECTED_AFTER_MS ? 0 : idleMsOf(this.#host.settings);
+    if (this.#lastHeartbeatAt !== undefined)
+      this.#patience.onMessageGap(Math.max(0, now - this.#lastHeartbeatAt - this.#idleMs));
+    this.#lastHeartbeatAt = now;
+    this.#idleMs =
+      now < this.#lastActivityAt + IDLE_EXPECTED_AFTER_MS ? 0 : computeIdleExtensionMs(this.#host.settings);
     this.#growth = 1;
     this.#isLeaderLost = false;
   }
 
   /** Reports a block of the leader, or a request to it. The longer timeout for an idle leader ends. */
-  leaderUsed(): void {
+  onLeaderActivity(): void {
     const now = this.#host.now();
-    this.#usedAt = now;
+    this.#lastActivityAt = now;
     if (this.#idleMs === 0) return;
     this.#idleMs = 0;
     // The pause that ends with the next heartbeat began while the leader was idle.
-    this.#heardAt = undefined;
+    this.#lastHeartbeatAt = undefined;
     this.#at = Math.min(
       this.#at,
-      now + this.patienceMs * (1 + this.#host.settings.electionSpread * this.#host.random()),
+      now + this.maxSilenceMs * (1 + this.#host.settings.electionSpread * this.#host.random()),
     );
   }
 
   /** Starts the next attempt early, because the link to the leader broke. */
-  leaderLost(): void {
+  onLeaderLost(): void {
     this.#isLeaderLost = true;
-    this.#heardAt = undefined;
+    this.#lastHeartbeatAt = undefined;
     this.#idleMs = 0;
     const early = this.#host.now() + this.#host.random() * this.#host.settings.brokenLinkJitterMs;
     this.#at = Math.min(this.#at, early);
-    this.#isFirst = true;
+    this.#isFirstAttempt = true;
   }
 }
 
 /** Whether every other producer can be reached, so that an election need not wait for any of them. */
-export function areAllReachable({ ledger, self, reaches }: Pick<EngineHost, "ledger" | "self" | "reaches">): boolean {
+export function areAllReachable({
+  ledger,
+  self,
+  canReach: reaches,
+}: Pick<EngineHost, "ledger" | "self" | "canReach">): boolean {
   return ledger.head.setsAfter.members.every((key) => key === self || reaches(key));
 }

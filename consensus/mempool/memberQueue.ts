@@ -8,7 +8,7 @@ import { Heap, type HeapItem } from "../../base/heap.ts";
 /** The quantum of deficit round robin: work after which a flow moves to the back of the queue, ms. */
 export const QUANTUM_MS = 25;
 
-export interface Queued {
+export interface QueueEntry {
   readonly bytes: Uint8Array;
   readonly flow: string;
   /** Sequence number of arrival. It is set once, so a transaction from an undone block regains its place. */
@@ -31,7 +31,7 @@ export interface QueueSize {
   readonly bytes: number;
 }
 
-export class MemberQueue<T extends Queued> implements QueueSize {
+export class MemberQueue<T extends QueueEntry> implements QueueSize {
   readonly #drawTicket: () => number;
   /** Flows that have transactions or owe a quantum. Each is in either the quick or the slow heap. */
   readonly #flows = new Map<string, Flow<T>>();
@@ -58,19 +58,19 @@ export class MemberQueue<T extends Queued> implements QueueSize {
   }
 
   add(entry: T): void {
-    const flow = this.#leaveLine(entry.flow);
+    const flow = this.#detachFlow(entry.flow);
     entry.rank ??= this.#drawTicket();
     flow.entries.add(entry as T & HeapItem);
     flow.bytes += entry.bytes.length;
-    this.#joinLine(flow);
+    this.#attachFlow(flow);
   }
 
   /** @returns whether the transaction was in the queue */
   delete(entry: T): boolean {
-    const flow = this.#leaveLine(entry.flow);
+    const flow = this.#detachFlow(entry.flow);
     const wasThere = flow.entries.delete(entry as T & HeapItem);
     if (wasThere) flow.bytes -= entry.bytes.length;
-    this.#joinLine(flow);
+    this.#attachFlow(flow);
     return wasThere;
   }
 
@@ -81,18 +81,18 @@ export class MemberQueue<T extends Queued> implements QueueSize {
       const slow = allowsSlow ? this.#slowLine.first : undefined;
       const flow = slow !== undefined && (quick === undefined || slow.rank < quick.rank) ? slow : quick;
       if (flow === undefined || flow.debtMs < QUANTUM_MS) return flow?.entries.first;
-      this.#leaveLine(flow.name);
+      this.#detachFlow(flow.name);
       flow.debtMs -= QUANTUM_MS;
       flow.ticket = this.#drawTicket();
-      this.#joinLine(flow);
+      this.#attachFlow(flow);
     }
   }
 
   charge(name: string, ms: number, isSlow: boolean): void {
-    const flow = this.#leaveLine(name);
+    const flow = this.#detachFlow(name);
     flow.debtMs += ms;
     flow.isSlow = isSlow;
-    this.#joinLine(flow);
+    this.#attachFlow(flow);
   }
 
   measureFlow(name: string): QueueSize {
@@ -112,7 +112,7 @@ export class MemberQueue<T extends Queued> implements QueueSize {
   }
 
   /** Removes a flow from its heap and from the totals, so that it can be changed. */
-  #leaveLine(name: string): Flow<T> {
+  #detachFlow(name: string): Flow<T> {
     let flow = this.#flows.get(name);
     if (flow === undefined) {
       flow = { name, entries: new Heap(), bytes: 0, debtMs: 0, ticket: 0, isSlow: false, rank: 0, index: 0 };
@@ -125,7 +125,7 @@ export class MemberQueue<T extends Queued> implements QueueSize {
     return flow;
   }
 
-  #joinLine(flow: Flow<T>): void {
+  #attachFlow(flow: Flow<T>): void {
     const { first } = flow.entries;
     if (first === undefined && flow.debtMs < QUANTUM_MS) return void this.#flows.delete(flow.name);
     flow.rank = Math.max(flow.ticket, first?.rank ?? 0);

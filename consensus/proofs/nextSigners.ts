@@ -5,7 +5,7 @@
 import { err, ok, type Result } from "../../base/result.ts";
 import type { Header } from "../../chain/block/header.ts";
 import type { Configuration } from "../../chain/producers/configuration.ts";
-import { type FindProducerSets, jointSets, singleSet } from "../../chain/producers/producerSets.ts";
+import { type FindProducerSets, makeJointSets, makeSingleSet } from "../../chain/producers/producerSets.ts";
 import type { Certificate, CertificateDecoder, CertificateError } from "../certificate.ts";
 
 /** The producers that may sign, as far as their changes are proven. */
@@ -28,7 +28,7 @@ export interface Handover {
 export function trustSet(set: Configuration, from: number): KnownSigners {
   return {
     inForce: [set],
-    findProducerSets: (hash, height) => (hash === set.hash && height >= from ? singleSet(set) : undefined),
+    findProducerSets: (hash, height) => (hash === set.hash && height >= from ? makeSingleSet(set) : undefined),
   };
 }
 
@@ -39,7 +39,7 @@ export function applyHandover({ height: at, old, next, isJoint }: Handover): Kno
   return {
     inForce: alone.inForce,
     findProducerSets: (hash, height) =>
-      alone.findProducerSets(hash, height) ?? (height > at ? findJoint(old, next, hash) : undefined),
+      alone.findProducerSets(hash, height) ?? (height > at ? findJointSets(old, next, hash) : undefined),
   };
 }
 
@@ -54,7 +54,7 @@ export function findSigners(
   const newest = inForce.at(-1);
   if (next === undefined || newest === undefined) return findProducerSets;
   return (hash, height) =>
-    findProducerSets(hash, height) ?? (findProducerSets(newest.hash, height - 1) && findJoint(newest, next, hash));
+    findProducerSets(hash, height) ?? (findProducerSets(newest.hash, height - 1) && findJointSets(newest, next, hash));
 }
 
 /** Finds the handover to `next` that a header shows. The caller proves that its block is irreversible. */
@@ -67,7 +67,7 @@ export function findHandover(known: KnownSigners, header: Header, next: Configur
 }
 
 /** Checks a certificate except for its signatures, and finds the handover to `next` that it proves, if any. */
-export function checkStep(
+export function checkHandoverStep(
   known: KnownSigners,
   encoded: Uint8Array,
   next: Configuration | undefined,
@@ -81,9 +81,9 @@ export function checkStep(
   return ok({ certificate, handover: next && findHandover(known, certificate.header, next) });
 }
 
-function findJoint(old: Configuration, next: Configuration, hash: string): ReturnType<FindProducerSets> {
+function findJointSets(old: Configuration, next: Configuration, hash: string): ReturnType<FindProducerSets> {
   // The block that proposed the next set may be unknown, and certificates do not depend on it.
-  const joint = jointSets(old, next, 0);
+  const joint = makeJointSets(old, next, 0);
   return joint.hash === hash ? joint : undefined;
 }
 

@@ -8,11 +8,11 @@ import { sha256Hex } from "../../base/hash.ts";
 import { headerMessage } from "../../chain/block/header.ts";
 import { toBase64Url } from "../../base/base64url.ts";
 import { toHex } from "../../base/bytes.ts";
-import { canonicalJson } from "../../base/canonicalJson.ts";
+import { toCanonicalJson } from "../../base/canonicalJson.ts";
 import type { Result } from "../../base/result.ts";
 import { decodeEvidence, type Evidence, type EvidenceKind, evidenceMessage } from "../bft/evidence.ts";
 import type { SignedVote } from "../bft/messages.ts";
-import { InvalidProof, type ProofError, resultOf } from "./proofReader.ts";
+import { InvalidProof, type ProofError, catchInvalidProof } from "./proofReader.ts";
 import { readProof, type TrustedGenesis } from "./proofs.ts";
 
 export const PRODUCER_EVIDENCE_FORMAT = "cairn-producer-evidence-1";
@@ -48,9 +48,9 @@ export interface ProducerEvidence {
   readonly evidence: string;
 }
 
-export function producerEvidence(chainId: string, evidence: Evidence): ProducerEvidence {
+export function toProducerEvidence(chainId: string, evidence: Evidence): ProducerEvidence {
   const { kind, producer, view, height, bytes, claims } = evidence;
-  const [first, second] = statementsIn(bytes).map((statement, i) => ({
+  const [first, second] = decodeStatements(bytes).map((statement, i) => ({
     ...statement,
     digest: toHex(claims[i]?.digest as Uint8Array),
     signature: toBase64Url(claims[i]?.signature as Uint8Array),
@@ -59,7 +59,17 @@ export function producerEvidence(chainId: string, evidence: Evidence): ProducerE
   return { format, chainId, kind, producer, view, height, first, second, evidence: toBase64Url(bytes) };
 }
 
-const MEMBERS = ["format", "chainId", "kind", "producer", "view", "height", "first", "second", "evidence"] as const;
+const EVIDENCE_FIELDS = [
+  "format",
+  "chainId",
+  "kind",
+  "producer",
+  "view",
+  "height",
+  "first",
+  "second",
+  "evidence",
+] as const;
 
 /**
  * Checks evidence from untrusted JSON, except for the signatures of its `claims`.
@@ -68,22 +78,22 @@ const MEMBERS = ["format", "chainId", "kind", "producer", "view", "height", "fir
 export function checkProducerEvidence(
   value: unknown,
   genesis: TrustedGenesis,
-  isProducer: ProducerLookup["isProducer"] = (key) => everProducer(genesis, key),
+  isProducer: ProducerLookup["isProducer"] = (key) => wasEverProducer(genesis, key),
 ): Result<Evidence, ProofError> {
-  return resultOf(() => {
-    const members = readProof(value, PRODUCER_EVIDENCE_FORMAT, MEMBERS, genesis);
+  return catchInvalidProof(() => {
+    const members = readProof(value, PRODUCER_EVIDENCE_FORMAT, EVIDENCE_FIELDS, genesis);
     const sets = [genesis.configuration, ...(genesis.changes ?? []).map(({ next }) => next)];
     if (sets.every(({ engine = genesis.engine }) => engine !== "bft"))
       throw new InvalidProof("format", `is not evidence under ${genesis.engine}`, "PRODUCERS_UNKNOWN");
-    const decoded = decodeEvidence(members.bytes("evidence"), genesis.chainId, { isProducer });
+    const decoded = decodeEvidence(members.readBytes("evidence"), genesis.chainId, { isProducer });
     if (!decoded.ok) {
       const { code, detail } = decoded.error;
       throw new InvalidProof("evidence", detail, code === "PRODUCERS_UNKNOWN" ? code : undefined);
     }
-    const told = producerEvidence(genesis.chainId, decoded.value);
-    for (const name of MEMBERS) {
-      const given = canonicalJson((value as Record<string, unknown>)[name]);
-      const wanted = canonicalJson(told[name]);
+    const told = toProducerEvidence(genesis.chainId, decoded.value);
+    for (const name of EVIDENCE_FIELDS) {
+      const given = toCanonicalJson((value as Record<string, unknown>)[name]);
+      const wanted = toCanonicalJson(told[name]);
       if (!given.ok || !wanted.ok || given.value !== wanted.value)
         throw new InvalidProof(name, "is not what the evidence says");
     }
@@ -94,28 +104,28 @@ export function checkProducerEvidence(
 type Statement = Omit<SignedStatement, "digest" | "signature">;
 
 /** Decodes the two contradicting statements of evidence, in the order of its signature claims. */
-function statementsIn(bytes: Uint8Array): readonly Statement[] {
+function decodeStatements(bytes: Uint8Array): readonly Statement[] {
   const decoded = evidenceMessage.decode(bytes);
   if (!decoded.ok) throw new Error(`evidence that is none: ${decoded.error.detail}`);
   const { twoBlocks, twoVotes, lessReported } = decoded.value;
-  if (twoBlocks !== undefined) return [twoBlocks.first, twoBlocks.second].map(({ header }) => blockIn(header));
-  if (twoVotes !== undefined) return [twoVotes.first, twoVotes.second].map(voteIn);
+  if (twoBlocks !== undefined) return [twoBlocks.first, twoBlocks.second].map(({ header }) => toBlockStatement(header));
+  if (twoVotes !== undefined) return [twoVotes.first, twoVotes.second].map(toVoteStatement);
   const { commit, viewChange } = lessReported as NonNullable<typeof lessReported>;
   const { view: reportedView, height, id } = viewChange.highQc;
-  return [voteIn(commit), { what: "viewChange", view: viewChange.view, height, id, reportedView }];
+  return [toVoteStatement(commit), { what: "viewChange", view: viewChange.view, height, id, reportedView }];
 }
 
-function blockIn(headerBytes: Uint8Array): Statement {
+function toBlockStatement(headerBytes: Uint8Array): Statement {
   const header = headerMessage.decode(headerBytes);
   if (!header.ok) throw new Error(`evidence that is none: ${header.error.detail}`);
   const { view, height } = header.value;
   return { what: "block", view, height, id: sha256Hex(headerBytes) };
 }
 
-function voteIn({ commit, vote: { view, height, id } }: SignedVote): Statement {
+function toVoteStatement({ commit, vote: { view, height, id } }: SignedVote): Statement {
   return { what: commit ? "commit" : "prepare", view, height, id };
 }
 
-function everProducer({ configuration, changes = [] }: TrustedGenesis, key: string): boolean {
+function wasEverProducer({ configuration, changes = [] }: TrustedGenesis, key: string): boolean {
   return [configuration, ...changes.map(({ next }) => next)].some((set) => isOfSet(set, key));
 }

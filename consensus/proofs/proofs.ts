@@ -7,30 +7,30 @@
  * which are returned as claims. They use no clock, no I/O and no `node:` module, so a web page can run them.
  */
 import { toBase64Url } from "../../base/base64url.ts";
-import { equalBytes, hexBytes, toHex } from "../../base/bytes.ts";
+import { equalBytes, fromTrustedHex, toHex } from "../../base/bytes.ts";
 import { HASH_BYTES, sha256Hex } from "../../base/hash.ts";
 import type { Result } from "../../base/result.ts";
 import type { Block } from "../../chain/block/block.ts";
-import { type ByteList, elementAt } from "../../chain/block/byteList.ts";
+import { type ByteList, getElement } from "../../chain/block/byteList.ts";
 import { decodeFailure, type TransactionFailure } from "../../chain/execution/failure.ts";
 import type { EngineName } from "../../chain/producers/engineName.ts";
 import type { Genesis } from "../../chain/genesis.ts";
 import { type Header, headerMessage } from "../../chain/block/header.ts";
 import {
-  frontierRoot,
-  inclusionProof,
-  leafHash,
-  leafHashesOf,
-  nodeHash,
+  computeFrontierRoot,
+  buildInclusionProof,
+  hashLeaf,
+  hashLeaves,
+  hashNode,
   verifyConsistency,
   verifyInclusion,
 } from "../../chain/history/merkle.ts";
 import type { FindProducerSets } from "../../chain/producers/producerSets.ts";
 import type { SignatureClaim } from "../../chain/block/signing.ts";
 import type { Certificate } from "../certificate.ts";
-import { certificateDecoder } from "../engines.ts";
-import { InvalidProof, type ProofError, ProofReader, resultOf, tooNew } from "./proofReader.ts";
-import { provenSets, type ProvenChange, replacedAt } from "./provenSets.ts";
+import { createCertificateDecoder } from "../engines.ts";
+import { InvalidProof, type ProofError, ProofReader, catchInvalidProof, createTooNewError } from "./proofReader.ts";
+import { createProvenSetLookup, type ProvenChange, findReplacementHeight } from "./provenSets.ts";
 
 /** The trust anchor against which proofs are verified. */
 export interface TrustedGenesis extends Pick<Genesis, "engine" | "chainId" | "configuration"> {
@@ -43,7 +43,7 @@ export interface TrustedGenesis extends Pick<Genesis, "engine" | "chainId" | "co
 /**
  * Builds the trust anchor of an offline check: the genesis, proven changes, and the block that began the last change.
  */
-export function trustedWith(genesis: TrustedGenesis, changes: readonly ProvenChange[]): TrustedGenesis {
+export function buildTrustAnchor(genesis: TrustedGenesis, changes: readonly ProvenChange[]): TrustedGenesis {
   return { ...genesis, changes, known: changes.at(-1)?.id };
 }
 
@@ -51,7 +51,7 @@ export function trustedWith(genesis: TrustedGenesis, changes: readonly ProvenCha
  * Producers whose certificates count. `inForce`: those that no known change has replaced. `everInForce`: also former
  * ones, for a client that only compares histories.
  */
-export type Signers = "inForce" | "everInForce";
+export type SignerPolicy = "inForce" | "everInForce";
 
 // Block proofs: a block is irreversible
 
@@ -65,7 +65,7 @@ interface CommonMembers {
   readonly certificate: string;
 }
 
-const COMMON_MEMBERS = ["format", "chainId", "historyPath", "certificate"] as const;
+const COMMON_FIELDS = ["format", "chainId", "historyPath", "certificate"] as const;
 
 export const BLOCK_PROOF_FORMAT = "cairn-block-proof-1";
 
@@ -95,7 +95,7 @@ export interface ProvenBlock extends CommittedBy {
   readonly claims: readonly SignatureClaim[];
 }
 
-export interface BlockProofMaterial {
+export interface BlockProofInput {
   readonly chainId: string;
   readonly height: number;
   readonly headerBytes: Uint8Array;
@@ -103,7 +103,7 @@ export interface BlockProofMaterial {
   readonly certificate: Uint8Array;
 }
 
-export function makeBlockProof(material: BlockProofMaterial): BlockProof {
+export function makeBlockProof(material: BlockProofInput): BlockProof {
   const { chainId, height, headerBytes, historyPath, certificate } = material;
   return {
     format: BLOCK_PROOF_FORMAT,
@@ -118,10 +118,10 @@ export function makeBlockProof(material: BlockProofMaterial): BlockProof {
 export function checkBlockProof(
   value: unknown,
   genesis: TrustedGenesis,
-  signers?: Signers,
+  signers?: SignerPolicy,
 ): Result<ProvenBlock, ProofError> {
-  return resultOf(() => {
-    const proof = readProof(value, BLOCK_PROOF_FORMAT, [...COMMON_MEMBERS, "height", "header"], genesis);
+  return catchInvalidProof(() => {
+    const proof = readProof(value, BLOCK_PROOF_FORMAT, [...COMMON_FIELDS, "height", "header"], genesis);
     const { certificate, ...block } = readCertifiedBlock(proof, "height", "header", genesis, signers);
     return { ...block, claims: certificate.claims };
   });
@@ -158,7 +158,7 @@ export interface ProvenHead extends CommittedBy {
   readonly claims: readonly SignatureClaim[];
 }
 
-export interface HeadProofMaterial {
+export interface HeadProofInput {
   readonly chainId: string;
   readonly from: number;
   readonly fromHeaderBytes: Uint8Array;
@@ -167,7 +167,7 @@ export interface HeadProofMaterial {
   readonly certificate: Uint8Array;
 }
 
-export function makeHeadProof(material: HeadProofMaterial): HeadProof {
+export function makeHeadProof(material: HeadProofInput): HeadProof {
   const { chainId, from, fromHeaderBytes, historyPath, consistencyPath, certificate } = material;
   return {
     format: HEAD_PROOF_FORMAT,
@@ -183,15 +183,15 @@ export function makeHeadProof(material: HeadProofMaterial): HeadProof {
 export function checkHeadProof(
   value: unknown,
   genesis: TrustedGenesis,
-  signers?: Signers,
+  signers?: SignerPolicy,
 ): Result<ProvenHead, ProofError> {
-  return resultOf(() => {
-    const names = [...COMMON_MEMBERS, "from", "fromHeader", "consistencyPath"];
+  return catchInvalidProof(() => {
+    const names = [...COMMON_FIELDS, "from", "fromHeader", "consistencyPath"];
     const proof = readProof(value, HEAD_PROOF_FORMAT, names, genesis);
     const known = readCertifiedBlock(proof, "from", "fromHeader", genesis, signers);
     const { height, id, header, claims } = known.certificate;
-    const path = proof.hashes("consistencyPath", 2 * HISTORY_PATH_MAX);
-    const [first, second] = [hexBytes(known.header.historyRoot), hexBytes(header.historyRoot)];
+    const path = proof.readHashes("consistencyPath", 2 * HISTORY_PATH_MAX);
+    const [first, second] = [fromTrustedHex(known.header.historyRoot), fromTrustedHex(header.historyRoot)];
     if (!verifyConsistency(known.height, height, first, second, path))
       throw new InvalidProof("consistencyPath", "does not show that one history goes on with the other");
     const { height: from, id: fromId, engine, certifiedHeight, certifiedEngine } = known;
@@ -218,7 +218,7 @@ export interface TransactionProof extends CommonMembers {
   readonly receipt: string;
   /** Merkle path from the receipt to the header's `receiptRoot`. */
   readonly receiptPath: readonly string[];
-  /** Proof that the block has `count` receipts, and so as many transactions. See {@link treeSizeProof}. */
+  /** Proof that the block has `count` receipts, and so as many transactions. See {@link proveTreeSize}. */
   readonly countPeaks: readonly { readonly receipt: string; readonly path: readonly string[] }[];
   /** The block's encoded header. */
   readonly header: string;
@@ -238,7 +238,7 @@ export interface ProvenTransaction extends CommittedBy {
   readonly claims: readonly SignatureClaim[];
 }
 
-export interface TransactionProofMaterial {
+export interface TransactionProofInput {
   readonly chainId: string;
   readonly block: Block;
   readonly receipts: ByteList;
@@ -248,7 +248,7 @@ export interface TransactionProofMaterial {
   readonly historyPath: readonly Uint8Array[];
 }
 
-export function makeTransactionProof(material: TransactionProofMaterial): TransactionProof {
+export function makeTransactionProof(material: TransactionProofInput): TransactionProof {
   const { chainId, block, receipts, index, certificate, historyPath } = material;
   const hexes = (hashes: readonly Uint8Array[]): string[] => hashes.map(toHex);
   return {
@@ -258,11 +258,11 @@ export function makeTransactionProof(material: TransactionProofMaterial): Transa
     height: block.header.height,
     index,
     count: block.transactions.count,
-    transaction: toBase64Url(elementAt(block.transactions, index)),
-    transactionPath: hexes(inclusionProof(block.transactionIds, index)),
-    receipt: toBase64Url(elementAt(receipts, index)),
-    receiptPath: hexes(inclusionProof(leafHashesOf(receipts.buffer, receipts.offsets), index)),
-    countPeaks: treeSizeProof(receipts).map(({ leaf, path }) => ({ receipt: toBase64Url(leaf), path: hexes(path) })),
+    transaction: toBase64Url(getElement(block.transactions, index)),
+    transactionPath: hexes(buildInclusionProof(block.transactionIds, index)),
+    receipt: toBase64Url(getElement(receipts, index)),
+    receiptPath: hexes(buildInclusionProof(hashLeaves(receipts.buffer, receipts.offsets), index)),
+    countPeaks: proveTreeSize(receipts).map(({ leaf, path }) => ({ receipt: toBase64Url(leaf), path: hexes(path) })),
     header: toBase64Url(block.headerBytes),
     historyPath: hexes(historyPath),
     certificate: toBase64Url(certificate),
@@ -277,8 +277,8 @@ export function withNewerCertificate(proof: TransactionProof, head: HeadProof): 
   return { ...proof, historyPath: head.historyPath, certificate: head.certificate };
 }
 
-const TRANSACTION_MEMBERS = [
-  ...COMMON_MEMBERS,
+const TRANSACTION_FIELDS = [
+  ...COMMON_FIELDS,
   "id",
   "height",
   "index",
@@ -292,30 +292,30 @@ const TRANSACTION_MEMBERS = [
 ];
 
 export function checkTransactionProof(value: unknown, genesis: TrustedGenesis): Result<ProvenTransaction, ProofError> {
-  return resultOf(() => {
-    const proof = readProof(value, TRANSACTION_PROOF_FORMAT, TRANSACTION_MEMBERS, genesis);
+  return catchInvalidProof(() => {
+    const proof = readProof(value, TRANSACTION_PROOF_FORMAT, TRANSACTION_FIELDS, genesis);
     const {
       id: blockId,
       headerBytes: _,
       certificate,
       ...block
     } = readCertifiedBlock(proof, "height", "header", genesis);
-    const [index, count] = [proof.count("index"), proof.count("count")];
-    const receiptRoot = hexBytes(block.header.receiptRoot);
-    const peaks = proof.list("countPeaks", TREE_PEAKS_MAX).map((each, i) => {
+    const [index, count] = [proof.readCount("index"), proof.readCount("count")];
+    const receiptRoot = fromTrustedHex(block.header.receiptRoot);
+    const peaks = proof.readList("countPeaks", TREE_PEAKS_MAX).map((each, i) => {
       const peak = new ProofReader(each, `countPeaks[${i}].`, ["receipt", "path"]);
-      return { leaf: peak.bytes("receipt"), path: peak.hashes("path", TREE_PATH_MAX) };
+      return { leaf: peak.readBytes("receipt"), path: peak.readHashes("path", TREE_PATH_MAX) };
     });
-    if (provenTreeSize(peaks, receiptRoot) !== count)
+    if (verifyTreeSize(peaks, receiptRoot) !== count)
       throw new InvalidProof("countPeaks", "does not show that the block has so many transactions");
-    const transaction = proof.bytes("transaction");
-    const leaf = leafHash(transaction);
-    if (toHex(leaf) !== proof.text("id")) throw new InvalidProof("id", "is not the one of the transaction");
-    const transactionRoot = hexBytes(block.header.transactionRoot);
-    if (!verifyInclusion(leaf, index, count, proof.hashes("transactionPath", TREE_PATH_MAX), transactionRoot))
+    const transaction = proof.readBytes("transaction");
+    const leaf = hashLeaf(transaction);
+    if (toHex(leaf) !== proof.readText("id")) throw new InvalidProof("id", "is not the one of the transaction");
+    const transactionRoot = fromTrustedHex(block.header.transactionRoot);
+    if (!verifyInclusion(leaf, index, count, proof.readHashes("transactionPath", TREE_PATH_MAX), transactionRoot))
       throw new InvalidProof("transactionPath", "does not lead from the transaction at its index to the header's root");
-    const receipt = proof.bytes("receipt");
-    if (!verifyInclusion(leafHash(receipt), index, count, proof.hashes("receiptPath", TREE_PATH_MAX), receiptRoot))
+    const receipt = proof.readBytes("receipt");
+    if (!verifyInclusion(hashLeaf(receipt), index, count, proof.readHashes("receiptPath", TREE_PATH_MAX), receiptRoot))
       throw new InvalidProof("receiptPath", "does not lead from the receipt at its index to the header's root");
     const failure = decodeFailure(receipt);
     const { claims } = certificate;
@@ -342,21 +342,21 @@ const TREE_PATH_MAX = 15;
  * inclusion proof does not show the index of a leaf unless the size of the tree is known. Leaves and inner nodes are
  * hashed differently, so nobody can pass off one for the other, and the number of siblings is the height of a subtree.
  */
-export function treeSizeProof(list: ByteList): ProvenPeak[] {
-  const hashes = leafHashesOf(list.buffer, list.offsets);
+export function proveTreeSize(list: ByteList): ProvenPeak[] {
+  const hashes = hashLeaves(list.buffer, list.offsets);
   const peaks: ProvenPeak[] = [];
   let start = 0;
   for (let leaves = 2 ** Math.floor(Math.log2(list.count)); leaves >= 1; leaves /= 2) {
     if (list.count - start < leaves) continue;
     const within = hashes.subarray(HASH_BYTES * start, HASH_BYTES * (start + leaves));
-    peaks.push({ leaf: elementAt(list, start), path: inclusionProof(within, 0) });
+    peaks.push({ leaf: getElement(list, start), path: buildInclusionProof(within, 0) });
     start += leaves;
   }
   return peaks;
 }
 
 /** Number of leaves of the tree with `root`; undefined if the proof does not show it. */
-export function provenTreeSize(peaks: readonly ProvenPeak[], root: Uint8Array): number | undefined {
+export function verifyTreeSize(peaks: readonly ProvenPeak[], root: Uint8Array): number | undefined {
   if (peaks.length === 0 || peaks.length > TREE_PEAKS_MAX) return undefined;
   let size = 0;
   let lower = TREE_PATH_MAX + 1;
@@ -365,9 +365,9 @@ export function provenTreeSize(peaks: readonly ProvenPeak[], root: Uint8Array): 
     if (path.length >= lower || path.some((sibling) => sibling.length !== HASH_BYTES)) return undefined;
     lower = path.length;
     size += 2 ** path.length;
-    hashes.push(path.reduce((hash, sibling) => nodeHash(hash, sibling), leafHash(leaf)));
+    hashes.push(path.reduce((hash, sibling) => hashNode(hash, sibling), hashLeaf(leaf)));
   }
-  return equalBytes(frontierRoot({ size, peaks: hashes }), root) ? size : undefined;
+  return equalBytes(computeFrontierRoot({ size, peaks: hashes }), root) ? size : undefined;
 }
 
 // Checks that all proofs share
@@ -389,10 +389,11 @@ export function readProof(
     named.startsWith(kind) &&
     Number(named.slice(kind.length)) > Number(format.slice(kind.length))
   )
-    throw tooNew("format");
+    throw createTooNewError("format");
   const proof = new ProofReader(value, "", names);
-  if (proof.text("format") !== format) throw new InvalidProof("format", `is not ${format}`);
-  if (proof.text("chainId") !== chainId) throw new InvalidProof("chainId", "is another chain's than the genesis is of");
+  if (proof.readText("format") !== format) throw new InvalidProof("format", `is not ${format}`);
+  if (proof.readText("chainId") !== chainId)
+    throw new InvalidProof("chainId", "is another chain's than the genesis is of");
   return proof;
 }
 
@@ -402,16 +403,16 @@ function readCertifiedBlock(
   heightName: string,
   headerName: string,
   genesis: TrustedGenesis,
-  signers: Signers = "inForce",
+  signers: SignerPolicy = "inForce",
 ): Omit<ProvenBlock, "claims"> & { readonly certificate: Certificate } {
-  const { bytes: headerBytes, header } = proof.header(headerName);
+  const { bytes: headerBytes, header } = proof.readHeader(headerName);
   const { height } = header;
-  if (proof.count(heightName) !== height) throw new InvalidProof(heightName, `is not the header's, ${height}`);
+  if (proof.readCount(heightName) !== height) throw new InvalidProof(heightName, `is not the header's, ${height}`);
   const { configuration, changes = [], known } = genesis;
-  const findProducerSets = provenSets(configuration, changes);
+  const findProducerSets = createProvenSetLookup(configuration, changes);
   const certificate = readCertificate(proof, genesis, findProducerSets);
   if (signers === "inForce" && certificate.id !== known) {
-    const end = replacedAt(genesis, certificate.header);
+    const end = findReplacementHeight(genesis, certificate.header);
     if (end !== undefined) {
       const detail = `is by a producer set that block ${end} has replaced: its signatures for that time prove nothing any more`;
       throw new InvalidProof("certificate", detail, "PRODUCERS_REPLACED");
@@ -419,8 +420,8 @@ function readCertifiedBlock(
   }
   if (certificate.height < height) throw new InvalidProof("certificate", "is of an older block");
   const id = sha256Hex(headerBytes);
-  requireHistory(proof, { height, id }, certificate);
-  const engineOf = (block: Header): EngineName | undefined => {
+  assertHistoryPath(proof, { height, id }, certificate);
+  const findEngine = (block: Header): EngineName | undefined => {
     const sets = findProducerSets(block.configuration, block.height);
     return sets && (sets.current.engine ?? genesis.engine);
   };
@@ -429,9 +430,9 @@ function readCertifiedBlock(
     id,
     header,
     headerBytes,
-    engine: engineOf(header),
+    engine: findEngine(header),
     certifiedHeight: certificate.height,
-    certifiedEngine: engineOf(certificate.header) ?? genesis.engine,
+    certifiedEngine: findEngine(certificate.header) ?? genesis.engine,
     certificate,
   };
 }
@@ -442,7 +443,7 @@ export function readCertificate(
   genesis: TrustedGenesis,
   findProducerSets: FindProducerSets,
 ): Certificate {
-  const certificate = certificateDecoder(genesis)(findProducerSets)(proof.bytes("certificate"));
+  const certificate = createCertificateDecoder(genesis)(findProducerSets)(proof.readBytes("certificate"));
   if (!certificate.ok) {
     const { code, detail } = certificate.error;
     if (code !== "PRODUCERS_UNKNOWN") throw new InvalidProof("certificate", detail);
@@ -453,14 +454,14 @@ export function readCertificate(
 }
 
 /** Checks that `historyPath` leads from a block to the certified one. It is empty if they are the same. */
-export function requireHistory(
+export function assertHistoryPath(
   proof: ProofReader,
   { height, id }: { readonly height: number; readonly id: string },
   certified: Pick<Certificate, "id" | "header">,
 ): void {
-  const path = proof.hashes("historyPath", HISTORY_PATH_MAX);
+  const path = proof.readHashes("historyPath", HISTORY_PATH_MAX);
   if (certified.id === id && path.length === 0) return;
-  const root = hexBytes(certified.header.historyRoot);
-  if (!verifyInclusion(leafHash(hexBytes(id)), height, certified.header.height, path, root))
+  const root = fromTrustedHex(certified.header.historyRoot);
+  if (!verifyInclusion(hashLeaf(fromTrustedHex(id)), height, certified.header.height, path, root))
     throw new InvalidProof("historyPath", "does not lead from the block to the historyRoot of the certified header");
 }

@@ -8,7 +8,7 @@
 import type { Configuration } from "../../chain/producers/configuration.ts";
 import type { EngineName } from "../../chain/producers/engineName.ts";
 import type { Header } from "../../chain/block/header.ts";
-import { configurationsOf, type FindProducerSets } from "../../chain/producers/producerSets.ts";
+import { listConfigurations, type FindProducerSets } from "../../chain/producers/producerSets.ts";
 import { applyHandover, countBelow, findSigners, type KnownSigners, trustSet } from "./nextSigners.ts";
 
 /** A change of the producers that an irreversible block began. */
@@ -20,7 +20,7 @@ export interface ProvenChange {
 }
 
 /** Producer sets that may vote on a block at a height, found by the hash in its header. */
-export function provenSets(first: Configuration, changes: readonly ProvenChange[]): FindProducerSets {
+export function createProvenSetLookup(first: Configuration, changes: readonly ProvenChange[]): FindProducerSets {
   return (hash, height) => applyChanges(first, changes, countBelow(changes, height)).findProducerSets(hash, height);
 }
 
@@ -36,7 +36,7 @@ export function applyChanges(
 }
 
 /** Producer set after all changes. */
-export function newestSet(first: Configuration, changes: readonly ProvenChange[]): Configuration {
+export function getNewestSet(first: Configuration, changes: readonly ProvenChange[]): Configuration {
   return changes.at(-1)?.next ?? first;
 }
 
@@ -55,17 +55,17 @@ export interface KnownProducers {
  * @param certified header of a certificate that the sets of its height have signed
  * @returns height of the block that began to replace them; undefined if they are still producers, as far as known
  */
-export function replacedAt(
+export function findReplacementHeight(
   { engine: first, configuration, changes = [] }: KnownProducers,
   certified: Pick<Header, "configuration" | "height">,
 ): number | undefined {
-  const sets = provenSets(configuration, changes)(certified.configuration, certified.height);
+  const sets = createProvenSetLookup(configuration, changes)(certified.configuration, certified.height);
   if (sets === undefined) return undefined;
   const mayBeByzantine = ({ engine = first }: Configuration): boolean => engine === "bft";
   // A change of only the versions or the order replaces nobody.
   const isCounted = (now: Configuration): boolean =>
-    configurationsOf(sets).some((each) => hasSameKeys(each, now) && (mayBeByzantine(each) || !mayBeByzantine(now)));
-  if (isCounted(newestSet(configuration, changes))) return undefined;
+    listConfigurations(sets).some((each) => hasSameKeys(each, now) && (mayBeByzantine(each) || !mayBeByzantine(now)));
+  if (isCounted(getNewestSet(configuration, changes))) return undefined;
   return changes.find(({ height, next }) => height >= certified.height && !isCounted(next))?.height;
 }
 
@@ -78,12 +78,12 @@ function hasSameKeys({ producers }: Configuration, other: Configuration): boolea
  * Producer sets that may sign the certificate of the block that begins a change: those known before it, and the old and
  * the new set together. The new set alone does not count, because nothing proves yet that it may commit.
  */
-export function setsProving(
+export function createChangeSetLookup(
   first: Configuration,
   before: readonly ProvenChange[],
   claimed: Omit<ProvenChange, "id">,
 ): FindProducerSets {
   const known = applyChanges(first, before);
   return (hash, height) =>
-    (height > claimed.height ? findSigners(known, claimed.next) : provenSets(first, before))(hash, height);
+    (height > claimed.height ? findSigners(known, claimed.next) : createProvenSetLookup(first, before))(hash, height);
 }

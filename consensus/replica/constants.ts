@@ -1,12 +1,12 @@
 /** Limits and timeouts of the replica. */
-import { OFFERS_AWAITED_MS } from "../sync/constants.ts";
+import { OFFER_WAIT_MS } from "../sync/constants.ts";
 
 /**
  * Transactions executed in one step, and the time after which a step executes no more, ms. So consensus messages are
  * handled in between, however much an application does in a transaction.
  */
 export const EXECUTION_SLICE_TRANSACTIONS = 1_000;
-export const STEP_MS = 5;
+export const STEP_BUDGET_MS = 5;
 /** Time after which a node that is still executing committed blocks moves its head to the block that it has reached, ms. */
 export const HEAD_OVERDUE_MS = 1_000;
 /**
@@ -14,18 +14,18 @@ export const HEAD_OVERDUE_MS = 1_000;
  * meanwhile the leader executes the next. While they are still busy with earlier blocks, a block may take longer: smaller
  * ones would only make more work.
  */
-export const BLOCK_MS = 100;
+export const BLOCK_BUDGET_MS = 100;
 export const BLOCK_MAX_MS = 500;
 
 /**
  * Messages of one flow that may wait for a check of their signatures. A stream's budget is 8 MiB, so honest
  * peers stay below.
  */
-export const GATE_BOUNDS = { maxWaiting: 65_536, maxBytes: 32 * 1024 * 1024 };
+export const SIGNATURE_QUEUE_LIMITS = { maxWaiting: 65_536, maxBytes: 32 * 1024 * 1024 };
 
 /** Size of a batch of signature checks, and the maximum number of checks in flight for one flow. */
-export const CHECKS_A_BATCH = 128;
-export const CHECKS_MAX = 1_024;
+export const SIGNATURE_BATCH_SIZE = 128;
+export const SIGNATURE_CHECKS_MAX = 1_024;
 
 /** Memory for the unread frames of one flow. A paused lane can still deliver its window of up to 16 MiB. */
 export const BACKLOG_BYTES = { own: 20 * 1024 * 1024, relayed: 7 * 1024 * 1024 } as const;
@@ -35,25 +35,25 @@ export const BACKLOG_BYTES = { own: 20 * 1024 * 1024, relayed: 7 * 1024 * 1024 }
  */
 export const LINK_BACKLOG_BYTES = 64 * 1024 * 1024;
 /** Pause between two steps that serve backlogged flows, ms. So all floods together take at most half of the time. */
-export const BACKLOG_EVERY_MS = STEP_MS;
+export const BACKLOG_INTERVAL_MS = STEP_BUDGET_MS;
 
 /** Linearizable reads of this node that may wait. Further ones are refused at once. */
 export const READS_MAX = 10_000;
 /** Maximum number of nodes whose read index request may wait at this leader. Others have to retry. */
-export const READ_ASKERS_MAX = 1_000;
+export const READ_REQUESTERS_MAX = 1_000;
 /** Time that a read waits for a leader and for this node's state, ms. Most elections take less. */
-export const READ_PATIENCE_MS = 3_000;
+export const READ_TIMEOUT_MS = 3_000;
 /** Time after which an unanswered read index request is repeated, ms. */
-export const READ_ASK_AGAIN_MS = 250;
+export const READ_RETRY_MS = 250;
 /** Minimum interval of read requests to all BFT producers, ms: normally, and while an earlier one is unanswered. */
-export const READ_QUESTION_EVERY_MS = 5;
-export const READ_QUESTION_OVERLAP_MS = 50;
+export const QUORUM_READ_INTERVAL_MS = 5;
+export const QUORUM_READ_OVERLAP_MS = 50;
 
 /**
  * Election timeouts that a stopping node waits at most: two to hand over its lead, two for the transactions that it
  * has.
  */
-export const HAND_OVER_TIMEOUTS = 4;
+export const SHUTDOWN_TIMEOUTS = 4;
 
 /** Tolerance for wrong clocks in the check that a submitted transaction does not expire too late, ms. */
 export const EXPIRY_SLACK_MS = 1_000;
@@ -70,7 +70,7 @@ export const IRREVERSIBLE_DELAY_MS = 100;
 export const AWAITED_RECORD_DELAY_MS = 5;
 
 /** Minimum interval between certificate broadcasts that are not urgent, ms. */
-export const CERTIFICATES_EVERY_MS = 20;
+export const CERTIFICATE_INTERVAL_MS = 20;
 
 /** Time that irreversible blocks wait for more before they go to the state database together, ms. */
 export const FLUSH_DELAY_MS = 100;
@@ -84,7 +84,7 @@ export const FLUSH_TRANSACTIONS = 5_000;
 export const PULL_PERSISTS_MAX = 8;
 
 /** Minimum gap in the block stream that is fetched in ranges. Fewer blocks are requested one by one. */
-export const GAP_BLOCKS = 16;
+export const GAP_MIN_BLOCKS = 16;
 
 /**
  * Writes that may be outstanding, and their bytes: some seconds of the busiest chain. With more than that the disk is
@@ -96,10 +96,10 @@ export const OUTSTANDING_BYTES_MAX = 256 * 1024 * 1024;
 export const DISK_STUCK_MS = 30_000;
 
 /** Score of faults at which a peer that is not a producer loses its link, and at which any peer is slowed. */
-export const SCORE_BOUND = 100;
-export const SCORE_SLOW = 50;
+export const SCORE_DISCONNECT = 100;
+export const SCORE_THROTTLE = 50;
 /** Interval in which a flood of one class counts as one fault, ms. */
-export const FLOOD_FAULT_EVERY_MS = 10;
+export const FLOOD_FAULT_INTERVAL_MS = 10;
 /** Time in which a score halves, ms. Ten honest slips in a minute are forgiven, a hundred are not. */
 export const SCORE_HALF_LIFE_MS = 30_000;
 /** Maximum number of peers whose score is remembered. It is far above the number of links. */
@@ -109,71 +109,71 @@ export const SCORED_PEERS_MAX = 4_096;
  * Interval at which all evidence is sent to the neighbours again, ms. A neighbour may have missed it because it did not know
  * the accused, or had too much to check.
  */
-export const EVIDENCE_EVERY_MS = 10_000;
+export const EVIDENCE_RESEND_MS = 10_000;
 
 /** Interval at which all signed roots of snapshots are sent to the neighbours again, ms, in case one was lost. */
-export const ROOTS_REPEATED_EVERY_MS = 20_000;
+export const ROOT_RESEND_MS = 20_000;
 /** Time that neighbours get to prove their chains before a node that is far behind chooses one, ms. */
-export const CHAINS_HEARD_MS = OFFERS_AWAITED_MS;
+export const CHAIN_PROOF_WAIT_MS = OFFER_WAIT_MS;
 /**
  * Views above the newest certified one that a node follows while it may have missed the end of Raft or VSR [E3]. Short
  * faults stay below it, and BFT passes as many views within some seconds.
  */
-export const DOUBTED_ABOVE_VIEWS = 4;
+export const UNCERTIFIED_VIEWS_MAX = 4;
 /** Extra time that a neighbour gets to finish its proof, for each change of the producers that it has proven, ms. */
-export const CHANGE_AWAITED_MS = 100;
+export const PROOF_WAIT_PER_CHANGE_MS = 100;
 /** Maximum number of changes, beyond those of the best complete proof, that extend a proof's deadline. */
-export const CHANGES_AWAITED_BEYOND = 256;
+export const PROOF_EXTRA_CHANGES_MAX = 256;
 /** Time after which a neighbour that has not proven its chain is asked again, ms; it doubles with each attempt. */
-export const PROOF_AGAIN_MS = 3_000;
-export const PROOF_AGAIN_MAX_MS = 30_000;
+export const PROOF_RETRY_MS = 3_000;
+export const PROOF_RETRY_MAX_MS = 30_000;
 /**
  * Initial and maximum time for which a neighbour ranks last after its chain was unavailable, ms, and the maximum number
  * of such neighbours that are remembered.
  */
-export const UNFETCHABLE_SHUN_MS = 60_000;
-export const UNFETCHABLE_SHUN_MAX_MS = 3_600_000;
+export const UNFETCHABLE_PENALTY_MS = 60_000;
+export const UNFETCHABLE_PENALTY_MAX_MS = 3_600_000;
 export const UNFETCHABLE_MAX = 256;
 /** Maximum number of concurrent ancestor lookups, and the interval at which a request is repeated, ms. */
-export const PAST_BLOCKS_MAX = 64;
-export const PAST_BLOCK_ASKED_EVERY_MS = 5_000;
+export const ANCESTOR_LOOKUPS_MAX = 64;
+export const ANCESTOR_RETRY_MS = 5_000;
 /** Time for which a node with a wrong state looks for the part that differs before it halts, ms. */
-export const DIFFERENCE_AWAITED_MS = 2_000;
+export const STATE_DIFF_TIMEOUT_MS = 2_000;
 /** Least time between two roots of one producer that are checked, ms. Honest producers need minutes for a snapshot. */
-export const ROOT_NEWS_EVERY_MS = 500;
+export const ROOT_CHECK_INTERVAL_MS = 500;
 
 /**
  * Number of duplicate messages that a peer may send beyond those that new messages explain. Some are normal when a link
  * is new or the broadcast tree changes.
  */
-export const DUPLICATES_BEYOND_REASON = 512;
+export const EXCESS_DUPLICATES_MAX = 512;
 
 /** Time between two log lines about faults of the same producer, ms. */
-export const FAULT_REPORT_EVERY_MS = 10_000;
+export const FAULT_LOG_INTERVAL_MS = 10_000;
 
 /** Interval at which a producer announces its presence, ms. This costs some hundred bytes per producer and link. */
-export const PRESENCE_EVERY_MS = 3_000;
+export const PRESENCE_INTERVAL_MS = 3_000;
 /** A producer of which no signed message came for this time is faulty, ms: three of its notices are lost or late. */
 export const SILENT_AFTER_MS = 10_000;
 /** Interval at which silent producers are looked for, ms. */
-export const WATCH_EVERY_MS = 1_000;
+export const SILENCE_CHECK_INTERVAL_MS = 1_000;
 /** Most difference between a notice's time and the time here, ms. Beyond it the notice may be a replay. */
-export const NOTICE_NEAR_MS = 60_000;
+export const NOTICE_SKEW_MAX_MS = 60_000;
 
 /** Time for which a producer's clock is known after it was heard, ms: that of four notices. */
-export const CLOCK_KNOWN_MS = 12_000;
+export const CLOCK_READING_TTL_MS = 12_000;
 /** Window in which the least delayed message is chosen to estimate a producer's clock, ms. */
-export const CLOCK_BEST_OF_MS = 4_000;
+export const CLOCK_SAMPLE_WINDOW_MS = 4_000;
 /** Window over which the slowest disk write is tracked, ms. The previous window counts, too. */
-export const DISK_KNOWN_MS = 30_000;
+export const DISK_LATENCY_WINDOW_MS = 30_000;
 
 /** Difference from the common time at which this machine's clock is reported as wrong, ms. */
-export const CLOCK_OFF_MS = 1_000;
+export const CLOCK_SKEW_WARN_MS = 1_000;
 /** Time for which a clock must be wrong, or right again, before that is reported, ms. */
-export const CLOCK_OFF_LASTS_MS = 5_000;
+export const CLOCK_SKEW_DEBOUNCE_MS = 5_000;
 
 /** Time after its start in which a producer announces that start on every new link, ms. */
-export const STARTING_ANNOUNCED_MS = 10_000;
+export const START_NOTICE_WINDOW_MS = 10_000;
 
 /**
  * Default number of links that a node dials. An attacker isolates the node only if all of them lead to its machines.
@@ -183,18 +183,18 @@ export const OUTBOUND_PEERS = 8;
  * Rate limit for checks of one neighbour's address records: the burst, enough for a full message, and the rate per
  * second.
  */
-export const RECORDS_AT_ONCE = 128;
-export const RECORDS_A_SECOND = 1;
+export const ADDRESS_RECORD_BURST = 128;
+export const ADDRESS_RECORDS_PER_SECOND = 1;
 /** Interval at which one neighbour is sent some known addresses, ms, and their number. */
-export const ADDRESSES_TOLD_EVERY_MS = 30_000;
-export const RECORDS_NOW_AND_THEN = 16;
+export const ADDRESS_GOSSIP_INTERVAL_MS = 30_000;
+export const ADDRESS_GOSSIP_RECORDS = 16;
 /** Number of neighbours that get the address of a new neighbour at once. */
-export const TOLD_OF_NEWCOMER = 4;
+export const NEW_ADDRESS_FANOUT = 4;
 /** Known addresses are written to disk this long after a change, and at most this often, ms. */
-export const ADDRESSES_KEPT_EVERY_MS = 5_000;
+export const ADDRESS_SAVE_INTERVAL_MS = 5_000;
 
 /** Maximum number of deferred blocks whose senders are remembered. */
-export const SENDERS_OF_BLOCKS_MAX = 1024;
+export const DEFERRED_BLOCKS_MAX = 1024;
 
 /**
  * Delay of a timer from which the process counts as suspended, and not as busy, ms. That says nothing about the load of the

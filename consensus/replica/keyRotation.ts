@@ -7,15 +7,15 @@ import type { Configuration } from "../../chain/producers/configuration.ts";
 import { isMember, type ProducerSets } from "../../chain/producers/producerSets.ts";
 import type { SignedContent, SignedContentKind } from "../messages.ts";
 import type { Core } from "./core.ts";
-import type { OtherKey } from "./start.ts";
+import type { SecondKey } from "./start.ts";
 
 /**
  * Time for which the old key waits for the commit of the last block of the change, before the new key takes over, ms.
  */
-const LAST_BLOCK_MS = 1_000;
+const LAST_COMMIT_WAIT_MS = 1_000;
 
 /** Messages that count towards a quorum. A node leads, and stands for election, only with the key of its links. */
-const COUNTED: ReadonlySet<SignedContentKind> = new Set([
+const QUORUM_MESSAGE_KINDS: ReadonlySet<SignedContentKind> = new Set([
   "ack",
   "vote",
   "heartbeatReply",
@@ -31,12 +31,14 @@ const COUNTED: ReadonlySet<SignedContentKind> = new Set([
  * Whether a message is also signed with the second key of a rotation. Requests are not, because no reply can reach that
  * key.
  */
-export function isRepeated(message: SignedContent): boolean {
-  return COUNTED.has(message.kind) && (message.kind !== "summary" || message.content.question === undefined);
+export function needsSecondSignature(message: SignedContent): boolean {
+  return (
+    QUORUM_MESSAGE_KINDS.has(message.kind) && (message.kind !== "summary" || message.content.question === undefined)
+  );
 }
 
 /** Whether two sets differ only in that one key takes the place of another. */
-function replaces(before: Configuration, after: Configuration, old: string, next: string): boolean {
+function replacesOnlyKey(before: Configuration, after: Configuration, old: string, next: string): boolean {
   const expected = before.producers.map((key) => (key === old ? next : key));
   return before.producers.includes(old) && expected.join() === after.producers.join();
 }
@@ -44,7 +46,7 @@ function replaces(before: Configuration, after: Configuration, old: string, next
 export class KeyRotation {
   readonly #core: Core;
   /** The cached second key of a rotation, and the producer sets for which it was read. */
-  #asked: { readonly sets: ProducerSets; readonly key: OtherKey | undefined } | undefined;
+  #cachedKey: { readonly sets: ProducerSets; readonly key: SecondKey | undefined } | undefined;
   #switchAt = Number.POSITIVE_INFINITY;
   #isTold = false;
 
@@ -57,7 +59,7 @@ export class KeyRotation {
   }
 
   /** The second key of a rotation, while this node votes with both keys. */
-  get twin(): OtherKey | undefined {
+  get twin(): SecondKey | undefined {
     const { head, irreversible } = this.#core.ledger;
     // This getter runs for every vote, so the usual case allocates nothing.
     const { current, next } = head.setsAfter.next
@@ -70,18 +72,18 @@ export class KeyRotation {
   }
 
   /** The next key of this node, if a change that waits replaces the present key by it and leaves all other producers. */
-  newcomerOf(current: Configuration, waiting: Configuration): OtherKey | undefined {
-    const other = this.#core.start.otherKey?.();
+  findIncomingKey(current: Configuration, waiting: Configuration): SecondKey | undefined {
+    const other = this.#core.start.getSecondKey?.();
     return other?.role === "next" && this.#isRotation(current, waiting, other) ? other : undefined;
   }
 
   /** Tells the shell when to switch to the new key or retire the old one. Called at the end of every step. */
-  proceed(): void {
+  onStepEnd(): void {
     const other = this.#other;
     if (other === undefined || this.#isTold) return;
     const { ledger, effects } = this.#core;
     const isOver = (): boolean =>
-      !isMember(ledger.irreversible.sets, other.key) && this.#isIn(ledger.irreversible.sets);
+      !isMember(ledger.irreversible.sets, other.key) && this.#isMember(ledger.irreversible.sets);
     this.#isTold = other.role === "next" ? this.#mustSwitch(other.key) : isOver();
     if (!this.#isTold) return;
     this.#switchAt = Number.POSITIVE_INFINITY;
@@ -94,35 +96,35 @@ export class KeyRotation {
    */
   #mustSwitch(next: string): boolean {
     const { ledger, effects, now } = this.#core;
-    const isNew = (sets: ProducerSets): boolean => isMember(sets, next) && !this.#isIn(sets);
+    const isNew = (sets: ProducerSets): boolean => isMember(sets, next) && !this.#isMember(sets);
     if (isNew(ledger.irreversible.setsAfter) || isNew(ledger.head.sets)) return true;
     if (!isNew(ledger.head.setsAfter)) this.#switchAt = Number.POSITIVE_INFINITY;
     else if (now() >= this.#switchAt && effects.outstanding === 0) return true;
     else if (now() >= this.#switchAt || this.#switchAt === Number.POSITIVE_INFINITY)
-      this.#switchAt = now() + LAST_BLOCK_MS;
+      this.#switchAt = now() + LAST_COMMIT_WAIT_MS;
     return false;
   }
 
-  #isIn(sets: ProducerSets): boolean {
+  #isMember(sets: ProducerSets): boolean {
     return isMember(sets, this.#core.start.self);
   }
 
-  #isRotation(before: Configuration, after: Configuration, { role, key }: OtherKey): boolean {
+  #isRotation(before: Configuration, after: Configuration, { role, key }: SecondKey): boolean {
     const { self } = this.#core.start;
-    return role === "next" ? replaces(before, after, self, key) : replaces(before, after, key, self);
+    return role === "next" ? replacesOnlyKey(before, after, self, key) : replacesOnlyKey(before, after, key, self);
   }
 
   /**
    * The second key of a rotation. It exists before a proposal names it, so it is read again only when the sets change.
    */
-  get #other(): OtherKey | undefined {
+  get #other(): SecondKey | undefined {
     const { ledger, start } = this.#core;
     const { setsAfter: sets } = ledger.head;
-    if (this.#asked?.sets !== sets) {
-      const key = start.otherKey?.();
-      if (key?.key !== this.#asked?.key?.key) this.#isTold = false;
-      this.#asked = { sets, key };
+    if (this.#cachedKey?.sets !== sets) {
+      const key = start.getSecondKey?.();
+      if (key?.key !== this.#cachedKey?.key?.key) this.#isTold = false;
+      this.#cachedKey = { sets, key };
     }
-    return this.#asked.key;
+    return this.#cachedKey.key;
   }
 }

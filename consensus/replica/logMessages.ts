@@ -1,5 +1,5 @@
 /** Log messages that the simulator and the playground recognise. They compare with these names, so the words may change. */
-export const LOGGED = {
+export const LOG_MESSAGES = {
   misbehaviour: "a producer misbehaves",
   invalidBlock: "a block is not valid",
   invalidStoredBlock: "a block on disk is not valid",

@@ -3,25 +3,25 @@
  * leave after this write and all before it [S5].
  *
  * Each write has a token, and two answers come for it. `persisted` says that the disk has it, so promises may leave.
- * `stored` comes later: its blocks can be read from chain.db, so their memory may go.
+ * `onStored` comes later: its blocks can be read from chain.db, so their memory may go.
  */
 import { invariant } from "../../base/invariant.ts";
 import type { DurableAction } from "../engine.ts";
 import type { BlockNode } from "../../chain/forkDatabase.ts";
 import { encodeFrontier } from "../../chain/history/merkle.ts";
-import type { IrreversibleWrite, StoredBlock, StoredCertificate, StoredEvidence } from "../../chain/stored.ts";
+import type { IrreversibleWrite, StoredBlock, StoredCertificate, StoredEvidence } from "../../chain/storedRecords.ts";
 import type { CloseReason, Lane, LogLevel, PeerKey } from "../../net/types.ts";
 import { takeWhile } from "../../base/takeWhile.ts";
 import {
   AWAITED_RECORD_DELAY_MS,
-  DISK_KNOWN_MS,
+  DISK_LATENCY_WINDOW_MS,
   DISK_STUCK_MS,
   IRREVERSIBLE_DELAY_MS,
   OUTSTANDING_BYTES_MAX,
   OUTSTANDING_PERSISTS_MAX,
 } from "./constants.ts";
 import type { Effect } from "./types.ts";
-import type { Halt } from "../reasons.ts";
+import type { HaltReason } from "../reasons.ts";
 
 /** An action that runs once a write is durable. */
 export type AfterPersist =
@@ -41,16 +41,16 @@ export class StepEffects {
   #record: Uint8Array | undefined;
   #irreversible: { readonly node: BlockNode; readonly persisted: IrreversibleWrite } | undefined;
   /** The newest record of an irreversible block. */
-  #recorded: { readonly node: BlockNode; readonly recorded: Omit<IrreversibleWrite, "below"> } | undefined;
+  #lastIrreversibleWrite: { readonly node: BlockNode; readonly recorded: Omit<IrreversibleWrite, "below"> } | undefined;
   /** Time at which `#irreversible` is written even if nothing else is, ms. */
   #irreversibleDueAt = Number.POSITIVE_INFINITY;
   /** Height of the newest certificate that was written. */
-  #certified = 0;
+  #certifiedHeight = 0;
   #evidence: StoredEvidence[] = [];
   #signedUpTo: number | undefined;
   #replaces = false;
   /** Actions of this step that wait for all writes up to now. */
-  #after: AfterPersist[] = [];
+  #afterPersistActions: AfterPersist[] = [];
   /** Tokens of the last write, and of the last one that is on disk. */
   #token = 0;
   #durableToken = 0;
@@ -58,16 +58,16 @@ export class StepEffects {
   readonly #writes: { readonly token: number; readonly bytes: number; begunAt: number }[] = [];
   #outstandingBytes = 0;
   /** Disk time of the slowest write since `since`, and of the slowest one in the period before, ms. */
-  #slowest = { since: 0, ms: 0, beforeMs: 0 };
+  #slowestWrite = { since: 0, ms: 0, beforeMs: 0 };
   /** Irreversible blocks whose record is not stored yet, by its token, ascending. */
   readonly #unstored: { readonly token: number; readonly node: BlockNode }[] = [];
   /** Tokens of the blocks whose write is under way or comes with this step, ascending. */
-  readonly #tokenOf = new Map<string, number>();
+  readonly #tokenByBlock = new Map<string, number>();
   /** Irreversible blocks that this disk does not have yet, by the token of the last one's write, ascending. */
   readonly #unreported: { readonly token: number; readonly nodes: readonly BlockNode[] }[] = [];
   /** Actions of earlier steps that wait for a write, by token, ascending. */
-  readonly #waiting: { readonly token: number; readonly after: readonly AfterPersist[] }[] = [];
-  #halted: Halt | undefined;
+  readonly #waitingActions: { readonly token: number; readonly after: readonly AfterPersist[] }[] = [];
+  #halted: HaltReason | undefined;
 
   constructor(now: () => number) {
     this.#now = now;
@@ -80,8 +80,8 @@ export class StepEffects {
   get diskMs(): number {
     const now = this.#now();
     const underWay = this.#writes[0];
-    const { since, ms, beforeMs } = this.#slowest;
-    const slowestMs = now < since + 2 * DISK_KNOWN_MS ? Math.max(ms, beforeMs) : 0;
+    const { since, ms, beforeMs } = this.#slowestWrite;
+    const slowestMs = now < since + 2 * DISK_LATENCY_WINDOW_MS ? Math.max(ms, beforeMs) : 0;
     return Math.max(slowestMs, underWay === undefined ? 0 : now - underWay.begunAt);
   }
 
@@ -124,14 +124,14 @@ export class StepEffects {
    * Stops the replica for good: this node or a quorum is broken.
    * @param certificates those that contradict each other
    */
-  halt(reason: Halt, certificates: readonly Uint8Array[] = []): void {
+  halt(reason: HaltReason, certificates: readonly Uint8Array[] = []): void {
     if (this.#halted !== undefined) return;
     this.#halted = reason;
     this.add({ kind: "halt", reason, certificates });
   }
 
   /** Why the replica has halted; undefined while it runs. */
-  get halted(): Halt | undefined {
+  get halted(): HaltReason | undefined {
     return this.#halted;
   }
 
@@ -147,7 +147,7 @@ export class StepEffects {
 
   persistBlock(block: StoredBlock): void {
     this.#blocks.push(block);
-    this.#tokenOf.set(block.id, this.#token + 1);
+    this.#tokenByBlock.set(block.id, this.#token + 1);
   }
   /** Overwrites a wrongly signed stored block with a valid copy. */
   replaceBlock(block: StoredBlock): void {
@@ -172,14 +172,15 @@ export class StepEffects {
   ): void {
     const before = this.#irreversible?.persisted.producerSets ?? [];
     const producerSets = [...before, ...(irreversible.producerSets ?? [])];
-    const isNews = irreversible.certificate.length === 0 && newest !== undefined && newest.height > this.#certified;
+    const isNews =
+      irreversible.certificate.length === 0 && newest !== undefined && newest.height > this.#certifiedHeight;
     const persisted = {
       ...irreversible,
       ...(isNews && { below: newest }),
       ...(producerSets.length > 0 && { producerSets }),
     };
     const { producerSets: _, ...recorded } = irreversible;
-    this.#recorded = { node, recorded };
+    this.#lastIrreversibleWrite = { node, recorded };
     this.#irreversible = { node, persisted };
     this.#irreversibleDueAt = Math.min(this.#irreversibleDueAt, this.#now() + IRREVERSIBLE_DELAY_MS);
   }
@@ -189,7 +190,7 @@ export class StepEffects {
    * written with that record.
    */
   persistCertificate(certificate: StoredCertificate): void {
-    const { node, recorded } = this.#recorded ?? {};
+    const { node, recorded } = this.#lastIrreversibleWrite ?? {};
     if (node === undefined || recorded === undefined || node.height < certificate.height) return;
     const isOfNode = node.id === certificate.id;
     this.persistIrreversible(
@@ -204,7 +205,7 @@ export class StepEffects {
    * on an idle chain no later record brings one.
    */
   persistFirstCertificate(node: BlockNode, certificate: Uint8Array): void {
-    if (this.#recorded !== undefined) return;
+    if (this.#lastIrreversibleWrite !== undefined) return;
     const { height, id, frontier } = node;
     this.persistIrreversible(node, { height, id, certificate, frontier: encodeFrontier(frontier) });
   }
@@ -214,11 +215,11 @@ export class StepEffects {
     return this.#irreversibleDueAt;
   }
   /** Shortens the delay of writing the irreversible height, because the engine waits for it. */
-  recordSoon(): void {
+  expediteIrreversible(): void {
     this.#irreversibleDueAt = Math.min(this.#irreversibleDueAt, this.#now() + AWAITED_RECORD_DELAY_MS);
   }
   /** Writes the irreversible height without delay, because the replica or its engine is about to stop. */
-  stopping(): void {
+  onStopping(): void {
     if (this.#irreversible !== undefined) this.#irreversibleDueAt = this.#now();
   }
   persistEvidence(evidence: StoredEvidence): void {
@@ -229,15 +230,18 @@ export class StepEffects {
     this.#signedUpTo = height;
   }
   whenDurable(after: AfterPersist): void {
-    this.#after.push(after);
+    this.#afterPersistActions.push(after);
   }
 
   /**
-   * Holds irreversible blocks until this disk has them. {@link persisted} returns them then, in order.
+   * Holds irreversible blocks until this disk has them. {@link onPersisted} returns them then, in order.
    * @returns false if the disk has them already
    */
   holdUntilPersisted(nodes: readonly BlockNode[]): boolean {
-    const token = Math.max(this.#tokenOf.get((nodes.at(-1) as BlockNode).id) ?? 0, this.#unreported.at(-1)?.token ?? 0);
+    const token = Math.max(
+      this.#tokenByBlock.get((nodes.at(-1) as BlockNode).id) ?? 0,
+      this.#unreported.at(-1)?.token ?? 0,
+    );
     if (token > 0) this.#unreported.push({ token, nodes });
     return token > 0;
   }
@@ -246,17 +250,17 @@ export class StepEffects {
    * A write is on disk, and so are those before it.
    * @returns the irreversible blocks and the actions that waited for these writes, in order
    */
-  persisted(token: number): { readonly irreversible: readonly BlockNode[]; readonly after: readonly AfterPersist[] } {
+  onPersisted(token: number): { readonly irreversible: readonly BlockNode[]; readonly after: readonly AfterPersist[] } {
     invariant(token <= this.#token, "the disk confirms only writes that it was given", { token, last: this.#token });
     this.#durableToken = Math.max(this.#durableToken, token);
-    for (const { bytes } of takeUpTo(this.#writes, token)) this.#outstandingBytes -= bytes;
-    for (const [id, writtenBy] of this.#tokenOf) {
+    for (const { bytes } of drainUpTo(this.#writes, token)) this.#outstandingBytes -= bytes;
+    for (const [id, writtenBy] of this.#tokenByBlock) {
       if (writtenBy > this.#durableToken) break;
-      this.#tokenOf.delete(id);
+      this.#tokenByBlock.delete(id);
     }
     return {
-      irreversible: takeUpTo(this.#unreported, this.#durableToken).flatMap(({ nodes }) => nodes),
-      after: takeUpTo(this.#waiting, this.#durableToken).flatMap(({ after }) => after),
+      irreversible: drainUpTo(this.#unreported, this.#durableToken).flatMap(({ nodes }) => nodes),
+      after: drainUpTo(this.#waitingActions, this.#durableToken).flatMap(({ after }) => after),
     };
   }
 
@@ -265,24 +269,24 @@ export class StepEffects {
    * @param diskMs time that the disk took for it. The time until `persisted` would contain waits for the CPU
    * @returns the newest irreversible block that can be read there; undefined: it is the same as before
    */
-  stored(token: number, diskMs: number): BlockNode | undefined {
+  onStored(token: number, diskMs: number): BlockNode | undefined {
     invariant(token <= this.#token, "chain.db takes only writes that it was given", { token, last: this.#token });
-    this.#measured(diskMs);
-    return takeUpTo(this.#unstored, token).at(-1)?.node;
+    this.#recordDiskLatency(diskMs);
+    return drainUpTo(this.#unstored, token).at(-1)?.node;
   }
 
-  #measured(ms: number): void {
+  #recordDiskLatency(ms: number): void {
     const now = this.#now();
-    const { since, ms: before } = this.#slowest;
-    if (now < since + DISK_KNOWN_MS) this.#slowest.ms = Math.max(ms, before);
-    else this.#slowest = { since: now, ms, beforeMs: now < since + 2 * DISK_KNOWN_MS ? before : 0 };
+    const { since, ms: before } = this.#slowestWrite;
+    if (now < since + DISK_LATENCY_WINDOW_MS) this.#slowestWrite.ms = Math.max(ms, before);
+    else this.#slowestWrite = { since: now, ms, beforeMs: now < since + 2 * DISK_LATENCY_WINDOW_MS ? before : 0 };
   }
 
   /** Removes and returns this step's waiting actions if no write is outstanding. */
-  takeImmediate(): AfterPersist[] {
+  drainReadyActions(): AfterPersist[] {
     if (this.#isDirty() || this.#token > this.#durableToken) return [];
-    const after = this.#after;
-    this.#after = [];
+    const after = this.#afterPersistActions;
+    this.#afterPersistActions = [];
     return after;
   }
 
@@ -313,8 +317,9 @@ export class StepEffects {
       this.#recordChanged = false;
       if (this.#irreversible !== undefined) {
         const { node, persisted } = this.#irreversible;
-        this.#certified = persisted.certificate.length > 0 ? node.height : (persisted.below?.height ?? this.#certified);
-        this.#after.push({ kind: "irreversible", node });
+        this.#certifiedHeight =
+          persisted.certificate.length > 0 ? node.height : (persisted.below?.height ?? this.#certifiedHeight);
+        this.#afterPersistActions.push({ kind: "irreversible", node });
         this.#unstored.push({ token: this.#token, node });
       }
       this.#irreversible = undefined;
@@ -322,9 +327,9 @@ export class StepEffects {
       this.#evidence = [];
       this.#signedUpTo = undefined;
     }
-    if (this.#after.length > 0) {
-      this.#waiting.push({ token: this.#token, after: this.#after });
-      this.#after = [];
+    if (this.#afterPersistActions.length > 0) {
+      this.#waitingActions.push({ token: this.#token, after: this.#afterPersistActions });
+      this.#afterPersistActions = [];
     }
     const pending = this.#token > this.#durableToken;
     for (const { to, lane, parts, durable } of this.#sends) {
@@ -352,6 +357,6 @@ export class StepEffects {
   }
 }
 
-function takeUpTo<T extends { readonly token: number }>(entries: T[], token: number): T[] {
+function drainUpTo<T extends { readonly token: number }>(entries: T[], token: number): T[] {
   return takeWhile(entries, (each) => each.token <= token);
 }

@@ -2,10 +2,10 @@
  * How long steps last. It decides how the execution of blocks is divided into steps and blocks, so that consensus
  * messages are handled in between. No result depends on it.
  */
-import { BLOCK_MS, HEAD_OVERDUE_MS, STEP_MS } from "./constants.ts";
+import { BLOCK_BUDGET_MS, HEAD_OVERDUE_MS, STEP_BUDGET_MS } from "./constants.ts";
 
 /** For `withinMs` after a new head, execution yields every `sliceMs`, so that the head's votes are handled promptly. */
-const VOTING = { withinMs: 15, sliceMs: 2 } as const;
+const VOTING_WINDOW = { withinMs: 15, sliceMs: 2 } as const;
 
 export class StepTime {
   readonly #now: () => number;
@@ -26,27 +26,28 @@ export class StepTime {
   }
 
   /** Whether this step has used its time, so that remaining work goes to the next step. */
-  readonly isLong = (): boolean => this.lastedMs >= STEP_MS;
+  readonly isLong = (): boolean => this.lastedMs >= STEP_BUDGET_MS;
 
   /** Whether the execution of a block must yield. Its slices are shorter while votes for the parent are expected. */
   readonly isSliceOver = (): boolean =>
-    this.lastedMs >= (this.#now() < this.#headMovedAt + VOTING.withinMs ? VOTING.sliceMs : STEP_MS);
+    this.lastedMs >=
+    (this.#now() < this.#headMovedAt + VOTING_WINDOW.withinMs ? VOTING_WINDOW.sliceMs : STEP_BUDGET_MS);
 
   /** Notes whether this step leaves work for the next one. */
-  worked(hasMore: boolean): void {
+  onWorkSlice(hasMore: boolean): void {
     this.#unfinishedSince = hasMore ? Math.min(this.#unfinishedSince, this.#now()) : Number.POSITIVE_INFINITY;
   }
 
   /** Whether the work towards the next head has taken longer than an ordinary block does. */
   get isHeadSlow(): boolean {
-    return this.#now() >= this.#unfinishedSince + BLOCK_MS;
+    return this.#now() >= this.#unfinishedSince + BLOCK_BUDGET_MS;
   }
 
   get isHeadOverdue(): boolean {
     return this.#now() >= this.#unfinishedSince + HEAD_OVERDUE_MS;
   }
 
-  headMoved(): void {
+  onHeadMoved(): void {
     this.#headMovedAt = this.#now();
     this.#unfinishedSince = Number.POSITIVE_INFINITY;
   }

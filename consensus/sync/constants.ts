@@ -17,7 +17,7 @@ export const GRAFT_AFTER_MS = 250;
 export const GRAFT_AFTER_MAX_MS = 4_000;
 
 /** Minimum time between two announcements to one peer, ms. Neighbours that both hear the leader need none. */
-export const ANNOUNCE_EVERY_MS = 50;
+export const ANNOUNCE_INTERVAL_MS = 50;
 /**
  * Time after a change of the broadcast tree during which announcements and certificates are not throttled, ms. They
  * rebuild the tree.
@@ -25,12 +25,12 @@ export const ANNOUNCE_EVERY_MS = 50;
 export const LINKS_SETTLE_MS = 1_000;
 
 /** Time after which a missing block is requested again, ms. */
-export const REQUEST_AGAIN_MS = 2_000;
+export const REQUEST_RETRY_MS = 2_000;
 /**
  * Time after which a stalled connection causes another request for the same block, ms. A slow link needs that long for the
  * largest block, and copies that are requested sooner would fill it for good.
  */
-export const STALL_REQUEST_AGAIN_MS = 16_000;
+export const STALL_RETRY_MS = 16_000;
 
 /**
  * Maximum number of open requests for single blocks per peer that caused them. Its chain is requested from its head or
@@ -42,14 +42,14 @@ export const REQUESTS_PER_PEER = 16;
  * Maximum number of blocks that are remembered of one peer's announcements, and of its requests that wait for the budget. A
  * branch of one view fits.
  */
-export const ANNOUNCED_MAX = 128;
+export const ANNOUNCED_BLOCKS_MAX = 128;
 /**
  * Maximum number of open requests of the consensus engine. It needs fewer blocks than it remembers certificates of
  * missing ones, and repeats the requests that it still needs.
  */
-export const WANTED_MAX = 256;
+export const ENGINE_REQUESTS_MAX = 256;
 /** Maximum number of requests to one peer that are remembered, so that a late answer is not a fault of its sender. */
-export const ASKED_MAX = 256;
+export const REQUEST_HISTORY_MAX = 256;
 
 /** Maximum number of blocks sent to one peer in one step. */
 export const PUSH_BLOCKS_MAX = 64;
@@ -99,36 +99,36 @@ export const RANGE_TIMEOUT_MAX_MS = 16_000;
  * A whole range adds the same time again, and a part of one only its share, so a peer that sends little cannot delay
  * the node.
  */
-export const ANCHOR_PATIENCE_MS = 20_000;
+export const ANCHOR_TIMEOUT_MS = 20_000;
 
 /** Time for neighbours to offer their snapshots, ms. */
-export const OFFERS_AWAITED_MS = 2_000;
+export const OFFER_WAIT_MS = 2_000;
 /** Number of missing blocks from which a node asks for a snapshot before it has measured its replay. */
-export const JOIN_BLOCKS = 4_096;
+export const SNAPSHOT_SYNC_LAG_BLOCKS = 4_096;
 /**
- * A node that lacks {@link JOIN_BLOCKS} blocks syncs by snapshot, unless replay is estimated to be faster by this much,
+ * A node that lacks {@link SNAPSHOT_SYNC_LAG_BLOCKS} blocks syncs by snapshot, unless replay is estimated to be faster by this much,
  * ms.
  */
-export const JOIN_TIE_MS = 1_000;
+export const SNAPSHOT_SYNC_MARGIN_MS = 1_000;
 /**
  * Time that a snapshot must save a node that lacks fewer blocks, ms. Its peers may be unable to send the skipped
  * history.
  */
-export const JOIN_GAIN_MS = 30_000;
+export const SNAPSHOT_SYNC_MIN_GAIN_MS = 30_000;
 /**
  * Chain time that a snapshot must skip for each of its parts, ms. Fetching and installing a part takes a quarter of
  * that, and replaying the blocks of that time mostly takes less.
  */
-export const PART_WORTH_MS = 200;
+export const SKIP_PER_PART_MIN_MS = 200;
 /**
  * Time for which all neighbours must have refused the next blocks before a node replaces its own chain by any snapshot,
  * ms. A neighbour that connects later may have them.
  */
-export const BLOCKS_AWAITED_MS = 30_000;
+export const BLOCKS_UNAVAILABLE_MS = 30_000;
 /** Time after which a node that found no snapshot searches again, ms. */
-export const JOIN_AGAIN_MS = 30_000;
+export const SNAPSHOT_SYNC_RETRY_MS = 30_000;
 /** Time after which another snapshot is chosen if neighbours have sent nothing of this one, ms. */
-export const JOIN_STUCK_MS = 60_000;
+export const SNAPSHOT_SYNC_STALL_MS = 60_000;
 /**
  * Maximum number of snapshot parts (1 MiB each) that are requested or written at once: of all neighbours, and of one.
  */
@@ -139,11 +139,11 @@ export const PARTS_PER_PEER = 4;
  */
 export const PIECE_TIMEOUT_MS = 8_000;
 export const PIECE_TIMEOUT_MAX_MS = 60_000;
-/** Longest time until a missing part is requested from the same neighbour again, ms. It is well below `JOIN_STUCK_MS`. */
+/** Longest time until a missing part is requested from the same neighbour again, ms. It is well below `SNAPSHOT_SYNC_STALL_MS`. */
 export const PIECE_LOST_MS = 32_000;
 
 /** A request for a range or a part counts as lost after this many times the longest that its peer needs for an answer. */
-export const LOST_AFTER_ANSWERS = 4;
+export const LOST_REQUEST_FACTOR = 4;
 
 /**
  * Maximum number of unanswered requests per peer that are remembered. An answer to an older one counts as unrequested.
@@ -151,10 +151,10 @@ export const LOST_AFTER_ANSWERS = 4;
 export const UNANSWERED_MAX = 64;
 
 /** Time for which a peer that was late or sent false data is asked only if there is no other, ms. */
-export const LATE_SHUN_MS = 10_000;
-export const GARBAGE_SHUN_MS = 60_000;
+export const LATE_PENALTY_MS = 10_000;
+export const INVALID_DATA_PENALTY_MS = 60_000;
 /** Time for which a peer that did not have a range is not asked, ms. */
-export const LACKS_SHUN_MS = 5_000;
+export const UNAVAILABLE_BACKOFF_MS = 5_000;
 
 /**
  * Maximum number of waiting requests per peer. The oldest are dropped, because the peer has asked somebody else by
@@ -166,14 +166,14 @@ export const BULK_REQUESTS_MAX = 16;
 export const BULK_BUDGET_BYTES = 4 * 1024 * 1024;
 
 /** Maximum number of chunks of the history tree that one step reads: 4,096 ids. */
-export const HISTORY_CHUNKS_A_STEP = 16;
+export const HISTORY_CHUNKS_PER_STEP = 16;
 
 /**
  * Rate limit for a peer's hellos: the burst, and the interval of further ones, ms. The answer to a hello is larger than
  * the hello.
  */
-export const HELLOS_AT_ONCE = 8;
-export const HELLO_EVERY_MS = 250;
+export const HELLO_BURST = 8;
+export const HELLO_INTERVAL_MS = 250;
 
 /**
  * Number of views with uncommitted blocks from which a leader opens another one only if a quorum has got so far.

@@ -3,7 +3,7 @@
  * come. A request asks each neighbour at most once, and then ends. An owner that still needs the answer makes it again.
  */
 import type { PeerKey } from "../../base/key.ts";
-import { ASKED_MAX } from "./constants.ts";
+import { REQUEST_HISTORY_MAX } from "./constants.ts";
 
 /** The peers, timeouts and callbacks for one kind of request. */
 export interface RequestPolicy<Subject> {
@@ -18,7 +18,7 @@ export interface RequestPolicy<Subject> {
   /** Time for which a request that nobody has answered is not made again, ms. Default 0. */
   readonly pauseMs?: number;
   /** Called when the neighbour that is being asked times out. */
-  onLate?(peer: PeerKey): void;
+  onTimeout?(peer: PeerKey): void;
   /** Called when a request ends without an answer. */
   onUnanswered?(subject: Subject): void;
 }
@@ -38,7 +38,7 @@ export class RequestTable<Subject> {
   readonly #policy: RequestPolicy<Subject>;
   readonly #open = new Map<string, OpenRequest<Subject>>();
   /** Keys for which each neighbour was asked, the newest last. An answer may come after its request has ended. */
-  readonly #asked = new Map<PeerKey, Set<string>>();
+  readonly #keysByPeer = new Map<PeerKey, Set<string>>();
 
   constructor(policy: RequestPolicy<Subject>) {
     this.#policy = policy;
@@ -62,31 +62,31 @@ export class RequestTable<Subject> {
   request(key: string, subject: Subject, peer?: PeerKey): void {
     const known = this.#open.get(key);
     if (known !== undefined) {
-      if (peer !== undefined && !known.tried.has(peer)) this.#ask(key, known, peer);
+      if (peer !== undefined && !known.tried.has(peer)) this.#sendToPeer(key, known, peer);
       return;
     }
     const request: OpenRequest<Subject> = { subject, tried: new Set(), peer, dueAt: 0, isPaused: false };
     this.#open.set(key, request);
-    this.#askNext(key, request, peer === undefined ? undefined : [peer]);
+    this.#tryNextPeer(key, request, peer === undefined ? undefined : [peer]);
   }
 
   /** Asks a neighbour once, and nobody else if it does not answer. */
-  askOnce(key: string, subject: Subject, peer: PeerKey): void {
-    const keys = this.#asked.get(peer) ?? new Set();
-    this.#asked.set(peer, keys);
+  requestOnce(key: string, subject: Subject, peer: PeerKey): void {
+    const keys = this.#keysByPeer.get(peer) ?? new Set();
+    this.#keysByPeer.set(peer, keys);
     keys.delete(key);
-    if (keys.add(key).size > ASKED_MAX) keys.delete(keys.values().next().value as string);
+    if (keys.add(key).size > REQUEST_HISTORY_MAX) keys.delete(keys.values().next().value as string);
     this.#policy.send(peer, subject);
   }
 
   /** Whether a neighbour was recently asked for a key; without `peer`, whether any was. */
-  wasAsked(key: string, peer?: PeerKey): boolean {
-    if (peer !== undefined) return this.#asked.get(peer)?.has(key) === true;
-    return [...this.#asked.values()].some((keys) => keys.has(key));
+  wasRequested(key: string, peer?: PeerKey): boolean {
+    if (peer !== undefined) return this.#keysByPeer.get(peer)?.has(key) === true;
+    return [...this.#keysByPeer.values()].some((keys) => keys.has(key));
   }
 
   /** Whether the request with this key is waiting for this neighbour. */
-  awaits(key: string, peer: PeerKey): boolean {
+  awaitsResponse(key: string, peer: PeerKey): boolean {
     return this.#open.get(key)?.peer === peer;
   }
 
@@ -98,29 +98,29 @@ export class RequestTable<Subject> {
   /** Moves a request on to the next neighbour, after an empty or invalid response. */
   onRefused(key: string, peer: PeerKey): void {
     const request = this.#open.get(key);
-    if (request?.peer === peer) this.#askNext(key, request);
+    if (request?.peer === peer) this.#tryNextPeer(key, request);
   }
 
   /** Moves all of a neighbour's requests on to other neighbours, without waiting for their timeouts. */
-  endTurns(peer: PeerKey): void {
+  failOverPeer(peer: PeerKey): void {
     for (const key of this.#open.keys()) this.onRefused(key, peer);
   }
 
-  peerDown(peer: PeerKey): void {
-    this.#asked.delete(peer);
+  onPeerDown(peer: PeerKey): void {
+    this.#keysByPeer.delete(peer);
   }
 
   tick(): void {
     const now = this.#policy.now();
     for (const [key, request] of this.#open) {
       if (now < request.dueAt) continue;
-      if (request.peer !== undefined) this.#policy.onLate?.(request.peer);
-      if (this.#policy.asksAll === true || request.isPaused) this.#giveUp(key, request);
-      else this.#askNext(key, request);
+      if (request.peer !== undefined) this.#policy.onTimeout?.(request.peer);
+      if (this.#policy.asksAll === true || request.isPaused) this.#abandon(key, request);
+      else this.#tryNextPeer(key, request);
     }
   }
 
-  #askNext(key: string, request: OpenRequest<Subject>, peers = this.#policy.listPeers(request.subject)): void {
+  #tryNextPeer(key: string, request: OpenRequest<Subject>, peers = this.#policy.listPeers(request.subject)): void {
     const { now, timeoutMs, asksAll = false, pauseMs = 0 } = this.#policy;
     const untried = [...peers].filter((peer) => !request.tried.has(peer));
     const [next] = untried;
@@ -128,19 +128,19 @@ export class RequestTable<Subject> {
     request.isPaused = next === undefined;
     if (next === undefined) {
       request.dueAt = now() + pauseMs;
-      if (pauseMs === 0) this.#giveUp(key, request);
+      if (pauseMs === 0) this.#abandon(key, request);
       return;
     }
     request.dueAt = now() + (typeof timeoutMs === "number" ? timeoutMs : timeoutMs(next));
-    for (const peer of asksAll ? untried : [next]) this.#ask(key, request, peer);
+    for (const peer of asksAll ? untried : [next]) this.#sendToPeer(key, request, peer);
   }
 
-  #ask(key: string, request: OpenRequest<Subject>, peer: PeerKey): void {
+  #sendToPeer(key: string, request: OpenRequest<Subject>, peer: PeerKey): void {
     request.tried.add(peer);
-    this.askOnce(key, request.subject, peer);
+    this.requestOnce(key, request.subject, peer);
   }
 
-  #giveUp(key: string, { subject }: OpenRequest<Subject>): void {
+  #abandon(key: string, { subject }: OpenRequest<Subject>): void {
     this.#open.delete(key);
     this.#policy.onUnanswered?.(subject);
   }

@@ -16,13 +16,13 @@ export class Incarnations {
     this.#numbers = new Map(list.map(({ replica, number }) => [replica, number]));
   }
 
-  of(replica: string): number {
+  get(replica: string): number {
     return this.#numbers.get(replica) ?? 0;
   }
 
   /** Raises the known incarnation of a replica. @returns whether the number was higher */
   raise(replica: string, number: number): boolean {
-    if (number <= this.of(replica)) return false;
+    if (number <= this.get(replica)) return false;
     this.#numbers.set(replica, number);
     return true;
   }
@@ -32,16 +32,16 @@ export class Incarnations {
   }
 
   /** Forgets replicas that are not producers any more. If one returns, it has its own record or a new key. */
-  keep(isProducer: (key: string) => boolean): void {
+  retainProducers(isProducer: (key: string) => boolean): void {
     for (const replica of this.#numbers.keys()) if (!isProducer(replica)) this.#numbers.delete(replica);
   }
 }
 
 /** Messages of several replicas, with the incarnations that each of them knew, including its own. */
-export type Said = ReadonlyMap<string, { readonly incarnations: Incarnations }>;
+export type IncarnationReports = ReadonlyMap<string, { readonly incarnations: Incarnations }>;
 
 /** Whether the message of a replica counts: none of the others knows a later incarnation of it [V2]. */
-export function isLatest(replica: string, said: Said): boolean {
-  const own = said.get(replica)?.incarnations.of(replica) ?? 0;
-  return [...said.values()].every(({ incarnations }) => incarnations.of(replica) <= own);
+export function isLatest(replica: string, said: IncarnationReports): boolean {
+  const own = said.get(replica)?.incarnations.get(replica) ?? 0;
+  return [...said.values()].every(({ incarnations }) => incarnations.get(replica) <= own);
 }

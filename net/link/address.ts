@@ -23,21 +23,21 @@ export interface Address {
 }
 
 /** Public key of a libp2p peer id; undefined if it is not an Ed25519 key. */
-export function keyOfPeerId(peer: PeerId): PeerKey | undefined {
+export function toPeerKey(peer: PeerId): PeerKey | undefined {
   return peer.type === "Ed25519" ? toHex(peer.publicKey.raw) : undefined;
 }
 
 /** Parses `host:port`, `[ipv6]:port`, and multiaddrs with `/tcp/`. Throws `BAD_ADDRESS`. */
 export function parseAddress(text: string): Address {
   try {
-    const whole = multiaddr(text.startsWith("/") ? text : multiaddrTextOf(text));
+    const whole = multiaddr(text.startsWith("/") ? text : toMultiaddrText(text));
     const parts = whole.getComponents();
     const [host, tcp, p2p] = parts;
     const known = ["ip4", "ip6", "dns", "dns4", "dns6"].includes(host?.name ?? "");
     if (!known || tcp?.name !== "tcp" || (p2p !== undefined && p2p.name !== "p2p") || parts.length > 3) {
       throw new Error("not /ip4|ip6|dns.../HOST/tcp/PORT with or without /p2p/ID");
     }
-    const peer = p2p?.value === undefined ? undefined : keyOfPeerId(peerIdFromString(p2p.value));
+    const peer = p2p?.value === undefined ? undefined : toPeerKey(peerIdFromString(p2p.value));
     if (p2p !== undefined && peer === undefined) throw new Error("its peer id is not of an Ed25519 key");
     return { text: `/${host?.name}/${host?.value}/tcp/${tcp.value}`, peer };
   } catch (cause) {
@@ -57,12 +57,12 @@ export function isAddress(text: string): boolean {
 }
 
 /** Whether a multiaddr names its host by DNS. */
-export function isName(text: string): boolean {
+export function isDnsAddress(text: string): boolean {
   return text.startsWith("/dns");
 }
 
 /** All IPv4 and IPv6 addresses of the name in an address, with its port. Rejects with the system's error. */
-export async function resolveName(text: string): Promise<string[]> {
+export async function resolveDnsAddress(text: string): Promise<string[]> {
   const [, kind, host = "", , port] = text.split("/");
   const found = await lookup(host, { all: true, family: kind === "dns4" ? 4 : kind === "dns6" ? 6 : 0 });
   const texts = found.map(({ address, family }) => `/ip${family}/${address}/tcp/${port}`).filter(isAddress);
@@ -71,14 +71,14 @@ export async function resolveName(text: string): Promise<string[]> {
 }
 
 /** Multiaddr for dialing. It contains the peer's identity if that is known, so that another identity is refused. */
-export function dialable(text: string, peer: PeerKey | undefined): Multiaddr {
+export function toDialAddress(text: string, peer: PeerKey | undefined): Multiaddr {
   const raw = peer === undefined ? undefined : fromHex(peer);
   if (raw === undefined) return multiaddr(text);
   if (raw.length !== 32) throw new LinkError("BAD_ADDRESS", `${peer} is not a peer key`);
   return multiaddr(`${text}/p2p/${peerIdFromPublicKey(publicKeyFromRaw(raw)).toString()}`);
 }
 
-function multiaddrTextOf(text: string): string {
+function toMultiaddrText(text: string): string {
   const match = HOST_AND_PORT.exec(text);
   const port = match?.[3];
   if (match === null || port === undefined || Number(port) > 65_535)

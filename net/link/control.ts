@@ -20,7 +20,7 @@ export const PACED_LANES = ["chain", "bulk"] as const satisfies readonly Lane[];
 export type PacedLane = (typeof PACED_LANES)[number];
 
 /** Maximum payload of a frame of this type on this lane; undefined if the type is not allowed there. */
-export function maxPayloadBytes(lane: Lane, type: number, limits: LinkLimits): number | undefined {
+export function getMaxPayloadBytes(lane: Lane, type: number, limits: LinkLimits): number | undefined {
   if (type === FRAME.data) return limits.frameBytes[lane];
   if (lane !== "urgent") return undefined;
   switch (type) {
@@ -50,12 +50,12 @@ export function encodePing(id: number): Uint8Array {
 
 /** Decodes the id of a ping or pong; undefined if the payload has the wrong length. */
 export function readPing(payload: Uint8Array): number | undefined {
-  return payload.length === PING_BYTES ? viewOf(payload).getUint32(0) : undefined;
+  return payload.length === PING_BYTES ? toDataView(payload).getUint32(0) : undefined;
 }
 
 export function encodeCredit(lane: PacedLane, { readBytes, windowBytes }: Credit): Uint8Array {
   const payload = new Uint8Array(CREDIT_BYTES);
-  const view = viewOf(payload);
+  const view = toDataView(payload);
   payload[0] = LANES.indexOf(lane);
   view.setBigUint64(1, BigInt(readBytes));
   view.setUint32(9, windowBytes);
@@ -66,12 +66,12 @@ export function encodeCredit(lane: PacedLane, { readBytes, windowBytes }: Credit
 export function readCredit(payload: Uint8Array): { readonly lane: PacedLane; readonly credit: Credit } | undefined {
   if (payload.length !== CREDIT_BYTES) return undefined;
   const lane = PACED_LANES.find((each) => LANES.indexOf(each) === payload[0]);
-  const view = viewOf(payload);
+  const view = toDataView(payload);
   const readBytes = Number(view.getBigUint64(1));
   if (lane === undefined || !Number.isSafeInteger(readBytes)) return undefined;
   return { lane, credit: { readBytes, windowBytes: view.getUint32(9) } };
 }
 
-function viewOf(payload: Uint8Array): DataView {
+function toDataView(payload: Uint8Array): DataView {
   return new DataView(payload.buffer, payload.byteOffset, payload.byteLength);
 }

@@ -12,7 +12,7 @@
  */
 
 import { invariant } from "../../base/invariant.ts";
-import type { Fault } from "./frame.ts";
+import type { ProtocolViolation } from "./frame.ts";
 
 /** Sizes for flow control. `limits.ts` contains the values. */
 export interface CreditLimits {
@@ -35,11 +35,11 @@ export interface Credit {
 }
 
 /** Growth of the window per round trip. It also determines how far above the shortest round trip the window settles. */
-const GAIN = 1.25;
-const SHRINK = 0.5;
+const WINDOW_GAIN = 1.25;
+const WINDOW_SHRINK_FACTOR = 0.5;
 /** Number of recent round trips whose minimum adjusts the window, so that one outlier has no effect. */
 const RECENT_ROUND_TRIPS = 4;
-const BASE_LIFE_MS = 10_000;
+const BASE_RTT_LIFETIME_MS = 10_000;
 
 interface Sample {
   /** The round-trip measurement ends when the peer has read this many bytes. */
@@ -62,7 +62,7 @@ export class CreditGrants {
   }
 
   /** @returns a fault if the peer sent more than its credit */
-  read(bytes: number): Fault | undefined {
+  onBytesRead(bytes: number): ProtocolViolation | undefined {
     this.#readBytes += bytes;
     if (this.#readBytes <= this.#grantedBytes) return undefined;
     return { reason: "misbehaviour", detail: `${this.#readBytes - this.#grantedBytes} bytes above the lane's credit` };
@@ -73,7 +73,7 @@ export class CreditGrants {
   }
 
   /** Grants more credit, and returns the content of the credit frame. */
-  take(): Credit {
+  grant(): Credit {
     const windowBytes = this.#limits.maxBytes;
     this.#saidBytes = this.#readBytes;
     this.#grantedBytes = this.#readBytes + windowBytes;
@@ -93,7 +93,7 @@ export class CreditWindow {
   #baseMs = Number.POSITIVE_INFINITY;
   #baseAtMs = 0;
   /** Window to restore after the shortest round trip was measured. */
-  #beforeProbe: number | undefined;
+  #windowBeforeProbe: number | undefined;
   #waitsSinceMs: number | undefined;
   /** Number of times that data had to wait for credit. */
   waits = 0;
@@ -112,7 +112,7 @@ export class CreditWindow {
    * Returns the number of bytes that may be sent. It is 0, and counts as a wait, unless the credit covers all queued
    * bytes or a large chunk.
    */
-  room(queuedBytes: number, nowMs: number): number {
+  getSendableBytes(queuedBytes: number, nowMs: number): number {
     const room = Math.min(this.#grantedBytes, this.#readBytes + this.#windowBytes) - this.#sentBytes;
     if (room >= Math.min(queuedBytes, this.#limits.refillBytes)) return room;
     if (this.#sample !== undefined) this.#sample.limited = true;
@@ -124,11 +124,11 @@ export class CreditWindow {
   }
 
   /** Time for which data has been waiting without any credit, ms. */
-  waitedMs(nowMs: number): number {
+  getStalledMs(nowMs: number): number {
     return this.#waitsSinceMs === undefined ? 0 : nowMs - this.#waitsSinceMs;
   }
 
-  sent(bytes: number, nowMs: number): void {
+  onSent(bytes: number, nowMs: number): void {
     this.#sentBytes += bytes;
     invariant(this.#sentBytes <= this.#grantedBytes, "a lane sends no more than its credit");
     this.#waitsSinceMs = undefined;
@@ -139,7 +139,7 @@ export class CreditWindow {
   }
 
   /** Applies a credit frame. Credit above this node's maximum window is accepted but not used. */
-  granted({ readBytes, windowBytes }: Credit, nowMs: number): Fault | undefined {
+  onCredit({ readBytes, windowBytes }: Credit, nowMs: number): ProtocolViolation | undefined {
     if (readBytes > this.#sentBytes) return { reason: "misbehaviour", detail: "credit for bytes that were never sent" };
     if (readBytes < this.#readBytes) return { reason: "misbehaviour", detail: "credit that goes back" };
     if (readBytes > this.#readBytes) this.#waitsSinceMs = undefined;
@@ -148,15 +148,15 @@ export class CreditWindow {
     const sample = this.#sample;
     if (sample !== undefined && readBytes >= sample.endBytes) {
       this.#sample = undefined;
-      this.#measured(nowMs - sample.sentAtMs, sample.limited, nowMs);
+      this.#onRoundTrip(nowMs - sample.sentAtMs, sample.limited, nowMs);
     }
     return undefined;
   }
 
-  #measured(roundTripMs: number, limited: boolean, nowMs: number): void {
-    if (this.#beforeProbe !== undefined) {
-      this.#windowBytes = this.#beforeProbe;
-      this.#beforeProbe = undefined;
+  #onRoundTrip(roundTripMs: number, limited: boolean, nowMs: number): void {
+    if (this.#windowBeforeProbe !== undefined) {
+      this.#windowBytes = this.#windowBeforeProbe;
+      this.#windowBeforeProbe = undefined;
       this.#recentMs = [];
     }
     if (roundTripMs <= this.#baseMs) {
@@ -165,15 +165,15 @@ export class CreditWindow {
     }
     this.#recentMs.push(roundTripMs);
     if (this.#recentMs.length > RECENT_ROUND_TRIPS) this.#recentMs.shift();
-    if (nowMs - this.#baseAtMs > BASE_LIFE_MS) this.#probe();
-    else if (limited) this.#adapt();
+    if (nowMs - this.#baseAtMs > BASE_RTT_LIFETIME_MS) this.#probeBaseRtt();
+    else if (limited) this.#adaptWindow();
   }
 
-  #adapt(): void {
+  #adaptWindow(): void {
     const { floorBytes, maxBytes } = this.#limits;
     // A coarse clock can show a round trip of 0.
     const ratio = this.#baseMs / Math.max(Math.min(...this.#recentMs), Number.EPSILON);
-    const wanted = this.#windowBytes * Math.max(SHRINK, GAIN * ratio);
+    const wanted = this.#windowBytes * Math.max(WINDOW_SHRINK_FACTOR, WINDOW_GAIN * ratio);
     this.#windowBytes = Math.max(floorBytes, Math.min(maxBytes, Math.round(wanted)));
   }
 
@@ -181,8 +181,8 @@ export class CreditWindow {
    * Measures the shortest round trip again. Nothing is sent until the data in flight fits the smallest window. The next
    * chunk then measures the path.
    */
-  #probe(): void {
-    this.#beforeProbe = this.#windowBytes;
+  #probeBaseRtt(): void {
+    this.#windowBeforeProbe = this.#windowBytes;
     this.#windowBytes = this.#limits.floorBytes;
     this.#baseMs = Number.POSITIVE_INFINITY;
   }

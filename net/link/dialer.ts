@@ -6,13 +6,13 @@
  */
 
 import { computeBackoffMs } from "../../base/backoff.ts";
-import { isName } from "./address.ts";
+import { isDnsAddress } from "./address.ts";
 import { LinkError } from "./error.ts";
 import type { CloseReason, PeerKey } from "../types.ts";
 import type { LinkLimits, LinkLog, TargetInfo, TargetOrigin } from "./types.ts";
 
 /** Close reasons that a quick retry cannot fix. They open the circuit breaker at once. */
-const HOPELESS: ReadonlySet<CloseReason> = new Set([
+const NON_RETRYABLE_REASONS: ReadonlySet<CloseReason> = new Set([
   "wrongChain",
   "wrongVersion",
   "badInit",
@@ -22,9 +22,9 @@ const HOPELESS: ReadonlySet<CloseReason> = new Set([
 ]);
 
 /** Number of dials for which a node expects to be admitted soon. They take about ten minutes. */
-const AWAITS_ADMISSION_DIALS = 200;
+const ADMISSION_RETRY_DIALS = 200;
 /** Most addresses of a name that are dialed. Anybody can announce a name, so a learned name has few. */
-const ADDRESSES_OF_NAME: Readonly<Record<TargetOrigin, number>> = { configured: 32, learned: 4 };
+const DNS_ADDRESSES_MAX: Readonly<Record<TargetOrigin, number>> = { configured: 32, learned: 4 };
 
 export interface Target {
   /** Key of the target in the map of targets. */
@@ -60,9 +60,9 @@ export interface DialerOptions {
   /** Resolves the DNS name of a target. The link layer reports the result to the dialer. */
   readonly resolve: (target: Target) => void;
   /** Whether `peer` need not be dialed now, because it is linked already or switched off. */
-  readonly needless: (peer: PeerKey) => boolean;
+  readonly shouldSkipPeer: (peer: PeerKey) => boolean;
   /** Whether there is no room for another link. */
-  readonly full: () => boolean;
+  readonly isAtPeerLimit: () => boolean;
 }
 
 export class Dialer {
@@ -75,7 +75,7 @@ export class Dialer {
   }
 
   /** Adds or changes a configured address. Has no effect for the same address and peer. Throws `TOO_MANY_TARGETS`. */
-  set(address: string, peer: PeerKey | undefined): void {
+  setConfigured(address: string, peer: PeerKey | undefined): void {
     const known = this.#targets.get(address);
     if (known !== undefined && known.pinned === peer) return;
     if (known === undefined && this.#targets.size >= this.#options.limits.maxTargets) {
@@ -92,8 +92,8 @@ export class Dialer {
    * Adds an address that other nodes announced, if there is room. It never replaces a configured one. A false
    * announcement costs this node one useless dial.
    */
-  learn(address: string, peer: PeerKey): void {
-    const name = learnedName(address, peer);
+  addDiscovered(address: string, peer: PeerKey): void {
+    const name = toDiscoveredTargetName(address, peer);
     const configured = this.#targets.get(address);
     const isCovered = configured !== undefined && (configured.pinned ?? peer) === peer;
     if (isCovered || this.#targets.has(name) || this.#targets.size >= this.#options.limits.maxTargets) return;
@@ -101,14 +101,14 @@ export class Dialer {
   }
 
   /** Also dials an address without an expected key, until any dial becomes a link. */
-  tryAnyKey(address: string): void {
-    const name = anyKeyName(address);
+  dialWithAnyKey(address: string): void {
+    const name = toAnyKeyTargetName(address);
     if (!this.#targets.has(name) && this.#targets.size < this.#options.limits.maxTargets)
       this.#add(name, address, undefined, "configured");
   }
 
-  forget(address: string, peer: PeerKey): void {
-    this.remove(learnedName(address, peer));
+  removeDiscovered(address: string, peer: PeerKey): void {
+    this.remove(toDiscoveredTargetName(address, peer));
   }
 
   /** Removes a target. An existing link stays. */
@@ -117,18 +117,18 @@ export class Dialer {
     if (target === undefined) return;
     clearTimeout(target.timer);
     this.#targets.delete(name);
-    for (const each of this.#addressesOf(target)) this.remove(each.name);
+    for (const each of this.#listResolvedTargets(target)) this.remove(each.name);
   }
 
   /** Updates the targets of a DNS name after a lookup. New addresses are dialed at once. */
-  resolved(named: Target, addresses: readonly string[]): void {
+  onResolved(named: Target, addresses: readonly string[]): void {
     Object.assign(named, { busy: false, failures: 0, breaker: "closed", lastError: undefined });
     if (this.#targets.get(named.name) !== named) return;
     const { limits } = this.#options;
-    for (const each of this.#addressesOf(named)) if (!addresses.includes(each.address)) this.remove(each.name);
+    for (const each of this.#listResolvedTargets(named)) if (!addresses.includes(each.address)) this.remove(each.name);
     for (const address of addresses) {
       const name = `${named.name} ${address}`;
-      const isFull = this.#addressesOf(named).length >= ADDRESSES_OF_NAME[named.origin];
+      const isFull = this.#listResolvedTargets(named).length >= DNS_ADDRESSES_MAX[named.origin];
       if (isFull || this.#targets.size >= limits.maxTargets) break;
       if (!this.#targets.has(name)) this.#add(name, address, named.pinned, named.origin, named);
     }
@@ -136,8 +136,8 @@ export class Dialer {
     this.#schedule(named, limits.redialMaxMs);
   }
 
-  #addressesOf(named: Target): Target[] {
-    return isName(named.address) ? [...this.#targets.values()].filter((each) => each.resolvedFrom === named) : [];
+  #listResolvedTargets(named: Target): Target[] {
+    return isDnsAddress(named.address) ? [...this.#targets.values()].filter((each) => each.resolvedFrom === named) : [];
   }
 
   #add(name: string, address: string, pinned: PeerKey | undefined, origin: TargetOrigin, resolvedFrom?: Target): void {
@@ -160,27 +160,27 @@ export class Dialer {
     this.#schedule(target, 0);
   }
 
-  linked(target: Target, peer: PeerKey): void {
+  onLinkUp(target: Target, peer: PeerKey): void {
     target.learned = peer;
     target.isOwn = false;
     target.linkedAtMs = performance.now();
     target.lastError = undefined;
     target.breaker = "closed";
-    for (const { name, address } of this.#targets.values()) if (name === anyKeyName(address)) this.remove(name);
+    for (const { name, address } of this.#targets.values()) if (name === toAnyKeyTargetName(address)) this.remove(name);
   }
 
   /** Schedules the next dial after a dial, handshake or link has ended. */
-  ended(target: Target, reason: CloseReason, detail: string, peer?: PeerKey): void {
+  onConnectionEnded(target: Target, reason: CloseReason, detail: string, peer?: PeerKey): void {
     target.busy = false;
     if (peer !== undefined) target.learned = peer;
     target.isOwn = reason === "selfLink";
     const livedMs = target.linkedAtMs === undefined ? undefined : performance.now() - target.linkedAtMs;
     target.linkedAtMs = undefined;
     if (livedMs !== undefined && livedMs >= this.#options.limits.stableLinkMs) target.failures = 0;
-    else if (reason !== "duplicateLink") this.#failed(target, reason, `${reason}: ${detail}`);
+    else if (reason !== "duplicateLink") this.#onDialFailed(target, reason, `${reason}: ${detail}`);
     // The peer is stopping and will be away for a while. When it is back, it dials by itself or its address is
     // announced. A node that is not admitted asks at the same pace, because its operator may be waiting.
-    if (reason === "shutdown" || (reason === "notAdmitted" && target.failures < AWAITS_ADMISSION_DIALS))
+    if (reason === "shutdown" || (reason === "notAdmitted" && target.failures < ADMISSION_RETRY_DIALS))
       this.redialSoon(target);
     else this.#reschedule(target);
   }
@@ -191,16 +191,16 @@ export class Dialer {
   }
 
   /** Schedules dials to a peer whose link has gone down. */
-  wanted(peer: PeerKey): void {
+  scheduleRedial(peer: PeerKey): void {
     for (const target of this.#targets.values()) {
-      if (peerOf(target) === peer && !target.busy && target.timer === undefined) this.#reschedule(target);
+      if (getTargetPeer(target) === peer && !target.busy && target.timer === undefined) this.#reschedule(target);
     }
   }
 
   /** Dials the addresses of `peer` now, regardless of earlier failures. */
   retry(peer: PeerKey): void {
     for (const target of this.#targets.values()) {
-      if (peerOf(target) !== peer || target.busy) continue;
+      if (getTargetPeer(target) !== peer || target.busy) continue;
       target.failures = 0;
       target.breaker = "closed";
       this.#schedule(target, 0);
@@ -208,12 +208,12 @@ export class Dialer {
   }
 
   /** Lists the dial targets. A DNS name is listed only while it is unresolved. */
-  infos(): TargetInfo[] {
+  listTargets(): TargetInfo[] {
     return this.#dialed.map((target) => ({
       address: target.address,
       resolvedFrom: target.resolvedFrom?.address,
       origin: target.origin,
-      peer: peerOf(target),
+      peer: getTargetPeer(target),
       breaker: target.breaker,
       failures: target.failures,
       lastError: target.lastError,
@@ -221,7 +221,7 @@ export class Dialer {
   }
 
   /** Identities that have answered a dial at the configured addresses; undefined while one of these has not answered. */
-  answered(): PeerKey[] | undefined {
+  listConfiguredPeers(): PeerKey[] | undefined {
     const peers = this.#dialed
       .filter(({ origin, isOwn }) => origin === "configured" && isOwn !== true)
       .map(({ learned }) => learned);
@@ -240,10 +240,10 @@ export class Dialer {
     for (const target of this.#targets.values()) clearTimeout(target.timer);
   }
 
-  #failed(target: Target, reason: CloseReason, lastError: string): void {
+  #onDialFailed(target: Target, reason: CloseReason, lastError: string): void {
     const { limits, log } = this.#options;
     target.failures += 1;
-    const mustOpen = target.failures >= limits.breakerFailures || HOPELESS.has(reason);
+    const mustOpen = target.failures >= limits.breakerFailures || NON_RETRYABLE_REASONS.has(reason);
     if (mustOpen && target.breaker === "closed") {
       // Announced addresses are often outdated or behind a firewall, and this node's operator cannot change that.
       const level = target.origin === "configured" ? "warn" : "debug";
@@ -270,13 +270,13 @@ export class Dialer {
     if (this.#stopped || this.#targets.get(target.name) !== target) return;
     target.timer = setTimeout(() => {
       target.timer = undefined;
-      this.#try(target);
+      this.#attemptDial(target);
     }, delayMs);
   }
 
-  #try(target: Target): void {
-    const { needless, full, dial, resolve } = this.#options;
-    const peer = peerOf(target);
+  #attemptDial(target: Target): void {
+    const { shouldSkipPeer: needless, isAtPeerLimit: full, dial, resolve } = this.#options;
+    const peer = getTargetPeer(target);
     // A linked peer is dialed again when its link goes down.
     if (target.busy || (peer !== undefined && needless(peer))) return;
     if (full()) {
@@ -286,21 +286,21 @@ export class Dialer {
     }
     if (target.breaker === "open") target.breaker = "halfOpen";
     target.busy = true;
-    if (isName(target.address) && !target.isProxied) return resolve(target);
+    if (isDnsAddress(target.address) && !target.isProxied) return resolve(target);
     // The node may have moved to another address of the name.
     if (target.resolvedFrom !== undefined && target.failures > 0) this.#schedule(target.resolvedFrom, 0);
     dial(target, target.pinned);
   }
 }
 
-function learnedName(address: string, peer: PeerKey): string {
+function toDiscoveredTargetName(address: string, peer: PeerKey): string {
   return `${address}/p2p/${peer}`;
 }
 
-function anyKeyName(address: string): string {
+function toAnyKeyTargetName(address: string): string {
   return `${address}/p2p/*`;
 }
 
-function peerOf(target: Target): PeerKey | undefined {
+function getTargetPeer(target: Target): PeerKey | undefined {
   return target.pinned ?? target.learned;
 }

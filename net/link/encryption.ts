@@ -22,12 +22,12 @@ const LENGTH_BYTES = 2;
 const MESSAGE_BYTES = LENGTH_BYTES + 65_535;
 
 /** Messages from this size on are encrypted by node:crypto, smaller ones by WebAssembly: each is faster there. */
-const LARGE_BYTES = 1_000;
+const NATIVE_CRYPTO_MIN_BYTES = 1_000;
 
 type CreateEncrypter<Components> = (components: Components) => ConnectionEncrypter;
 
 /** Makes an entry for libp2p's `connectionEncrypters`. */
-export function fastNoise(): CreateEncrypter<NoiseComponents> {
+export function createFastNoise(): CreateEncrypter<NoiseComponents> {
   const keys = new WeakMap<Uint8Array, KeyObject>();
   const keyObject = (bytes: Uint8Array): Uint8Array => {
     const key = keys.get(bytes) ?? createSecretKey(bytes);
@@ -38,22 +38,22 @@ export function fastNoise(): CreateEncrypter<NoiseComponents> {
   const crypto: typeof defaultCrypto = {
     ...defaultCrypto,
     chaCha20Poly1305Encrypt: (plain, nonce, ad, key) =>
-      plain.byteLength < LARGE_BYTES
+      plain.byteLength < NATIVE_CRYPTO_MIN_BYTES
         ? asCrypto.chaCha20Poly1305Encrypt(plain, nonce, ad, key)
         : nodeCrypto.chaCha20Poly1305Encrypt(plain, nonce, ad, keyObject(key)),
     chaCha20Poly1305Decrypt: (cipher, nonce, ad, key, into) =>
-      cipher.byteLength < LARGE_BYTES
+      cipher.byteLength < NATIVE_CRYPTO_MIN_BYTES
         ? asCrypto.chaCha20Poly1305Decrypt(cipher, nonce, ad, key, into)
         : nodeCrypto.chaCha20Poly1305Decrypt(cipher, nonce, ad, keyObject(key)),
   };
-  return oneWrite(noise({ crypto }));
+  return withSingleWrite(noise({ crypto }));
 }
 
 /**
  * Makes an encrypter that sends each message in one write. A connection ends after its maximum number of messages, and
  * the next one starts to count anew.
  */
-export function oneWrite<Components>(
+export function withSingleWrite<Components>(
   create: CreateEncrypter<Components>,
   messages = MESSAGES_MAX,
 ): CreateEncrypter<Components> {
@@ -62,9 +62,9 @@ export function oneWrite<Components>(
     return {
       protocol: inner.protocol,
       secureInbound: async (connection, options) =>
-        prepared(await inner.secureInbound(joining(connection, messages), options)),
+        prepareSecuredConnection(await inner.secureInbound(coalesceWrites(connection, messages), options)),
       secureOutbound: async (connection, options) =>
-        prepared(await inner.secureOutbound(joining(connection, messages), options)),
+        prepareSecuredConnection(await inner.secureOutbound(coalesceWrites(connection, messages), options)),
     };
   };
 }
@@ -73,16 +73,16 @@ export function oneWrite<Components>(
  * Requires that the peer names its muxer in the handshake, as all honest nodes do. Otherwise it would be negotiated
  * separately, without limits.
  */
-function prepared<Secured extends { readonly connection: MessageStream; readonly streamMuxer?: unknown }>(
-  secured: Secured,
-): Secured {
+function prepareSecuredConnection<
+  Secured extends { readonly connection: MessageStream; readonly streamMuxer?: unknown },
+>(secured: Secured): Secured {
   if (secured.streamMuxer === undefined) throw new Error("no muxer is named in the handshake");
-  waitQuietly(secured.connection);
+  patchLengthDecoder(secured.connection);
   return secured;
 }
 
 /** The length decoder of the Noise library, which is not part of its public interface. */
-interface Decoding {
+interface NoiseLengthDecoder {
   readonly decoder?: { lengthDecoder?: (data: Uint8Array) => number };
 }
 
@@ -90,14 +90,14 @@ interface Decoding {
  * Avoids the exception that Noise throws after each message. While no length has arrived, the decoder reports the
  * maximum, so that Noise waits for more data. A test notices if the library changes.
  */
-function waitQuietly(connection: MessageStream): void {
-  const { decoder } = connection as Decoding;
+function patchLengthDecoder(connection: MessageStream): void {
+  const { decoder } = connection as NoiseLengthDecoder;
   const read = decoder?.lengthDecoder;
   if (decoder === undefined || read === undefined) return;
   decoder.lengthDecoder = (data) => (data.byteLength < LENGTH_BYTES ? MESSAGE_BYTES : read(data));
 }
 
-function joining<Connection extends MessageStream>(connection: Connection, messages: number): Connection {
+function coalesceWrites<Connection extends MessageStream>(connection: Connection, messages: number): Connection {
   const send = connection.send.bind(connection);
   let left = messages;
   connection.send = (data) => {

@@ -17,7 +17,7 @@ export const FRAME = { init: 1, data: 2, ping: 3, pong: 4, close: 5, ready: 6, c
 export type FrameType = (typeof FRAME)[keyof typeof FRAME];
 
 /** A protocol violation by the peer, for which the link is closed. */
-export interface Fault {
+export interface ProtocolViolation {
   readonly reason: CloseReason;
   readonly detail: string;
 }
@@ -42,7 +42,7 @@ export function writeHeader(into: Uint8Array, type: FrameType, payloadBytes: num
 
 /** Splits the bytes of one lane into frames. */
 export class FrameReader {
-  readonly #check: (type: number, payloadBytes: number) => Fault | undefined;
+  readonly #check: (type: number, payloadBytes: number) => ProtocolViolation | undefined;
   readonly #deliver: (type: FrameType, payload: Uint8Array) => void;
   readonly #header = new Uint8Array(HEADER_BYTES);
   #headerBytes = 0;
@@ -58,7 +58,7 @@ export class FrameReader {
    * @param deliver gets complete frames in order, and may call {@link stop}
    */
   constructor(
-    check: (type: number, payloadBytes: number) => Fault | undefined,
+    check: (type: number, payloadBytes: number) => ProtocolViolation | undefined,
     deliver: (type: FrameType, payload: Uint8Array) => void,
   ) {
     this.#check = check;
@@ -66,25 +66,25 @@ export class FrameReader {
   }
 
   /** Parses the next bytes of the lane. Ignores everything after a fault or {@link stop}. */
-  push(input: Uint8Array): Fault | undefined {
+  push(input: Uint8Array): ProtocolViolation | undefined {
     let at = 0;
     while (!this.#stopped && at < input.length) {
       if (this.#headerBytes < HEADER_BYTES) {
         this.#header[this.#headerBytes++] = input[at++]!;
         if (this.#headerBytes < HEADER_BYTES) continue;
-        const fault = this.#begin();
+        const fault = this.#beginFrame();
         if (fault !== undefined) {
           this.stop();
           return fault;
         }
-        if (this.#missing === 0) this.#finish(input.subarray(at, at));
+        if (this.#missing === 0) this.#finishFrame(input.subarray(at, at));
         continue;
       }
       const piece = input.subarray(at, Math.min(input.length, at + this.#missing));
       at += piece.length;
       this.#missing -= piece.length;
-      if (this.#missing > 0) this.#keep(piece);
-      else this.#finish(piece);
+      if (this.#missing > 0) this.#bufferPiece(piece);
+      else this.#finishFrame(piece);
     }
     return undefined;
   }
@@ -96,7 +96,7 @@ export class FrameReader {
     this.#gather = undefined;
   }
 
-  #begin(): Fault | undefined {
+  #beginFrame(): ProtocolViolation | undefined {
     const header = this.#header;
     const length = header[0]! * 0x1000000 + (header[1]! << 16) + (header[2]! << 8) + header[3]!;
     const type = header[4]!;
@@ -107,45 +107,45 @@ export class FrameReader {
     return undefined;
   }
 
-  #keep(piece: Uint8Array): void {
+  #bufferPiece(piece: Uint8Array): void {
     if (piece.length >= SMALL_PIECE_BYTES) {
-      this.#sealGathered();
+      this.#flushGatherBuffer();
       this.#pieces.push(piece);
       return;
     }
-    if (this.#gather !== undefined && this.#gathered + piece.length > this.#gather.length) this.#sealGathered();
+    if (this.#gather !== undefined && this.#gathered + piece.length > this.#gather.length) this.#flushGatherBuffer();
     this.#gather ??= new Uint8Array(GATHER_BYTES);
     this.#gather.set(piece, this.#gathered);
     this.#gathered += piece.length;
   }
 
-  #sealGathered(): void {
+  #flushGatherBuffer(): void {
     if (this.#gather === undefined) return;
     this.#pieces.push(this.#gather.subarray(0, this.#gathered));
     this.#gather = undefined;
     this.#gathered = 0;
   }
 
-  #finish(last: Uint8Array): void {
+  #finishFrame(last: Uint8Array): void {
     this.#headerBytes = 0;
     if (this.#pieces.length === 0 && this.#gather === undefined) {
-      this.#deliver(this.#type, unpinned(last));
+      this.#deliver(this.#type, detachSmallPayload(last));
       return;
     }
-    this.#sealGathered();
+    this.#flushGatherBuffer();
     const pieces = this.#pieces;
     pieces.push(last);
     this.#pieces = [];
-    this.#deliver(this.#type, joined(pieces));
+    this.#deliver(this.#type, concatPieces(pieces));
   }
 }
 
-function unpinned(payload: Uint8Array): Uint8Array {
+function detachSmallPayload(payload: Uint8Array): Uint8Array {
   const pinsMuch = payload.buffer.byteLength > 2 * payload.length + 256;
   return pinsMuch && payload.length <= SMALL_PAYLOAD_BYTES ? payload.slice() : payload;
 }
 
-function joined(pieces: readonly Uint8Array[]): Uint8Array {
+function concatPieces(pieces: readonly Uint8Array[]): Uint8Array {
   let length = 0;
   for (const piece of pieces) length += piece.length;
   // The memory need not be zeroed, because every byte is overwritten below.

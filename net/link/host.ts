@@ -7,15 +7,15 @@ import { privateKeyFromRaw } from "@libp2p/crypto/keys";
 import { NotFoundError, type Libp2p, type PeerId, type PrivateKey } from "@libp2p/interface";
 import { tcp } from "@libp2p/tcp";
 import { createLibp2p, type Libp2pOptions } from "libp2p";
-import { fastNoise } from "./encryption.ts";
+import { createFastNoise } from "./encryption.ts";
 import { LinkError } from "./error.ts";
-import { boundedYamux } from "./muxer.ts";
-import { guardedTransport } from "./negotiation.ts";
+import { createBoundedYamux } from "./muxer.ts";
+import { createGuardedTransport } from "./negotiation.ts";
 import type { Tunnels } from "./tunnels.ts";
 import type { LinkLimits } from "./types.ts";
 
 /** Protocol id of Noise in multistream-select. */
-const NOISE = "/noise";
+const NOISE_PROTOCOL = "/noise";
 
 export interface HostOptions {
   readonly privateKeySeed: Uint8Array;
@@ -24,7 +24,7 @@ export interface HostOptions {
   readonly maxPeers: number;
   readonly limits: LinkLimits;
   /** Whether a connection from this multiaddr is dropped before its handshake. */
-  readonly drops: (address: string) => boolean;
+  readonly shouldDrop: (address: string) => boolean;
   /** Undefined without a proxy. */
   readonly tunnels: Tunnels | undefined;
 }
@@ -34,9 +34,9 @@ export interface HostOptions {
  * `BAD_OPTIONS` for a bad seed.
  */
 export async function createHost(options: HostOptions): Promise<Libp2p> {
-  const { privateKeySeed, listen, maxPeers, limits, drops, tunnels } = options;
+  const { privateKeySeed, listen, maxPeers, limits, shouldDrop: drops, tunnels } = options;
   if (privateKeySeed.length !== 32) throw new LinkError("BAD_OPTIONS", "the private key seed is not 32 bytes");
-  const privateKey = identityOf(privateKeySeed);
+  const privateKey = derivePrivateKey(privateKeySeed);
   const connections = maxPeers + limits.maxHandshakes;
   const notEd25519 = (peer: PeerId): boolean => peer.type !== "Ed25519";
   const maxConnections = connections + limits.maxHandshakes;
@@ -50,10 +50,10 @@ export async function createHost(options: HostOptions): Promise<Libp2p> {
     start: false,
     privateKey,
     addresses: { listen: [listen] },
-    transports: [guardedTransport(createTcp, [NOISE])],
-    connectionEncrypters: [fastNoise()],
-    streamMuxers: [boundedYamux()],
-    datastore: forgetful(),
+    transports: [createGuardedTransport(createTcp, [NOISE_PROTOCOL])],
+    connectionEncrypters: [createFastNoise()],
+    streamMuxers: [createBoundedYamux()],
+    datastore: createNullDatastore(),
     connectionMonitor: { enabled: false },
     connectionGater: {
       denyDialMultiaddr: () => false,
@@ -96,7 +96,7 @@ export async function startHost(host: Libp2p, listen: string): Promise<void> {
 /**
  * A datastore that stores nothing. Otherwise libp2p's peer store would keep a record of every key that ever connected.
  */
-function forgetful(): NonNullable<Libp2pOptions["datastore"]> {
+function createNullDatastore(): NonNullable<Libp2pOptions["datastore"]> {
   const missing = (): never => {
     throw new NotFoundError("nothing is stored");
   };
@@ -120,14 +120,14 @@ function forgetful(): NonNullable<Libp2pOptions["datastore"]> {
 }
 
 /** PKCS #8 header in front of the 32 bytes of an Ed25519 private key. */
-const PKCS8 = Buffer.from("302e020100300506032b657004220420", "hex");
+const PKCS8_HEADER = Buffer.from("302e020100300506032b657004220420", "hex");
 
 /**
  * Makes the key pair. libp2p would compute the public key in JavaScript, which takes longer than everything else when a
  * node starts.
  */
-function identityOf(seed: Uint8Array): PrivateKey {
-  const key = createPrivateKey({ key: Buffer.concat([PKCS8, seed]), format: "der", type: "pkcs8" });
+function derivePrivateKey(seed: Uint8Array): PrivateKey {
+  const key = createPrivateKey({ key: Buffer.concat([PKCS8_HEADER, seed]), format: "der", type: "pkcs8" });
   const publicKey = createPublicKey(key).export({ format: "der", type: "spki" }).subarray(-seed.length);
   return privateKeyFromRaw(Buffer.concat([seed, publicKey]));
 }

@@ -4,7 +4,7 @@ import { z } from "zod";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { err, ok } from "../../base/result.ts";
 import type { Result } from "../../base/result.ts";
-import type { Fault } from "./frame.ts";
+import type { ProtocolViolation } from "./frame.ts";
 import { CLOSE_REASONS } from "../types.ts";
 import type { CloseReason } from "../types.ts";
 import type { Init } from "./types.ts";
@@ -15,25 +15,25 @@ const DETAIL_CHARACTERS = 512;
 
 // Control, format and unassigned characters are refused, because these strings are written to logs and terminals.
 const PRINTABLE = /^\P{C}*$/u;
-const count = z.number().int().nonnegative().max(Number.MAX_SAFE_INTEGER);
-const version = z.number().int().nonnegative().max(0xffff);
+const countSchema = z.number().int().nonnegative().max(Number.MAX_SAFE_INTEGER);
+const versionNumberSchema = z.number().int().nonnegative().max(0xffff);
 
 const initSchema = z.strictObject({
-  versionMajor: version,
-  versionMinor: version,
+  versionMajor: versionNumberSchema,
+  versionMinor: versionNumberSchema,
   chainId: z.string().regex(/^[\x21-\x7e]{1,128}$/),
   features: z.array(z.string().regex(/^[\x21-\x7e]{1,64}$/)).max(32),
   name: z.string().max(64).regex(PRINTABLE),
   role: z.enum(["producer", "follower"]),
   listenAddresses: z.array(z.string().regex(/^[\x21-\x7e]{1,256}$/)).max(16),
-  firstHeight: count,
-  irreversibleHeight: count,
+  firstHeight: countSchema,
+  irreversibleHeight: countSchema,
   startNonce: z.string().regex(/^[0-9a-f]{16}$/),
-  startedAt: count,
+  startedAt: countSchema,
 });
 
 // Another major version may have a different Init, so its number is read before everything else.
-const versionSchema = z.looseObject({ versionMajor: version });
+const versionSchema = z.looseObject({ versionMajor: versionNumberSchema });
 
 const closeSchema = z.strictObject({ reason: z.string().max(64), detail: z.string().max(DETAIL_CHARACTERS) });
 
@@ -50,21 +50,21 @@ export const GATE_FEATURE = "gate/1";
 /** Feature flag of a node that requests admission proofs in pages. */
 export const GATE_PAGES_FEATURE = "gate/2";
 /** Feature flag of a redacted Init. The real Init follows when the peer is admitted. */
-export const VEILED_FEATURE = "veiled";
+export const REDACTED_FEATURE = "veiled";
 
 /** Makes the Init for a peer that is not admitted yet. */
-export function veiled({ versionMajor, versionMinor, chainId, startNonce }: Init): Init {
+export function redactInit({ versionMajor, versionMinor, chainId, startNonce }: Init): Init {
   const nothing = { name: "", listenAddresses: [], firstHeight: 0, irreversibleHeight: 0, startedAt: 0 };
-  const features = [GATE_FEATURE, GATE_PAGES_FEATURE, VEILED_FEATURE];
+  const features = [GATE_FEATURE, GATE_PAGES_FEATURE, REDACTED_FEATURE];
   return { versionMajor, versionMinor, chainId, startNonce, features, role: "follower", ...nothing };
 }
 
-export function isVeiled({ features }: Init): boolean {
-  return features.includes(VEILED_FEATURE);
+export function isRedactedInit({ features }: Init): boolean {
+  return features.includes(REDACTED_FEATURE);
 }
 
 /** Decodes the peer's Init, and checks that major version and chain are the same as in `own`. */
-export function readInit(payload: Uint8Array, own: Init): Result<Init, Fault> {
+export function readInit(payload: Uint8Array, own: Init): Result<Init, ProtocolViolation> {
   const json = parseJson(payload);
   const versioned = versionSchema.safeParse(json);
   if (versioned.success && versioned.data.versionMajor !== own.versionMajor) {
@@ -76,7 +76,8 @@ export function readInit(payload: Uint8Array, own: Init): Result<Init, Fault> {
     });
   }
   const parsed = initSchema.safeParse(json);
-  if (!parsed.success) return err({ reason: "badInit", detail: `Init is malformed: ${issueOf(parsed.error)}` });
+  if (!parsed.success)
+    return err({ reason: "badInit", detail: `Init is malformed: ${describeSchemaIssue(parsed.error)}` });
   const theirs = parsed.data;
   if (theirs.chainId !== own.chainId) {
     const detail = `chains differ: "${own.name}" is on ${own.chainId}, "${theirs.name}" is on ${theirs.chainId}`;
@@ -86,21 +87,21 @@ export function readInit(payload: Uint8Array, own: Init): Result<Init, Fault> {
 }
 
 export function encodeClose(reason: CloseReason, detail: string): Uint8Array {
-  return utf8(JSON.stringify({ reason, detail: plainText(detail) }));
+  return utf8(JSON.stringify({ reason, detail: sanitizeDetail(detail) }));
 }
 
 /** Decodes the peer's reason for closing, and makes it safe for logs. An unknown reason becomes `connectionLost`. */
-export function readClose(payload: Uint8Array): Result<Fault, Fault> {
+export function readClose(payload: Uint8Array): Result<ProtocolViolation, ProtocolViolation> {
   const parsed = closeSchema.safeParse(parseJson(payload));
   if (!parsed.success) return err({ reason: "undecodable", detail: "malformed close frame" });
   const { reason } = parsed.data;
-  const detail = plainText(parsed.data.detail);
+  const detail = sanitizeDetail(parsed.data.detail);
   const known = CLOSE_REASONS.find((candidate) => candidate === reason);
   if (known !== undefined) return ok({ reason: known, detail });
-  return ok({ reason: "connectionLost", detail: plainText(`the peer closed for reason "${reason}": ${detail}`) });
+  return ok({ reason: "connectionLost", detail: sanitizeDetail(`the peer closed for reason "${reason}": ${detail}`) });
 }
 
-function plainText(text: string): string {
+function sanitizeDetail(text: string): string {
   return text.replace(/\p{C}/gu, " ").slice(0, DETAIL_CHARACTERS);
 }
 
@@ -115,9 +116,9 @@ function parseJson(payload: Uint8Array): unknown {
 }
 
 /** Describes the first schema violation by its field name, without any text from the peer. */
-function issueOf(error: z.ZodError): string {
+function describeSchemaIssue(error: z.ZodError): string {
   const issue = error.issues[0];
   if (issue === undefined) return "unknown";
-  const where = issue.path.length === 0 ? "the object" : plainText(issue.path.join("."));
+  const where = issue.path.length === 0 ? "the object" : sanitizeDetail(issue.path.join("."));
   return issue.code === "unrecognized_keys" ? `${where} has unknown fields` : `${where}: ${issue.code}`;
 }

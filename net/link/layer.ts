@@ -13,7 +13,7 @@
 
 import type { Connection, Libp2p, Stream } from "@libp2p/interface";
 import { abortConnection } from "./abort.ts";
-import { dialable, keyOfPeerId, parseAddress, resolveName } from "./address.ts";
+import { toDialAddress, toPeerKey, parseAddress, resolveDnsAddress } from "./address.ts";
 import { Dialer } from "./dialer.ts";
 import type { Target } from "./dialer.ts";
 import { LinkError } from "./error.ts";
@@ -23,18 +23,18 @@ import { encodeInit } from "./init.ts";
 import { resolveLimits } from "./limits.ts";
 import { HttpProxy, ProxyError } from "./proxy.ts";
 import { Tunnels } from "./tunnels.ts";
-import { scopeOf } from "../transport/addressScope.ts";
+import { getAddressScope } from "../transport/addressScope.ts";
 import { Refusals } from "./refusals.ts";
 import { Session } from "./session.ts";
 import type { SessionEvents } from "./session.ts";
 import { Counters } from "./stats.ts";
 import { LANES } from "../types.ts";
-import { protocolOf } from "./types.ts";
+import { getLaneProtocol } from "./types.ts";
 import type { CloseReason, Lane, PeerKey } from "../types.ts";
 import type { EndedBy, LinkEvents, LinkLimits, LinkOptions, LinkStats, PeerInfo, Refusal } from "./types.ts";
 
 /** Close reasons that are not refusals. */
-const ORDINARY_ENDS: ReadonlySet<CloseReason> = new Set(["duplicateLink", "shutdown", "connectionLost"]);
+const NORMAL_CLOSE_REASONS: ReadonlySet<CloseReason> = new Set(["duplicateLink", "shutdown", "connectionLost"]);
 
 /** Refusals that are not worth a warning. Any outsider could fill the log with `notAdmitted`. */
 const QUIET_REFUSALS: ReadonlySet<CloseReason> = new Set([
@@ -68,14 +68,14 @@ export class LinkLayer {
   /** All open connections, by libp2p's connection id. */
   readonly #sessions = new Map<string, Session>();
   /** The session that is the link to a peer, or that this side has chosen to become it. */
-  readonly #chosen = new Map<PeerKey, Session>();
+  readonly #selectedSessions = new Map<PeerKey, Session>();
   /** Duplicate connections that wait for a liveness probe of the peer's existing link. */
-  readonly #probing = new Set<Session>();
+  readonly #probingSessions = new Set<Session>();
   readonly #targetOf = new Map<Session, Target>();
   readonly #off: Set<PeerKey>;
   readonly #refusedHosts: RefusedHosts;
   /** Events about ended links that are still to be delivered. */
-  #untold: (() => void)[] = [];
+  #pendingEvents: (() => void)[] = [];
   #stopped: Promise<void> | undefined;
 
   /** Starts to listen for peers. Throws `BAD_ADDRESS`, `BAD_OPTIONS`, `LISTEN_FAILED`. */
@@ -83,18 +83,25 @@ export class LinkLayer {
     const limits = resolveLimits(options.limits);
     const listen = parseAddress(options.listen).text;
     try {
-      encodeInit(options.init());
+      encodeInit(options.getInit());
     } catch (cause) {
       throw new LinkError("BAD_OPTIONS", "this node's own Init breaks the bounds", { cause });
     }
     const { privateKeySeed, maxPeers } = options;
     const refusedHosts = new RefusedHosts(limits);
-    const drops = (address: string): boolean => refusedHosts.isSpent(address, performance.now());
+    const drops = (address: string): boolean => refusedHosts.isBudgetExhausted(address, performance.now());
     const proxy = options.proxy && new HttpProxy(options.proxy);
     const tunnels = new Tunnels();
-    const host = await createHost({ privateKeySeed, listen, maxPeers, limits, drops, tunnels: proxy && tunnels });
+    const host = await createHost({
+      privateKeySeed,
+      listen,
+      maxPeers,
+      limits,
+      shouldDrop: drops,
+      tunnels: proxy && tunnels,
+    });
     const layer = new LinkLayer(options, limits, events, { host, refusedHosts, proxy, tunnels });
-    await layer.#serve();
+    await layer.#registerHandlers();
     await startHost(host, listen);
     return layer;
   }
@@ -113,7 +120,7 @@ export class LinkLayer {
     this.#events = events;
     this.#host = host;
     this.#off = new Set(options.off);
-    const key = keyOfPeerId(host.peerId);
+    const key = toPeerKey(host.peerId);
     if (key === undefined) throw new Error("an Ed25519 seed made another kind of key");
     this.key = key;
     this.#dialer = new Dialer({
@@ -123,8 +130,8 @@ export class LinkLayer {
       isProxied: (address) => proxy?.isUsedFor(address) === true,
       dial: (target, peer) => void this.#dial(target, peer),
       resolve: (target) => void this.#resolve(target),
-      needless: (peer) => this.#off.has(peer) || this.#chosen.has(peer),
-      full: () => this.#chosen.size >= options.maxPeers,
+      shouldSkipPeer: (peer) => this.#off.has(peer) || this.#selectedSessions.has(peer),
+      isAtPeerLimit: () => this.#selectedSessions.size >= options.maxPeers,
     });
   }
 
@@ -147,7 +154,7 @@ export class LinkLayer {
         `${bytes} bytes on lane ${lane}, at most ${this.#limits.frameBytes[lane]}`,
       );
     }
-    const session = this.#chosen.get(peer);
+    const session = this.#selectedSessions.get(peer);
     if (session?.phase !== "up") return false;
     const queued = session.send(lane, parts);
     if (!queued) this.#counters.sendsRefused[lane] += 1;
@@ -156,12 +163,12 @@ export class LinkLayer {
 
   /** Closes the link to `peer` and tells it the reason. Its addresses are dialed again later. */
   close(peer: PeerKey, reason: CloseReason, detail = ""): void {
-    for (const session of this.#sessionsOf(peer)) session.end(reason, detail);
+    for (const session of this.#listSessions(peer)) session.end(reason, detail);
   }
 
   /** Pauses or resumes the window updates of a lane, to apply backpressure to a peer. */
   pauseLane(peer: PeerKey, lane: Lane, isPaused: boolean): void {
-    for (const session of this.#sessionsOf(peer)) session.pauseLane(lane, isPaused);
+    for (const session of this.#listSessions(peer)) session.pauseLane(lane, isPaused);
   }
 
   /**
@@ -171,36 +178,36 @@ export class LinkLayer {
   setTarget(address: string, peer?: PeerKey): void {
     const parsed = parseAddress(address);
     const expected = peer ?? parsed.peer;
-    dialable(parsed.text, expected); // throws here and not at every dial
-    this.#dialer.set(parsed.text, expected);
+    toDialAddress(parsed.text, expected); // throws here and not at every dial
+    this.#dialer.setConfigured(parsed.text, expected);
   }
 
   /**
    * Keeps a link to an address that other nodes announced. A configured address is not changed. Throws `BAD_ADDRESS`.
    */
-  learnTarget(address: string, peer: PeerKey): void {
+  addDiscoveredTarget(address: string, peer: PeerKey): void {
     const { text } = parseAddress(address);
-    dialable(text, peer);
+    toDialAddress(text, peer);
     // At the proxy, a local address means the proxy's own machine or network, which no peer may point at.
-    if (scopeOf(text) !== "public" && this.#proxy?.isUsedFor(text) === true) return;
-    this.#dialer.learn(text, peer);
+    if (getAddressScope(text) !== "public" && this.#proxy?.isUsedFor(text) === true) return;
+    this.#dialer.addDiscovered(text, peer);
   }
 
   /** Dials an address at which another key than the expected one answers, until any dial has become a link. */
-  tryAnyKey(address: string): void {
-    this.#dialer.tryAnyKey(address);
+  dialWithAnyKey(address: string): void {
+    this.#dialer.dialWithAnyKey(address);
   }
 
   /** Forgets an address that was learned. An existing link stays. Throws `BAD_ADDRESS`. */
-  forgetTarget(address: string, peer: PeerKey): void {
-    this.#dialer.forget(parseAddress(address).text, peer);
+  removeDiscoveredTarget(address: string, peer: PeerKey): void {
+    this.#dialer.removeDiscovered(parseAddress(address).text, peer);
   }
 
   /** Removes a configured address. An existing link stays. */
   removeTarget(address: string): void {
     const { text } = parseAddress(address);
     this.#dialer.remove(text);
-    this.#refusals.removed(text);
+    this.#refusals.onAddressRemoved(text);
   }
 
   /** Dials the peer's addresses now, regardless of earlier failures, if it has no link. */
@@ -209,7 +216,7 @@ export class LinkLayer {
   }
 
   /** Bans a peer or lifts the ban, on the operator's order. Links to a banned peer are closed and refused. */
-  setOff(peer: PeerKey, off: boolean): void {
+  setBanned(peer: PeerKey, off: boolean): void {
     if (this.#off.has(peer) === off) return;
     this.#options.log("info", `links are switched ${off ? "off" : "on"} by the operator`, { peer });
     if (off) {
@@ -222,29 +229,29 @@ export class LinkLayer {
   }
 
   /** All links that are up. */
-  peers(): PeerInfo[] {
+  listPeers(): PeerInfo[] {
     const infos: PeerInfo[] = [];
-    for (const session of this.#chosen.values()) {
-      const info = session.phase === "up" ? session.info() : undefined;
+    for (const session of this.#selectedSessions.values()) {
+      const info = session.phase === "up" ? session.getInfo() : undefined;
       if (info !== undefined) infos.push({ ...info, origin: this.#targetOf.get(session)?.origin });
     }
     return infos;
   }
 
   /** The last reasons why addresses and peers have no link. */
-  refusals(): Refusal[] {
-    return this.#refusals.all();
+  listRefusals(): Refusal[] {
+    return this.#refusals.list();
   }
 
   /** Identities that have answered a dial at the configured addresses; undefined while one of these has not answered. */
-  configuredPeers(): PeerKey[] | undefined {
-    return this.#dialer.answered();
+  listConfiguredPeers(): PeerKey[] | undefined {
+    return this.#dialer.listConfiguredPeers();
   }
 
-  stats(): LinkStats {
-    const live = this.peers();
+  getStats(): LinkStats {
+    const live = this.listPeers();
     const handshakes = this.#sessions.size - live.length;
-    return this.#counters.snapshot(live, { off: this.#off.size, handshakes, targets: this.#dialer.infos() });
+    return this.#counters.snapshot(live, { off: this.#off.size, handshakes, targets: this.#dialer.listTargets() });
   }
 
   /** Closes all links with a reason, and stops listening. */
@@ -264,47 +271,47 @@ export class LinkLayer {
 
   // Connections
 
-  async #serve(): Promise<void> {
+  async #registerHandlers(): Promise<void> {
     this.#host.addEventListener("connection:open", ({ detail }) => {
-      if (detail.direction === "inbound") this.#inbound(detail);
+      if (detail.direction === "inbound") this.#onInboundConnection(detail);
     });
     const options = { maxInboundStreams: 1, maxOutboundStreams: 1 };
     await Promise.all(
       LANES.map((lane) =>
         this.#host.handle(
-          protocolOf(lane),
-          (stream, connection) => this.#laneOpened(lane, stream, connection),
+          getLaneProtocol(lane),
+          (stream, connection) => this.#onLaneOpened(lane, stream, connection),
           options,
         ),
       ),
     );
   }
 
-  #inbound(connection: Connection): void {
-    if (this.#stopping.signal.aborted || this.#inboundHandshakes() >= this.#limits.maxHandshakes) {
+  #onInboundConnection(connection: Connection): void {
+    if (this.#stopping.signal.aborted || this.#countInboundHandshakes() >= this.#limits.maxHandshakes) {
       this.#counters.connectionsShed += 1;
       abortConnection(connection, new Error("too many connections in the handshake"));
       return;
     }
-    this.#session(connection);
+    this.#createSession(connection);
   }
 
-  #inboundHandshakes(): number {
+  #countInboundHandshakes(): number {
     let count = 0;
     for (const session of this.#sessions.values()) {
-      if (session.direction === "inbound" && this.#chosen.get(session.peer) !== session) count += 1;
+      if (session.direction === "inbound" && this.#selectedSessions.get(session.peer) !== session) count += 1;
     }
     return count;
   }
 
-  #laneOpened(lane: Lane, stream: Stream, connection: Connection): void {
+  #onLaneOpened(lane: Lane, stream: Stream, connection: Connection): void {
     const session = this.#sessions.get(connection.id);
     if (session?.direction === "inbound") session.addLane(lane, stream);
     else stream.abort(new Error("the dialer opens the lanes"));
   }
 
-  #session(connection: Connection): Session | undefined {
-    const peer = keyOfPeerId(connection.remotePeer);
+  #createSession(connection: Connection): Session | undefined {
+    const peer = toPeerKey(connection.remotePeer);
     if (peer === undefined || connection.status !== "open") {
       abortConnection(connection, new Error("closed, or not an Ed25519 identity"));
       return undefined;
@@ -312,9 +319,9 @@ export class LinkLayer {
     const session = new Session({
       connection,
       peer,
-      init: this.#options.init(),
+      init: this.#options.getInit(),
       limits: this.#limits,
-      supersedes: this.#options.supersedes,
+      supersedes: this.#options.getCoalescingKey,
       isBackground: this.#options.isBackground,
       gate: this.#options.gate,
       events: this.#sessionEvents,
@@ -326,10 +333,10 @@ export class LinkLayer {
 
   async #resolve(target: Target): Promise<void> {
     try {
-      this.#dialer.resolved(target, await resolveName(target.address));
-      this.#refusals.removed(target.address);
+      this.#dialer.onResolved(target, await resolveDnsAddress(target.address));
+      this.#refusals.onAddressRemoved(target.address);
     } catch (error) {
-      this.#dialFailed(target, error);
+      this.#onDialFailed(target, error);
     }
   }
 
@@ -341,52 +348,52 @@ export class LinkLayer {
       const timeout = AbortSignal.timeout(this.#limits.handshakeTimeoutMs);
       const signal = AbortSignal.any([timeout, this.#stopping.signal]);
       // `force` prevents libp2p from returning an existing connection.
-      const connection = await this.#tunnels.during(address, tunnel, () =>
-        this.#host.dial(dialable(address, peer), { signal, force: true }),
+      const connection = await this.#tunnels.withTunnel(address, tunnel, () =>
+        this.#host.dial(toDialAddress(address, peer), { signal, force: true }),
       );
       // libp2p joins several dials to one peer. This connection may belong to a dial of another address.
       if (this.#sessions.has(connection.id)) {
-        this.#dialer.ended(
+        this.#dialer.onConnectionEnded(
           target,
           "duplicateLink",
           "the peer is dialed at another address",
-          keyOfPeerId(connection.remotePeer),
+          toPeerKey(connection.remotePeer),
         );
         return;
       }
-      const session = this.#stopping.signal.aborted ? undefined : this.#session(connection);
+      const session = this.#stopping.signal.aborted ? undefined : this.#createSession(connection);
       if (session === undefined) throw new Error("the connection closed at once");
       this.#targetOf.set(session, target);
       await session.openLanes();
     } catch (error) {
-      this.#dialFailed(target, error);
+      this.#onDialFailed(target, error);
     }
   }
 
-  #dialFailed(target: Target, error: unknown): void {
+  #onDialFailed(target: Target, error: unknown): void {
     if (this.#stopping.signal.aborted) return;
     this.#counters.dialFailures += 1;
     const why = error instanceof Error ? error.message : String(error);
     if (/dial self/i.test(why)) {
       const detail = `at ${target.address} answers this node's own key: it is this node, or the key was copied`;
-      this.#refused(this.key, "selfLink", detail);
-      this.#keepFailure(target, "selfLink", detail);
-      this.#dialer.ended(target, "selfLink", detail);
+      this.#onRefused(this.key, "selfLink", detail);
+      this.#recordDialFailure(target, "selfLink", detail);
+      this.#dialer.onConnectionEnded(target, "selfLink", detail);
       return;
     }
     this.#options.log("debug", "dial failed", { address: target.address, why });
     const reason = error instanceof ProxyError ? error.reason : "unreachable";
     if (/does not match expected|unexpected peer/i.test(why))
-      this.#keepFailure(target, "otherKey", `the node there does not have the key ${target.pinned}`);
-    else this.#keepFailure(target, reason, why);
-    this.#dialer.ended(target, "connectionLost", why);
+      this.#recordDialFailure(target, "otherKey", `the node there does not have the key ${target.pinned}`);
+    else this.#recordDialFailure(target, reason, why);
+    this.#dialer.onConnectionEnded(target, "connectionLost", why);
     // Peers may be unable to dial this node, so it has to notice by itself that its proxy is back.
     if (reason === "proxyDown") this.#dialer.redialSoon(target);
   }
 
   /** Records why a dial failed. Addresses that other nodes announced are often outdated, and are left out. */
-  #keepFailure({ origin, address, pinned: key }: Target, reason: Refusal["reason"], detail: string): void {
-    if (origin !== "configured" || (key !== undefined && this.#chosen.has(key))) return;
+  #recordDialFailure({ origin, address, pinned: key }: Target, reason: Refusal["reason"], detail: string): void {
+    if (origin !== "configured" || (key !== undefined && this.#selectedSessions.has(key))) return;
     const by = reason === "otherKey" || reason === "selfLink" ? "us" : "network";
     this.#refusals.add({
       key,
@@ -403,112 +410,117 @@ export class LinkLayer {
   // Choice of the connection that becomes the link
 
   readonly #sessionEvents: SessionEvents = {
-    complete: (session) => this.#judge(session),
-    ready: (session) => this.#judge(session),
-    message: (session, lane, payload) => this.#events.message(session.peer, lane, payload),
-    drained: (session, lane, bytes) => this.#events.drained(session.peer, lane, bytes),
-    worked: (session, ms, bytes) => this.#events.worked?.(session.peer, ms, bytes),
-    ended: (session, wasUp, reason, detail, by) => this.#ended(session, wasUp, reason, detail, by),
+    onHandshakeComplete: (session) => this.#evaluateSession(session),
+    onPeerReady: (session) => this.#evaluateSession(session),
+    onMessage: (session, lane, payload) => this.#events.onMessage(session.peer, lane, payload),
+    onDrained: (session, lane, bytes) => this.#events.onDrained(session.peer, lane, bytes),
+    onControlWork: (session, ms, bytes) => this.#events.onControlWork?.(session.peer, ms, bytes),
+    onEnded: (session, wasUp, reason, detail, by) => this.#onSessionEnded(session, wasUp, reason, detail, by),
   };
 
   /**
    * Accepts, refuses or defers a session whose handshake is complete. Called whenever it or another session of the same
    * peer changes.
    */
-  #judge(session: Session): void {
-    if (session.phase !== "complete" || this.#probing.has(session)) return;
+  #evaluateSession(session: Session): void {
+    if (session.phase !== "complete" || this.#probingSessions.has(session)) return;
     const { peer } = session;
-    const refusal = this.#refusal(session);
+    const refusal = this.#findRefusal(session);
     if (refusal !== undefined) {
       session.end(refusal[0], refusal[1]);
       return;
     }
     const decides = this.key < peer;
-    const incumbent = this.#chosen.get(peer);
+    const incumbent = this.#selectedSessions.get(peer);
     if (incumbent === session) {
-      if (session.theyAreReady) this.#up(session);
-    } else if (incumbent !== undefined && (decides || !sameProcess(session, incumbent))) {
-      void this.#challenge(session, incumbent);
-    } else if (decides ? !this.#isOutdone(session) : session.theyAreReady) {
+      if (session.theyAreReady) this.#activateLink(session);
+    } else if (incumbent !== undefined && (decides || !isSameProcess(session, incumbent))) {
+      void this.#resolveDuplicateSession(session, incumbent);
+    } else if (decides ? !this.#shouldAwaitOwnDial(session) : session.theyAreReady) {
       // The peer with the smaller key has chosen the new connection, so it replaces the existing link.
       incumbent?.end("connectionLost", "the peer replaced this connection");
-      this.#chosen.set(peer, session);
-      session.sayReady();
-      if (session.theyAreReady) this.#up(session);
-      for (const rival of this.#sessionsOf(peer)) if (rival !== session) this.#judge(rival);
+      this.#selectedSessions.set(peer, session);
+      session.sendReady();
+      if (session.theyAreReady) this.#activateLink(session);
+      for (const rival of this.#listSessions(peer)) if (rival !== session) this.#evaluateSession(rival);
     }
   }
 
-  #refusal(session: Session): readonly [CloseReason, string] | undefined {
+  #findRefusal(session: Session): readonly [CloseReason, string] | undefined {
     if (this.#off.has(session.peer)) return ["switchedOff", "links to this peer are switched off"];
-    const lacking = session.theirs && this.#options.lacking?.(session.theirs);
+    const lacking = session.theirs && this.#options.findIncompatibility?.(session.theirs);
     if (lacking !== undefined) return ["wrongVersion", lacking];
-    const { maxPeers, reserved } = this.#options;
-    if (!this.#chosen.has(session.peer) && this.#chosen.size >= maxPeers - (reserved?.(session.peer) ?? 0)) {
-      const { size } = this.#chosen;
+    const { maxPeers, countReservedLinks: reserved } = this.#options;
+    if (
+      !this.#selectedSessions.has(session.peer) &&
+      this.#selectedSessions.size >= maxPeers - (reserved?.(session.peer) ?? 0)
+    ) {
+      const { size } = this.#selectedSessions;
       const rest = size < maxPeers ? `, and keeps the other ${maxPeers - size} for nodes that need them more` : "";
-      return ["tooManyPeers", `"${this.#options.init().name}" has ${size} links already${rest}`];
+      return ["tooManyPeers", `"${this.#options.getInit().name}" has ${size} links already${rest}`];
     }
     return undefined;
   }
 
   /** Whether an inbound connection must wait, because this node's own dial to the peer may still succeed. */
-  #isOutdone(session: Session): boolean {
+  #shouldAwaitOwnDial(session: Session): boolean {
     if (session.direction === "outbound") return false;
-    return this.#sessionsOf(session.peer).some((rival) => rival.direction === "outbound" && rival.phase === "opening");
+    return this.#listSessions(session.peer).some(
+      (rival) => rival.direction === "outbound" && rival.phase === "opening",
+    );
   }
 
   /**
    * Handles a second connection with the same key. The first one stays if it answers; otherwise the second one replaces
    * it.
    */
-  async #challenge(session: Session, incumbent: Session): Promise<void> {
-    this.#probing.add(session);
-    const lives = await incumbent.answers(this.#limits.duplicateProbeMs);
-    this.#probing.delete(session);
+  async #resolveDuplicateSession(session: Session, incumbent: Session): Promise<void> {
+    this.#probingSessions.add(session);
+    const lives = await incumbent.probeLiveness(this.#limits.duplicateProbeMs);
+    this.#probingSessions.delete(session);
     if (session.phase !== "complete") return;
-    const current = this.#chosen.get(session.peer) === incumbent;
+    const current = this.#selectedSessions.get(session.peer) === incumbent;
     if (current && !lives) {
       incumbent.end("connectionLost", "no answer while the same peer connects again");
     } else if (current) {
-      const { name } = this.#options.init();
-      const fault: readonly [CloseReason, string] = sameProcess(session, incumbent)
+      const { name } = this.#options.getInit();
+      const fault: readonly [CloseReason, string] = isSameProcess(session, incumbent)
         ? ["duplicateLink", "there is a link already"]
         : ["duplicateIdentity", `"${name}" has a link to another live process with this key: was it copied?`];
       session.end(...fault);
       return;
     }
-    this.#judge(session);
+    this.#evaluateSession(session);
   }
 
-  #up(session: Session): void {
-    this.#tellNow();
-    session.goUp();
+  #activateLink(session: Session): void {
+    this.#flushEvents();
+    session.activate();
     this.#counters.linksOpened += 1;
     const target = this.#targetOf.get(session);
-    if (target !== undefined) this.#dialer.linked(target, session.peer);
-    this.#refusals.linked(session.peer, target?.address);
+    if (target !== undefined) this.#dialer.onLinkUp(target, session.peer);
+    this.#refusals.onLinkUp(session.peer, target?.address);
     const { theirs, peer, direction } = session;
     if (theirs === undefined) throw new Error("a link came up without an Init");
     this.#options.log("info", "link up", { peer, name: theirs.name, direction });
     // A peer beyond the proxy is in another network, whatever its address looks like.
-    const scope = target?.isProxied === true ? "public" : (scopeOf(session.address) ?? "public");
-    this.#events.up(peer, theirs, { direction, address: session.address, scope });
+    const scope = target?.isProxied === true ? "public" : (getAddressScope(session.address) ?? "public");
+    this.#events.onLinkUp(peer, theirs, { direction, address: session.address, scope });
   }
 
   // Ended connections
 
-  #ended(session: Session, wasUp: boolean, reason: CloseReason, detail: string, by: EndedBy): void {
+  #onSessionEnded(session: Session, wasUp: boolean, reason: CloseReason, detail: string, by: EndedBy): void {
     const { peer } = session;
-    const wasChosen = this.#chosen.get(peer) === session;
-    if (wasChosen) this.#chosen.delete(peer);
-    if (wasUp) this.#down(session, reason, detail, by);
-    else this.#refused(peer, reason, detail, by);
+    const wasChosen = this.#selectedSessions.get(peer) === session;
+    if (wasChosen) this.#selectedSessions.delete(peer);
+    if (wasUp) this.#onLinkDown(session, reason, detail, by);
+    else this.#onRefused(peer, reason, detail, by);
     if (reason === "notAdmitted" && by === "us" && session.direction === "inbound")
-      this.#refusedHosts.refused(session.address, performance.now());
+      this.#refusedHosts.onRefused(session.address, performance.now());
     const target = this.#targetOf.get(session);
     this.#targetOf.delete(session);
-    if (!ORDINARY_ENDS.has(reason) && !this.#off.has(peer)) {
+    if (!NORMAL_CLOSE_REASONS.has(reason) && !this.#off.has(peer)) {
       const [address, isConfigured] = [target?.address ?? session.address, target?.origin === "configured"];
       const { direction, theirs } = session;
       this.#refusals.add({ key: peer, name: theirs?.name, address, direction, isConfigured, reason, detail, by });
@@ -516,45 +528,45 @@ export class LinkLayer {
     // Another session of this peer may have waited for this one, and an address of the peer may need a new dial.
     queueMicrotask(() => {
       if (this.#stopping.signal.aborted) return;
-      for (const rival of this.#sessionsOf(peer)) this.#judge(rival);
-      if (target !== undefined) this.#dialer.ended(target, reason, detail, peer);
-      if (wasChosen) this.#dialer.wanted(peer);
+      for (const rival of this.#listSessions(peer)) this.#evaluateSession(rival);
+      if (target !== undefined) this.#dialer.onConnectionEnded(target, reason, detail, peer);
+      if (wasChosen) this.#dialer.scheduleRedial(peer);
     });
   }
 
-  #down(session: Session, reason: CloseReason, detail: string, by: EndedBy): void {
+  #onLinkDown(session: Session, reason: CloseReason, detail: string, by: EndedBy): void {
     const { peer } = session;
-    const info = session.info();
-    if (info !== undefined) this.#counters.retire(info);
+    const info = session.getInfo();
+    if (info !== undefined) this.#counters.addClosedLink(info);
     this.#counters.downs[reason] += 1;
     const isUsual = reason === "shutdown" || reason === "connectionLost" || reason === "tooManyPeers";
     this.#options.log(isUsual ? "info" : "warn", "link down", { peer, name: info?.init.name, reason, detail, by });
-    this.#tellSoon(() => this.#events.down(peer, reason, detail, by));
+    this.#deferEvent(() => this.#events.onLinkDown(peer, reason, detail, by));
   }
 
   /** Delivers an event about an ended link after the current call, but before any later event. */
-  #tellSoon(tell: () => void): void {
-    this.#untold.push(tell);
-    if (this.#untold.length === 1) queueMicrotask(() => this.#tellNow());
+  #deferEvent(tell: () => void): void {
+    this.#pendingEvents.push(tell);
+    if (this.#pendingEvents.length === 1) queueMicrotask(() => this.#flushEvents());
   }
 
-  #tellNow(): void {
-    const untold = this.#untold;
-    this.#untold = [];
+  #flushEvents(): void {
+    const untold = this.#pendingEvents;
+    this.#pendingEvents = [];
     for (const tell of untold) tell();
   }
 
-  #refused(peer: PeerKey | undefined, reason: CloseReason, detail: string, by: EndedBy = "us"): void {
+  #onRefused(peer: PeerKey | undefined, reason: CloseReason, detail: string, by: EndedBy = "us"): void {
     this.#counters.refused[reason] += 1;
     this.#options.log(QUIET_REFUSALS.has(reason) ? "debug" : "warn", "no link", { peer, reason, detail, by });
-    this.#tellSoon(() => this.#events.refused(peer, reason, detail, by));
+    this.#deferEvent(() => this.#events.onRefused(peer, reason, detail, by));
   }
 
-  #sessionsOf(peer: PeerKey): Session[] {
+  #listSessions(peer: PeerKey): Session[] {
     return [...this.#sessions.values()].filter((session) => session.peer === peer);
   }
 }
 
-function sameProcess(a: Session, b: Session): boolean {
+function isSameProcess(a: Session, b: Session): boolean {
   return a.theirs?.startNonce === b.theirs?.startNonce;
 }

@@ -42,7 +42,7 @@ export const DEFAULT_LIMITS: LinkLimits = {
 };
 
 /** Maximum number of peers that an operator can ban. */
-export const OFF_PEERS_MAX = 1_000;
+export const BANNED_PEERS_MAX = 1_000;
 
 /** Adds the defaults to the given limits. Throws `BAD_OPTIONS` if some of them contradict each other. */
 export function resolveLimits(given: Partial<LinkLimits> = {}): LinkLimits {

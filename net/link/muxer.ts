@@ -9,7 +9,7 @@ import { yamux } from "@libp2p/yamux";
 import { abortConnection } from "./abort.ts";
 import { guardNegotiation, prepareStreams } from "./negotiation.ts";
 import { LANES } from "../types.ts";
-import { protocolOf } from "./types.ts";
+import { getLaneProtocol } from "./types.ts";
 
 const YAMUX_HEADER_BYTES = 12;
 const DATA_FRAME = 0;
@@ -29,7 +29,7 @@ const DATA_FRAME_BYTES = 256 * 1024;
 const CONTROL_BYTES = 1024 * 1024;
 
 /** Makes an entry for libp2p's `streamMuxers`. */
-export function boundedYamux(): () => StreamMuxerFactory {
+export function createBoundedYamux(): () => StreamMuxerFactory {
   const create = yamux({
     // yamux's ping measures the round trip, from which it enlarges the window.
     enableKeepAlive: true,
@@ -49,12 +49,12 @@ export function boundedYamux(): () => StreamMuxerFactory {
       protocol: inner.protocol,
       createStreamMuxer: (connection) => {
         connection.maxWriteBufferLength = LANES.length * DATA_FRAME_BYTES + CONTROL_BYTES;
-        guard(connection, DATA_FRAME_BYTES);
+        enforceYamuxLimits(connection, DATA_FRAME_BYTES);
         const muxer = inner.createStreamMuxer(connection);
-        const protocols = LANES.map(protocolOf);
+        const protocols = LANES.map(getLaneProtocol);
         prepareStreams(muxer, (stream) => {
           guardNegotiation(stream, protocols);
-          updateAtHalf(stream);
+          batchWindowUpdates(stream);
         });
         return muxer;
       },
@@ -66,7 +66,7 @@ export function boundedYamux(): () => StreamMuxerFactory {
  * Aborts `connection` if a data frame is longer than `maxDataBytes`, or if too many streams are opened. Must be added
  * before yamux listens.
  */
-function guard(connection: MessageStream, maxDataBytes: number): void {
+function enforceYamuxLimits(connection: MessageStream, maxDataBytes: number): void {
   const scanner = new HeaderScanner(maxDataBytes);
   connection.addEventListener("message", ({ data }) => {
     if (data instanceof Uint8Array) scanner.push(data);
@@ -98,11 +98,11 @@ export class HeaderScanner {
         continue;
       }
       this.#header[this.#headerBytes++] = input[at++]!;
-      if (this.#headerBytes === YAMUX_HEADER_BYTES) this.#judge();
+      if (this.#headerBytes === YAMUX_HEADER_BYTES) this.#checkHeader();
     }
   }
 
-  #judge(): void {
+  #checkHeader(): void {
     const header = this.#header;
     this.#headerBytes = 0;
     if ((header[3]! & FLAG_SYN) !== 0 && header[1] !== 2 && ++this.#streamsOpened > MAX_STREAMS_OPENED) {
@@ -115,7 +115,7 @@ export class HeaderScanner {
   }
 }
 
-interface Windowed {
+interface WindowedStream {
   /** Maximum number of bytes that the peer may send without an update, and how many of them are left. */
   readonly recvWindow: number;
   readonly recvWindowCapacity: number;
@@ -126,15 +126,16 @@ interface Windowed {
 /** The yamux state of an established stream. Window updates before it carry the flags that open the stream. */
 const ESTABLISHED = 3;
 
-const paused = new WeakSet<Stream>();
+const pausedStreams = new WeakSet<Stream>();
 
 /**
  * Withholds the window updates of a stream, or sends them again. The library's own pause would also buffer the rest of the
  * window, in as many pieces as the peer likes.
  */
 export function pauseWindow(stream: Stream, isPaused: boolean): void {
-  if (isPaused) paused.add(stream);
-  else if (paused.delete(stream) && stream.status === "open") (stream as unknown as Windowed).sendWindowUpdate();
+  if (isPaused) pausedStreams.add(stream);
+  else if (pausedStreams.delete(stream) && stream.status === "open")
+    (stream as unknown as WindowedStream).sendWindowUpdate();
 }
 
 /**
@@ -142,12 +143,12 @@ export function pauseWindow(stream: Stream, isPaused: boolean): void {
  * a frame that costs a system call and a packet (@libp2p/yamux 8.0), so a vote would cost two packets. Other yamux
  * libraries wait until half of the window is used, and this code does the same.
  */
-export function updateAtHalf(stream: Stream): void {
-  const windowed = stream as unknown as Windowed;
+export function batchWindowUpdates(stream: Stream): void {
+  const windowed = stream as unknown as WindowedStream;
   const update = windowed.sendWindowUpdate?.bind(stream);
   if (update === undefined || !(windowed.recvWindow > 0)) throw new Error("yamux keeps its windows in another way");
   windowed.sendWindowUpdate = () => {
-    if (paused.has(stream)) return;
+    if (pausedStreams.has(stream)) return;
     if (windowed.state === ESTABLISHED && 2 * windowed.recvWindowCapacity > windowed.recvWindow) return;
     update();
   };

@@ -20,7 +20,7 @@ const NAMES_MAX = 8;
  * Makes an entry for libp2p's `transports` that guards the negotiation of `protocols`, the encryption of new
  * connections.
  */
-export function guardedTransport<Components extends object>(
+export function createGuardedTransport<Components extends object>(
   create: (components: Components) => Transport,
   protocols: readonly string[],
 ): (components: Components) => Transport {
@@ -61,7 +61,7 @@ export function prepareStreams(muxer: StreamMuxer, prepare: (stream: Stream) => 
  * guard starts at the moment when multistream-select does, just before it.
  */
 export function guardNegotiation(stream: MessageStream, protocols: readonly string[]): void {
-  const scanner = new NameScanner(protocols);
+  const scanner = new ProtocolNameScanner(protocols);
   const listen = (event: MessageStreamEvent): void => {
     const { data } = event;
     for (const piece of data instanceof Uint8Array ? [data] : data) scanner.push(piece);
@@ -83,12 +83,12 @@ export function guardNegotiation(stream: MessageStream, protocols: readonly stri
 type MessageStreamEvent = Event & { readonly data: Uint8Array | Iterable<Uint8Array> };
 
 /** Scans the messages of multistream-select, up to the one that names the protocol. */
-export class NameScanner {
+export class ProtocolNameScanner {
   readonly #ends: ReadonlySet<string>;
   #length = 0;
   #lengthBytes = 0;
   /** Number of bytes of the name that are still missing; undefined while a length is read. */
-  #missing: number | undefined;
+  #remainingNameBytes: number | undefined;
   #name = "";
   #names = 0;
   #isNamed = false;
@@ -107,12 +107,12 @@ export class NameScanner {
   push(input: Uint8Array): void {
     for (let at = 0; at < input.length && !this.isOver; at++) {
       const byte = input[at] as number;
-      if (this.#missing === undefined) this.#readLength(byte);
+      if (this.#remainingNameBytes === undefined) this.#readLength(byte);
       else {
         this.#name += String.fromCharCode(byte);
-        this.#missing--;
+        this.#remainingNameBytes--;
       }
-      if (this.#missing === 0) this.#endName();
+      if (this.#remainingNameBytes === 0) this.#endName();
     }
   }
 
@@ -121,14 +121,14 @@ export class NameScanner {
     if (byte >= 0x80) {
       if (this.#lengthBytes === LENGTH_BYTES_MAX) this.fault = "a length without an end in the negotiation";
     } else if (this.#length > NAME_BYTES_MAX) this.fault = `a name of ${this.#length} bytes in the negotiation`;
-    else this.#missing = this.#length;
+    else this.#remainingNameBytes = this.#length;
   }
 
   #endName(): void {
     this.#isNamed = this.#ends.has(this.#name);
     if (!this.#isNamed && ++this.#names > NAMES_MAX) this.fault = "too many names in the negotiation";
     this.#length = this.#lengthBytes = 0;
-    this.#missing = undefined;
+    this.#remainingNameBytes = undefined;
     this.#name = "";
   }
 }

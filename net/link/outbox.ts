@@ -16,7 +16,7 @@ export const CHUNK_BYTES = 65_535 - 16 - 12;
 const SMALL_FRAME_BYTES = 4 * 1024;
 
 /** Key of a message that makes older messages with the same key obsolete; undefined if it replaces none. */
-export type KeyOf = (payload: Uint8Array) => string | undefined;
+export type GetCoalescingKey = (payload: Uint8Array) => string | undefined;
 
 interface Entry {
   readonly piece: Uint8Array;
@@ -27,7 +27,7 @@ interface Entry {
 
 export class Outbox {
   readonly #cap: number;
-  readonly #keyOf: KeyOf;
+  readonly #keyOf: GetCoalescingKey;
   #entries: Entry[] = [];
   #head = 0;
   /** Number of bytes of the first entry that were sent already. */
@@ -36,21 +36,21 @@ export class Outbox {
   #midFrame = false;
   /** Size of all waiting frames, with their headers. */
   queuedBytes = 0;
-  /** Payload size of the data frames that were sent completely since the last {@link takeDrained}. */
-  #drained = 0;
+  /** Payload size of the data frames that were sent completely since the last {@link collectDrainedBytes}. */
+  #drainedBytes = 0;
   bytesOut = 0;
   framesOut = 0;
   /** Number of messages that were refused or replaced because the queue was full. */
   drops = 0;
   /** Number of frames added since the waiting messages were last searched for obsolete ones. */
-  #uncompared = 0;
+  #framesSinceCoalescing = 0;
   /** Payloads of the background frames that wait beside the queue. They have a maximum size of their own. */
   #background: (readonly Uint8Array[])[] = [];
   #backgroundBytes = 0;
   /** Value of `bytesOut` at which the last background frame has left the queue. */
   #backgroundEnd = 0;
 
-  constructor(capBytes: number, keyOf: KeyOf) {
+  constructor(capBytes: number, keyOf: GetCoalescingKey) {
     this.#cap = capBytes;
     this.#keyOf = keyOf;
   }
@@ -62,7 +62,7 @@ export class Outbox {
   add(type: FrameType, parts: readonly Uint8Array[], isData: boolean): boolean {
     const payloadBytes = countBytes(parts);
     const size = HEADER_BYTES + payloadBytes;
-    if (this.queuedBytes + size > this.#cap) this.#keepNewest();
+    if (this.queuedBytes + size > this.#cap) this.#coalesce();
     if (this.queuedBytes + size > this.#cap) {
       if (isData) this.drops += 1;
       return false;
@@ -97,11 +97,11 @@ export class Outbox {
 
   #append(type: FrameType, parts: readonly Uint8Array[], payloadBytes: number, isData: boolean): void {
     const size = HEADER_BYTES + payloadBytes;
-    this.#uncompared += 1;
+    this.#framesSinceCoalescing += 1;
     this.queuedBytes += size;
     const endsPayload = isData ? payloadBytes : undefined;
     if (size <= SMALL_FRAME_BYTES) {
-      this.#entries.push({ piece: inOnePiece(type, payloadBytes, parts), endsPayload, endsFrame: true });
+      this.#entries.push({ piece: encodeContiguousFrame(type, payloadBytes, parts), endsPayload, endsFrame: true });
       return;
     }
     const header = new Uint8Array(HEADER_BYTES);
@@ -114,22 +114,22 @@ export class Outbox {
   }
 
   /** Next bytes to send, at most `most` and {@link CHUNK_BYTES}; undefined if nothing waits. */
-  next(most: number): Uint8Array | undefined {
+  dequeueChunk(most: number): Uint8Array | undefined {
     const first = this.#entries[this.#head];
     if (first === undefined) return undefined;
     const firstLeft = first.piece.length - this.#offset;
     const size = Math.min(CHUNK_BYTES, most, this.queuedBytes);
     this.queuedBytes -= size;
     this.bytesOut += size;
-    const chunk = firstLeft >= size ? this.#take(size) : this.#takeJoined(size);
+    const chunk = firstLeft >= size ? this.#dequeueBytes(size) : this.#dequeueJoined(size);
     this.#admitBackground();
     return chunk;
   }
 
-  #takeJoined(size: number): Uint8Array {
+  #dequeueJoined(size: number): Uint8Array {
     const chunk = Buffer.allocUnsafe(size);
     for (let at = 0; at < size;) {
-      const part = this.#take(size - at);
+      const part = this.#dequeueBytes(size - at);
       chunk.set(part, at);
       at += part.length;
     }
@@ -142,9 +142,9 @@ export class Outbox {
   }
 
   /** Payload size of the data frames that were sent since the last call. */
-  takeDrained(): number {
-    const drained = this.#drained;
-    this.#drained = 0;
+  collectDrainedBytes(): number {
+    const drained = this.#drainedBytes;
+    this.#drainedBytes = 0;
     return drained;
   }
 
@@ -171,17 +171,17 @@ export class Outbox {
   }
 
   /** Drops every message that a newer one with the same key replaces. A message that was sent in part is kept. */
-  #keepNewest(): void {
+  #coalesce(): void {
     // Coalescing scans the whole queue, so it runs again only when half of the entries are new.
-    if (this.#uncompared * 2 < this.#entries.length - this.#head) return;
-    this.#uncompared = 0;
-    const frames = this.#waitingFrames();
+    if (this.#framesSinceCoalescing * 2 < this.#entries.length - this.#head) return;
+    this.#framesSinceCoalescing = 0;
+    const frames = this.#listWaitingFrames();
     const seen = new Set<string>();
     const kept: Entry[][] = [];
     for (const frame of frames.reverse()) {
-      const key = keyOfFrame(frame, this.#keyOf);
+      const key = getFrameKey(frame, this.#keyOf);
       if (key === undefined || !seen.has(key)) kept.push(frame);
-      else this.#forget(frame);
+      else this.#dropFrame(frame);
       if (key !== undefined) seen.add(key);
     }
     const begun = this.#entries.slice(
@@ -193,7 +193,7 @@ export class Outbox {
   }
 
   /** Waiting frames, without the one that was sent in part. */
-  #waitingFrames(): Entry[][] {
+  #listWaitingFrames(): Entry[][] {
     const frames: Entry[][] = [];
     let frame: Entry[] = [];
     for (let i = this.#head, begun = this.#midFrame; i < this.#entries.length; i++) {
@@ -207,17 +207,17 @@ export class Outbox {
     return frames;
   }
 
-  #forget(frame: readonly Entry[]): void {
+  #dropFrame(frame: readonly Entry[]): void {
     this.drops += 1;
     for (const { piece, endsPayload } of frame) {
       this.queuedBytes -= piece.length;
       // A dropped message counts as drained, so that the sender's budget is released.
-      this.#drained += endsPayload ?? 0;
+      this.#drainedBytes += endsPayload ?? 0;
     }
   }
 
   /** Removes and returns up to `most` bytes of the first queue entry. */
-  #take(most: number): Uint8Array {
+  #dequeueBytes(most: number): Uint8Array {
     const { piece, endsPayload, endsFrame } = this.#entries[this.#head]!;
     const part = piece.subarray(this.#offset, this.#offset + most);
     this.#offset += part.length;
@@ -228,7 +228,7 @@ export class Outbox {
     if (endsFrame) {
       this.#midFrame = false;
       this.framesOut += 1;
-      this.#drained += endsPayload ?? 0;
+      this.#drainedBytes += endsPayload ?? 0;
     }
     this.#compact();
     return part;
@@ -252,7 +252,7 @@ export class Outbox {
 /**
  * Returns the coalescing key of a queued frame; undefined for control frames, and for messages that replace no others.
  */
-function keyOfFrame(frame: readonly Entry[], keyOf: KeyOf): string | undefined {
+function getFrameKey(frame: readonly Entry[], keyOf: GetCoalescingKey): string | undefined {
   if (frame.at(-1)?.endsPayload === undefined) return undefined;
   const pieces = frame.map(({ piece }) => piece);
   const whole = pieces.length === 1 ? pieces[0]! : Buffer.concat(pieces);
@@ -265,7 +265,7 @@ function countBytes(parts: readonly Uint8Array[]): number {
   return bytes;
 }
 
-function inOnePiece(type: FrameType, payloadBytes: number, parts: readonly Uint8Array[]): Uint8Array {
+function encodeContiguousFrame(type: FrameType, payloadBytes: number, parts: readonly Uint8Array[]): Uint8Array {
   const frame = Buffer.allocUnsafe(HEADER_BYTES + payloadBytes);
   writeHeader(frame, type, payloadBytes);
   let at = HEADER_BYTES;

@@ -10,7 +10,7 @@
 const RTT_WEIGHT = 1 / 8;
 
 /** Number of first pings that follow each other without a pause. The first one often finds one side busy starting. */
-const FIRST_PINGS = 3;
+const WARMUP_PINGS = 3;
 
 /**
  * If the peer has been silent for this time, a message to it is followed by a ping, ms. So it is soon known whether it
@@ -35,10 +35,10 @@ export class Pinger {
   #nextId = 1;
   #timer: NodeJS.Timeout | undefined;
   /** Number of pings answered in time. */
-  #answered = 0;
+  #pongCount = 0;
   #heardAtMs = performance.now();
   /** Time of the first ping since the last sign of life, ms. */
-  #askedAtMs: number | undefined;
+  #firstUnansweredAtMs: number | undefined;
   #waiting: ((lives: boolean) => void)[] = [];
   #stopped = false;
   /** Smoothed round-trip time; undefined before the first answer. */
@@ -50,7 +50,7 @@ export class Pinger {
 
   /** Time for which a ping has been waiting for a sign of life, ms; 0 if none waits. */
   get unansweredMs(): number {
-    return this.#askedAtMs === undefined ? 0 : performance.now() - this.#askedAtMs;
+    return this.#firstUnansweredAtMs === undefined ? 0 : performance.now() - this.#firstUnansweredAtMs;
   }
 
   /** Sends the first ping, and continues until {@link stop}. */
@@ -62,22 +62,22 @@ export class Pinger {
     this.#stopped = true;
     clearTimeout(this.#timer);
     this.#sentAtMs.clear();
-    this.#answerProbes(false);
+    this.#resolveProbes(false);
   }
 
-  heard(): void {
+  onDataReceived(): void {
     this.#heardAtMs = performance.now();
-    this.#askedAtMs = undefined;
-    if (this.#waiting.length > 0) this.#answerProbes(true);
+    this.#firstUnansweredAtMs = undefined;
+    if (this.#waiting.length > 0) this.#resolveProbes(true);
   }
 
   /** Follows an outgoing message with a ping if the peer has been silent for a while. */
-  spoke(): void {
-    if (this.#askedAtMs === undefined && performance.now() - this.#heardAtMs >= SILENT_MS) this.#send();
+  onDataSent(): void {
+    if (this.#firstUnansweredAtMs === undefined && performance.now() - this.#heardAtMs >= SILENT_MS) this.#send();
   }
 
   /** Updates the round-trip time from a pong. Unknown ids and repeated pongs are ignored. */
-  pong(id: number): void {
+  onPong(id: number): void {
     const sentAtMs = this.#sentAtMs.get(id);
     if (sentAtMs === undefined) return;
     this.#sentAtMs.delete(id);
@@ -99,7 +99,7 @@ export class Pinger {
     });
   }
 
-  #answerProbes(lives: boolean): void {
+  #resolveProbes(lives: boolean): void {
     const waiting = this.#waiting;
     this.#waiting = [];
     for (const answer of waiting) answer(lives);
@@ -113,16 +113,16 @@ export class Pinger {
     this.#timer = setTimeout(() => {
       // If this process was stopped for a while, timers run before sockets are read. So the check waits until they were
       // read.
-      setImmediate(() => this.#judge(sentAtMs, resend));
+      setImmediate(() => this.#onPingTimeout(sentAtMs, resend));
     }, timeoutMs);
   }
 
-  #judge(sentAtMs: number, resend: number): void {
+  #onPingTimeout(sentAtMs: number, resend: number): void {
     if (this.#stopped) return;
     const { timeoutsMs, intervalMs, onSilent } = this.#options;
     if (this.#heardAtMs > sentAtMs) {
-      if (resend === 0) this.#answered++;
-      if (resend === 0 && this.#answered < FIRST_PINGS) return this.#ping(0);
+      if (resend === 0) this.#pongCount++;
+      if (resend === 0 && this.#pongCount < WARMUP_PINGS) return this.#ping(0);
       const waitMs = Math.max(0, sentAtMs + intervalMs - performance.now());
       this.#timer = setTimeout(() => this.#ping(0), waitMs);
     } else if (resend < timeoutsMs.length) {
@@ -137,7 +137,7 @@ export class Pinger {
     this.#nextId = (id % 0xffff_ffff) + 1;
     const nowMs = performance.now();
     this.#sentAtMs.set(id, nowMs);
-    this.#askedAtMs ??= nowMs;
+    this.#firstUnansweredAtMs ??= nowMs;
     if (this.#sentAtMs.size > MAX_OUTSTANDING) {
       for (const oldest of this.#sentAtMs.keys()) {
         this.#sentAtMs.delete(oldest);

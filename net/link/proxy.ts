@@ -2,12 +2,12 @@
 import { request } from "node:http";
 import { BlockList, connect, isIP, type Socket } from "node:net";
 import { domainToASCII } from "node:url";
-import { scopeOfName } from "../transport/addressScope.ts";
+import { getDnsNameScope } from "../transport/addressScope.ts";
 import { LinkError } from "./error.ts";
 import type { DialFailure, ProxyOptions } from "./types.ts";
 
 /** Maximum size of the proxy's response headers. The body of a refusal is never read. */
-const ANSWER_BYTES = 16 * 1024;
+const RESPONSE_HEADERS_MAX_BYTES = 16 * 1024;
 /** A proxy has this time to resolve a name and to connect, which allows for one lost DNS query. */
 const TUNNEL_TIMEOUT_MS = 10_000;
 
@@ -50,7 +50,7 @@ export function parseHostPattern(text: string): ((host: string) => boolean) | un
   const [, network = "", bits] = /^([^/%]+)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
   if (isIP(network) === 0) {
     const domain = text.toLowerCase().replace(/^\*?\./, "");
-    if (scopeOfName(domain) === undefined || /^[\d.]+$/.test(domain)) return undefined;
+    if (getDnsNameScope(domain) === undefined || /^[\d.]+$/.test(domain)) return undefined;
     return (host) => `.${host.toLowerCase().replace(/\.$/, "")}`.endsWith(`.${domain}`);
   }
   const [family, allBits] = isIP(network) === 4 ? (["ipv4", 32] as const) : (["ipv6", 128] as const);
@@ -108,7 +108,7 @@ export class HttpProxy {
         Connection: "keep-alive",
         ...(authorization && { "Proxy-Authorization": authorization }),
       },
-      maxHeaderSize: ANSWER_BYTES,
+      maxHeaderSize: RESPONSE_HEADERS_MAX_BYTES,
       createConnection: () => socket,
       // A derived signal keeps concurrent dials from adding many listeners to the caller's signal.
       signal: signal && AbortSignal.any([signal]),

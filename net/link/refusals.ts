@@ -5,9 +5,9 @@ import type { Refusal } from "./types.ts";
 /** Most refusals that are kept of each kind: of configured addresses, and of all other connections. */
 export const REFUSALS_MAX = 32;
 /** Time for which a refusal is kept, ms. A node that still wants the link tries again several times within it. */
-export const REFUSAL_KEPT_MS = 120_000;
+export const REFUSAL_TTL_MS = 120_000;
 
-interface Kept {
+interface RefusalEntry {
   readonly refusal: Refusal;
   /** Monotonic time at which the refusal was recorded, ms. */
   readonly keptAt: number;
@@ -15,8 +15,8 @@ interface Kept {
 
 export class Refusals {
   /** Refusals of configured addresses have their own map, so that unknown peers cannot evict them. */
-  readonly #configured = new Map<string, Kept>();
-  readonly #others = new Map<string, Kept>();
+  readonly #configured = new Map<string, RefusalEntry>();
+  readonly #others = new Map<string, RefusalEntry>();
   readonly #now: () => number;
 
   constructor(now: () => number = () => performance.now()) {
@@ -31,7 +31,7 @@ export class Refusals {
     const { isConfigured, address, key } = refusal;
     const kept = isConfigured ? this.#configured : this.#others;
     const name = isConfigured ? `${address} ${isOtherKey(refusal)}` : (key ?? address);
-    if (isConfigured) this.#forget((each) => each.refusal.address === address && each.refusal.key === key);
+    if (isConfigured) this.#removeWhere((each) => each.refusal.address === address && each.refusal.key === key);
     kept.delete(name);
     kept.set(name, { refusal: { ...refusal, at: Date.now() }, keptAt: this.#now() });
     if (kept.size <= REFUSALS_MAX) return;
@@ -40,19 +40,19 @@ export class Refusals {
   }
 
   /** Forgets the refusals that a new link has overcome. @param address that was dialed, if this node dialed */
-  linked(peer: PeerKey, address: string | undefined): void {
-    if (address !== undefined) this.removed(address);
-    this.#forget(({ refusal }) => refusal.key === peer);
+  onLinkUp(peer: PeerKey, address: string | undefined): void {
+    if (address !== undefined) this.onAddressRemoved(address);
+    this.#removeWhere(({ refusal }) => refusal.key === peer);
   }
 
   /** Forgets an address that is not dialed any more. */
-  removed(address: string): void {
-    this.#forget(({ refusal }) => refusal.isConfigured && refusal.address === address);
+  onAddressRemoved(address: string): void {
+    this.#removeWhere(({ refusal }) => refusal.isConfigured && refusal.address === address);
   }
 
   /** Lists the refusals, with configured addresses first. A peer that also dials this node is listed once. */
-  all(): Refusal[] {
-    this.#forget(({ keptAt }) => this.#now() >= keptAt + REFUSAL_KEPT_MS);
+  list(): Refusal[] {
+    this.#removeWhere(({ keptAt }) => this.#now() >= keptAt + REFUSAL_TTL_MS);
     const others = [...this.#others.values()].map(({ refusal }) => refusal);
     const configured = [...this.#configured.values()].map(({ refusal }) => refusal);
     // `otherKey` is listed last, because it may only mean a rotated key, which needs no action.
@@ -62,7 +62,7 @@ export class Refusals {
     return [...configured, ...others.filter((each) => !isListed(each))];
   }
 
-  #forget(isOver: (kept: Kept) => boolean): void {
+  #removeWhere(isOver: (kept: RefusalEntry) => boolean): void {
     for (const kept of [this.#configured, this.#others])
       for (const [name, each] of kept) if (isOver(each)) kept.delete(name);
   }

@@ -10,27 +10,28 @@ const HOSTS_MAX = 4_096;
 export class RefusedHosts {
   readonly #limits: Pick<LinkLimits, "refusalsPerHost" | "refusalIntervalMs">;
   /** For each IP address, the time at which its budget is whole again. */
-  readonly #wholeAt = new Map<string, number>();
+  readonly #budgetRefilledAt = new Map<string, number>();
 
   constructor(limits: Pick<LinkLimits, "refusalsPerHost" | "refusalIntervalMs">) {
     this.#limits = limits;
   }
 
   /** @param address multiaddr of the other end of the connection */
-  refused(address: string, now: number): void {
-    const host = hostOf(address);
-    const wholeAt = Math.max(now, this.#wholeAt.get(host) ?? now) + this.#limits.refusalIntervalMs;
-    this.#wholeAt.delete(host);
-    if (this.#wholeAt.size >= HOSTS_MAX) this.#wholeAt.delete(this.#wholeAt.keys().next().value as string);
-    this.#wholeAt.set(host, wholeAt);
+  onRefused(address: string, now: number): void {
+    const host = parseHost(address);
+    const wholeAt = Math.max(now, this.#budgetRefilledAt.get(host) ?? now) + this.#limits.refusalIntervalMs;
+    this.#budgetRefilledAt.delete(host);
+    if (this.#budgetRefilledAt.size >= HOSTS_MAX)
+      this.#budgetRefilledAt.delete(this.#budgetRefilledAt.keys().next().value as string);
+    this.#budgetRefilledAt.set(host, wholeAt);
   }
 
-  isSpent(address: string, now: number): boolean {
+  isBudgetExhausted(address: string, now: number): boolean {
     const { refusalsPerHost, refusalIntervalMs } = this.#limits;
-    return (this.#wholeAt.get(hostOf(address)) ?? now) - now > (refusalsPerHost - 1) * refusalIntervalMs;
+    return (this.#budgetRefilledAt.get(parseHost(address)) ?? now) - now > (refusalsPerHost - 1) * refusalIntervalMs;
   }
 }
 
-function hostOf(address: string): string {
+function parseHost(address: string): string {
   return address.replace(/\/tcp\/.*/, "");
 }

@@ -14,26 +14,26 @@
 
 import type { Connection, Stream } from "@libp2p/interface";
 import { abortConnection } from "./abort.ts";
-import { encodeCredit, encodePing, maxPayloadBytes, PACED_LANES, readCredit, readPing } from "./control.ts";
+import { encodeCredit, encodePing, getMaxPayloadBytes, PACED_LANES, readCredit, readPing } from "./control.ts";
 import { CreditGrants, CreditWindow } from "./credit.ts";
 import { FRAME, FrameReader } from "./frame.ts";
-import type { Fault, FrameType } from "./frame.ts";
+import type { ProtocolViolation, FrameType } from "./frame.ts";
 import {
   encodeClose,
   encodeInit,
   GATE_FEATURE,
   GATE_PAGES_FEATURE,
-  isVeiled,
+  isRedactedInit,
   readClose,
   readInit,
-  veiled,
+  redactInit,
 } from "./init.ts";
 import { pauseWindow } from "./muxer.ts";
 import { Outbox } from "./outbox.ts";
 import { Pinger } from "./pinger.ts";
 import type { Gate, GateConnection } from "../gate.ts";
 import { LANES } from "../types.ts";
-import { protocolOf } from "./types.ts";
+import { getLaneProtocol } from "./types.ts";
 import type { CloseReason, Lane, PeerKey } from "../types.ts";
 import type { Init, LaneInfo, LinkDirection, LinkLimits, LinkOptions, PeerInfo, EndedBy } from "./types.ts";
 
@@ -41,14 +41,14 @@ export type Phase = "opening" | "complete" | "up" | "closing" | "closed";
 
 export interface SessionEvents {
   /** The handshake is complete. The link layer accepts the session, refuses it, or waits. */
-  complete(session: Session): void;
+  onHandshakeComplete(session: Session): void;
   /** The other side sent `ready`. */
-  ready(session: Session): void;
-  message(session: Session, lane: Lane, payload: Uint8Array): void;
-  drained(session: Session, lane: Lane, bytes: number): void;
-  worked(session: Session, ms: number, bytes: number): void;
+  onPeerReady(session: Session): void;
+  onMessage(session: Session, lane: Lane, payload: Uint8Array): void;
+  onDrained(session: Session, lane: Lane, bytes: number): void;
+  onControlWork(session: Session, ms: number, bytes: number): void;
   /** The session has ended. Called once; no message follows. */
-  ended(session: Session, wasUp: boolean, reason: CloseReason, detail: string, by: EndedBy): void;
+  onEnded(session: Session, wasUp: boolean, reason: CloseReason, detail: string, by: EndedBy): void;
 }
 
 export interface SessionOptions {
@@ -56,7 +56,7 @@ export interface SessionOptions {
   readonly peer: PeerKey;
   readonly init: Init;
   readonly limits: LinkLimits;
-  readonly supersedes: LinkOptions["supersedes"];
+  readonly supersedes: LinkOptions["getCoalescingKey"];
   readonly isBackground: LinkOptions["isBackground"];
   readonly gate: Gate | undefined;
   readonly events: SessionEvents;
@@ -77,7 +77,7 @@ interface LaneState {
 /** Maximum number of bytes written at once. This takes a few milliseconds; then sockets are read again. */
 const PUMP_BYTES = 512 * 1024;
 /** Processing time of control frames that accumulates before it is reported, ms. */
-const WORK_REPORTED_MS = 2;
+const WORK_REPORT_THRESHOLD_MS = 2;
 
 export class Session {
   readonly peer: PeerKey;
@@ -94,12 +94,12 @@ export class Session {
   weAreReady = false;
   readonly #init: Init;
   /** The Init message that was last sent to the peer. */
-  #shown: Init;
+  #sentInit: Init;
   readonly #gate: Gate | undefined;
   #gateConnection: GateConnection | undefined;
   #hasPassed: boolean;
   readonly #limits: LinkLimits;
-  readonly #supersedes: LinkOptions["supersedes"];
+  readonly #supersedes: LinkOptions["getCoalescingKey"];
   readonly #isBackground: LinkOptions["isBackground"];
   readonly #events: SessionEvents;
   readonly #lanes: Partial<Record<Lane, LaneState>> = {};
@@ -108,7 +108,7 @@ export class Session {
   #lingerTimer: NodeJS.Timeout | undefined;
   #pumpScheduled = false;
   /** Time and size of the control frames that were not reported yet. */
-  #work = { ms: 0, bytes: 0 };
+  #unreportedWork = { ms: 0, bytes: 0 };
 
   constructor({ connection, peer, init, limits, supersedes, isBackground, gate, events }: SessionOptions) {
     this.connection = connection;
@@ -116,7 +116,7 @@ export class Session {
     this.direction = connection.direction;
     this.#init =
       gate === undefined ? init : { ...init, features: [...init.features, GATE_FEATURE, GATE_PAGES_FEATURE] };
-    this.#shown = gate?.isPrivate === true ? veiled(init) : this.#init;
+    this.#sentInit = gate?.isPrivate === true ? redactInit(init) : this.#init;
     this.#gate = gate;
     this.#hasPassed = gate === undefined;
     this.#limits = limits;
@@ -128,7 +128,7 @@ export class Session {
       timeoutsMs: limits.pingTimeoutsMs,
       send: (id) => {
         this.#endIfStuck();
-        this.#control(FRAME.ping, encodePing(id));
+        this.#sendControlFrame(FRAME.ping, encodePing(id));
       },
       onSilent: () =>
         this.end("pingTimeout", `"${this.theirs?.name}" did not answer ${limits.pingTimeoutsMs.length + 1} pings`),
@@ -140,7 +140,7 @@ export class Session {
     this.gone = promise;
     connection.addEventListener("close", (event) => {
       clearTimeout(this.#lingerTimer);
-      this.#ended("connectionLost", event.error?.message ?? "the connection closed", "network");
+      this.#onEnded("connectionLost", event.error?.message ?? "the connection closed", "network");
       resolve();
     });
   }
@@ -154,7 +154,7 @@ export class Session {
     try {
       await Promise.all(
         LANES.map(async (lane) => {
-          this.addLane(lane, await this.connection.newStream(protocolOf(lane), { signal }));
+          this.addLane(lane, await this.connection.newStream(getLaneProtocol(lane), { signal }));
         }),
       );
     } catch (error) {
@@ -164,18 +164,18 @@ export class Session {
 
   /** Attaches the stream of a lane that either side has opened. A second stream for the same lane is refused. */
   addLane(lane: Lane, stream: Stream): void {
-    if (this.#isOver() || this.#lanes[lane] !== undefined) {
+    if (this.#isClosingOrClosed() || this.#lanes[lane] !== undefined) {
       stream.abort(new Error(`lane ${lane} is not wanted`));
       return;
     }
     const state: LaneState = {
       stream,
       reader: new FrameReader(
-        (type, payloadBytes) => this.#check(lane, type, payloadBytes),
+        (type, payloadBytes) => this.#checkFrameHeader(lane, type, payloadBytes),
         (type, payload) => {
-          if (type === FRAME.data) return this.#frame(lane, state, type, payload);
+          if (type === FRAME.data) return this.#onFrame(lane, state, type, payload);
           const begunAt = performance.now();
-          this.#frame(lane, state, type, payload);
+          this.#onFrame(lane, state, type, payload);
           this.#countWork(performance.now() - begunAt, payload.length);
         },
       ),
@@ -188,7 +188,7 @@ export class Session {
     this.#lanes[lane] = state;
     const broken = (): void => {
       const what = this.connection.status === "open" ? `the peer closed lane ${lane}` : "the connection closed";
-      this.#ended("connectionLost", what, "network");
+      this.#onEnded("connectionLost", what, "network");
     };
     stream.addEventListener("close", broken);
     stream.addEventListener("remoteCloseWrite", broken);
@@ -197,20 +197,20 @@ export class Session {
     };
     stream.addEventListener("drain", writable);
     stream.addEventListener("idle", writable);
-    stream.addEventListener("message", ({ data }) => this.#received(state, data));
-    if (lane === "urgent") this.#control(FRAME.init, encodeInit(this.#shown));
-    this.#checkComplete();
+    stream.addEventListener("message", ({ data }) => this.#onData(state, data));
+    if (lane === "urgent") this.#sendControlFrame(FRAME.init, encodeInit(this.#sentInit));
+    this.#tryCompleteHandshake();
   }
 
   /** Tells the other side that this one accepts data. The link is up when both sides have done so. */
-  sayReady(): void {
+  sendReady(): void {
     if (this.phase !== "complete" || this.weAreReady) return;
     this.weAreReady = true;
-    this.#control(FRAME.ready, new Uint8Array(0));
+    this.#sendControlFrame(FRAME.ready, new Uint8Array(0));
   }
 
   /** Changes from `complete` to `up`: pings start, and data flows. */
-  goUp(): void {
+  activate(): void {
     this.phase = "up";
     clearTimeout(this.#handshakeTimer);
     this.#pinger.start();
@@ -225,7 +225,7 @@ export class Session {
     if (this.phase !== "up" || state === undefined) return false;
     const isBackground = parts[0] !== undefined && this.#isBackground?.(lane, parts[0]) === true;
     if (!(isBackground ? state.outbox.addBackground(parts) : state.outbox.add(FRAME.data, parts, true))) return false;
-    if (lane === "urgent") this.#pinger.spoke();
+    if (lane === "urgent") this.#pinger.onDataSent();
     this.#schedulePump();
     return true;
   }
@@ -236,23 +236,23 @@ export class Session {
   }
 
   /** Whether the peer gives a sign of life within `timeoutMs`. */
-  answers(timeoutMs: number): Promise<boolean> {
+  probeLiveness(timeoutMs: number): Promise<boolean> {
     return this.#pinger.probe(timeoutMs);
   }
 
   /** Ends the session from this side: tells the peer the reason and closes the connection. */
   end(reason: CloseReason, detail: string): void {
-    if (this.#isOver()) return;
+    if (this.#isClosingOrClosed()) return;
     const urgent = this.#lanes.urgent;
     const canTell = urgent !== undefined && this.connection.status === "open";
-    this.#ended(reason, detail, "us");
+    this.#onEnded(reason, detail, "us");
     if (!canTell) {
       abortConnection(this.connection, new Error(reason));
       return;
     }
     this.phase = "closing";
     for (const lane of LANES) this.#lanes[lane]?.outbox.clear();
-    this.#control(FRAME.close, encodeClose(reason, detail));
+    this.#sendControlFrame(FRAME.close, encodeClose(reason, detail));
     this.#pump();
     // If this side closed at once, the operating system might reset the connection and lose the frame. So the peer
     // closes it.
@@ -267,7 +267,7 @@ export class Session {
     return this.connection.remoteAddr.toString().replace(/\/p2p\/[^/]+$/, "");
   }
 
-  info(): Omit<PeerInfo, "origin"> | undefined {
+  getInfo(): Omit<PeerInfo, "origin"> | undefined {
     const { theirs } = this;
     if (theirs === undefined) return undefined;
     return {
@@ -278,11 +278,15 @@ export class Session {
       rttMs: this.#pinger.rttMs,
       unansweredMs: this.#pinger.unansweredMs,
       connectedAtMs: this.connectedAtMs,
-      lanes: { urgent: this.#laneInfo("urgent"), chain: this.#laneInfo("chain"), bulk: this.#laneInfo("bulk") },
+      lanes: {
+        urgent: this.#getLaneInfo("urgent"),
+        chain: this.#getLaneInfo("chain"),
+        bulk: this.#getLaneInfo("bulk"),
+      },
     };
   }
 
-  #laneInfo(lane: Lane): LaneInfo {
+  #getLaneInfo(lane: Lane): LaneInfo {
     const state = this.#lanes[lane];
     return {
       queuedBytes: state?.outbox.queuedBytes ?? 0,
@@ -295,15 +299,15 @@ export class Session {
     };
   }
 
-  #isOver(): boolean {
+  #isClosingOrClosed(): boolean {
     return this.phase === "closing" || this.phase === "closed";
   }
 
   // Reading
 
-  #received(state: LaneState, data: Uint8Array | Iterable<Uint8Array>): void {
+  #onData(state: LaneState, data: Uint8Array | Iterable<Uint8Array>): void {
     if (this.phase === "closed") return;
-    this.#pinger.heard();
+    this.#pinger.onDataReceived();
     if (data instanceof Uint8Array) this.#read(state, data);
     else for (const piece of data) this.#read(state, piece);
     if (state.grants?.isDue === true) this.#schedulePump();
@@ -311,20 +315,20 @@ export class Session {
 
   #read(state: LaneState, piece: Uint8Array): void {
     state.bytesIn += piece.length;
-    const fault = state.grants?.read(piece.length) ?? state.reader.push(piece);
+    const fault = state.grants?.onBytesRead(piece.length) ?? state.reader.push(piece);
     if (fault !== undefined) this.end(fault.reason, fault.detail);
   }
 
   /** Checks the header of a frame: whether its type and length are allowed on this lane at this time. */
-  #check(lane: Lane, type: number, payloadBytes: number): Fault | undefined {
-    const most = maxPayloadBytes(lane, type, this.#limits);
+  #checkFrameHeader(lane: Lane, type: number, payloadBytes: number): ProtocolViolation | undefined {
+    const most = getMaxPayloadBytes(lane, type, this.#limits);
     if (most === undefined) return { reason: "undecodable", detail: `frame of type ${type} on lane ${lane}` };
     if (payloadBytes > most) {
       return { reason: "frameTooLarge", detail: `frame of ${payloadBytes} bytes on lane ${lane}, allowed are ${most}` };
     }
     if (this.phase === "closing") return undefined;
     const isFirst = this.theirs === undefined;
-    const mayUnveil = this.phase === "opening" && this.theirs !== undefined && isVeiled(this.theirs);
+    const mayUnveil = this.phase === "opening" && this.theirs !== undefined && isRedactedInit(this.theirs);
     if (type === FRAME.init && !isFirst && !mayUnveil) return { reason: "undecodable", detail: "a second Init" };
     if (type !== FRAME.init && type !== FRAME.close && isFirst) {
       return { reason: "undecodable", detail: `frame of type ${type} before Init` };
@@ -333,68 +337,68 @@ export class Session {
     return undefined;
   }
 
-  #frame(lane: Lane, state: LaneState, type: FrameType, payload: Uint8Array): void {
+  #onFrame(lane: Lane, state: LaneState, type: FrameType, payload: Uint8Array): void {
     state.framesIn += 1;
     if (this.phase === "closing") {
-      if (type === FRAME.close) this.#hangUp();
+      if (type === FRAME.close) this.#closeConnection();
       return;
     }
     if (this.phase === "closed") return;
     switch (type) {
       case FRAME.data:
-        this.#theyAreReady();
+        this.#onPeerReady();
         // The link layer may have ended the session while it handled `ready`.
-        if (this.#isUp()) this.#events.message(this, lane, payload);
+        if (this.#isUp()) this.#events.onMessage(this, lane, payload);
         return;
       case FRAME.ping:
-        this.#pingReceived(payload, (id) => this.#control(FRAME.pong, encodePing(id)));
+        this.#onPingOrPong(payload, (id) => this.#sendControlFrame(FRAME.pong, encodePing(id)));
         return;
       case FRAME.pong:
-        this.#pingReceived(payload, (id) => this.#pinger.pong(id));
+        this.#onPingOrPong(payload, (id) => this.#pinger.onPong(id));
         return;
       case FRAME.credit:
-        this.#creditReceived(payload);
+        this.#onCredit(payload);
         return;
       case FRAME.ready:
-        this.#theyAreReady();
+        this.#onPeerReady();
         return;
       case FRAME.init:
-        this.#initReceived(payload);
+        this.#onInit(payload);
         return;
       case FRAME.gate:
         this.#gateConnection?.receive(payload);
         return;
       case FRAME.close:
-        this.#closeReceived(payload);
+        this.#onCloseFrame(payload);
     }
   }
 
   #countWork(ms: number, bytes: number): void {
-    const work = this.#work;
+    const work = this.#unreportedWork;
     work.ms += ms;
     work.bytes += bytes;
-    if (work.ms < WORK_REPORTED_MS || !this.#isUp()) return;
-    this.#work = { ms: 0, bytes: 0 };
-    this.#events.worked(this, work.ms, work.bytes);
+    if (work.ms < WORK_REPORT_THRESHOLD_MS || !this.#isUp()) return;
+    this.#unreportedWork = { ms: 0, bytes: 0 };
+    this.#events.onControlWork(this, work.ms, work.bytes);
   }
 
   #isUp(): boolean {
     return this.phase === "up";
   }
 
-  #pingReceived(payload: Uint8Array, then: (id: number) => void): void {
+  #onPingOrPong(payload: Uint8Array, then: (id: number) => void): void {
     const id = readPing(payload);
     if (id === undefined) this.end("undecodable", `ping of ${payload.length} bytes`);
     else then(id);
   }
 
-  #creditReceived(payload: Uint8Array): void {
+  #onCredit(payload: Uint8Array): void {
     const read = readCredit(payload);
     if (read === undefined) {
       this.end("undecodable", "malformed credit");
       return;
     }
-    const fault = this.#lanes[read.lane]?.window?.granted(read.credit, performance.now());
+    const fault = this.#lanes[read.lane]?.window?.onCredit(read.credit, performance.now());
     if (fault !== undefined) this.end(fault.reason, fault.detail);
     else this.#schedulePump();
   }
@@ -405,70 +409,70 @@ export class Session {
    */
   #endIfStuck(): void {
     for (const lane of PACED_LANES) {
-      const waitedMs = this.#lanes[lane]?.window?.waitedMs(performance.now()) ?? 0;
+      const waitedMs = this.#lanes[lane]?.window?.getStalledMs(performance.now()) ?? 0;
       if (waitedMs > this.#limits.creditTimeoutMs) {
         this.end("overloaded", `no credit for lane ${lane} in ${Math.round(waitedMs)} ms`);
       }
     }
   }
 
-  #initReceived(payload: Uint8Array): void {
-    const read = readInit(payload, this.#shown);
+  #onInit(payload: Uint8Array): void {
+    const read = readInit(payload, this.#sentInit);
     if (!read.ok) {
       this.end(read.error.reason, read.error.detail);
       return;
     }
     const isFirst = this.theirs === undefined;
     this.theirs = read.value;
-    if (isFirst) this.#enterGate(read.value);
-    this.#checkComplete();
+    if (isFirst) this.#startAdmissionCheck(read.value);
+    this.#tryCompleteHandshake();
   }
 
-  #enterGate(theirs: Init): void {
+  #startAdmissionCheck(theirs: Init): void {
     this.#gateConnection = this.#gate?.connect({
       peer: this.peer,
       isDialed: this.direction === "outbound",
       hasGate: theirs.features.includes(GATE_FEATURE),
       hasPages: theirs.features.includes(GATE_PAGES_FEATURE),
-      isVeiled: isVeiled(theirs) || isVeiled(this.#shown),
+      isVeiled: isRedactedInit(theirs) || isRedactedInit(this.#sentInit),
       send: (frame) => {
-        if (this.#isOver()) return;
+        if (this.#isClosingOrClosed()) return;
         if (this.#lanes.urgent?.outbox.add(FRAME.gate, [frame], false) === true) this.#schedulePump();
         else this.end("overloaded", "no room for a frame of the gate");
       },
-      unveil: () => {
-        if (this.#shown === this.#init) return;
-        this.#shown = this.#init;
-        this.#control(FRAME.init, encodeInit(this.#init));
+      sendFullInit: () => {
+        if (this.#sentInit === this.#init) return;
+        this.#sentInit = this.#init;
+        this.#sendControlFrame(FRAME.init, encodeInit(this.#init));
       },
-      pass: () => {
+      admit: () => {
         this.#hasPassed = true;
-        this.#checkComplete();
+        this.#tryCompleteHandshake();
       },
       close: (reason, detail) => this.end(reason, detail),
     });
     // The connection may have ended before the gate returned it.
-    if (this.#isOver()) this.#gateConnection?.ended();
+    if (this.#isClosingOrClosed()) this.#gateConnection?.onClosed();
   }
 
-  #closeReceived(payload: Uint8Array): void {
+  #onCloseFrame(payload: Uint8Array): void {
     const read = readClose(payload);
     const { reason, detail } = read.ok ? read.value : read.error;
-    this.#ended(reason, detail, "peer");
-    this.#hangUp();
+    this.#onEnded(reason, detail, "peer");
+    this.#closeConnection();
   }
 
-  #theyAreReady(): void {
+  #onPeerReady(): void {
     if (this.theyAreReady) return;
     this.theyAreReady = true;
-    if (this.phase === "complete") this.#events.ready(this);
+    if (this.phase === "complete") this.#events.onPeerReady(this);
   }
 
-  #checkComplete(): void {
+  #tryCompleteHandshake(): void {
     if (this.phase !== "opening" || this.theirs === undefined || !this.#hasPassed) return;
     if (LANES.some((lane) => this.#lanes[lane] === undefined)) return;
     this.phase = "complete";
-    this.#events.complete(this);
+    this.#events.onHandshakeComplete(this);
   }
 
   // Writing
@@ -477,7 +481,7 @@ export class Session {
    * Queues a control frame on the urgent lane. If the queue is full it is dropped, because a lost ping or pong does no
    * harm.
    */
-  #control(type: FrameType, payload: Uint8Array): void {
+  #sendControlFrame(type: FrameType, payload: Uint8Array): void {
     this.#lanes.urgent?.outbox.add(type, [payload], false);
     this.#schedulePump();
   }
@@ -493,12 +497,12 @@ export class Session {
   }
 
   /** Tells the peer how much was read of its lanes. If the urgent lane has no room, this waits until it has. */
-  #giveCredit(): void {
+  #grantCredit(): void {
     const urgent = this.#lanes.urgent;
     for (const lane of PACED_LANES) {
       const grants = this.#lanes[lane]?.grants;
       if (grants?.isDue !== true || urgent === undefined || !urgent.outbox.hasRoom) continue;
-      urgent.outbox.add(FRAME.credit, [encodeCredit(lane, grants.take())], false);
+      urgent.outbox.add(FRAME.credit, [encodeCredit(lane, grants.grant())], false);
     }
   }
 
@@ -508,7 +512,7 @@ export class Session {
    */
   #pump(): void {
     if (this.phase === "closed") return;
-    if (this.phase === "up") this.#giveCredit();
+    if (this.phase === "up") this.#grantCredit();
     let budget = PUMP_BYTES;
     for (const lane of LANES) {
       const state = this.#lanes[lane];
@@ -516,15 +520,15 @@ export class Session {
       while (state.outbox.queuedBytes > 0 && budget > 0 && !isFull(state.stream)) {
         const { window } = state;
         const nowMs = window === undefined ? 0 : performance.now();
-        const room = window === undefined ? budget : window.room(state.outbox.queuedBytes, nowMs);
-        const chunk = room > 0 ? state.outbox.next(room) : undefined;
+        const room = window === undefined ? budget : window.getSendableBytes(state.outbox.queuedBytes, nowMs);
+        const chunk = room > 0 ? state.outbox.dequeueChunk(room) : undefined;
         if (chunk === undefined) break;
-        window?.sent(chunk.length, nowMs);
+        window?.onSent(chunk.length, nowMs);
         budget -= chunk.length;
         if (!this.#write(state.stream, chunk)) return;
       }
-      const drained = state.outbox.takeDrained();
-      if (drained > 0 && this.#isUp()) this.#events.drained(this, lane, drained);
+      const drained = state.outbox.collectDrainedBytes();
+      if (drained > 0 && this.#isUp()) this.#events.onDrained(this, lane, drained);
     }
     if (budget <= 0 && !this.#pumpScheduled) {
       this.#pumpScheduled = true;
@@ -541,27 +545,27 @@ export class Session {
       return true;
     } catch (error) {
       // The stream has closed. Its own event may follow later.
-      this.#ended("connectionLost", error instanceof Error ? error.message : String(error), "network");
+      this.#onEnded("connectionLost", error instanceof Error ? error.message : String(error), "network");
       return false;
     }
   }
 
   // Ending
 
-  #ended(reason: CloseReason, detail: string, by: EndedBy): void {
-    if (this.#isOver()) return;
+  #onEnded(reason: CloseReason, detail: string, by: EndedBy): void {
+    if (this.#isClosingOrClosed()) return;
     const wasUp = this.phase === "up";
     this.phase = "closed";
     clearTimeout(this.#handshakeTimer);
     this.#pinger.stop();
-    this.#gateConnection?.ended();
+    this.#gateConnection?.onClosed();
     if (by !== "us") for (const lane of LANES) this.#lanes[lane]?.reader.stop();
-    this.#events.ended(this, wasUp, reason, detail, by);
+    this.#events.onEnded(this, wasUp, reason, detail, by);
     if (by === "network" && this.connection.status === "open") abortConnection(this.connection, new Error(detail));
   }
 
   /** Closes the connection after the peer's close frame. */
-  #hangUp(): void {
+  #closeConnection(): void {
     const signal = AbortSignal.timeout(this.#limits.closeLingerMs);
     this.connection.close({ signal }).catch((error: unknown) => {
       abortConnection(this.connection, error instanceof Error ? error : new Error(String(error)));

@@ -7,24 +7,24 @@ import type { LaneInfo, LinkStats, PeerInfo } from "./types.ts";
 type LaneTotals = { -readonly [Name in keyof Omit<LaneInfo, "queuedBytes">]: number };
 
 export class Counters {
-  readonly downs = zeroes(CLOSE_REASONS);
-  readonly refused = zeroes(CLOSE_REASONS);
-  readonly sendsRefused = zeroes(LANES);
+  readonly downs = createZeroCounts(CLOSE_REASONS);
+  readonly refused = createZeroCounts(CLOSE_REASONS);
+  readonly sendsRefused = createZeroCounts(LANES);
   linksOpened = 0;
   dials = 0;
   dialFailures = 0;
   connectionsShed = 0;
   /** Traffic of links that are down. Live links are added when the counters are read. */
-  readonly #past = laneTotals();
+  readonly #closedLinkTotals = createLaneTotals();
 
   /** Adds the traffic of a closed link to the totals. */
-  retire(info: Pick<PeerInfo, "lanes">): void {
-    addTraffic(this.#past, info);
+  addClosedLink(info: Pick<PeerInfo, "lanes">): void {
+    addTraffic(this.#closedLinkTotals, info);
   }
 
   snapshot(live: readonly PeerInfo[], now: Pick<LinkStats, "off" | "handshakes" | "targets">): LinkStats {
-    const lanes = laneTotals();
-    for (const lane of LANES) Object.assign(lanes[lane], this.#past[lane]);
+    const lanes = createLaneTotals();
+    for (const lane of LANES) Object.assign(lanes[lane], this.#closedLinkTotals[lane]);
     for (const info of live) addTraffic(lanes, info);
     const { linksOpened, dials, dialFailures, connectionsShed } = this;
     return {
@@ -53,7 +53,7 @@ function addTraffic(totals: Record<Lane, LaneTotals>, info: Pick<PeerInfo, "lane
   }
 }
 
-function laneTotals(): Record<Lane, LaneTotals> {
+function createLaneTotals(): Record<Lane, LaneTotals> {
   const one = (): LaneTotals => ({
     bytesIn: 0,
     bytesOut: 0,
@@ -65,6 +65,6 @@ function laneTotals(): Record<Lane, LaneTotals> {
   return { urgent: one(), chain: one(), bulk: one() };
 }
 
-function zeroes<Name extends CloseReason | Lane>(names: readonly Name[]): Record<Name, number> {
+function createZeroCounts<Name extends CloseReason | Lane>(names: readonly Name[]): Record<Name, number> {
   return Object.fromEntries(names.map((name) => [name, 0])) as Record<Name, number>;
 }

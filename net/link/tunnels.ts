@@ -9,7 +9,7 @@ export class Tunnels {
   /** Dials whose socket the TCP transport has not requested yet. A direct dial has no tunnel. */
   readonly #waiting = new Set<{ readonly address: string; readonly tunnel: Socket | undefined }>();
 
-  /** Makes the transport connect only within {@link during}, so that no dial bypasses the proxy. */
+  /** Makes the transport connect only within {@link withTunnel}, so that no dial bypasses the proxy. */
   attach(transport: Transport): void {
     const inner = transport as Transport & Record<"_connect", Connect | undefined>;
     const connect = inner["_connect"]?.bind(transport);
@@ -23,7 +23,7 @@ export class Tunnels {
   }
 
   /** Offers a tunnel while `dial` runs, and closes it if libp2p has reached the peer in another way. */
-  async during<T>(address: string, tunnel: Socket | undefined, dial: () => Promise<T>): Promise<T> {
+  async withTunnel<T>(address: string, tunnel: Socket | undefined, dial: () => Promise<T>): Promise<T> {
     const waiting = { address, tunnel };
     this.#waiting.add(waiting);
     try {

@@ -12,7 +12,7 @@ import type { CreditLimits } from "./credit.ts";
  * Name of the libp2p protocol for a lane. The 1 stays when the major version changes, so that nodes of two versions can
  * still read each other's Init and report the difference.
  */
-export const protocolOf = (lane: Lane): string => `/cairn/1/${lane}`;
+export const getLaneProtocol = (lane: Lane): string => `/cairn/1/${lane}`;
 
 /**
  * First message on every link, in both directions. If chain or major version differ, the link is closed with a reason.
@@ -99,13 +99,13 @@ export interface LinkOptions {
   readonly listen: string;
   readonly proxy?: ProxyOptions | undefined;
   /** Returns this node's current Init. Called for every handshake. */
-  readonly init: () => Init;
+  readonly getInit: () => Init;
   readonly maxPeers: number;
   /** Number of links that must stay free for others if this peer wants one; default 0. */
-  readonly reserved?: (peer: PeerKey) => number;
+  readonly countReservedLinks?: (peer: PeerKey) => number;
   readonly log: LinkLog;
   /** Why there can be no link to a peer with this Init, reported as `wrongVersion`; undefined if there can. */
-  readonly lacking?: (theirs: Init) => string | undefined;
+  readonly findIncompatibility?: (theirs: Init) => string | undefined;
   /** Decides which peers are admitted; default: all. */
   readonly gate?: Gate;
   /** Peers that are banned from the start. */
@@ -114,7 +114,7 @@ export interface LinkOptions {
    * Key of a message that makes older waiting messages with the same key obsolete, used when a queue is full; undefined
    * if it replaces none.
    */
-  readonly supersedes?: (lane: Lane, payload: Uint8Array) => string | undefined;
+  readonly getCoalescingKey?: (lane: Lane, payload: Uint8Array) => string | undefined;
   /** Decides by the first part of a message whether the other messages of its lane may overtake it. */
   readonly isBackground?: (lane: Lane, start: Uint8Array) => boolean;
   readonly limits?: Partial<LinkLimits>;
@@ -123,8 +123,8 @@ export interface LinkOptions {
 }
 
 /**
- * Events of the link layer. For each peer the order is `up`, messages, `down`, `up` and so on; no message follows
- * `down`. `down` and `refused` are called in a microtask and never within `close` or `setOff`. No event is called
+ * Events of the link layer. For each peer the order is `onLinkUp`, messages, `onLinkDown`, `onLinkUp` and so on; no message follows
+ * `onLinkDown`. `onLinkDown` and `refused` are called in a microtask and never within `close` or `setBanned`. No event is called
  * within `send`. An exception in a handler is a bug and ends the process.
  */
 export interface LinkEvents {
@@ -132,16 +132,20 @@ export interface LinkEvents {
    * A link is up. `way` says which side dialed, the other end of the connection, and the scope of addresses to exchange
    * with it.
    */
-  up(peer: PeerKey, init: Init, way: Pick<PeerInfo, "direction" | "address"> & { readonly scope: AddressScope }): void;
-  down(peer: PeerKey, reason: CloseReason, detail: string, by: EndedBy): void;
+  onLinkUp(
+    peer: PeerKey,
+    init: Init,
+    way: Pick<PeerInfo, "direction" | "address"> & { readonly scope: AddressScope },
+  ): void;
+  onLinkDown(peer: PeerKey, reason: CloseReason, detail: string, by: EndedBy): void;
   /** `payload` may be a view of a larger buffer, so it must be copied if it is kept for long. */
-  message(peer: PeerKey, lane: Lane, payload: Uint8Array): void;
+  onMessage(peer: PeerKey, lane: Lane, payload: Uint8Array): void;
   /** `bytes` of payload were sent from the queue. */
-  drained(peer: PeerKey, lane: Lane, bytes: number): void;
+  onDrained(peer: PeerKey, lane: Lane, bytes: number): void;
   /** Reports the processing time and payload size of a peer's control frames. */
-  worked?(peer: PeerKey, ms: number, bytes: number): void;
+  onControlWork?(peer: PeerKey, ms: number, bytes: number): void;
   /** A handshake failed, because of this side, the other side or the network. */
-  refused(peer: PeerKey | undefined, reason: CloseReason, detail: string, by: EndedBy): void;
+  onRefused(peer: PeerKey | undefined, reason: CloseReason, detail: string, by: EndedBy): void;
 }
 
 export interface LaneInfo {

@@ -8,20 +8,20 @@ import { computeBackoffMs } from "../../base/backoff.ts";
 import { invariant } from "../../base/invariant.ts";
 import type { PeerKey } from "../types.ts";
 import type { AddressRecord } from "./addressMessages.ts";
-import { type AddressScope, isWithin, scopeOf } from "./addressScope.ts";
+import { type AddressScope, isWithinScope, getAddressScope } from "./addressScope.ts";
 import {
   ADDRESS_BOOK_MAX,
-  ADDRESSES_AHEAD_MS,
+  ADDRESS_CLOCK_SKEW_MS,
   ADDRESSES_STALE_MS,
-  DIAL_AGAIN_MAX_MS,
-  DIAL_AGAIN_MS,
-  DIALS_IN_VAIN_MAX,
-  PROVEN_MAX,
-  TOLD_BY_ONE_MAX,
+  REDIAL_BACKOFF_MAX_MS,
+  REDIAL_BACKOFF_MS,
+  DIAL_FAILURES_MAX,
+  PROVEN_ADDRESSES_MAX,
+  RECORDS_PER_NEIGHBOUR_MAX,
 } from "./constants.ts";
 
 /** Part of the address book that is stored on disk. */
-export interface KeptAddresses {
+export interface StoredAddresses {
   readonly record: AddressRecord;
   /** The addresses of the record that this node may dial. */
   readonly usable: readonly string[];
@@ -40,27 +40,27 @@ interface Entry {
   notBefore: number;
 }
 
-export interface BookHost {
+export interface AddressBookHost {
   readonly self: PeerKey;
   now(): number;
   /** Common time of all nodes, ms. The age of records is measured by it. */
-  time(): number;
+  getClusterTime(): number;
   /** Whether a node's record must be kept, because it is a producer or linked now. */
   isProtected(node: PeerKey): boolean;
 }
 
 /** `source` of records that were read from disk. */
-const DISK: PeerKey = "";
+const DISK_SOURCE: PeerKey = "";
 
 export class AddressBook {
-  readonly #host: BookHost;
+  readonly #host: AddressBookHost;
   /** Records in the order of their arrival, oldest first. */
   readonly #entries = new Map<PeerKey, Entry>();
 
-  constructor(host: BookHost, kept: readonly KeptAddresses[]) {
+  constructor(host: AddressBookHost, kept: readonly StoredAddresses[]) {
     this.#host = host;
     for (const { record, usable, linkedAt } of kept.slice(0, ADDRESS_BOOK_MAX))
-      this.#entries.set(record.node, { record, usable, linkedAt, source: DISK, failures: 0, notBefore: 0 });
+      this.#entries.set(record.node, { record, usable, linkedAt, source: DISK_SOURCE, failures: 0, notBefore: 0 });
   }
 
   get size(): number {
@@ -68,23 +68,23 @@ export class AddressBook {
   }
 
   /**
-   * Whether {@link learn} would accept a record. Called before its signature is checked. @param scope scope of the link
+   * Whether {@link add} would accept a record. Called before its signature is checked. @param scope scope of the link
    * by which it came
    */
-  isNews(record: AddressRecord, scope: AddressScope): boolean {
-    const time = this.#host.time();
+  wouldAccept(record: AddressRecord, scope: AddressScope): boolean {
+    const time = this.#host.getClusterTime();
     const known = this.#entries.get(record.node);
-    if (record.node === this.#host.self || record.sequence > time + ADDRESSES_AHEAD_MS) return false;
+    if (record.node === this.#host.self || record.sequence > time + ADDRESS_CLOCK_SKEW_MS) return false;
     // Honest nodes do not pass on such old records, so somebody is replaying it.
     if (record.sequence < time - ADDRESSES_STALE_MS) return false;
     if (known !== undefined && known.record.sequence >= record.sequence) return false;
-    return usableFrom(record, scope).length > 0;
+    return listUsableAddresses(record, scope).length > 0;
   }
 
   /** Stores an address record whose signature was checked. @returns whether it was new */
-  learn(record: AddressRecord, from: PeerKey, scope: AddressScope): boolean {
-    if (!this.isNews(record, scope)) return false;
-    const usable = usableFrom(record, scope);
+  add(record: AddressRecord, from: PeerKey, scope: AddressScope): boolean {
+    if (!this.wouldAccept(record, scope)) return false;
+    const usable = listUsableAddresses(record, scope);
     const known = this.#entries.get(record.node);
     if (known !== undefined) {
       // A newer record may have other addresses, so earlier dial failures are reset.
@@ -93,7 +93,7 @@ export class AddressBook {
       known.usable = usable;
       return true;
     }
-    if (!this.#makeRoom(from)) return false;
+    if (!this.#evictIfFull(from)) return false;
     const entry = { record, usable, linkedAt: undefined, source: from, failures: 0, notBefore: 0 };
     this.#entries.set(record.node, entry);
     invariant(this.#entries.size <= ADDRESS_BOOK_MAX, "the address book stays within its limit");
@@ -101,52 +101,52 @@ export class AddressBook {
   }
 
   /** Marks a node as proven: an outbound link shows that it is reachable and has its key. */
-  linked(node: PeerKey): void {
+  onOutboundLink(node: PeerKey): void {
     const entry = this.#entries.get(node);
     if (entry === undefined) return;
     entry.failures = entry.notBefore = 0;
-    entry.linkedAt = this.#host.time();
+    entry.linkedAt = this.#host.getClusterTime();
     const proven = [...this.#entries.values()].filter((each) => each.linkedAt !== undefined);
-    if (proven.length <= PROVEN_MAX) return;
+    if (proven.length <= PROVEN_ADDRESSES_MAX) return;
     const oldest = proven.reduce((a, b) => ((a.linkedAt as number) <= (b.linkedAt as number) ? a : b));
     oldest.linkedAt = undefined;
   }
 
   /** Backs off from a node whose addresses gave no link, and drops a stale record after repeated failures. */
-  failed(node: PeerKey): void {
+  onDialFailed(node: PeerKey): void {
     const entry = this.#entries.get(node);
     if (entry === undefined) return;
     const now = this.#host.now();
-    entry.notBefore = now + computeBackoffMs(DIAL_AGAIN_MS, DIAL_AGAIN_MAX_MS, entry.failures);
+    entry.notBefore = now + computeBackoffMs(REDIAL_BACKOFF_MS, REDIAL_BACKOFF_MAX_MS, entry.failures);
     entry.failures++;
-    const isStale = entry.record.sequence < this.#host.time() - ADDRESSES_STALE_MS;
-    if (isStale && entry.failures >= DIALS_IN_VAIN_MAX) this.#entries.delete(node);
+    const isStale = entry.record.sequence < this.#host.getClusterTime() - ADDRESSES_STALE_MS;
+    if (isStale && entry.failures >= DIAL_FAILURES_MAX) this.#entries.delete(node);
   }
 
-  addressesOf(node: PeerKey): readonly string[] {
+  getAddresses(node: PeerKey): readonly string[] {
     return this.#entries.get(node)?.usable ?? [];
   }
 
   /** Nodes that may be dialed now. */
-  *candidates(): Generator<{ readonly node: PeerKey; readonly isProven: boolean }> {
+  *listDialCandidates(): Generator<{ readonly node: PeerKey; readonly isProven: boolean }> {
     const now = this.#host.now();
     for (const [node, { notBefore, linkedAt }] of this.#entries)
       if (notBefore <= now) yield { node, isProven: linkedAt !== undefined };
   }
 
   /** Records that may be sent to a neighbour that is reached in `scope`. */
-  *tellable(scope: AddressScope, but: PeerKey): Generator<AddressRecord> {
-    const oldest = this.#host.time() - ADDRESSES_STALE_MS;
+  *listShareableRecords(scope: AddressScope, but: PeerKey): Generator<AddressRecord> {
+    const oldest = this.#host.getClusterTime() - ADDRESSES_STALE_MS;
     for (const [node, { record }] of this.#entries)
-      if (node !== but && record.sequence >= oldest && usableFrom(record, scope).length > 0) yield record;
+      if (node !== but && record.sequence >= oldest && listUsableAddresses(record, scope).length > 0) yield record;
   }
 
-  kept(): KeptAddresses[] {
+  toStoredAddresses(): StoredAddresses[] {
     return [...this.#entries.values()].map(({ record, usable, linkedAt }) => ({ record, usable, linkedAt }));
   }
 
   /** Evicts an unproven record if a limit is reached. @returns false if no record can be evicted */
-  #makeRoom(from: PeerKey): boolean {
+  #evictIfFull(from: PeerKey): boolean {
     const told = new Map<PeerKey, PeerKey[]>();
     for (const [node, { source, linkedAt }] of this.#entries) {
       if (linkedAt !== undefined || this.#host.isProtected(node)) continue;
@@ -155,7 +155,7 @@ export class AddressBook {
       else nodes.push(node);
     }
     const own = told.get(from) ?? [];
-    if (own.length >= TOLD_BY_ONE_MAX) return this.#entries.delete(own[0] as PeerKey);
+    if (own.length >= RECORDS_PER_NEIGHBOUR_MAX) return this.#entries.delete(own[0] as PeerKey);
     if (this.#entries.size < ADDRESS_BOOK_MAX) return true;
     let most = own;
     for (const nodes of told.values()) if (nodes.length > most.length) most = nodes;
@@ -164,9 +164,9 @@ export class AddressBook {
   }
 }
 
-function usableFrom({ addresses }: AddressRecord, scope: AddressScope): string[] {
+function listUsableAddresses({ addresses }: AddressRecord, scope: AddressScope): string[] {
   return addresses.filter((address) => {
-    const own = scopeOf(address);
-    return own !== undefined && isWithin(own, scope);
+    const own = getAddressScope(address);
+    return own !== undefined && isWithinScope(own, scope);
   });
 }

@@ -57,7 +57,7 @@ export function makeAddressRecord(
 }
 
 /** Decodes a record from its signed content; undefined for content that no honest node signs. */
-export function openAddressRecord(
+export function decodeAddressRecord(
   node: PeerKey,
   content: Uint8Array,
   signature: Uint8Array,
@@ -91,7 +91,7 @@ export function decodeAddressRecords(payload: Uint8Array): AddressRecord[] | und
   const records: AddressRecord[] = [];
   for (const { node, content, signature } of decoded.value.records) {
     // The bytes are copied, because a view would keep the whole frame in memory.
-    const record = openAddressRecord(node, content.slice(), signature.slice());
+    const record = decodeAddressRecord(node, content.slice(), signature.slice());
     if (record === undefined) return undefined;
     records.push(record);
   }

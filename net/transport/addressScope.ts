@@ -8,8 +8,8 @@
 export const SCOPES = ["loopback", "private", "public"] as const;
 export type AddressScope = (typeof SCOPES)[number];
 
-const ADDRESS = /^\/(ip4|ip6|dns|dns4|dns6)\/([^/]+)\/tcp\/(\d{1,5})$/;
-const NAME = /^(?=.{1,253}$)[a-z0-9_](?:[a-z0-9_-]*[a-z0-9_])?(?:\.[a-z0-9_](?:[a-z0-9_-]*[a-z0-9_])?)*$/i;
+const ADDRESS_PATTERN = /^\/(ip4|ip6|dns|dns4|dns6)\/([^/]+)\/tcp\/(\d{1,5})$/;
+const DNS_NAME_PATTERN = /^(?=.{1,253}$)[a-z0-9_](?:[a-z0-9_-]*[a-z0-9_])?(?:\.[a-z0-9_](?:[a-z0-9_-]*[a-z0-9_])?)*$/i;
 /** Resolvers and proxies read names such as `127.1` and `0x7f.0x1` as IP addresses. */
 const NUMERIC_NAME = /(?:^|\.)(?:\d+|0x[\da-f]*)$/i;
 /** Names that the public DNS does not know. */
@@ -19,23 +19,23 @@ const LOCAL_NAME = /^[^.]+$|\.(?:local|internal|lan|home\.arpa)$/i;
  * @returns undefined if the text is not the address of a single node: another kind of multiaddr, port 0, "any" or
  * multicast
  */
-export function scopeOf(address: string): AddressScope | undefined {
-  const [, kind, host = "", port] = ADDRESS.exec(address) ?? [];
+export function getAddressScope(address: string): AddressScope | undefined {
+  const [, kind, host = "", port] = ADDRESS_PATTERN.exec(address) ?? [];
   if (kind === undefined || Number(port) < 1 || Number(port) > 65_535) return undefined;
-  if (kind === "ip4") return scopeOfIp4(host);
-  if (kind === "ip6") return scopeOfIp6(host);
-  return NUMERIC_NAME.test(host) ? undefined : scopeOfName(host);
+  if (kind === "ip4") return getIp4Scope(host);
+  if (kind === "ip6") return getIp6Scope(host);
+  return NUMERIC_NAME.test(host) ? undefined : getDnsNameScope(host);
 }
 
 /**
  * Whether an address may be exchanged with a peer that is reached in scope `from`. It may not be narrower than that.
  */
-export function isWithin(address: AddressScope, from: AddressScope): boolean {
+export function isWithinScope(address: AddressScope, from: AddressScope): boolean {
   return SCOPES.indexOf(address) >= SCOPES.indexOf(from);
 }
 
-function scopeOfIp4(text: string): AddressScope | undefined {
-  const bytes = ip4Bytes(text);
+function getIp4Scope(text: string): AddressScope | undefined {
+  const bytes = parseIp4(text);
   if (bytes === undefined) return undefined;
   const [a, b] = bytes as [number, number, number, number];
   if (a === 0 || a >= 224) return undefined;
@@ -49,14 +49,14 @@ function scopeOfIp4(text: string): AddressScope | undefined {
   return isPrivate ? "private" : "public";
 }
 
-function ip4Bytes(text: string): number[] | undefined {
+function parseIp4(text: string): number[] | undefined {
   const parts = text.split(".");
   const isDecimal = parts.every((part) => /^(?:0|[1-9]\d{0,2})$/.test(part) && Number(part) <= 255);
   return parts.length === 4 && isDecimal ? parts.map(Number) : undefined;
 }
 
-function scopeOfIp6(text: string): AddressScope | undefined {
-  const groups = ip6Groups(text);
+function getIp6Scope(text: string): AddressScope | undefined {
+  const groups = parseIp6(text);
   if (groups === undefined) return undefined;
   const [first] = groups as [number];
   const upToLast = groups.slice(0, 7);
@@ -69,7 +69,7 @@ function scopeOfIp6(text: string): AddressScope | undefined {
 }
 
 /** The eight groups of an IPv6 address; undefined if it ends in IPv4 notation or is invalid. */
-export function ip6Groups(text: string): number[] | undefined {
+export function parseIp6(text: string): number[] | undefined {
   const halves = text.split("::");
   if (halves.length > 2) return undefined;
   const [head, tail] = halves.map((half) => (half === "" ? [] : half.split(":"))) as [string[], string[] | undefined];
@@ -83,8 +83,8 @@ export function ip6Groups(text: string): number[] | undefined {
  * Scope of a DNS name; undefined for an invalid name. A name does not show where it leads, but names that only a local
  * resolver knows are not passed on to public peers.
  */
-export function scopeOfName(name: string): AddressScope | undefined {
-  if (!NAME.test(name)) return undefined;
+export function getDnsNameScope(name: string): AddressScope | undefined {
+  if (!DNS_NAME_PATTERN.test(name)) return undefined;
   if (/(?:^|\.)localhost$/i.test(name)) return "loopback";
   return LOCAL_NAME.test(name) ? "private" : "public";
 }

@@ -18,7 +18,7 @@ export interface BroadcastTreeHost {
    * Whether a broadcast originates at the leader. Only such broadcasts shape the tree, because blocks take the same
    * paths.
    */
-  shapes(payload: Uint8Array): boolean;
+  shapesTree(payload: Uint8Array): boolean;
   /** Sends a complete broadcast to a neighbour. */
   send(to: PeerKey, lane: Lane, payload: Uint8Array): void;
   sendAnnouncement(to: PeerKey, ids: readonly string[]): void;
@@ -32,18 +32,18 @@ const ANNOUNCE_AFTER_MS = 20;
  */
 const GRAFT_AFTER_MS = 250;
 /** Time after which the next announcer is asked, ms: a round trip over a slow link. */
-const GRAFT_AGAIN_MS = 250;
+const GRAFT_RETRY_MS = 250;
 /** Maximum number of requests to each announcer. A graft can be lost, and a peer need not send what it announces. */
 const GRAFTS_MAX = 2;
 /** Maximum number and size of the broadcasts that are kept for grafts. */
-export const KEPT_MAX = 256;
-export const KEPT_BYTES_MAX = 2 * 1024 * 1024;
+export const CACHED_MESSAGES_MAX = 256;
+export const CACHE_MAX_BYTES = 2 * 1024 * 1024;
 /** Maximum number of announced messages that are awaited. */
 export const AWAITED_MAX = 1_024;
 /** Maximum number of announcers that are remembered per message. */
 const ANNOUNCERS_MAX = 8;
 
-interface Awaited {
+interface AwaitedBroadcast {
   /** Peers that have announced the message, in the order in which they are asked for it. */
   readonly announcers: PeerKey[];
   asked: number;
@@ -53,9 +53,9 @@ interface Awaited {
 export class BroadcastTree {
   readonly #host: BroadcastTreeHost;
   /** Broadcasts that were passed on, oldest first. */
-  readonly #kept = new Map<string, { readonly lane: Lane; readonly payload: Uint8Array }>();
+  readonly #messageCache = new Map<string, { readonly lane: Lane; readonly payload: Uint8Array }>();
   #keptBytes = 0;
-  readonly #awaited = new Map<string, Awaited>();
+  readonly #awaited = new Map<string, AwaitedBroadcast>();
   /** Ids to announce, by backup link. */
   readonly #toAnnounce = new Map<PeerKey, string[]>();
   #announceAt = Number.POSITIVE_INFINITY;
@@ -69,7 +69,7 @@ export class BroadcastTree {
     return this.#awaited.size;
   }
   get kept(): number {
-    return this.#kept.size;
+    return this.#messageCache.size;
   }
   get keptBytes(): number {
     return this.#keptBytes;
@@ -85,36 +85,36 @@ export class BroadcastTree {
   broadcast(lane: Lane, payload: Uint8Array, except?: PeerKey): void {
     const { links } = this.#host;
     const id = sha256Hex(payload);
-    links.own(id);
-    this.#keep(id, lane, payload);
-    for (const [peer, { state }] of links.links()) {
+    links.onOwnMessage(id);
+    this.#cacheMessage(id, lane, payload);
+    for (const [peer, { state }] of links.listLinks()) {
       if (peer === except) continue;
       if (state === "active") this.#host.send(peer, lane, payload);
-      else this.#announceLater(peer, id);
+      else this.#queueAnnouncement(peer, id);
     }
   }
 
   /** Reports that a complete broadcast arrived. @returns whether it is the first copy */
-  received(from: PeerKey, payload: Uint8Array): boolean {
+  onBroadcast(from: PeerKey, payload: Uint8Array): boolean {
     const id = sha256Hex(payload);
     this.#awaited.delete(id);
-    return this.#host.links.arrived(id, from, this.#host.shapes(payload));
+    return this.#host.links.onBlockArrived(id, from, this.#host.shapesTree(payload));
   }
 
-  receive(from: PeerKey, message: TreeMessage): void {
+  onTreeMessage(from: PeerKey, message: TreeMessage): void {
     const { links } = this.#host;
-    if (message.kind === "prune") links.pruned(from, message.id);
-    else if (message.kind === "announcement") for (const id of message.ids) this.#announced(from, id);
+    if (message.kind === "prune") links.onPrune(from, message.id);
+    else if (message.kind === "announcement") for (const id of message.ids) this.#onAnnouncement(from, id);
     else {
-      links.grafted(from);
-      if (message.id !== undefined) this.#sendKept(from, message.id);
+      links.onGraft(from);
+      if (message.id !== undefined) this.#sendCached(from, message.id);
       // After a graft, pending announcements are replaced by the full messages.
-      for (const id of this.#toAnnounce.get(from) ?? []) if (id !== message.id) this.#sendKept(from, id);
+      for (const id of this.#toAnnounce.get(from) ?? []) if (id !== message.id) this.#sendCached(from, id);
       this.#toAnnounce.delete(from);
     }
   }
 
-  peerDown(peer: PeerKey): void {
+  onPeerDown(peer: PeerKey): void {
     this.#toAnnounce.delete(peer);
     for (const [id, { announcers }] of this.#awaited) {
       const index = announcers.indexOf(peer);
@@ -130,11 +130,11 @@ export class BroadcastTree {
       for (const [peer, ids] of this.#toAnnounce) this.#host.sendAnnouncement(peer, ids);
       this.#toAnnounce.clear();
     }
-    for (const [id, awaited] of this.#awaited) if (now >= awaited.at) this.#ask(id, awaited, now);
+    for (const [id, awaited] of this.#awaited) if (now >= awaited.at) this.#requestMissing(id, awaited, now);
   }
 
-  #announced(from: PeerKey, id: string): void {
-    if (this.#host.links.firstFrom(id) !== undefined) return;
+  #onAnnouncement(from: PeerKey, id: string): void {
+    if (this.#host.links.getFirstSender(id) !== undefined) return;
     const awaited = this.#awaited.get(id);
     if (awaited === undefined) {
       if (this.#awaited.size >= AWAITED_MAX) this.#awaited.delete(this.#awaited.keys().next().value as string);
@@ -143,18 +143,18 @@ export class BroadcastTree {
       awaited.announcers.push(from);
   }
 
-  #ask(id: string, awaited: Awaited, now: number): void {
+  #requestMissing(id: string, awaited: AwaitedBroadcast, now: number): void {
     const { announcers, asked } = awaited;
     if (asked >= GRAFTS_MAX * announcers.length) {
       this.#awaited.delete(id);
       return;
     }
-    awaited.at = now + GRAFT_AGAIN_MS;
+    awaited.at = now + GRAFT_RETRY_MS;
     awaited.asked++;
     this.#host.links.graft(announcers[asked % announcers.length] as PeerKey, id);
   }
 
-  #announceLater(peer: PeerKey, id: string): void {
+  #queueAnnouncement(peer: PeerKey, id: string): void {
     // A peer that has announced the message has it.
     if (this.#awaited.get(id)?.announcers.includes(peer) === true) return;
     const ids = this.#toAnnounce.get(peer);
@@ -163,18 +163,18 @@ export class BroadcastTree {
     this.#announceAt = Math.min(this.#announceAt, this.#host.now() + ANNOUNCE_AFTER_MS);
   }
 
-  #sendKept(to: PeerKey, id: string): void {
-    const kept = this.#kept.get(id);
+  #sendCached(to: PeerKey, id: string): void {
+    const kept = this.#messageCache.get(id);
     if (kept !== undefined) this.#host.send(to, kept.lane, kept.payload);
   }
 
-  #keep(id: string, lane: Lane, payload: Uint8Array): void {
-    if (this.#kept.has(id)) return;
-    this.#kept.set(id, { lane, payload });
+  #cacheMessage(id: string, lane: Lane, payload: Uint8Array): void {
+    if (this.#messageCache.has(id)) return;
+    this.#messageCache.set(id, { lane, payload });
     this.#keptBytes += payload.length;
-    for (const [oldest, { payload: bytes }] of this.#kept) {
-      if (this.#kept.size <= KEPT_MAX && this.#keptBytes <= KEPT_BYTES_MAX) break;
-      this.#kept.delete(oldest);
+    for (const [oldest, { payload: bytes }] of this.#messageCache) {
+      if (this.#messageCache.size <= CACHED_MESSAGES_MAX && this.#keptBytes <= CACHE_MAX_BYTES) break;
+      this.#messageCache.delete(oldest);
       this.#keptBytes -= bytes.length;
     }
   }

@@ -14,7 +14,7 @@ export const LINK_COST_MAX_MS = 1_000;
  */
 export const FOLLOWER_COST_MS = 2_000;
 /** Round-trip time of a link whose pings get no answer, ms. */
-export const UNANSWERED_MS = 1_000;
+export const UNANSWERED_RTT_MS = 1_000;
 /**
  * Cost of a link whose pings get no answer, ms. Routes avoid it long before the pings time out, even through followers.
  */
@@ -31,20 +31,20 @@ export const HYSTERESIS_SHARE = 0.2;
 export const HYSTERESIS_MS = 5;
 export const SHARED_METRIC_MAX_MS = 1_000;
 /** A metric that has changed by this share and by this many ms is announced at once. */
-export const TELL_SHARE = 0.25;
-export const TELL_MS = 10;
+export const TRIGGERED_UPDATE_SHARE = 0.25;
+export const TRIGGERED_UPDATE_MS = 10;
 
 /** Interval of complete route updates, ms. They repair losses; changes are announced at once. */
-export const UPDATE_EVERY_MS = 5_000;
+export const ROUTE_UPDATE_INTERVAL_MS = 5_000;
 /** Time after which a route expires that was not announced again, ms (RFC 8966, appendix B: 3.5 intervals). */
 export const ROUTE_EXPIRY_MS = 17_500;
 /** Time for which periodic updates repeat a route's retraction, ms. */
-export const HOLD_MS = 17_500;
+export const RETRACTION_HOLD_MS = 17_500;
 
 /** Minimum time between two requests for a newer seqno of the same producer, ms. The newest request waits. */
-export const SEQNO_REQUEST_EVERY_MS = 200;
+export const SEQNO_REQUEST_INTERVAL_MS = 200;
 /** Maximum time between repetitions of an unanswered request, ms. It grows with each one. */
-export const REQUEST_AGAIN_MAX_MS = 5_000;
+export const REQUEST_RETRY_MAX_MS = 5_000;
 /** Maximum number of requests to neighbours that know no route. When they learn one, they announce it by themselves. */
 export const ROUTE_REQUESTS_MAX = 3;
 
@@ -54,7 +54,7 @@ export const HOPS_MAX = 64;
  * Highest ttl of a message that has failed a relay's reverse path check: it did not come from the direction of its source. Later
  * nodes queue such messages apart, so that a forged source delays no message of the true one.
  */
-export const DOUBTED_TTL = 48;
+export const UNVERIFIED_PATH_TTL = 48;
 
 /** Maximum number of return paths to nodes that are not producers, for answers to readers and submitters. */
 export const RETURN_PATHS_MAX = 4_096;
@@ -67,34 +67,34 @@ export const ADDRESS_BOOK_MAX = 1_024;
  * Maximum number of address book entries that are proven by an earlier link. Beyond it, the one with the oldest link
  * counts as unproven.
  */
-export const PROVEN_MAX = 512;
+export const PROVEN_ADDRESSES_MAX = 512;
 /** Maximum number of address book entries from one neighbour, so that it cannot evict all others. */
-export const TOLD_BY_ONE_MAX = 128;
+export const RECORDS_PER_NEIGHBOUR_MAX = 128;
 /** Age after which a record is not passed on, ms. Nodes renew their own record every day. */
 export const ADDRESSES_STALE_MS = 7 * 24 * 3_600_000;
-export const ADDRESSES_RENEWED_MS = 24 * 3_600_000;
+export const ADDRESS_RENEW_INTERVAL_MS = 24 * 3_600_000;
 /** Maximum difference between clocks, ms. Records that were signed later than this are refused. */
-export const ADDRESSES_AHEAD_MS = 24 * 3_600_000;
+export const ADDRESS_CLOCK_SKEW_MS = 24 * 3_600_000;
 
 /** Interval for choosing nodes to dial, ms. */
-export const DIALS_EVERY_MS = 1_000;
+export const DIAL_INTERVAL_MS = 1_000;
 /** Time after which a dial candidate without a link is dropped, ms. It is enough for some attempts at each address. */
-export const DIAL_PATIENCE_MS = 30_000;
+export const DIAL_CANDIDATE_TIMEOUT_MS = 30_000;
 /** Time after which a dropped node may be chosen again, ms. It doubles up to an hour. */
-export const DIAL_AGAIN_MS = 60_000;
-export const DIAL_AGAIN_MAX_MS = 3_600_000;
+export const REDIAL_BACKOFF_MS = 60_000;
+export const REDIAL_BACKOFF_MAX_MS = 3_600_000;
 /** Number of consecutive failures after which a node is forgotten, if it was not heard of recently. */
-export const DIALS_IN_VAIN_MAX = 4;
+export const DIAL_FAILURES_MAX = 4;
 
 /** Grace period before a producer may evict a new follower, ms. The follower dials other nodes meanwhile. */
-export const STAY_MS = 10_000;
+export const FOLLOWER_GRACE_MS = 10_000;
 /** Maximum number of times that an evicted follower's grace period doubles, once per return. It then exceeds a day. */
-export const STAY_DOUBLINGS_MAX = 14;
+export const GRACE_DOUBLINGS_MAX = 14;
 /** Maximum number of evicted followers that a producer remembers. */
-export const SENT_AWAY_MAX = 4_096;
+export const EVICTED_FOLLOWERS_MAX = 4_096;
 /** Share of the surplus followers that a producer evicts at once. Other nodes may still get their blocks from them. */
-export const SENT_AWAY_AT_ONCE = 1 / 8;
+export const EVICTION_BATCH_SHARE = 1 / 8;
 /** Number of links of a producer that are reserved for new followers. */
-export const NEWCOMERS_MAX = 4;
+export const NEW_FOLLOWER_LINKS_MAX = 4;
 /** Minimum number of links at which a follower stops redialing a producer that has evicted it. */
-export const LINKS_WITHOUT_PRODUCERS = 3;
+export const FOLLOWER_LINKS_MIN = 3;

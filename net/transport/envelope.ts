@@ -18,13 +18,13 @@ export const envelopeMessage = message("Envelope", {
 });
 export type Envelope = Decoded<typeof envelopeMessage>;
 
-/** Encodes a frame as two parts: {@link envelopePrefix} and payload. */
+/** Encodes a frame as two parts: {@link encodeEnvelopePrefix} and payload. */
 export function encodeEnvelope(envelope: Envelope, payload: Uint8Array): Uint8Array[] {
-  return [envelopePrefix(envelope), payload];
+  return [encodeEnvelopePrefix(envelope), payload];
 }
 
 /** Encodes the bytes before a frame's payload: length of the header, and the header. */
-export function envelopePrefix(envelope: Envelope): Uint8Array {
+export function encodeEnvelopePrefix(envelope: Envelope): Uint8Array {
   const header = envelopeMessage.encode(envelope);
   const prefix = new Uint8Array(HEADER_LENGTH_BYTES + header.length);
   new DataView(prefix.buffer).setUint16(0, header.length);
@@ -33,7 +33,7 @@ export function envelopePrefix(envelope: Envelope): Uint8Array {
 }
 
 /** Offset of the payload in a frame; undefined if the frame has none. */
-export function envelopeBytes(frame: Uint8Array): number | undefined {
+export function findEnvelopeEnd(frame: Uint8Array): number | undefined {
   if (frame.length < HEADER_LENGTH_BYTES) return undefined;
   const end = HEADER_LENGTH_BYTES + new DataView(frame.buffer, frame.byteOffset).getUint16(0);
   return end < frame.length ? end : undefined;
@@ -45,7 +45,7 @@ export function hasSource(frame: Uint8Array, source: string): boolean {
 }
 
 export function decodeEnvelope(frame: Uint8Array): { envelope: Envelope; payload: Uint8Array } | undefined {
-  const end = envelopeBytes(frame);
+  const end = findEnvelopeEnd(frame);
   if (end === undefined) return undefined;
   const envelope = envelopeMessage.decode(frame.subarray(HEADER_LENGTH_BYTES, end));
   return envelope.ok ? { envelope: envelope.value, payload: frame.subarray(end) } : undefined;

@@ -20,7 +20,7 @@ export interface LinkStatesHost {
   sendPrune(to: PeerKey, id: string): void;
   /** @param id id of a broadcast that is requested with the graft */
   sendGraft(to: PeerKey, id?: string): void;
-  changed(peer: PeerKey): void;
+  onStateChanged(peer: PeerKey): void;
 }
 
 /** Maximum number of remembered ids in each of two generations, with the link over which each arrived first. */
@@ -30,7 +30,7 @@ export const ARRIVALS_MAX = 2 * GENERATION_MAX;
  * Time after a prune during which messages may still arrive that were under way, ms. They do not show the state of the
  * other end. It is as long as a block needs to cross a slow link.
  */
-export const PRUNE_SETTLES_MS = 250;
+export const PRUNE_GRACE_MS = 250;
 
 interface Link {
   state: "backup" | "active";
@@ -39,16 +39,16 @@ interface Link {
 }
 
 /** Sender id of the messages that originate at this node. */
-const OWN = "";
+const SELF_SENDER = "";
 
 export class LinkStates {
   readonly #host: LinkStatesHost;
   readonly #prunes: boolean;
   readonly #links = new Map<PeerKey, Link>();
   /** Time when an active link last went down, ms. */
-  #brokeAt = Number.NEGATIVE_INFINITY;
+  #lastLinkLossAt = Number.NEGATIVE_INFINITY;
   /** The peer that first delivered the latest broadcast from the leader. */
-  #source: PeerKey = OWN;
+  #source: PeerKey = SELF_SENDER;
   /** Link over which each message arrived first. */
   #arrivals = new Map<string, PeerKey>();
   #arrivalsBefore = new Map<string, PeerKey>();
@@ -64,18 +64,18 @@ export class LinkStates {
     return this.#arrivals.size + this.#arrivalsBefore.size;
   }
 
-  state(peer: PeerKey): LinkState {
+  getState(peer: PeerKey): LinkState {
     return this.#links.get(peer)?.state ?? "off";
   }
   isActive(peer: PeerKey): boolean {
     return this.#links.get(peer)?.state === "active";
   }
-  links(): Iterable<readonly [PeerKey, Readonly<Link>]> {
+  listLinks(): Iterable<readonly [PeerKey, Readonly<Link>]> {
     return this.#links;
   }
 
   /** Adds a new link. It is active until it proves unnecessary. */
-  up(peer: PeerKey): void {
+  onPeerUp(peer: PeerKey): void {
     this.#links.set(peer, { state: "active", prunedAt: Number.NEGATIVE_INFINITY });
   }
 
@@ -83,11 +83,11 @@ export class LinkStates {
    * Removes a link. If it was the source of the latest messages or the last active one, a backup link is grafted at
    * once.
    */
-  down(peer: PeerKey): void {
+  onPeerDown(peer: PeerKey): void {
     const wasActive = this.isActive(peer);
     this.#links.delete(peer);
     if (!wasActive) return;
-    this.#brokeAt = this.#host.now();
+    this.#lastLinkLossAt = this.#host.now();
     let next: PeerKey | undefined;
     for (const [other, { state }] of this.#links) {
       if (state === "backup") next ??= other;
@@ -97,13 +97,13 @@ export class LinkStates {
   }
 
   /** Link over which a message arrived first; "" for this node's own; undefined if it is not remembered. */
-  firstFrom(id: string): PeerKey | undefined {
+  getFirstSender(id: string): PeerKey | undefined {
     return this.#arrivals.get(id) ?? this.#arrivalsBefore.get(id);
   }
 
   /** Reports that this node is the first to have a message. */
-  own(id: string): void {
-    if (this.firstFrom(id) === undefined) this.#remember(id, OWN);
+  onOwnMessage(id: string): void {
+    if (this.getFirstSender(id) === undefined) this.#recordArrival(id, SELF_SENDER);
   }
 
   /**
@@ -111,18 +111,18 @@ export class LinkStates {
    * @param shapes whether a second copy may cause a prune; only for messages that start where blocks start
    * @returns whether it was the first copy
    */
-  arrived(id: string, from: PeerKey, shapes = true): boolean {
-    const first = this.firstFrom(id);
+  onBlockArrived(id: string, from: PeerKey, shapes = true): boolean {
+    const first = this.getFirstSender(id);
     if (first === undefined) {
-      this.#remember(id, from);
+      this.#recordArrival(id, from);
       if (shapes) this.#source = from;
     }
     const link = this.#links.get(from);
     if (link === undefined) return first === undefined;
     if (first === undefined) {
       // The other end considers the link active, unless the message was already under way when it was pruned.
-      if (link.state === "backup" && !this.#isSettling(link)) this.#set(from, link, "active");
-    } else if (shapes && first !== from && this.#isOneTooMany(first)) this.#prune(from, link, id);
+      if (link.state === "backup" && !this.#isInPruneGrace(link)) this.#setState(from, link, "active");
+    } else if (shapes && first !== from && this.#isLinkRedundant(first)) this.#prune(from, link, id);
     return first === undefined;
   }
 
@@ -130,41 +130,41 @@ export class LinkStates {
    * Makes a peer the preferred source of a duplicated message, and prunes the earlier source. This peer would keep
    * sending after a prune.
    */
-  prefer(id: string, from: PeerKey): void {
-    const first = this.firstFrom(id);
+  preferLink(id: string, from: PeerKey): void {
+    const first = this.getFirstSender(id);
     const link = this.#links.get(from);
     if (link?.state === "backup") this.graft(from);
-    if (link === undefined || first === undefined || first === OWN || first === from) return;
-    this.#remember(id, from);
+    if (link === undefined || first === undefined || first === SELF_SENDER || first === from) return;
+    this.#recordArrival(id, from);
     this.#source = from;
-    this.arrived(id, first);
+    this.onBlockArrived(id, first);
   }
 
   /**
    * Whether a second copy shows that a link is unnecessary. Shortly after a link has broken it does not, because copies
    * may still arrive that used the broken link. Pruning then could leave this node without any active link.
    */
-  #isOneTooMany(first: PeerKey): boolean {
-    if (!this.#prunes || this.#host.now() < this.#brokeAt + PRUNE_SETTLES_MS) return false;
-    return first === OWN || this.isActive(first);
+  #isLinkRedundant(first: PeerKey): boolean {
+    if (!this.#prunes || this.#host.now() < this.#lastLinkLossAt + PRUNE_GRACE_MS) return false;
+    return first === SELF_SENDER || this.isActive(first);
   }
 
   /** Handles a prune: the peer wants only announcements. @param id id of the message that it got twice */
-  pruned(from: PeerKey, id?: string): void {
+  onPrune(from: PeerKey, id?: string): void {
     const link = this.#links.get(from);
     if (link?.state !== "active") return;
-    this.#set(from, link, "backup");
-    if (id === undefined || this.firstFrom(id) === OWN) return;
+    this.#setState(from, link, "backup");
+    if (id === undefined || this.getFirstSender(id) === SELF_SENDER) return;
     // This node may have pruned its other links meanwhile, because it relied on this one.
-    if (this.state(this.#source) === "backup") this.graft(this.#source);
+    if (this.getState(this.#source) === "backup") this.graft(this.#source);
   }
 
   /** Handles a graft: the peer wants full messages. */
-  grafted(from: PeerKey): void {
+  onGraft(from: PeerKey): void {
     const link = this.#links.get(from);
     if (link === undefined) return;
     link.prunedAt = Number.NEGATIVE_INFINITY;
-    this.#set(from, link, "active");
+    this.#setState(from, link, "active");
   }
 
   /**
@@ -176,7 +176,7 @@ export class LinkStates {
     if (link === undefined) return;
     link.prunedAt = Number.NEGATIVE_INFINITY;
     this.#host.sendGraft(peer, id);
-    this.#set(peer, link, "active");
+    this.#setState(peer, link, "active");
   }
 
   /**
@@ -184,28 +184,28 @@ export class LinkStates {
    * Nodes with a better way prune their link.
    */
   activateAll(): void {
-    for (const [peer, link] of this.#links) this.#set(peer, link, "active");
+    for (const [peer, link] of this.#links) this.#setState(peer, link, "active");
   }
 
   #prune(peer: PeerKey, link: Link, id: string): void {
     // A message that may have been in flight during the last prune causes no second prune.
-    if (link.state === "backup" && this.#isSettling(link)) return;
+    if (link.state === "backup" && this.#isInPruneGrace(link)) return;
     link.prunedAt = this.#host.now();
     this.#host.sendPrune(peer, id);
-    this.#set(peer, link, "backup");
+    this.#setState(peer, link, "backup");
   }
 
-  #isSettling({ prunedAt }: Link): boolean {
-    return this.#host.now() < prunedAt + PRUNE_SETTLES_MS;
+  #isInPruneGrace({ prunedAt }: Link): boolean {
+    return this.#host.now() < prunedAt + PRUNE_GRACE_MS;
   }
 
-  #set(peer: PeerKey, link: Link, state: "backup" | "active"): void {
+  #setState(peer: PeerKey, link: Link, state: "backup" | "active"): void {
     if (link.state === state) return;
     link.state = state;
-    this.#host.changed(peer);
+    this.#host.onStateChanged(peer);
   }
 
-  #remember(id: string, from: PeerKey): void {
+  #recordArrival(id: string, from: PeerKey): void {
     if (this.#arrivals.size >= GENERATION_MAX) {
       this.#arrivalsBefore = this.#arrivals;
       this.#arrivals = new Map();

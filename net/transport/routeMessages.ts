@@ -84,18 +84,18 @@ export function encodeSeqnoRequest({ producer, seqno, hops, signature }: SeqnoRe
 }
 
 /** Whether a payload is a message about routes. */
-export function isRouting(payload: Uint8Array): boolean {
+export function isRoutingMessage(payload: Uint8Array): boolean {
   const kind = payload[0];
   return kind !== undefined && kind >= KIND.updates && kind <= KIND.seqnoRequest;
 }
 
 /** @returns undefined for a message that no honest node sends */
-export function decodeRouting(payload: Uint8Array): RoutingMessage | undefined {
+export function decodeRoutingMessage(payload: Uint8Array): RoutingMessage | undefined {
   const content = payload.subarray(1);
   switch (payload[0]) {
     case KIND.updates: {
       const decoded = routeUpdatesMessage.decode(content);
-      return decoded.ok ? { kind: "updates", updates: decoded.value.updates.map(updateOf) } : undefined;
+      return decoded.ok ? { kind: "updates", updates: decoded.value.updates.map(toRouteUpdate) } : undefined;
     }
     case KIND.routeRequest: {
       const decoded = routeRequestMessage.decode(content);
@@ -115,7 +115,7 @@ export function decodeRouting(payload: Uint8Array): RoutingMessage | undefined {
 }
 
 /** Converts a decoded update. Without a finite metric and a signature, it retracts the route. */
-function updateOf({ producer, seqno, metric, signature }: Decoded<typeof routeUpdateMessage>): RouteUpdate {
+function toRouteUpdate({ producer, seqno, metric, signature }: Decoded<typeof routeUpdateMessage>): RouteUpdate {
   if (signature === undefined || metric >= INFINITE_METRIC) return { producer, route: undefined };
   // The signature is copied, because a view would keep the whole frame in memory.
   return { producer, route: { producer, seqno: decodeSeqno(seqno), metric, signature: signature.slice() } };

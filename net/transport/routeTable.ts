@@ -18,29 +18,29 @@ import {
   LINK_COST_MAX_MS,
   SHARED_METRIC_MAX_MS,
   UNANSWERED_COST_MS,
-  UNANSWERED_MS,
+  UNANSWERED_RTT_MS,
 } from "./constants.ts";
 
 /** A route as a neighbour announces it: a seqno signed by the producer, and the neighbour's metric. */
-export interface Advertised {
+export interface AdvertisedRoute {
   readonly seqno: bigint;
   readonly metric: number;
   /** The producer's signature over its seqno. */
   readonly signature: Uint8Array;
 }
 
-export interface Route extends Advertised {
+export interface Route extends AdvertisedRoute {
   /** Metric of the whole path, including the link to the neighbour. */
   readonly total: number;
   readonly via: PeerKey;
 }
 
-interface Entry extends Advertised {
+interface Entry extends AdvertisedRoute {
   readonly expiresAt: number;
 }
 
 /** Best announced route to a producer. */
-interface Distance {
+interface FeasibleDistance {
   readonly seqno: bigint;
   readonly metric: number;
 }
@@ -52,7 +52,7 @@ export class RouteTable {
   readonly #entries = new Map<PeerKey, Map<PeerKey, Entry>>();
   readonly #selected = new Map<PeerKey, PeerKey>();
   /** Feasible distances. They are never forgotten while the process runs; there are as many as producers. */
-  readonly #sources = new Map<PeerKey, Distance>();
+  readonly #feasibleDistances = new Map<PeerKey, FeasibleDistance>();
   readonly #isVoter: (key: PeerKey) => boolean;
 
   /** @param isVoter whether a neighbour is a present producer, so that a way over it costs no more than its time */
@@ -71,7 +71,7 @@ export class RouteTable {
     return this.#selected.keys();
   }
   /** Whether the last selection has found a route. */
-  isSelected(producer: PeerKey): boolean {
+  hasSelectedRoute(producer: PeerKey): boolean {
     return this.#selected.has(producer);
   }
   /** Number of known routes, selected or not. */
@@ -82,12 +82,12 @@ export class RouteTable {
   }
 
   /** A new neighbour counts as slow until it is measured. It may have just started, and be busy catching up. */
-  neighbourUp(peer: PeerKey): void {
+  onNeighbourUp(peer: PeerKey): void {
     this.#costs.set(peer, LINK_COST_MAX_MS);
   }
 
   /** @returns producers with a route over this neighbour */
-  neighbourDown(peer: PeerKey): PeerKey[] {
+  onNeighbourDown(peer: PeerKey): PeerKey[] {
     this.#costs.delete(peer);
     return [...this.#entries].filter(([, entries]) => entries.delete(peer)).map(([producer]) => producer);
   }
@@ -96,16 +96,16 @@ export class RouteTable {
    * Reports the smoothed round-trip time of a link.
    * @returns producers whose metric has changed; none if the change is small
    */
-  measured(peer: PeerKey, roundTripMs: number): PeerKey[] {
+  onRoundTrip(peer: PeerKey, roundTripMs: number): PeerKey[] {
     const before = this.#costs.get(peer);
-    const cost = costOf(roundTripMs);
-    if (before === undefined || !isClear(before, cost)) return [];
+    const cost = computeLinkCost(roundTripMs);
+    if (before === undefined || !isSignificantChange(before, cost)) return [];
     this.#costs.set(peer, cost);
     return [...this.#entries].filter(([, entries]) => entries.has(peer)).map(([producer]) => producer);
   }
 
   /** Stores a neighbour's route, whose signature was checked. An infinite metric removes the route. */
-  update(peer: PeerKey, producer: PeerKey, advertised: Advertised, expiresAt: number): void {
+  update(peer: PeerKey, producer: PeerKey, advertised: AdvertisedRoute, expiresAt: number): void {
     if (!this.#costs.has(peer)) return;
     if (advertised.metric >= INFINITE_METRIC) {
       this.#entries.get(producer)?.delete(peer);
@@ -127,20 +127,20 @@ export class RouteTable {
   }
 
   /** Returns the selected route to a producer. */
-  route(producer: PeerKey): Route | undefined {
+  getRoute(producer: PeerKey): Route | undefined {
     const via = this.#selected.get(producer);
-    return via === undefined ? undefined : this.#routeVia(producer, via);
+    return via === undefined ? undefined : this.#getRouteVia(producer, via);
   }
 
   /** All known routes, including unfeasible ones. */
-  routes(producer: PeerKey): Route[] {
+  listRoutes(producer: PeerKey): Route[] {
     const peers = this.#entries.get(producer)?.keys() ?? [];
-    return [...peers].map((peer) => this.#routeVia(producer, peer) as Route);
+    return [...peers].map((peer) => this.#getRouteVia(producer, peer) as Route);
   }
 
   /** Selects the best feasible route to a producer. */
   select(producer: PeerKey): Route | undefined {
-    const best = this.#bestRoute(producer);
+    const best = this.#findBestRoute(producer);
     // The feasibility condition prevents loops only if metrics grow strictly.
     invariant(best === undefined || best.total > best.metric, "metrics grow along a route");
     if (best === undefined) this.#selected.delete(producer);
@@ -152,12 +152,12 @@ export class RouteTable {
    * A neighbour is reached over its own link while that answers, because a relay may claim to be near and drop messages.
    * Otherwise the current route stays unless another one is clearly better.
    */
-  #bestRoute(producer: PeerKey): Route | undefined {
-    const usable = this.routes(producer).filter(
+  #findBestRoute(producer: PeerKey): Route | undefined {
+    const usable = this.listRoutes(producer).filter(
       (route) => route.total < INFINITE_METRIC && this.isFeasible(producer, route),
     );
     const direct = usable.find(({ via }) => via === producer);
-    if (direct !== undefined && this.#answers(producer)) return direct;
+    if (direct !== undefined && this.#isResponsive(producer)) return direct;
     const current = usable.find(({ via }) => via === this.#selected.get(producer));
     let best = current;
     for (const route of usable) {
@@ -167,22 +167,22 @@ export class RouteTable {
     return best;
   }
 
-  #answers(neighbour: PeerKey): boolean {
+  #isResponsive(neighbour: PeerKey): boolean {
     return this.#costs.get(neighbour) !== UNANSWERED_COST_MS;
   }
 
   /** Whether a route is strictly better than everything that this node has announced (RFC 8966, section 3.5.1). */
-  isFeasible(producer: PeerKey, { seqno, metric }: Distance): boolean {
-    const source = this.#sources.get(producer);
+  isFeasible(producer: PeerKey, { seqno, metric }: FeasibleDistance): boolean {
+    const source = this.#feasibleDistances.get(producer);
     return source === undefined || seqno > source.seqno || (seqno === source.seqno && metric < source.metric);
   }
 
   /** Reports that a route is being announced. From now on, only better ones are feasible (RFC 8966, section 3.7.3). */
-  told(producer: PeerKey, { seqno, metric }: Distance): void {
-    if (this.isFeasible(producer, { seqno, metric })) this.#sources.set(producer, { seqno, metric });
+  onAdvertised(producer: PeerKey, { seqno, metric }: FeasibleDistance): void {
+    if (this.isFeasible(producer, { seqno, metric })) this.#feasibleDistances.set(producer, { seqno, metric });
   }
 
-  #routeVia(producer: PeerKey, via: PeerKey): Route | undefined {
+  #getRouteVia(producer: PeerKey, via: PeerKey): Route | undefined {
     const entry = this.#entries.get(producer)?.get(via);
     const cost = this.#costs.get(via);
     if (entry === undefined || cost === undefined) return undefined;
@@ -193,17 +193,22 @@ export class RouteTable {
 }
 
 /** Cost of a link: a positive integer, because metrics must grow along a path. */
-function costOf(roundTripMs: number): number {
-  if (roundTripMs >= UNANSWERED_MS) return UNANSWERED_COST_MS;
+function computeLinkCost(roundTripMs: number): number {
+  if (roundTripMs >= UNANSWERED_RTT_MS) return UNANSWERED_COST_MS;
   return Math.min(LINK_COST_MAX_MS, HOP_COST_MS + Math.max(0, Math.round(roundTripMs)));
 }
 
 /** Whether a metric beats that of the current route by more than the hysteresis. */
 export function isClearlyBetter(used: number, metric: number): boolean {
-  return metric < used && isClear(used, metric);
+  return metric < used && isSignificantChange(used, metric);
 }
 
 /** Whether two metrics differ by more than the normal variation of measurements. */
-export function isClear(before: number, after: number, share = HYSTERESIS_SHARE, ms = HYSTERESIS_MS): boolean {
+export function isSignificantChange(
+  before: number,
+  after: number,
+  share = HYSTERESIS_SHARE,
+  ms = HYSTERESIS_MS,
+): boolean {
   return Math.abs(after - before) > Math.max(ms, share * Math.min(before, SHARED_METRIC_MAX_MS));
 }

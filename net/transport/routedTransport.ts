@@ -4,18 +4,24 @@
  */
 import type { Lane, PeerKey } from "../types.ts";
 import { BroadcastTree } from "./broadcastTree.ts";
-import { DOUBTED_TTL, HOPS_MAX, LINK_COST_MAX_MS, RETURN_PATH_EXPIRY_MS, RETURN_PATHS_MAX } from "./constants.ts";
-import { decodeEnvelope, envelopePrefix } from "./envelope.ts";
+import {
+  UNVERIFIED_PATH_TTL,
+  HOPS_MAX,
+  LINK_COST_MAX_MS,
+  RETURN_PATH_EXPIRY_MS,
+  RETURN_PATHS_MAX,
+} from "./constants.ts";
+import { decodeEnvelope, encodeEnvelopePrefix } from "./envelope.ts";
 import { LinkStates } from "./linkStates.ts";
 import type { RoutingMessage, SignedSeqno } from "./routeMessages.ts";
 import { Routing, type RoutingHost } from "./routing.ts";
 import { decodeTreeMessage, encodeAnnouncement, encodeGraft, encodePrune, isTreeMessage } from "./treeMessages.ts";
-import type { Delivery, Routed, RouteView, SendFrame, SendOptions, Transport } from "./types.ts";
+import type { Delivery, RoutedMessage, RouteView, SendFrame, SendOptions, Transport } from "./types.ts";
 
 export interface TransportHost extends RoutingHost {
   readonly send: SendFrame;
   /** Reports that the state of a link has changed between active and backup. */
-  readonly linkChanged: (peer: PeerKey) => void;
+  readonly onLinkStateChanged: (peer: PeerKey) => void;
   /** Whether a broadcast originates at the leader. Other broadcasts never cause a prune. */
   readonly shapesTree: (payload: Uint8Array) => boolean;
   /** Whether a node's messages also take detours, in case a Byzantine relay attracts routes and drops traffic. */
@@ -23,13 +29,13 @@ export interface TransportHost extends RoutingHost {
 }
 
 /** Encoded envelopes between this node and a neighbour. They are the same for all messages. */
-interface Neighbour {
+interface NeighbourEnvelopes {
   readonly to: Uint8Array;
   readonly from: Uint8Array;
   readonly broadcastFrom: Uint8Array;
 }
 
-const NOBODY: readonly PeerKey[] = [];
+const NO_DESTINATIONS: readonly PeerKey[] = [];
 /** Number of links that a copy on a detour may cross: to a neighbour of its destination, and from there to the destination. */
 const DETOUR_HOPS = 2;
 /** Largest message of another node that takes detours. Its source may be forged, to make this node send many copies. */
@@ -39,7 +45,7 @@ export class RoutedTransport implements Transport {
   readonly links: LinkStates;
   readonly #host: TransportHost;
   readonly #routing: Routing;
-  readonly #neighbours = new Map<PeerKey, Neighbour>();
+  readonly #neighbours = new Map<PeerKey, NeighbourEnvelopes>();
   readonly #returnPaths = new ReturnPaths();
   readonly #broadcast: Uint8Array;
   readonly #tree: BroadcastTree;
@@ -47,22 +53,22 @@ export class RoutedTransport implements Transport {
   /** @param prunes false floods all broadcasts; used for measurements */
   constructor(host: TransportHost, prunes = true) {
     this.#host = host;
-    this.#broadcast = broadcastEnvelope(host.self);
+    this.#broadcast = encodeBroadcastEnvelope(host.self);
     const now = (): number => host.now();
-    const tell = (to: PeerKey, payload: Uint8Array): void => this.toNeighbour(to, "urgent", payload);
+    const tell = (to: PeerKey, payload: Uint8Array): void => this.sendToNeighbour(to, "urgent", payload);
     this.links = new LinkStates(
       {
         now,
         sendPrune: (to, id) => tell(to, encodePrune(id)),
         sendGraft: (to, id) => tell(to, encodeGraft(id)),
-        changed: (peer) => host.linkChanged(peer),
+        onStateChanged: (peer) => host.onLinkStateChanged(peer),
       },
       prunes,
     );
     this.#tree = new BroadcastTree({
       links: this.links,
       now,
-      shapes: host.shapesTree,
+      shapesTree: host.shapesTree,
       send: (to, lane, payload) => host.send(to, lane, [this.#broadcast, payload], { durable: false }),
       sendAnnouncement: (to, ids) => tell(to, encodeAnnouncement(ids)),
     });
@@ -84,26 +90,26 @@ export class RoutedTransport implements Transport {
     };
   }
 
-  peerUp(peer: PeerKey): void {
+  onPeerUp(peer: PeerKey): void {
     this.#neighbours.set(peer, {
-      to: unicastEnvelope(this.#host.self, peer),
-      from: unicastEnvelope(peer, this.#host.self),
-      broadcastFrom: broadcastEnvelope(peer),
+      to: encodeUnicastEnvelope(this.#host.self, peer),
+      from: encodeUnicastEnvelope(peer, this.#host.self),
+      broadcastFrom: encodeBroadcastEnvelope(peer),
     });
-    this.links.up(peer);
-    this.#routing.peerUp(peer);
+    this.links.onPeerUp(peer);
+    this.#routing.onPeerUp(peer);
   }
 
-  peerDown(peer: PeerKey): void {
+  onPeerDown(peer: PeerKey): void {
     this.#neighbours.delete(peer);
-    this.#tree.peerDown(peer);
-    this.links.down(peer);
-    this.#returnPaths.peerDown(peer);
-    this.#routing.peerDown(peer);
+    this.#tree.onPeerDown(peer);
+    this.links.onPeerDown(peer);
+    this.#returnPaths.onPeerDown(peer);
+    this.#routing.onPeerDown(peer);
   }
 
-  measured(peer: PeerKey, roundTripMs: number): void {
-    this.#routing.measured(peer, roundTripMs);
+  onRoundTrip(peer: PeerKey, roundTripMs: number): void {
+    this.#routing.onRoundTrip(peer, roundTripMs);
   }
 
   tick(): void {
@@ -111,11 +117,11 @@ export class RoutedTransport implements Transport {
     this.#tree.tick();
   }
 
-  finish(): void {
-    this.#routing.finish();
+  flushRouteUpdates(): void {
+    this.#routing.flushUpdates();
   }
 
-  reaches(destination: PeerKey): boolean {
+  canReach(destination: PeerKey): boolean {
     return this.findNextHop(destination) !== undefined;
   }
 
@@ -128,7 +134,7 @@ export class RoutedTransport implements Transport {
     return true;
   }
 
-  toNeighbour(peer: PeerKey, lane: Lane, payload: Uint8Array): void {
+  sendToNeighbour(peer: PeerKey, lane: Lane, payload: Uint8Array): void {
     const neighbour = this.#neighbours.get(peer);
     if (neighbour !== undefined) this.#host.send(peer, lane, [neighbour.to, payload], { durable: false });
   }
@@ -142,31 +148,31 @@ export class RoutedTransport implements Transport {
     this.#route({ source, payload, onward, ttl: HOPS_MAX }, "urgent", options);
   }
 
-  forward(routed: Routed, lane: Lane): void {
+  forward(routed: RoutedMessage, lane: Lane): void {
     this.#route(routed, lane, { durable: false });
   }
 
   /** Sends a message along the routes, and along detours if it needs them. Destinations with the same next hop share a frame. */
-  #route({ source, payload, onward, ttl }: Routed, lane: Lane, options: SendOptions): void {
+  #route({ source, payload, onward, ttl }: RoutedMessage, lane: Lane, options: SendOptions): void {
     const { self } = this.#host;
-    const send = (byHop: ByHop, hops: number): void => {
+    const send = (byHop: DestinationsByHop, hops: number): void => {
       for (const [via, destinations] of byHop) {
         const isDirect = source === self && destinations.length === 1 && destinations[0] === via;
         const known = isDirect ? this.#neighbours.get(via)?.to : undefined;
-        const envelope = known ?? envelopePrefix({ source, destinations, ttl: hops, broadcast: false });
+        const envelope = known ?? encodeEnvelopePrefix({ source, destinations, ttl: hops, broadcast: false });
         this.#host.send(via, lane, [envelope, payload], options);
       }
     };
     const mayDetour = ttl > DETOUR_HOPS && (source === self || payload.length <= RELAYED_DETOUR_BYTES);
-    const [routes, detours]: [ByHop, ByHop] = [new Map(), new Map()];
+    const [routes, detours]: [DestinationsByHop, DestinationsByHop] = [new Map(), new Map()];
     for (const destination of onward) {
       const via = destination === self ? undefined : this.findNextHop(destination);
       if (via === undefined) continue;
-      addTo(routes, via, destination);
+      addDestination(routes, via, destination);
       if (via === destination || !mayDetour || !this.#host.needsDetours(source)) continue;
-      for (const { route } of this.#routing.candidates(destination))
+      for (const { route } of this.#routing.listCandidateRoutes(destination))
         if (route.via !== via && route.via !== source && route.metric <= LINK_COST_MAX_MS)
-          addTo(detours, route.via, destination);
+          addDestination(detours, route.via, destination);
     }
     send(routes, ttl);
     send(detours, DETOUR_HOPS);
@@ -176,48 +182,48 @@ export class RoutedTransport implements Transport {
     this.#tree.broadcast(lane, payload, except);
   }
 
-  receive(from: PeerKey, frame: Uint8Array): Delivery | "duplicate" | "taken" | "undecodable" {
+  onFrame(from: PeerKey, frame: Uint8Array): Delivery | "duplicate" | "taken" | "undecodable" {
     const neighbour = this.#neighbours.get(from);
     if (neighbour !== undefined) {
       // Most frames begin with a known envelope, which need not be decoded.
-      if (startsWith(frame, neighbour.from)) return this.#unicastFrom(from, frame.subarray(neighbour.from.length));
+      if (startsWith(frame, neighbour.from)) return this.#onUnicast(from, frame.subarray(neighbour.from.length));
       const { broadcastFrom } = neighbour;
-      if (startsWith(frame, broadcastFrom)) return this.#received(from, from, frame.subarray(broadcastFrom.length));
+      if (startsWith(frame, broadcastFrom)) return this.#onBroadcast(from, from, frame.subarray(broadcastFrom.length));
     }
     const opened = decodeEnvelope(frame);
     if (opened === undefined) return "undecodable";
     const { envelope, payload } = opened;
     const { source, destinations, broadcast, ttl } = envelope;
-    if (broadcast) return this.#received(from, source, payload);
+    if (broadcast) return this.#onBroadcast(from, source, payload);
     if (ttl < 1 || ttl > HOPS_MAX) return "undecodable";
     const { self } = this.#host;
     // A frame with this node as its source is dropped. If it were relayed, the next hop would trust the forged source.
     if (source === self) return "taken";
-    if (source !== from && !this.#host.isDestination(source)) this.#returnPaths.heard(source, from, this.#host.now());
-    const onward = ttl > 1 ? [...new Set(destinations)].filter((key) => key !== self) : NOBODY;
+    if (source !== from && !this.#host.isDestination(source)) this.#returnPaths.record(source, from, this.#host.now());
+    const onward = ttl > 1 ? [...new Set(destinations)].filter((key) => key !== self) : NO_DESTINATIONS;
     const isDoubted = source !== from && (this.findNextHop(source) ?? from) !== from;
-    const left = Math.min(ttl - 1, isDoubted ? DOUBTED_TTL : HOPS_MAX);
+    const left = Math.min(ttl - 1, isDoubted ? UNVERIFIED_PATH_TTL : HOPS_MAX);
     return { source, payload, broadcast: false, isMine: destinations.includes(self), onward, ttl: left };
   }
 
-  producersChanged(): void {
-    this.#routing.producersChanged();
+  onProducersChanged(): void {
+    this.#routing.onProducersChanged();
   }
 
-  unproven(message: RoutingMessage): readonly SignedSeqno[] {
-    return this.#routing.unproven(message);
+  listUnverifiedSeqnos(message: RoutingMessage): readonly SignedSeqno[] {
+    return this.#routing.listUnverifiedSeqnos(message);
   }
 
-  receiveRouting(from: PeerKey, message: RoutingMessage): void {
-    this.#routing.receive(from, message);
+  onRoutingMessage(from: PeerKey, message: RoutingMessage): void {
+    this.#routing.onMessage(from, message);
   }
 
-  routes(producers: readonly PeerKey[]): RouteView[] {
+  listRoutes(producers: readonly PeerKey[]): RouteView[] {
     return producers
       .filter((producer) => producer !== this.#host.self)
       .map((producer) => {
-        const route = this.#routing.route(producer);
-        const candidates = this.#routing.candidates(producer);
+        const route = this.#routing.getRoute(producer);
+        const candidates = this.#routing.listCandidateRoutes(producer);
         return {
           producer,
           via: this.findNextHop(producer),
@@ -237,42 +243,44 @@ export class RoutedTransport implements Transport {
    * paths, because a mix of both could cause loops.
    */
   findNextHop(destination: PeerKey): PeerKey | undefined {
-    if (this.#host.isDestination(destination)) return this.#routing.nextHop(destination);
-    return this.#neighbours.has(destination) ? destination : this.#returnPaths.to(destination, this.#host.now());
+    if (this.#host.isDestination(destination)) return this.#routing.findNextHop(destination);
+    return this.#neighbours.has(destination)
+      ? destination
+      : this.#returnPaths.findNextHop(destination, this.#host.now());
   }
 
-  #unicastFrom(from: PeerKey, payload: Uint8Array): Delivery | "taken" | "undecodable" {
-    if (!isTreeMessage(payload)) return toMe(from, payload, false);
+  #onUnicast(from: PeerKey, payload: Uint8Array): Delivery | "taken" | "undecodable" {
+    if (!isTreeMessage(payload)) return makeLocalDelivery(from, payload, false);
     const message = decodeTreeMessage(payload);
     if (message === undefined) return "undecodable";
-    this.#tree.receive(from, message);
+    this.#tree.onTreeMessage(from, message);
     return "taken";
   }
 
-  #received(from: PeerKey, source: PeerKey, payload: Uint8Array): Delivery | "duplicate" {
-    return this.#tree.received(from, payload) ? toMe(source, payload, true) : "duplicate";
+  #onBroadcast(from: PeerKey, source: PeerKey, payload: Uint8Array): Delivery | "duplicate" {
+    return this.#tree.onBroadcast(from, payload) ? makeLocalDelivery(source, payload, true) : "duplicate";
   }
 }
 
 /** Destinations by the neighbour that leads to them. */
-type ByHop = Map<PeerKey, PeerKey[]>;
+type DestinationsByHop = Map<PeerKey, PeerKey[]>;
 
-function addTo(byHop: ByHop, via: PeerKey, destination: PeerKey): void {
+function addDestination(byHop: DestinationsByHop, via: PeerKey, destination: PeerKey): void {
   const those = byHop.get(via);
   if (those === undefined) byHop.set(via, [destination]);
   else those.push(destination);
 }
 
-function toMe(source: PeerKey, payload: Uint8Array, broadcast: boolean): Delivery {
-  return { source, payload, broadcast, isMine: true, onward: NOBODY, ttl: 0 };
+function makeLocalDelivery(source: PeerKey, payload: Uint8Array, broadcast: boolean): Delivery {
+  return { source, payload, broadcast, isMine: true, onward: NO_DESTINATIONS, ttl: 0 };
 }
 
-function unicastEnvelope(source: PeerKey, destination: PeerKey): Uint8Array {
-  return envelopePrefix({ source, destinations: [destination], ttl: 1, broadcast: false });
+function encodeUnicastEnvelope(source: PeerKey, destination: PeerKey): Uint8Array {
+  return encodeEnvelopePrefix({ source, destinations: [destination], ttl: 1, broadcast: false });
 }
 
-function broadcastEnvelope(source: PeerKey): Uint8Array {
-  return envelopePrefix({ source, destinations: [], ttl: HOPS_MAX, broadcast: true });
+function encodeBroadcastEnvelope(source: PeerKey): Uint8Array {
+  return encodeEnvelopePrefix({ source, destinations: [], ttl: HOPS_MAX, broadcast: true });
 }
 
 /** Whether a frame consists of this envelope and a payload that is not empty. */
@@ -295,7 +303,7 @@ class ReturnPaths {
     return this.#paths.size;
   }
 
-  heard(source: PeerKey, via: PeerKey, now: number): void {
+  record(source: PeerKey, via: PeerKey, now: number): void {
     this.#paths.delete(source);
     this.#paths.set(source, { via, until: now + RETURN_PATH_EXPIRY_MS });
     for (const [oldest, { until }] of this.#paths) {
@@ -304,12 +312,12 @@ class ReturnPaths {
     }
   }
 
-  to(source: PeerKey, now: number): PeerKey | undefined {
+  findNextHop(source: PeerKey, now: number): PeerKey | undefined {
     const path = this.#paths.get(source);
     return path !== undefined && path.until > now ? path.via : undefined;
   }
 
-  peerDown(peer: PeerKey): void {
+  onPeerDown(peer: PeerKey): void {
     for (const [source, { via }] of this.#paths) if (via === peer) this.#paths.delete(source);
   }
 }

@@ -9,15 +9,15 @@
 import { Backoff } from "../../base/backoff.ts";
 import type { PeerKey } from "../types.ts";
 import {
-  HOLD_MS,
+  RETRACTION_HOLD_MS,
   HOPS_MAX,
-  REQUEST_AGAIN_MAX_MS,
+  REQUEST_RETRY_MAX_MS,
   ROUTE_EXPIRY_MS,
   ROUTE_REQUESTS_MAX,
-  SEQNO_REQUEST_EVERY_MS,
-  TELL_MS,
-  TELL_SHARE,
-  UPDATE_EVERY_MS,
+  SEQNO_REQUEST_INTERVAL_MS,
+  TRIGGERED_UPDATE_MS,
+  TRIGGERED_UPDATE_SHARE,
+  ROUTE_UPDATE_INTERVAL_MS,
 } from "./constants.ts";
 import {
   encodeRouteRequest,
@@ -30,7 +30,7 @@ import {
   type SeqnoRequest,
   type SignedSeqno,
 } from "./routeMessages.ts";
-import { isClear, isClearlyBetter, type Route, RouteTable } from "./routeTable.ts";
+import { isSignificantChange, isClearlyBetter, type Route, RouteTable } from "./routeTable.ts";
 
 export interface RoutingHost {
   readonly self: PeerKey;
@@ -43,20 +43,20 @@ export interface RoutingHost {
   /** Signs an encoded seqno of this node. */
   signSeqno(seqno: Uint8Array): Uint8Array;
   /** Reports that the last route to a producer is gone, though its own link did not break just now. */
-  lost(producer: PeerKey): void;
+  onRouteLost(producer: PeerKey): void;
 }
 
 /**
  * A producer without a feasible route. Requests are repeated until there is one, or until no neighbour knows a route.
  */
-interface Want {
+interface PendingRouteRequest {
   at: number;
   readonly backoff: Backoff;
   asked: number;
 }
 
 /** A seqno request that is delayed by the rate limit. */
-interface Waiting {
+interface DelayedSeqnoRequest {
   request: SeqnoRequest;
   /** Neighbour that sent the request; undefined if it is this node's own. */
   from: PeerKey | undefined;
@@ -66,7 +66,7 @@ interface Waiting {
  * The last advertisement of a route. For a retracted route, `until` is the time up to which the retraction is repeated,
  * ms.
  */
-type Told = { readonly seqno: bigint; readonly metric: number } | { readonly until: number };
+type LastAdvertisement = { readonly seqno: bigint; readonly metric: number } | { readonly until: number };
 
 export class Routing {
   readonly #host: RoutingHost;
@@ -75,14 +75,14 @@ export class Routing {
   #isProducer = false;
   #own: SignedSeqno | undefined;
   /** Newest checked seqno of each producer. */
-  readonly #proven = new Map<PeerKey, SignedSeqno>();
-  readonly #told = new Map<PeerKey, Told>();
+  readonly #verifiedSeqnos = new Map<PeerKey, SignedSeqno>();
+  readonly #told = new Map<PeerKey, LastAdvertisement>();
   /** Producers whose routes are announced to all neighbours at the end of this step. */
-  readonly #changed = new Set<PeerKey>();
+  readonly #changedRoutes = new Set<PeerKey>();
   /** For each neighbour, the producers whose routes it gets at the end of this step. */
-  readonly #answers = new Map<PeerKey, Set<PeerKey>>();
-  readonly #wants = new Map<PeerKey, Want>();
-  readonly #waiting = new Map<PeerKey, Waiting>();
+  readonly #pendingReplies = new Map<PeerKey, Set<PeerKey>>();
+  readonly #wants = new Map<PeerKey, PendingRouteRequest>();
+  readonly #waiting = new Map<PeerKey, DelayedSeqnoRequest>();
   /** Time of the last request for each producer's seqno, or of raising the own one. */
   readonly #requestedAt = new Map<PeerKey, number>();
   #tellAllAt: number;
@@ -92,27 +92,27 @@ export class Routing {
     this.#host = host;
     this.#send = send;
     this.#table = new RouteTable((key) => host.isVoter(key));
-    this.producersChanged();
-    this.#changed.clear(); // there are no neighbours yet
-    this.#tellAllAt = host.now() + UPDATE_EVERY_MS;
+    this.onProducersChanged();
+    this.#changedRoutes.clear(); // there are no neighbours yet
+    this.#tellAllAt = host.now() + ROUTE_UPDATE_INTERVAL_MS;
   }
 
   /**
    * Reports that the set of destinations has changed. Everything about former destinations is forgotten; their routes
    * expire.
    */
-  producersChanged(): void {
+  onProducersChanged(): void {
     const { self } = this.#host;
     const isProducer = this.#host.isDestination(self);
     if (isProducer && !this.#isProducer) {
       const start = BigInt(Math.max(0, Math.floor(this.#host.now()))) << 16n;
-      this.#renew(this.#own !== undefined && this.#own.seqno >= start ? this.#own.seqno + 1n : start);
+      this.#renewOwnSeqno(this.#own !== undefined && this.#own.seqno >= start ? this.#own.seqno + 1n : start);
     }
     this.#isProducer = isProducer;
     // The own route is announced with every change, because a neighbour may have ignored it before it knew an earlier
     // change.
-    if (isProducer) this.#changed.add(self);
-    for (const known of [this.#proven, this.#told, this.#wants, this.#waiting, this.#requestedAt]) {
+    if (isProducer) this.#changedRoutes.add(self);
+    for (const known of [this.#verifiedSeqnos, this.#told, this.#wants, this.#waiting, this.#requestedAt]) {
       for (const key of known.keys()) if (key !== self && !this.#host.isDestination(key)) known.delete(key);
     }
   }
@@ -121,7 +121,7 @@ export class Routing {
     if (this.#table.neighbours.next().done === true) return Number.POSITIVE_INFINITY;
     let at = this.#tellAllAt;
     for (const want of this.#wants.values()) at = Math.min(at, want.at);
-    for (const producer of this.#waiting.keys()) at = Math.min(at, this.#turnOf(producer));
+    for (const producer of this.#waiting.keys()) at = Math.min(at, this.#getNextRequestTime(producer));
     return at;
   }
 
@@ -135,86 +135,86 @@ export class Routing {
   }
 
   /** Neighbour that leads to `destination`; undefined if no route is known. */
-  nextHop(destination: PeerKey): PeerKey | undefined {
-    return this.#table.route(destination)?.via ?? (this.#table.isNeighbour(destination) ? destination : undefined);
+  findNextHop(destination: PeerKey): PeerKey | undefined {
+    return this.#table.getRoute(destination)?.via ?? (this.#table.isNeighbour(destination) ? destination : undefined);
   }
 
-  route(producer: PeerKey): Route | undefined {
-    return this.#table.route(producer);
+  getRoute(producer: PeerKey): Route | undefined {
+    return this.#table.getRoute(producer);
   }
   /** All known routes to a producer, and whether each may be used. */
-  candidates(producer: PeerKey): { readonly route: Route; readonly isFeasible: boolean }[] {
+  listCandidateRoutes(producer: PeerKey): { readonly route: Route; readonly isFeasible: boolean }[] {
     return this.#table
-      .routes(producer)
+      .listRoutes(producer)
       .map((route) => ({ route, isFeasible: this.#table.isFeasible(producer, route) }));
   }
 
   // Neighbours
 
-  peerUp(peer: PeerKey): void {
-    this.#table.neighbourUp(peer);
+  onPeerUp(peer: PeerKey): void {
+    this.#table.onNeighbourUp(peer);
     const all = new Set(this.#table.producers);
     if (this.#isProducer) all.add(this.#host.self);
-    this.#answers.set(peer, all);
+    this.#pendingReplies.set(peer, all);
   }
 
-  peerDown(peer: PeerKey): void {
-    this.#answers.delete(peer);
-    for (const producer of this.#table.neighbourDown(peer)) this.#choose(producer, peer);
+  onPeerDown(peer: PeerKey): void {
+    this.#pendingReplies.delete(peer);
+    for (const producer of this.#table.onNeighbourDown(peer)) this.#selectRoute(producer, peer);
   }
 
-  measured(peer: PeerKey, roundTripMs: number): void {
-    for (const producer of this.#table.measured(peer, roundTripMs)) this.#choose(producer);
+  onRoundTrip(peer: PeerKey, roundTripMs: number): void {
+    for (const producer of this.#table.onRoundTrip(peer, roundTripMs)) this.#selectRoute(producer);
   }
 
   // Messages
 
   /** Signatures in a message that must be checked before it is used. Those that were checked before are left out. */
-  unproven(message: RoutingMessage): SignedSeqno[] {
+  listUnverifiedSeqnos(message: RoutingMessage): SignedSeqno[] {
     if (message.kind === "routeRequest") return [];
     const seqnos =
       message.kind === "seqnoRequest" ? [message.request] : message.updates.flatMap(({ route }) => route ?? []);
-    return seqnos.filter((seqno) => this.#isOfUse(seqno) && !this.#isProven(seqno));
+    return seqnos.filter((seqno) => this.#isSeqnoRelevant(seqno) && !this.#isSeqnoVerified(seqno));
   }
 
   /** Handles a neighbour's routing message whose signatures were checked. */
-  receive(from: PeerKey, message: RoutingMessage): void {
+  onMessage(from: PeerKey, message: RoutingMessage): void {
     if (!this.#table.isNeighbour(from)) return;
     switch (message.kind) {
       case "updates":
-        for (const update of message.updates) this.#updated(from, update);
+        for (const update of message.updates) this.#onRouteUpdate(from, update);
         return;
       case "routeRequest":
-        return this.#asked(from, message.producer);
+        return this.#onRouteRequest(from, message.producer);
       case "seqnoRequest":
-        return this.#seqnoAsked(from, message.request);
+        return this.#onSeqnoRequest(from, message.request);
     }
   }
 
-  #updated(from: PeerKey, { producer, route }: RouteUpdate): void {
+  #onRouteUpdate(from: PeerKey, { producer, route }: RouteUpdate): void {
     if (producer === this.#host.self || !this.#host.isDestination(producer)) return;
-    if (route !== undefined) this.#prove(route);
+    if (route !== undefined) this.#recordVerifiedSeqno(route);
     const advertised = route ?? NO_ROUTE;
     this.#table.update(from, producer, advertised, this.#host.now() + ROUTE_EXPIRY_MS);
-    this.#choose(producer);
+    this.#selectRoute(producer);
   }
 
-  #asked(from: PeerKey, producer: PeerKey | undefined): void {
-    const answers = this.#answers.get(from) ?? new Set();
-    this.#answers.set(from, answers);
+  #onRouteRequest(from: PeerKey, producer: PeerKey | undefined): void {
+    const answers = this.#pendingReplies.get(from) ?? new Set();
+    this.#pendingReplies.set(from, answers);
     const asked = producer === undefined ? [...this.#table.producers, this.#host.self] : [producer];
     for (const each of asked) if (this.#host.isDestination(each)) answers.add(each);
   }
 
   /** Answers or passes on a request for a newer seqno (RFC 8966, section 3.8.1.2). */
-  #seqnoAsked(from: PeerKey, request: SeqnoRequest): void {
+  #onSeqnoRequest(from: PeerKey, request: SeqnoRequest): void {
     const { producer, seqno } = request;
     if (!this.#host.isDestination(producer)) return;
-    if (producer !== this.#host.self) this.#prove(request);
-    const newest = producer === this.#host.self ? this.#own?.seqno : this.#table.route(producer)?.seqno;
-    if (newest !== undefined && newest > seqno) this.#asked(from, producer);
+    if (producer !== this.#host.self) this.#recordVerifiedSeqno(request);
+    const newest = producer === this.#host.self ? this.#own?.seqno : this.#table.getRoute(producer)?.seqno;
+    if (newest !== undefined && newest > seqno) this.#onRouteRequest(from, producer);
     else if (producer === this.#host.self || request.hops > 1) {
-      this.#enqueue({ request: { ...request, hops: request.hops - 1 }, from });
+      this.#enqueueSeqnoRequest({ request: { ...request, hops: request.hops - 1 }, from });
     }
   }
 
@@ -222,50 +222,54 @@ export class Routing {
 
   tick(): void {
     const now = this.#host.now();
-    for (const producer of this.#table.expire(now)) this.#choose(producer);
-    if (now >= this.#tellAllAt) this.#tellAll(now);
-    for (const [producer, want] of this.#wants) if (want.at <= now) this.#ask(producer, want);
+    for (const producer of this.#table.expire(now)) this.#selectRoute(producer);
+    if (now >= this.#tellAllAt) this.#advertiseAllRoutes(now);
+    for (const [producer, want] of this.#wants) if (want.at <= now) this.#requestRoute(producer, want);
   }
 
   /** Announces all changes. Called at the end of every step. */
-  finish(): void {
+  flushUpdates(): void {
     // A block on another branch, or a restored one, may have made this node a producer.
-    if (this.#host.isDestination(this.#host.self) !== this.#isProducer) this.producersChanged();
+    if (this.#host.isDestination(this.#host.self) !== this.#isProducer) this.onProducersChanged();
     for (const [producer, waiting] of this.#waiting) {
-      if (this.#turnOf(producer) > this.#host.now()) continue;
+      if (this.#getNextRequestTime(producer) > this.#host.now()) continue;
       this.#waiting.delete(producer);
-      this.#pass(waiting);
+      this.#serveSeqnoRequest(waiting);
     }
-    if (this.#changed.size > 0) {
-      for (const peer of this.#table.neighbours) this.#tell(peer, this.#changed);
-      this.#changed.clear();
+    if (this.#changedRoutes.size > 0) {
+      for (const peer of this.#table.neighbours) this.#advertiseRoutes(peer, this.#changedRoutes);
+      this.#changedRoutes.clear();
     }
-    for (const [peer, producers] of this.#answers) this.#tell(peer, producers);
-    this.#answers.clear();
+    for (const [peer, producers] of this.#pendingReplies) this.#advertiseRoutes(peer, producers);
+    this.#pendingReplies.clear();
   }
 
-  #tellAll(now: number): void {
-    this.#tellAllAt = now + UPDATE_EVERY_MS;
-    if (this.#isProducer) this.#changed.add(this.#host.self);
+  #advertiseAllRoutes(now: number): void {
+    this.#tellAllAt = now + ROUTE_UPDATE_INTERVAL_MS;
+    if (this.#isProducer) this.#changedRoutes.add(this.#host.self);
     for (const [producer, told] of this.#told) {
       if ("until" in told && told.until <= now) this.#told.delete(producer);
-      else this.#changed.add(producer);
+      else this.#changedRoutes.add(producer);
     }
   }
 
   // Selecting and announcing routes
 
   /** @param broken neighbour whose link has just broken */
-  #choose(producer: PeerKey, broken?: PeerKey): void {
-    const hadRoute = this.#table.isSelected(producer);
+  #selectRoute(producer: PeerKey, broken?: PeerKey): void {
+    const hadRoute = this.#table.hasSelectedRoute(producer);
     const after = this.#table.select(producer);
     if (after === undefined) {
       if (hadRoute) {
-        this.#changed.add(producer);
-        if (producer !== broken) this.#host.lost(producer);
+        this.#changedRoutes.add(producer);
+        if (producer !== broken) this.#host.onRouteLost(producer);
       }
-      if ((hadRoute || this.#table.routes(producer).length > 0) && !this.#wants.has(producer))
-        this.#ask(producer, { at: 0, backoff: new Backoff(SEQNO_REQUEST_EVERY_MS, REQUEST_AGAIN_MAX_MS), asked: 0 });
+      if ((hadRoute || this.#table.listRoutes(producer).length > 0) && !this.#wants.has(producer))
+        this.#requestRoute(producer, {
+          at: 0,
+          backoff: new Backoff(SEQNO_REQUEST_INTERVAL_MS, REQUEST_RETRY_MAX_MS),
+          asked: 0,
+        });
       return;
     }
     this.#wants.delete(producer);
@@ -274,44 +278,45 @@ export class Routing {
       told === undefined ||
       "until" in told ||
       after.seqno > told.seqno ||
-      isClear(told.metric, after.total, TELL_SHARE, TELL_MS)
+      isSignificantChange(told.metric, after.total, TRIGGERED_UPDATE_SHARE, TRIGGERED_UPDATE_MS)
     )
-      this.#changed.add(producer);
-    this.#askForBetter(producer, after);
+      this.#changedRoutes.add(producer);
+    this.#requestBetterRoute(producer, after);
   }
 
   /**
    * Asks for a newer seqno if there is a clearly better route that is not feasible. The new seqno makes it feasible
    * (RFC 8966, section 3.8.2.2).
    */
-  #askForBetter(producer: PeerKey, used: Route): void {
-    const known = this.#proven.get(producer);
+  #requestBetterRoute(producer: PeerKey, used: Route): void {
+    const known = this.#verifiedSeqnos.get(producer);
     if (known === undefined || known.seqno > used.seqno) return;
     const isBetter = this.#table
-      .routes(producer)
+      .listRoutes(producer)
       .some((route) => isClearlyBetter(used.total, route.total) && !this.#table.isFeasible(producer, route));
-    if (isBetter) this.#enqueue({ request: { ...known, hops: HOPS_MAX }, from: undefined });
+    if (isBetter) this.#enqueueSeqnoRequest({ request: { ...known, hops: HOPS_MAX }, from: undefined });
   }
 
   /** Sends routes to a neighbour. Each announced route changes which ones are feasible, before the message leaves. */
-  #tell(peer: PeerKey, producers: Iterable<PeerKey>): void {
+  #advertiseRoutes(peer: PeerKey, producers: Iterable<PeerKey>): void {
     const updates: RouteUpdate[] = [];
-    for (const producer of producers) if (producer !== peer) updates.push(this.#updateOf(producer));
+    for (const producer of producers) if (producer !== peer) updates.push(this.#buildRouteUpdate(producer));
     for (let at = 0; at < updates.length; at += UPDATES_MAX)
       this.#send(peer, encodeRouteUpdates(updates.slice(at, at + UPDATES_MAX)));
   }
 
-  #updateOf(producer: PeerKey): RouteUpdate {
+  #buildRouteUpdate(producer: PeerKey): RouteUpdate {
     if (producer === this.#host.self && this.#own !== undefined)
       return { producer, route: { ...this.#own, metric: 0 } };
-    const route = this.#table.route(producer);
+    const route = this.#table.getRoute(producer);
     if (route === undefined) {
       const told = this.#told.get(producer);
-      if (told !== undefined && !("until" in told)) this.#told.set(producer, { until: this.#host.now() + HOLD_MS });
+      if (told !== undefined && !("until" in told))
+        this.#told.set(producer, { until: this.#host.now() + RETRACTION_HOLD_MS });
       return { producer, route: undefined };
     }
     const { seqno, signature, total: metric } = route;
-    this.#table.told(producer, { seqno, metric });
+    this.#table.onAdvertised(producer, { seqno, metric });
     this.#told.set(producer, { seqno, metric });
     return { producer, route: { producer, seqno, signature, metric } };
   }
@@ -319,12 +324,12 @@ export class Routing {
   // Requests
 
   /** Asks for a newer seqno if there are routes that are not feasible, and otherwise for any route. */
-  #ask(producer: PeerKey, want: Want): void {
+  #requestRoute(producer: PeerKey, want: PendingRouteRequest): void {
     const now = this.#host.now();
-    const unfeasible = this.#table.routes(producer);
-    const known = this.#proven.get(producer);
+    const unfeasible = this.#table.listRoutes(producer);
+    const known = this.#verifiedSeqnos.get(producer);
     if (unfeasible.length > 0 && known !== undefined) {
-      this.#enqueue({ request: { ...known, hops: HOPS_MAX }, from: undefined });
+      this.#enqueueSeqnoRequest({ request: { ...known, hops: HOPS_MAX }, from: undefined });
     } else if (want.asked < ROUTE_REQUESTS_MAX) {
       want.asked++;
       for (const peer of this.#table.neighbours) this.#send(peer, encodeRouteRequest(producer));
@@ -338,28 +343,28 @@ export class Routing {
   }
 
   /** Queues a seqno request. Only the newest one of each producer is kept. */
-  #enqueue(waiting: Waiting): void {
+  #enqueueSeqnoRequest(waiting: DelayedSeqnoRequest): void {
     const { producer, seqno } = waiting.request;
     const present = this.#waiting.get(producer);
     if (present === undefined || present.request.seqno <= seqno) this.#waiting.set(producer, waiting);
   }
 
-  #turnOf(producer: PeerKey): number {
-    return (this.#requestedAt.get(producer) ?? Number.NEGATIVE_INFINITY) + SEQNO_REQUEST_EVERY_MS;
+  #getNextRequestTime(producer: PeerKey): number {
+    return (this.#requestedAt.get(producer) ?? Number.NEGATIVE_INFINITY) + SEQNO_REQUEST_INTERVAL_MS;
   }
 
-  #pass({ request, from }: Waiting): void {
+  #serveSeqnoRequest({ request, from }: DelayedSeqnoRequest): void {
     const { producer, seqno } = request;
     const now = this.#host.now();
     if (producer === this.#host.self) {
       // Another request may have been answered while this one waited.
       if (this.#own === undefined || this.#own.seqno > seqno) return;
       this.#requestedAt.set(producer, now);
-      this.#renew(seqno + 1n);
-      this.#changed.add(producer);
+      this.#renewOwnSeqno(seqno + 1n);
+      this.#changedRoutes.add(producer);
       return;
     }
-    const to = this.#towards(producer, from);
+    const to = this.#listRequestTargets(producer, from);
     if (to.length > 0) this.#requestedAt.set(producer, now);
     for (const peer of to) this.#send(peer, encodeSeqnoRequest(request));
   }
@@ -368,41 +373,42 @@ export class Routing {
    * Neighbours to which a request is sent. An own request goes to all that know a route. A request of another node goes
    * to one of them, and never back.
    */
-  #towards(producer: PeerKey, from: PeerKey | undefined): PeerKey[] {
+  #listRequestTargets(producer: PeerKey, from: PeerKey | undefined): PeerKey[] {
     if (this.#table.isNeighbour(producer)) return [producer];
-    const vias = this.#table.routes(producer).map(({ via }) => via);
+    const vias = this.#table.listRoutes(producer).map(({ via }) => via);
     if (from === undefined) return vias;
-    const best = this.#table.route(producer)?.via;
+    const best = this.#table.getRoute(producer)?.via;
     const to = best !== undefined && best !== from ? best : vias.find((via) => via !== from);
     return to === undefined ? [] : [to];
   }
 
   // Sequence numbers
 
-  #renew(seqno: bigint): void {
+  #renewOwnSeqno(seqno: bigint): void {
     const producer = this.#host.self;
     this.#own = { producer, seqno, signature: this.#host.signSeqno(encodeSeqno(seqno)) };
   }
 
   /** Whether a seqno can affect routing, so that its signature must be checked. */
-  #isOfUse({ producer, seqno }: SignedSeqno): boolean {
+  #isSeqnoRelevant({ producer, seqno }: SignedSeqno): boolean {
     if (producer !== this.#host.self) return this.#host.isDestination(producer);
     return this.#own !== undefined && seqno >= this.#own.seqno;
   }
 
-  #isProven({ producer, seqno, signature }: SignedSeqno): boolean {
-    const proven = producer === this.#host.self ? this.#own : this.#proven.get(producer);
-    return proven !== undefined && proven.seqno === seqno && isSame(proven.signature, signature);
+  #isSeqnoVerified({ producer, seqno, signature }: SignedSeqno): boolean {
+    const proven = producer === this.#host.self ? this.#own : this.#verifiedSeqnos.get(producer);
+    return proven !== undefined && proven.seqno === seqno && isSameSignature(proven.signature, signature);
   }
 
-  #prove({ producer, seqno, signature }: SignedSeqno): void {
-    const proven = this.#proven.get(producer);
-    if (proven === undefined || proven.seqno < seqno) this.#proven.set(producer, { producer, seqno, signature });
+  #recordVerifiedSeqno({ producer, seqno, signature }: SignedSeqno): void {
+    const proven = this.#verifiedSeqnos.get(producer);
+    if (proven === undefined || proven.seqno < seqno)
+      this.#verifiedSeqnos.set(producer, { producer, seqno, signature });
   }
 }
 
 const NO_ROUTE = { seqno: 0n, metric: Number.POSITIVE_INFINITY, signature: new Uint8Array(0) };
 
-function isSame(a: Uint8Array, b: Uint8Array): boolean {
+function isSameSignature(a: Uint8Array, b: Uint8Array): boolean {
   return a.length === b.length && a.every((byte, i) => byte === b[i]);
 }

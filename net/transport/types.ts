@@ -33,7 +33,7 @@ export interface Delivery {
 }
 
 /** A message on its way to other nodes. */
-export type Routed = Pick<Delivery, "source" | "payload" | "onward" | "ttl">;
+export type RoutedMessage = Pick<Delivery, "source" | "payload" | "onward" | "ttl">;
 
 /** The route to a producer, for display. */
 export interface RouteView {
@@ -54,22 +54,22 @@ export interface Transport {
   readonly deadline: number;
   readonly sizes: Readonly<Record<string, number>>;
   /** Reports that the set of producers has changed, which may include this node. */
-  producersChanged(): void;
-  peerUp(peer: PeerKey): void;
-  peerDown(peer: PeerKey): void;
+  onProducersChanged(): void;
+  onPeerUp(peer: PeerKey): void;
+  onPeerDown(peer: PeerKey): void;
   /** Reports the smoothed round-trip time of a neighbour's link, ms. */
-  measured(peer: PeerKey, roundTripMs: number): void;
+  onRoundTrip(peer: PeerKey, roundTripMs: number): void;
   tick(): void;
   /** Announces route changes to neighbours. Called at the end of every step. */
-  finish(): void;
+  flushRouteUpdates(): void;
   /** Whether a route to a node is known. */
-  reaches(destination: PeerKey): boolean;
+  canReach(destination: PeerKey): boolean;
   /** Finds the neighbour over which the route to a node leads. */
   findNextHop(destination: PeerKey): PeerKey | undefined;
   /** @returns false if no route is known; the message is dropped then */
   unicast(destination: PeerKey, lane: Lane, payload: Uint8Array, options: SendOptions): boolean;
   /** Sends a message to a neighbour over its own link, regardless of routes. */
-  toNeighbour(peer: PeerKey, lane: Lane, payload: Uint8Array): void;
+  sendToNeighbour(peer: PeerKey, lane: Lane, payload: Uint8Array): void;
   /** Sends a message to several nodes. Those with the same next hop share one frame. */
   multicast(destinations: readonly PeerKey[], lane: Lane, payload: Uint8Array, options: SendOptions): void;
   /** Sends a message of another key that this node holds. To the receivers, this node is a relay. */
@@ -83,12 +83,12 @@ export interface Transport {
    * @returns a message for this node or for others; "taken" if it was for the transport itself; an error for a frame
    * that no honest node sends
    */
-  receive(from: PeerKey, frame: Uint8Array): Delivery | "duplicate" | "taken" | "undecodable";
-  /** Passes on a message from {@link receive} after it was checked. */
-  forward(routed: Routed, lane: Lane): void;
+  onFrame(from: PeerKey, frame: Uint8Array): Delivery | "duplicate" | "taken" | "undecodable";
+  /** Passes on a message from {@link onFrame} after it was checked. */
+  forward(routed: RoutedMessage, lane: Lane): void;
   /** Signatures that must be checked before a message about routes is used. */
-  unproven(message: RoutingMessage): readonly SignedSeqno[];
+  listUnverifiedSeqnos(message: RoutingMessage): readonly SignedSeqno[];
   /** Handles a neighbour's routing message, whose signatures are valid. */
-  receiveRouting(from: PeerKey, message: RoutingMessage): void;
-  routes(producers: readonly PeerKey[]): RouteView[];
+  onRoutingMessage(from: PeerKey, message: RoutingMessage): void;
+  listRoutes(producers: readonly PeerKey[]): RouteView[];
 }

@@ -7,22 +7,22 @@ import {
   addedLater,
   type AnswerOf,
   base64url,
-  BLOCK_ID,
+  EXAMPLE_BLOCK_ID,
   count,
   encoding,
   EVENT_STREAM,
   flag,
   height,
   hex,
-  ID,
-  KEY,
-  PARENT_ID,
+  EXAMPLE_ID,
+  EXAMPLE_KEY,
+  EXAMPLE_PARENT_ID,
   receipt,
-  RECEIPT,
+  EXAMPLE_RECEIPT,
   terms,
   time,
-  TIME,
-  TRANSACTION_CONTENT,
+  EXAMPLE_TIME,
+  EXAMPLE_TRANSACTION_CONTENT,
   transactionSchema,
   versions,
   wholeNumber,
@@ -87,18 +87,18 @@ const blockSchema = z.object({
   receipts: z.array(receipt).nullable().optional(),
 });
 
-export const BLOCK: BlockAnswer & { readonly certificate: string } = {
+export const EXAMPLE_BLOCK: BlockAnswer & { readonly certificate: string } = {
   height: 2,
-  id: BLOCK_ID,
+  id: EXAMPLE_BLOCK_ID,
   status: "irreversible",
   engine: "raft",
   header: {
     height: 2,
-    parent: PARENT_ID,
+    parent: EXAMPLE_PARENT_ID,
     view: 1,
-    producer: KEY,
-    time: TIME,
-    transactionRoot: ID,
+    producer: EXAMPLE_KEY,
+    time: EXAMPLE_TIME,
+    transactionRoot: EXAMPLE_ID,
     receiptRoot: "30c8292b9c5f362a31d3832f80c9c367ca485a0193aaefc896e2df3e73aa0d6d",
     stateHash: "3ca9f9138cbc724e6b5bd50c690485e3eeca05d25f0aa7cca42d36f62ea998a7",
     historyRoot: "bd8ffc166a9aa9f97bfd18db476db965496f171e3f46e175793e860adbeadf01",
@@ -110,8 +110,8 @@ export const BLOCK: BlockAnswer & { readonly certificate: string } = {
   certificate:
     "CAES-wEIAhIgGsW8cHFaHj3MDVcS1bdqrS6Glqh32nMfhmBu4LflRasYASIgAyeJMZbqotGWQCuSnboV71VYGdzNEUwSKlwaoG6WCi0oqKKuoaE0MiAmjYwsPMQGtLL_bzhmllHkQHfF8d5QadLAW9SjjbtCGzogMMgpK5xfNiox04MvgMnDZ8pIWgGTqu_IluLfPnOqDW1CIDyp-ROMvHJOa1vVDGkEhePuygXSXwqnzKQtNvYuqZinSiC9j_wWapqp-Xv9GNtHbbllSW8XHj9G4XV5PoYK2-rfAVABWiBfBJySZMFz_UfIp7lwi2NbHPihaGmVbq619AcN8rakBBpkCiADJ4kxluqi0ZZAK5KduhXvVVgZ3M0RTBIqXBqgbpYKLRpACW6c32An1VzLp6Ryqe5gfFnwbyl2tAc-6zf7SW3dxcxIjB3UPDRslblButhAIHnlhzlQ9W5hgZpfEQ_hs9BTCQ",
   transactionCount: 1,
-  transactions: [{ id: ID, index: 0, ...TRANSACTION_CONTENT }],
-  receipts: [RECEIPT],
+  transactions: [{ id: EXAMPLE_ID, index: 0, ...EXAMPLE_TRANSACTION_CONTENT }],
+  receipts: [EXAMPLE_RECEIPT],
 };
 
 export const blocksRoute = route({
@@ -134,7 +134,7 @@ export const blocksRoute = route({
     blocks: z.array(blockSchema),
     next: height.nullable().describe("from of the next request; null at the head"),
   }),
-  example: { blocks: [BLOCK], next: null },
+  example: { blocks: [EXAMPLE_BLOCK], next: null },
   errors: ["BLOCKS_GONE"],
 });
 
@@ -159,7 +159,7 @@ export const pageRoute = route({
       }),
     ),
   }),
-  example: { entries: [{ block: "CvsBCAISIBrFvHBx", receipts: "CgQIARAC", certificate: BLOCK.certificate }] },
+  example: { entries: [{ block: "CvsBCAISIBrFvHBx", receipts: "CgQIARAC", certificate: EXAMPLE_BLOCK.certificate }] },
   errors: ["BLOCKS_GONE"],
 });
 
@@ -183,7 +183,7 @@ export const blockRoute = route({
   description: "An irreversible block has an ETag, and can be cached permanently under its whole id.",
   params: blockParams,
   answer: blockSchema,
-  example: BLOCK,
+  example: EXAMPLE_BLOCK,
   bytes: "the block as nodes send it",
   errors: ["AMBIGUOUS_ID", "BLOCK_NOT_FOUND", "BLOCKS_GONE"],
 });
@@ -236,7 +236,7 @@ export const streamRoute = route({
   example: `retry: 1000
 
 id: 2
-data: ${JSON.stringify(BLOCK)}
+data: ${JSON.stringify(EXAMPLE_BLOCK)}
 
 id: 2@20861894ca94f1d0
 

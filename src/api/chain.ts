@@ -2,22 +2,22 @@
 import { z } from "zod";
 import { ENGINE_NAMES } from "../../chain/genesis.ts";
 import type { GenesisFile } from "../directory/genesisFile.ts";
-import { checkedAs, conforms } from "./conforms.ts";
+import { checkedAs, conformsToSchema } from "./conforms.ts";
 import { route } from "./route.ts";
 import {
   type AnswerOf,
-  BLOCK_ID,
+  EXAMPLE_BLOCK_ID,
   BYTES_TYPE,
   count,
   height,
   hex,
-  ID,
-  KEY,
-  PARENT_ID,
-  PEER_KEY,
+  EXAMPLE_ID,
+  EXAMPLE_KEY,
+  EXAMPLE_PARENT_ID,
+  EXAMPLE_PEER_KEY,
   rawBytes,
   time,
-  TIME,
+  EXAMPLE_TIME,
 } from "./schemas.ts";
 
 /** A block of the reversible tree, whose root is the irreversible block. */
@@ -57,7 +57,7 @@ function isForkTree(root: unknown): boolean {
   const waiting = [root];
   while (waiting.length > 0) {
     const node = waiting.pop();
-    if (!conforms(node, forkSchema)) return false;
+    if (!conformsToSchema(node, forkSchema)) return false;
     for (const child of (node as ForkView).children) waiting.push(child);
   }
   return true;
@@ -101,7 +101,7 @@ export const genesisRoute = route({
     name: "devnet",
     time: 1795634723610,
     engine: "raft",
-    producers: [{ name: "node0", key: KEY, address: "127.0.0.1:26600" }],
+    producers: [{ name: "node0", key: EXAMPLE_KEY, address: "127.0.0.1:26600" }],
     application: { name: "kv", version: 2, initialState: {} },
     limits: {
       blockBytes: 4194304,
@@ -126,11 +126,11 @@ export const forksRoute = route({
   answer: checkedAs(forkSchema, z.custom(isForkTree)) as z.ZodType<ForkView>,
   example: {
     height: 2,
-    id: BLOCK_ID,
-    parent: PARENT_ID,
+    id: EXAMPLE_BLOCK_ID,
+    parent: EXAMPLE_PARENT_ID,
     view: 1,
-    producer: KEY,
-    time: TIME,
+    producer: EXAMPLE_KEY,
+    time: EXAMPLE_TIME,
     transactions: 1,
     isHead: true,
     onBestChain: true,
@@ -138,16 +138,16 @@ export const forksRoute = route({
   },
 });
 
-export const LOST_BLOCK = {
+export const EXAMPLE_LOST_BLOCK = {
   height: 2,
-  id: ID,
-  parent: PARENT_ID,
+  id: EXAMPLE_ID,
+  parent: EXAMPLE_PARENT_ID,
   view: 1,
-  producer: PEER_KEY,
+  producer: EXAMPLE_PEER_KEY,
   time: 1795634729200,
   transactions: 1,
   reason: "laterView" as const,
-  winner: { height: 2, id: BLOCK_ID, view: 2, producer: KEY },
+  winner: { height: 2, id: EXAMPLE_BLOCK_ID, view: 2, producer: EXAMPLE_KEY },
 };
 
 export const lostBlocksRoute = route({
@@ -158,7 +158,7 @@ export const lostBlocksRoute = route({
   tag: "chain",
   summary: "Blocks that this node had, and that lost to another block of the same height",
   answer: lostBlocksSchema,
-  example: { blocks: [LOST_BLOCK] },
+  example: { blocks: [EXAMPLE_LOST_BLOCK] },
 });
 
 export const snapshotRoute = route({

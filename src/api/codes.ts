@@ -3,13 +3,13 @@
  * The compiler compares the unions of the core with their sections, and `test/api/codes.test.ts` the other codes.
  */
 import type { ProofError } from "../../consensus/proofs/proofReader.ts";
-import type { Abstention, Halt, Stall } from "../../consensus/reasons.ts";
+import type { AbstentionReason, HaltReason, StallReason } from "../../consensus/reasons.ts";
 import { ERRORS } from "./errorCodes.ts";
 import type { Problem } from "./node.ts";
 
-type Meanings<Code extends string> = Readonly<Record<Code, string>>;
+type CodeMeanings<Code extends string> = Readonly<Record<Code, string>>;
 
-const TRANSACTION = {
+const TRANSACTION_CODES = {
   NOT_AN_OPERATION: "The payload is not a transaction of this application.",
   INVALID_INPUT: "The input does not match the operation's schema in the version that executes it.",
   INVALID_SCHEDULE:
@@ -38,7 +38,7 @@ const TRANSACTION = {
   RESERVED_RECEIPT: "The application's receipt begins like a receipt of the chain itself.",
 };
 
-const ACCOUNTS = {
+const ACCOUNT_CODES = {
   NO_ACCOUNT: "The signing key belongs to no account, or the named account does not exist or was removed.",
   KEY_REPLACED: "The signing key was replaced or removed.",
   NO_RIGHT: "The account lacks the role that the operation needs.",
@@ -70,14 +70,14 @@ const ACCOUNTS = {
   INPUT_TOO_LARGE: "The input is too large to wait for approvals.",
 };
 
-const SEALS = {
+const SEAL_CODES = {
   INVALID_ARGUMENT: "The value is not JSON or not sealed, or the identity is no secret key of age.",
   NO_ENCRYPTION_KEY: "A recipient has published no valid encryption key, or does not exist.",
   NOT_A_RECIPIENT: "None of the identities opens the value.",
   SEAL_BROKEN: "The content is damaged, differs from the hash, or does not fit the schema.",
 };
 
-const DOCUMENT_OPERATIONS = {
+const DOCUMENT_OPERATION_CODES = {
   WRONG_DOCUMENT:
     "A reference or grant is malformed, or has another sender, purpose or recipients than the operation demands.",
   DOCUMENT_EXISTS: "The document is attached already.",
@@ -87,10 +87,10 @@ const DOCUMENT_OPERATIONS = {
   TOO_MANY_GRANTS: "A document has at most 32 recipients, and each of them can renew its keys 8 times.",
 };
 
-const DOCUMENT_CLIENT = {
+const DOCUMENT_CLIENT_CODES = {
   DOCUMENT_BROKEN: "The content is damaged, differs from the reference, or does not fit the schema.",
   WRONG_IDENTITY: "None of the identities opens the document. Give the earlier keys, or have a recipient renew it.",
-  NO_ENCRYPTION_KEY: SEALS.NO_ENCRYPTION_KEY,
+  NO_ENCRYPTION_KEY: SEAL_CODES.NO_ENCRYPTION_KEY,
   NOT_PROVEN: "The file and the proof do not show a document of this chain, or no node gives a proof.",
   TIMEOUT: "No copy was confirmed in time. Keep the original.",
   UNREACHABLE: "No node that holds the organisation's documents answers.",
@@ -99,80 +99,92 @@ const DOCUMENT_CLIENT = {
   INVALID_ARGUMENT: "The content, an id, an identity or an option is not valid.",
 };
 
-const STALLED = "[What to do](../guides/monitoring.md#the-chain-is-stalled).";
-const BEHIND = "[What to do](../guides/monitoring.md#a-node-is-behind).";
-const MIGRATION = "[What to do](../guides/monitoring.md#a-migration-runs-or-has-failed).";
-const DISK = "[What to do](../guides/monitoring.md#the-disk-is-full-or-slow).";
-const REPLACE = "[Replace it](../guides/producers.md#replace-a-failed-producer).";
-const PORTS = "See [access control](../security.md#access-control).";
+const STALLED_GUIDE_LINK = "[What to do](../guides/monitoring.md#the-chain-is-stalled).";
+const BEHIND_GUIDE_LINK = "[What to do](../guides/monitoring.md#a-node-is-behind).";
+const MIGRATION_GUIDE_LINK = "[What to do](../guides/monitoring.md#a-migration-runs-or-has-failed).";
+const DISK_GUIDE_LINK = "[What to do](../guides/monitoring.md#the-disk-is-full-or-slow).";
+const REPLACE_GUIDE_LINK = "[Replace it](../guides/producers.md#replace-a-failed-producer).";
+const ACCESS_GUIDE_LINK = "See [access control](../security.md#access-control).";
 
-const critical = (meaning: string) => ({ severity: "critical", meaning }) as const;
-const warning = (meaning: string) => ({ severity: "warning", meaning }) as const;
-const notice = (meaning: string) => ({ severity: "notice", meaning }) as const;
+const defineCritical = (meaning: string) => ({ severity: "critical", meaning }) as const;
+const defineWarning = (meaning: string) => ({ severity: "warning", meaning }) as const;
+const defineNotice = (meaning: string) => ({ severity: "notice", meaning }) as const;
 
 /** A status lists problems of one severity in this order. */
 export const PROBLEMS = {
-  CODE_MISSING: critical(
+  CODE_MISSING: defineCritical(
     "The node waits for the code that the chain names: it fetches the file, and trusted code needs consent.",
   ),
-  HALTED: critical("The node has [halted](#halts)."),
-  DISK_FAULT: critical(`A database cannot be written. ${DISK}`),
-  LOCKED_OUT: critical("The node has no link, and its peers refuse it."),
-  QUORUM_UNREACHABLE: critical(`Too few producers are reachable. ${STALLED}`),
-  QUORUM_NOT_VOTING: critical(`Enough producers are reachable, but too few vote. ${STALLED}`),
-  NO_LEADER: critical("Enough producers are reachable, but none leads."),
-  UNDECIDED: critical("Transactions have waited for 10 s, although enough producers vote."),
-  NO_PEERS: critical(`No peer is connected. ${BEHIND}`),
-  MIGRATION_STOPS_WRITES: warning(`A migration runs in one step, and writes wait for it. ${MIGRATION}`),
-  LINK_REFUSED: warning("A link that the node wants is refused."),
-  SEARCHING: warning("No peer has reported its chain yet."),
-  STALLED: warning("The node is behind, and its sync has [stalled](#stalls)."),
-  TOO_SLOW: warning(
-    `The node falls further behind. \`facts\` has its \`rate\` and the \`chainRate\`, in blocks a second. ${BEHIND}`,
+  HALTED: defineCritical("The node has [halted](#halts)."),
+  DISK_FAULT: defineCritical(`A database cannot be written. ${DISK_GUIDE_LINK}`),
+  LOCKED_OUT: defineCritical("The node has no link, and its peers refuse it."),
+  QUORUM_UNREACHABLE: defineCritical(`Too few producers are reachable. ${STALLED_GUIDE_LINK}`),
+  QUORUM_NOT_VOTING: defineCritical(`Enough producers are reachable, but too few vote. ${STALLED_GUIDE_LINK}`),
+  NO_LEADER: defineCritical("Enough producers are reachable, but none leads."),
+  UNDECIDED: defineCritical("Transactions have waited for 10 s, although enough producers vote."),
+  NO_PEERS: defineCritical(`No peer is connected. ${BEHIND_GUIDE_LINK}`),
+  MIGRATION_STOPS_WRITES: defineWarning(
+    `A migration runs in one step, and writes wait for it. ${MIGRATION_GUIDE_LINK}`,
   ),
-  BEHIND: warning(`The node lacks too many blocks to be ready. ${BEHIND}`),
-  NO_NEWS: warning("This follower cannot tell whether it is behind."),
-  NOT_VOTING: warning("This producer [does not vote](#abstentions)."),
-  NO_SPARE_PRODUCER: warning("Producers have failed, and one more failure stops the chain."),
-  CODE_NOT_INSTALLED: warning(
+  LINK_REFUSED: defineWarning("A link that the node wants is refused."),
+  SEARCHING: defineWarning("No peer has reported its chain yet."),
+  STALLED: defineWarning("The node is behind, and its sync has [stalled](#stalls)."),
+  TOO_SLOW: defineWarning(
+    `The node falls further behind. \`facts\` has its \`rate\` and the \`chainRate\`, in blocks a second. ${BEHIND_GUIDE_LINK}`,
+  ),
+  BEHIND: defineWarning(`The node lacks too many blocks to be ready. ${BEHIND_GUIDE_LINK}`),
+  NO_NEWS: defineWarning("This follower cannot tell whether it is behind."),
+  NOT_VOTING: defineWarning("This producer [does not vote](#abstentions)."),
+  NO_SPARE_PRODUCER: defineWarning("Producers have failed, and one more failure stops the chain."),
+  CODE_NOT_INSTALLED: defineWarning(
     "The producers have approved trusted code that is not installed here, or code that no peer has sent.",
   ),
-  CODE_DIFFERS: warning("Nodes run different application code under one version number."),
-  CODE_VERSIONS_DIFFER: notice("Nodes have different versions of the application."),
-  PRODUCER_LIED: warning(`There is evidence that another producer is Byzantine. ${REPLACE}`),
-  PRODUCER_SILENT: warning(`Another producer has been silent for 10 s. Restart it. Otherwise: ${REPLACE}`),
-  PRODUCER_NOT_VOTING: warning("Another producer runs, but does not vote."),
-  PRODUCER_STOPPED: notice("Another producer was stopped."),
-  CHANGE_WAITS: notice("A [new producer](../guides/producers.md#add-a-producer) has not confirmed yet."),
-  NO_VOTE_RECORD: notice("This follower cannot become a producer with its key, because it lacks its vote record."),
-  STRANGER_REFUSED: notice("The link of an unknown node is refused."),
-  CERTIFICATE_EXPIRED: critical("The [TLS certificate](../guides/operate.md#tls) has expired."),
-  CERTIFICATE_EXPIRES: warning("The TLS certificate expires soon."),
-  CERTIFICATE_NOT_RENEWED: warning("The files of the TLS certificate cannot be reloaded."),
-  DISK_NEARLY_FULL: warning(`The disk is nearly full. ${DISK}`),
-  DISK_SLOW: warning(`A write has taken 0.1 s or more. ${DISK}`),
-  SATURATED: warning(
+  CODE_DIFFERS: defineWarning("Nodes run different application code under one version number."),
+  CODE_VERSIONS_DIFFER: defineNotice("Nodes have different versions of the application."),
+  PRODUCER_LIED: defineWarning(`There is evidence that another producer is Byzantine. ${REPLACE_GUIDE_LINK}`),
+  PRODUCER_SILENT: defineWarning(
+    `Another producer has been silent for 10 s. Restart it. Otherwise: ${REPLACE_GUIDE_LINK}`,
+  ),
+  PRODUCER_NOT_VOTING: defineWarning("Another producer runs, but does not vote."),
+  PRODUCER_STOPPED: defineNotice("Another producer was stopped."),
+  CHANGE_WAITS: defineNotice("A [new producer](../guides/producers.md#add-a-producer) has not confirmed yet."),
+  NO_VOTE_RECORD: defineNotice(
+    "This follower cannot become a producer with its key, because it lacks its vote record.",
+  ),
+  STRANGER_REFUSED: defineNotice("The link of an unknown node is refused."),
+  CERTIFICATE_EXPIRED: defineCritical("The [TLS certificate](../guides/operate.md#tls) has expired."),
+  CERTIFICATE_EXPIRES: defineWarning("The TLS certificate expires soon."),
+  CERTIFICATE_NOT_RENEWED: defineWarning("The files of the TLS certificate cannot be reloaded."),
+  DISK_NEARLY_FULL: defineWarning(`The disk is nearly full. ${DISK_GUIDE_LINK}`),
+  DISK_SLOW: defineWarning(`A write has taken 0.1 s or more. ${DISK_GUIDE_LINK}`),
+  SATURATED: defineWarning(
     "More is submitted than the chain can take. [What to do](../guides/monitoring.md#the-chain-is-busy).",
   ),
-  MIGRATING: notice(`A migration runs in the background. ${MIGRATION}`),
-  MIGRATION_FAILED: warning(`The newest migration has thrown. ${MIGRATION}`),
-  SCHEDULED_CALL_FAILED: warning(
+  MIGRATING: defineNotice(`A migration runs in the background. ${MIGRATION_GUIDE_LINK}`),
+  MIGRATION_FAILED: defineWarning(`The newest migration has thrown. ${MIGRATION_GUIDE_LINK}`),
+  SCHEDULED_CALL_FAILED: defineWarning(
     "A scheduled call or a job has failed in the last 24 hours. [What to do](../guides/monitoring.md#a-call-or-job-has-failed).",
   ),
-  HISTORY_GAP: warning(
+  HISTORY_GAP: defineWarning(
     "The node lacks blocks that it should keep, and cannot get them. [What to do](../guides/operate.md#a-gap-in-the-history).",
   ),
-  DOCUMENTS_FAULT: warning("The node cannot store or erase private documents."),
-  DOCUMENTS_NOT_HELD: notice("The node has, or agrees to hold, an organisation's documents, but is not its holder."),
-  CLOCK_WRONG: warning("The clock is over a second off. Run NTP; the node needs no restart."),
-  PEER_PORT_OPEN: warning(`HTTP needs a token, but the peer port lets anybody read and write. ${PORTS}`),
-  PEER_PORT_TAKES_WRITES: notice(`Writing by HTTP needs a token, but the peer port lets anybody write. ${PORTS}`),
-  HTTP_OPEN: warning(`The chain is private, but the HTTP port lets anybody read. ${PORTS}`),
-  FOLLOWERS_DIFFER: warning("This producer's key has signed admissions that `followers.json` lacks."),
+  DOCUMENTS_FAULT: defineWarning("The node cannot store or erase private documents."),
+  DOCUMENTS_NOT_HELD: defineNotice(
+    "The node has, or agrees to hold, an organisation's documents, but is not its holder.",
+  ),
+  CLOCK_WRONG: defineWarning("The clock is over a second off. Run NTP; the node needs no restart."),
+  PEER_PORT_OPEN: defineWarning(
+    `HTTP needs a token, but the peer port lets anybody read and write. ${ACCESS_GUIDE_LINK}`,
+  ),
+  PEER_PORT_TAKES_WRITES: defineNotice(
+    `Writing by HTTP needs a token, but the peer port lets anybody write. ${ACCESS_GUIDE_LINK}`,
+  ),
+  HTTP_OPEN: defineWarning(`The chain is private, but the HTTP port lets anybody read. ${ACCESS_GUIDE_LINK}`),
+  FOLLOWERS_DIFFER: defineWarning("This producer's key has signed admissions that `followers.json` lacks."),
 } satisfies Readonly<Record<string, { readonly severity: Problem["severity"]; readonly meaning: string }>>;
 export type ProblemCode = keyof typeof PROBLEMS;
 
-const HALTS: Meanings<Halt["code"]> = {
+const HALT_CODES: CodeMeanings<HaltReason["code"]> = {
   VERSION_MISSING: "The node lacks a version of the rules or of the application. [Upgrade it](../guides/upgrade.md).",
   CODE_MISSING: "The application code that the chain names is missing, lacks consent, or cannot be loaded.",
   OPERATOR_REJECTED:
@@ -189,7 +201,7 @@ const HALTS: Meanings<Halt["code"]> = {
   INVARIANT_VIOLATED: "The node has found a bug in itself. Please report it.",
 };
 
-const STALLS: Meanings<Stall["code"]> = {
+const STALL_CODES: CodeMeanings<StallReason["code"]> = {
   PEERS_BEHIND: "Producers report blocks that no connected peer has.",
   PEERS_SILENT: "Peers have not answered the requests for the next blocks.",
   BLOCKS_NOT_SENT: "Peers have more blocks, but do not send them.",
@@ -201,7 +213,7 @@ const STALLS: Meanings<Stall["code"]> = {
   BLOCK_WRITES_BEHIND: "The download waits for writes of blocks.",
 };
 
-const ABSTENTIONS: Meanings<Abstention["code"]> = {
+const ABSTENTION_CODES: CodeMeanings<AbstentionReason["code"]> = {
   AWAITS_QUORUM: "After a start, a BFT producer waits until a quorum has answered.",
   AWAITS_BLOCK: "The producer waits for blocks for which it has voted.",
   RECORD_LOST: "The [vote record](../guides/recovery.md#a-lost-vote-record) is missing, damaged or from an old backup.",
@@ -209,7 +221,7 @@ const ABSTENTIONS: Meanings<Abstention["code"]> = {
   AWAITS_VIEW: "The producer waits for a view in which it cannot have voted before.",
 };
 
-const PROOFS: Meanings<ProofError["code"] | "OTHER_QUESTION" | "TOO_OLD"> = {
+const PROOF_CODES: CodeMeanings<ProofError["code"] | "OTHER_QUESTION" | "TOO_OLD"> = {
   PROOF_INVALID: "The proof is malformed, or a hash or signature in it is wrong.",
   PRODUCERS_UNKNOWN: "The signers are not known: the producers or the engine have changed, or the proof is forged.",
   PRODUCERS_REPLACED: "The signers have been replaced since. Fetch a newer proof.",
@@ -218,7 +230,7 @@ const PROOFS: Meanings<ProofError["code"] | "OTHER_QUESTION" | "TOO_OLD"> = {
   TOO_OLD: "The proof is valid, but its block is older than was asked.",
 };
 
-const CLIENT = {
+const CLIENT_CODES = {
   UNREACHABLE: "No node answered. With an `id`: the transaction was not sent.",
   TIMEOUT: "No answer came in time. (Once a transaction was sent, the code is OUTCOME_UNKNOWN.)",
   ABORTED:
@@ -243,7 +255,7 @@ const CLIENT = {
   RECEIPTS_MISSING: "The receipts that say what a transaction changed are not available.",
 };
 
-const LIGHT = {
+const LIGHT_CLIENT_CODES = {
   GENESIS_INVALID: "The genesis file is invalid.",
   STATE_INVALID: "The state of an earlier run is invalid, or its proofs are.",
   NOT_PROVEN: "No node gave a valid proof. `nodes` has the reasons.",
@@ -251,7 +263,7 @@ const LIGHT = {
     "Two different histories are certified, and `evidence` proves it. More producers are Byzantine than the engine tolerates.",
 };
 
-const INVALID_BLOCKS = {
+const INVALID_BLOCK_CODES = {
   ANCESTOR_INVALID: "The block extends an invalid block.",
   OPERATOR_REJECTED: "The operator of this node has rejected the block.",
   GIVEN_UP: "Other producers refuse the block, so this node has given it up.",
@@ -294,7 +306,7 @@ const INVALID_BLOCKS = {
   PROOF_WITHOUT_NEED: "BFT: the block has such a certificate, and the irreversible height of its parent.",
 };
 
-const EMBEDDING = {
+const EMBEDDING_CODES = {
   DIRECTORY_MISSING: "The node's directory does not exist.",
   DIRECTORY_NOT_EMPTY: "The directory for a new node has files already.",
   DIRECTORY_UNREADABLE: "The directory cannot be read.",
@@ -323,7 +335,7 @@ const EMBEDDING = {
   HALTED: "The node has halted.",
 };
 
-interface Section {
+interface CodeSection {
   readonly title: string;
   /** Where a user meets these codes. */
   readonly where: string;
@@ -331,7 +343,7 @@ interface Section {
   readonly codes: Readonly<Record<string, string | { readonly meaning: string }>>;
 }
 
-export const CODES: readonly Section[] = [
+export const CODES: readonly CodeSection[] = [
   {
     title: "HTTP",
     where:
@@ -343,43 +355,47 @@ export const CODES: readonly Section[] = [
     where:
       "A failed transaction is in a block, but changes nothing. Its receipt has the code `TRANSACTION_FAILED`, and its " +
       "`applicationCode` is one of these or the application's own. A failed query has such a code as its error code.",
-    codes: TRANSACTION,
+    codes: TRANSACTION_CODES,
   },
   {
     title: "Accounts",
     where: "The `applicationCode` of a failed transaction of an application with accounts.",
-    codes: ACCOUNTS,
+    codes: ACCOUNT_CODES,
   },
   {
     title: "Problems",
     where: "The `problems` of `/v1/status`, and the label `code` of `cairn_problem`.",
     codes: PROBLEMS,
   },
-  { title: "Halts", where: "`facts.reason` of the problem `HALTED`.", codes: HALTS },
-  { title: "Stalls", where: "`facts.reason` of the problem `STALLED`.", codes: STALLS },
-  { title: "Abstentions", where: "`facts.reason` of the problem `NOT_VOTING`.", codes: ABSTENTIONS },
+  { title: "Halts", where: "`facts.reason` of the problem `HALTED`.", codes: HALT_CODES },
+  { title: "Stalls", where: "`facts.reason` of the problem `STALLED`.", codes: STALL_CODES },
+  { title: "Abstentions", where: "`facts.reason` of the problem `NOT_VOTING`.", codes: ABSTENTION_CODES },
   {
     title: "Invalid blocks",
     where:
       "The start of `invalid` in `/v1/forks`, and of the detail of a lost block or a halt. A block is also invalid if it " +
       "has a transaction that a node refuses over HTTP, such as `TRANSACTION_EXPIRED`.",
-    codes: INVALID_BLOCKS,
+    codes: INVALID_BLOCK_CODES,
   },
-  { title: "Proofs", where: "Why `cairn tx verify --json` does not accept a proof.", codes: PROOFS },
-  { title: "The TypeScript client", where: "The `code` of a `ClientError`.", codes: CLIENT },
-  { title: "The light client", where: "The `code` of a `LightError`.", codes: LIGHT },
-  { title: "Sealed values", where: "The `code` of a `SealError`.", codes: SEALS },
-  { title: "Operations on documents", where: "Failures of `cairn-ledger/documents/v1`.", codes: DOCUMENT_OPERATIONS },
+  { title: "Proofs", where: "Why `cairn tx verify --json` does not accept a proof.", codes: PROOF_CODES },
+  { title: "The TypeScript client", where: "The `code` of a `ClientError`.", codes: CLIENT_CODES },
+  { title: "The light client", where: "The `code` of a `LightError`.", codes: LIGHT_CLIENT_CODES },
+  { title: "Sealed values", where: "The `code` of a `SealError`.", codes: SEAL_CODES },
+  {
+    title: "Operations on documents",
+    where: "Failures of `cairn-ledger/documents/v1`.",
+    codes: DOCUMENT_OPERATION_CODES,
+  },
   {
     title: "The client of documents",
     where:
       "The `code` of a `DocumentError`. It can also be an HTTP code of the routes of documents, such as `NOT_A_HOLDER`.",
-    codes: DOCUMENT_CLIENT,
+    codes: DOCUMENT_CLIENT_CODES,
   },
   {
     title: "An embedded node",
     where:
       "The `code` of a `StartError`, and of the errors that reading a directory, settings, a genesis or a key returns.",
-    codes: EMBEDDING,
+    codes: EMBEDDING_CODES,
   },
 ];

@@ -1,12 +1,12 @@
 /** Routes for the state of an application that is not built in: its collections, their changes, and its operations. */
 import { z } from "zod";
 import { KV_LIMIT } from "../directory/limits.ts";
-import { producersWith, PROVEN_PAGE, provenWith } from "./proofs.ts";
+import { attachedProducersSchema, EXAMPLE_PROVEN_PAGE, attachedProofSchema } from "./proofs.ts";
 import { route } from "./route.ts";
 import {
   addedLater,
   type AnswerOf,
-  at,
+  atParam,
   cursor,
   flag,
   height,
@@ -67,8 +67,8 @@ const collectionSchema = z.object({
   ),
   height: height.describe("height of the state that was read"),
   next: z.string().nullable().describe("cursor of the next request; null at the end"),
-  proof: provenWith,
-  producers: producersWith,
+  proof: attachedProofSchema,
+  producers: attachedProducersSchema,
 });
 
 const collectionQuery = z.strictObject({
@@ -98,7 +98,7 @@ const collectionQuery = z.strictObject({
   reverse: flag.default(false).meta({ description: "lists in descending order", example: "false" }),
   cursor,
   limit: wholeNumber(1, KV_LIMIT).default(100).meta({ example: "20" }),
-  at,
+  at: atParam,
   proof: withProof,
 });
 
@@ -113,7 +113,7 @@ export const collectionRoute = route({
     "A page has fewer than limit entries if they exceed 8 MiB together. next is the cursor of the next " +
     "request. A list with index, value, reverse, height or time has no proof. With height or time, all pages " +
     "are of one state, and a page before the last may be short or empty. " +
-    PROVEN_PAGE,
+    EXAMPLE_PROVEN_PAGE,
   notForKv: true,
   params: z.object({ name: z.string().meta({ description: "of the collection", example: "list" }) }),
   query: collectionQuery,
@@ -200,7 +200,7 @@ export const scheduledRoute = route({
       .optional()
       .meta({ description: "nextJob of the previous response", example: "netting/2026-01" }),
     limit: wholeNumber(1, 100).default(100).meta({ example: "20" }),
-    at,
+    at: atParam,
   }),
   answer: scheduledSchema,
   example: {

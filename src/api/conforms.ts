@@ -4,27 +4,29 @@
  */
 import { z } from "zod";
 
-const substitutes = new WeakMap<z.core.$ZodType, z.ZodType>();
+const substituteSchemas = new WeakMap<z.core.$ZodType, z.ZodType>();
 
 /** Makes a schema that has the type and the documentation of `documented`, and checks answers as `checked` does. */
 export function checkedAs<Schema extends z.ZodType>(documented: Schema, checked: z.ZodType): Schema {
   const copy = documented.clone();
-  substitutes.set(copy, checked);
+  substituteSchemas.set(copy, checked);
   return copy;
 }
 
-export function conforms(value: unknown, declared: z.core.$ZodType): boolean {
-  const schema = substitutes.get(declared) ?? declared;
-  if (schema instanceof z.ZodOptional) return value === undefined || conforms(value, schema.unwrap());
-  if (schema instanceof z.ZodNullable) return value === null || conforms(value, schema.unwrap());
+export function conformsToSchema(value: unknown, declared: z.core.$ZodType): boolean {
+  const schema = substituteSchemas.get(declared) ?? declared;
+  if (schema instanceof z.ZodOptional) return value === undefined || conformsToSchema(value, schema.unwrap());
+  if (schema instanceof z.ZodNullable) return value === null || conformsToSchema(value, schema.unwrap());
   if (schema instanceof z.ZodEnum) return typeof value === "string";
-  if (schema instanceof z.ZodUnion) return schema.options.some((option) => conforms(value, option));
+  if (schema instanceof z.ZodUnion) return schema.options.some((option) => conformsToSchema(value, option));
   if (schema instanceof z.ZodArray)
-    return Array.isArray(value) && value.every((each) => conforms(each, schema.element));
+    return Array.isArray(value) && value.every((each) => conformsToSchema(each, schema.element));
   if (schema instanceof z.ZodRecord)
-    return isObject(value) && Object.values(value).every((each) => conforms(each, schema.valueType));
+    return isObject(value) && Object.values(value).every((each) => conformsToSchema(each, schema.valueType));
   if (schema instanceof z.ZodObject)
-    return isObject(value) && Object.entries(schema.shape).every(([name, member]) => conforms(value[name], member));
+    return (
+      isObject(value) && Object.entries(schema.shape).every(([name, member]) => conformsToSchema(value[name], member))
+    );
   return z.safeParse(schema, value).success;
 }
 

@@ -5,13 +5,13 @@ import { QUERY_BODY_BYTES } from "../directory/limits.ts";
 import { route } from "./route.ts";
 import {
   type AnswerOf,
-  at,
+  atParam,
   count,
   entryChange,
   flag,
   height,
   hex,
-  KEY,
+  EXAMPLE_KEY,
   linearizable,
   time,
   timeParameter,
@@ -51,9 +51,10 @@ export const dryRunRoute = route({
     "It needs no signature, and has the limits of a query. A failure or refusal is an answer with status 200.",
   notForKv: true,
   query: z.strictObject({
-    author: hex
-      .optional()
-      .meta({ description: "public key that would sign it (default: the author in the body, or none)", example: KEY }),
+    author: hex.optional().meta({
+      description: "public key that would sign it (default: the author in the body, or none)",
+      example: EXAMPLE_KEY,
+    }),
     scheduled: flag
       .default(false)
       .meta({ description: "run it as a scheduled call, for which no author counts", example: "false" }),
@@ -61,7 +62,7 @@ export const dryRunRoute = route({
       .refine((ms) => ms > 0 && ms <= TIME_MAX_MS, "must be in the years 1970 to 9999")
       .optional()
       .meta({ description: "time of its block: ms, or ISO 8601 (default: now)", example: "2040-01-31T18:00:00Z" }),
-    at,
+    at: atParam,
     linearizable,
   }),
   bodyBytes: QUERY_BODY_BYTES,

@@ -1,7 +1,7 @@
 /** The error codes of the HTTP interface: the status of each, and its text. `/openapi.json` lists them. */
-import { tooLargeText } from "../application/tooLarge.ts";
+import { describeTooLarge } from "../application/transactionSize.ts";
 import { CHANGE_REFUSALS } from "../../chain/producers/producerChange.ts";
-import { ID, PEER_KEY } from "./schemas.ts";
+import { EXAMPLE_ID, EXAMPLE_PEER_KEY } from "./schemas.ts";
 
 export interface CodeDescription {
   readonly status: number;
@@ -62,13 +62,13 @@ export const ERRORS = {
     status: 400,
     meaning: "The bytes are not an encoded transaction.",
     example: "these bytes are not a transaction",
-    details: { id: ID },
+    details: { id: EXAMPLE_ID },
   },
   TRANSACTION_EXPIRED: {
     status: 400,
     meaning: "The transaction expired, and will never be in the chain.",
     message: "the transaction expired before it was in a block; it is not in the chain and never will be",
-    details: { id: ID },
+    details: { id: EXAMPLE_ID },
   },
   EXPIRES_TOO_LATE: {
     status: 400,
@@ -76,19 +76,19 @@ export const ERRORS = {
     example:
       "expiresAt 1795634850256 is 91 s after the chain's time, 1795634759256, and at most 60 s are allowed; " +
       "the clock of the machine that chose it may be wrong",
-    details: { id: ID },
+    details: { id: EXAMPLE_ID },
   },
   BUDGET_EXCEEDED: {
     status: 400,
     meaning: "The transaction exceeds an execution limit of the chain.",
     example: "more than 100000 operations on the state",
-    details: { id: ID },
+    details: { id: EXAMPLE_ID },
   },
   TRANSACTION_FAILED: {
     status: 400,
     meaning: "The application failed the transaction; `applicationCode` has its reason.",
     example: "NO_MONEY: the account has 3",
-    details: { id: ID },
+    details: { id: EXAMPLE_ID },
   },
   UNKNOWN_FIELD: {
     status: 400,
@@ -104,37 +104,37 @@ export const ERRORS = {
     status: 400,
     meaning: "A signature of the transaction is invalid.",
     example: "the author did not sign this transaction",
-    details: { id: ID },
+    details: { id: EXAMPLE_ID },
   },
   AUTHOR_MISSING: {
     status: 400,
     meaning: "The chain accepts only signed transactions.",
     example: "the genesis requires signatures",
-    details: { id: ID },
+    details: { id: EXAMPLE_ID },
   },
   CAP_REACHED: {
     status: 400,
     meaning: "The node's member has used its cap, which does not recover before the transaction expires.",
     example: "this node's member has used its cap of 200000000 bytes a day; try again in 95 s",
-    details: { id: ID },
+    details: { id: EXAMPLE_ID },
   },
   CHANGE_UNDECODABLE: {
     status: 400,
     meaning: "The change of the producers is malformed.",
     example: CHANGE_REFUSALS.CHANGE_UNDECODABLE,
-    details: { id: ID },
+    details: { id: EXAMPLE_ID },
   },
   BASE_REPLACED: {
     status: 400,
     meaning: "The producers have changed since the proposal was made.",
     example: CHANGE_REFUSALS.BASE_REPLACED,
-    details: { id: ID },
+    details: { id: EXAMPLE_ID },
   },
   CHANGE_UNDER_WAY: {
     status: 400,
     meaning: "Another change of the producers is in progress.",
     example: CHANGE_REFUSALS.CHANGE_UNDER_WAY,
-    details: { id: ID },
+    details: { id: EXAMPLE_ID },
   },
   NO_VERSION: {
     status: 400,
@@ -145,31 +145,31 @@ export const ERRORS = {
     status: 400,
     meaning: "The proposed producers are not a valid set.",
     example: CHANGE_REFUSALS.NO_PRODUCER_SET,
-    details: { id: ID },
+    details: { id: EXAMPLE_ID },
   },
   NO_CHANGE: {
     status: 400,
     meaning: "The proposal changes nothing.",
     example: CHANGE_REFUSALS.NO_CHANGE,
-    details: { id: ID },
+    details: { id: EXAMPLE_ID },
   },
   CLAUSE_INVALID: {
     status: 400,
     meaning: "The proposal has a limit, a governance key or a barred node that the chain cannot have.",
     example: CHANGE_REFUSALS.CLAUSE_INVALID,
-    details: { id: ID },
+    details: { id: EXAMPLE_ID },
   },
   TOO_FEW_APPROVALS: {
     status: 400,
     meaning: "The change lacks approvals.",
     example: CHANGE_REFUSALS.TOO_FEW_APPROVALS,
-    details: { id: ID },
+    details: { id: EXAMPLE_ID },
   },
   PROPOSAL_EXPIRED: {
     status: 400,
     meaning: "The approvals of the change have expired.",
     example: CHANGE_REFUSALS.PROPOSAL_EXPIRED,
-    details: { id: ID },
+    details: { id: EXAMPLE_ID },
   },
   PROPOSAL_REFUSED: {
     status: 400,
@@ -180,13 +180,13 @@ export const ERRORS = {
     status: 400,
     meaning: "The proposal names an engine that does not exist.",
     example: CHANGE_REFUSALS.NO_ENGINE,
-    details: { id: ID },
+    details: { id: EXAMPLE_ID },
   },
   NOT_AWAITED: {
     status: 400,
     meaning: "No change of the producers waits for this confirmation.",
     example: CHANGE_REFUSALS.NOT_AWAITED,
-    details: { id: ID },
+    details: { id: EXAMPLE_ID },
   },
   NOT_AN_OPERATION: {
     status: 400,
@@ -253,13 +253,13 @@ export const ERRORS = {
     status: 400,
     meaning: "The payload is not a key-value transaction.",
     example: "the payload is not a transaction of kv",
-    details: { id: ID },
+    details: { id: EXAMPLE_ID },
   },
   KV_INVALID: {
     status: 400,
     meaning: "The payload decodes, but its operations are invalid.",
     example: "no operation",
-    details: { id: ID },
+    details: { id: EXAMPLE_ID },
   },
   UNAUTHORIZED: {
     status: 401,
@@ -289,7 +289,7 @@ export const ERRORS = {
   TRANSACTION_NOT_FOUND: {
     status: 404,
     meaning: "The node does not know the transaction.",
-    example: `this node knows no transaction ${ID}`,
+    example: `this node knows no transaction ${EXAMPLE_ID}`,
     details: {
       absentThrough: { height: 2, time: 1_795_634_729_256 },
       absentIfExpired: { from: 0, to: 1_795_634_729_256 },
@@ -371,13 +371,13 @@ export const ERRORS = {
     status: 409,
     meaning: "The transaction is a duplicate of a transaction in the chain.",
     example: "this transaction is in the chain already, at height 2, index 0",
-    details: { id: ID, height: 2, index: 0 },
+    details: { id: EXAMPLE_ID, height: 2, index: 0 },
   },
   OTHER_CHAIN: {
     status: 409,
     meaning: "The request refers to another chain.",
-    example: `event 812 is of chain 20861894ca94f1d0..., and this node is of ${ID}. Read this chain with from=1`,
-    details: { chainId: ID },
+    example: `event 812 is of chain 20861894ca94f1d0..., and this node is of ${EXAMPLE_ID}. Read this chain with from=1`,
+    details: { chainId: EXAMPLE_ID },
   },
   NOT_LEADER: {
     status: 409,
@@ -387,7 +387,7 @@ export const ERRORS = {
   BLOCK_IRREVERSIBLE: {
     status: 409,
     meaning: "An irreversible block cannot be rejected.",
-    example: `block ${ID} is irreversible: it cannot be rejected`,
+    example: `block ${EXAMPLE_ID} is irreversible: it cannot be rejected`,
   },
   TOO_MANY_REJECTED: {
     status: 409,
@@ -397,7 +397,7 @@ export const ERRORS = {
   PEER_IS_SELF: {
     status: 409,
     meaning: "A node cannot ban itself.",
-    example: `${PEER_KEY} is this node's own key: it has no link to itself`,
+    example: `${EXAMPLE_PEER_KEY} is this node's own key: it has no link to itself`,
   },
   TOO_MANY_OFF: {
     status: 409,
@@ -423,7 +423,7 @@ export const ERRORS = {
   TRANSACTION_TOO_LARGE: {
     status: 413,
     meaning: "The transaction exceeds the node's or the chain's size limit.",
-    example: tooLargeText(70_000, 65_536, 1_048_576),
+    example: describeTooLarge(70_000, 65_536, 1_048_576),
   },
   TOO_MANY_TRANSACTIONS: {
     status: 413,
@@ -449,7 +449,7 @@ export const ERRORS = {
     status: 429,
     meaning: "The node has not taken the transaction, because too much work waits. Send it again after `retryAfterMs`.",
     message: "too many transactions are waiting for a block; try again",
-    details: { id: ID, retryAfterMs: 1_200 },
+    details: { id: EXAMPLE_ID, retryAfterMs: 1_200 },
   },
   CLIENT_LIMIT: {
     status: 429,
@@ -505,7 +505,7 @@ export const ERRORS = {
     status: 503,
     meaning: "The node knows no leader.",
     message: "no leader is known now; try again",
-    details: { id: ID },
+    details: { id: EXAMPLE_ID },
   },
   NO_QUORUM: {
     status: 503,
@@ -537,7 +537,7 @@ export const ERRORS = {
     status: 504,
     meaning: "The wait timed out, and the transaction's outcome is still open.",
     message: "the wait timed out; the transaction is still pending: look it up by its id",
-    details: { id: ID },
+    details: { id: EXAMPLE_ID },
   },
   ACCOUNT_REQUIRED: {
     status: 401,
@@ -589,7 +589,7 @@ export const ERRORS = {
 export type ErrorCode = keyof typeof ERRORS;
 
 /** Error codes that have a default message. */
-type FixedCode = {
+type CodeWithMessage = {
   [Code in ErrorCode]: (typeof ERRORS)[Code] extends { readonly message: string } ? Code : never;
 }[ErrorCode];
 
@@ -627,9 +627,9 @@ export interface Failure {
 }
 
 export type FailureArguments =
-  readonly [code: FixedCode] | readonly [code: ErrorCode, message: string, details?: unknown];
+  readonly [code: CodeWithMessage] | readonly [code: ErrorCode, message: string, details?: unknown];
 
-export function failure(...[code, message, details]: FailureArguments): Failure {
+export function createFailure(...[code, message, details]: FailureArguments): Failure {
   const { status, message: fixed = "" }: CodeDescription = ERRORS[code];
   return { statusCode: status, code, message: message ?? fixed, ...(details === undefined ? {} : { details }) };
 }

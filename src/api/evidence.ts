@@ -2,11 +2,20 @@
 import { z } from "zod";
 import { EVIDENCE_KINDS } from "../../consensus/bft/evidence.ts";
 import { PRODUCER_EVIDENCE_FORMAT } from "../../consensus/proofs/producerEvidence.ts";
-import { producersWith } from "./proofs.ts";
+import { attachedProducersSchema } from "./proofs.ts";
 import { route } from "./route.ts";
-import { type AnswerOf, base64url, BLOCK_ID, CHAIN_ID, count, height, hex, ID } from "./schemas.ts";
+import {
+  type AnswerOf,
+  base64url,
+  EXAMPLE_BLOCK_ID,
+  EXAMPLE_CHAIN_ID,
+  count,
+  height,
+  hex,
+  EXAMPLE_ID,
+} from "./schemas.ts";
 
-const statement = z.object({
+const statementSchema = z.object({
   what: z.enum(["block", "prepare", "commit", "viewChange"]),
   view: count.describe("of the block; of a view change: the view that is asked for"),
   height: height.describe("of the block; of a view change: of the block that it reports"),
@@ -26,8 +35,8 @@ const evidenceSchema = z.object({
         producer: hex.describe("the accused"),
         view: count,
         height,
-        first: statement,
-        second: statement,
+        first: statementSchema,
+        second: statementSchema,
         evidence: base64url.describe("message Evidence of proto/bft.proto"),
       }),
     )
@@ -35,11 +44,11 @@ const evidenceSchema = z.object({
 });
 
 /** Example of evidence: two conflicting BFT commit votes. */
-export const EVIDENCE: AnswerOf<typeof evidenceSchema> = {
+export const EXAMPLE_EVIDENCE: AnswerOf<typeof evidenceSchema> = {
   evidence: [
     {
       format: "cairn-producer-evidence-1",
-      chainId: CHAIN_ID,
+      chainId: EXAMPLE_CHAIN_ID,
       kind: "twoVotes",
       producer: "ea4a6c63e29c520abef5507b132ec5f9954776aebebe7b92421eea691446d22c",
       view: 1,
@@ -48,7 +57,7 @@ export const EVIDENCE: AnswerOf<typeof evidenceSchema> = {
         what: "commit",
         view: 1,
         height: 2,
-        id: BLOCK_ID,
+        id: EXAMPLE_BLOCK_ID,
         digest: "c4f2c82bbe3870e7db32cf7fc29215b14a68a8a96233c09af0f8be183862aef0",
         signature: "_Ur6wNhNhyKbCwYUVm7R9LgkoGJi_Zc-FZv2oi30fYV_Sf_CY1RGP-bOIlFzAInM8n0AY3hIfRlFTXC_y2nJDg",
       },
@@ -56,7 +65,7 @@ export const EVIDENCE: AnswerOf<typeof evidenceSchema> = {
         what: "commit",
         view: 1,
         height: 2,
-        id: ID,
+        id: EXAMPLE_ID,
         digest: "a1af56eb5cdd634f1f4fe1e16ba51ce55648adea62fdd232d2f9ffd144cf977d",
         signature: "jo_pO13yWgCCdYk9jZ_BjCMM18nsUmQbU6JFodOCielLrXDbwTXO-0NsnmBlfdR-JfuiamdASax8R4aZqO_dDA",
       },
@@ -77,6 +86,6 @@ export const evidenceRoute = route({
     "This node found the evidence or received it from peers, verified it, and keeps it across restarts. " +
     "Each piece can be verified alone, as docs/proofs.md describes. Raft and VSR have no evidence: they " +
     "trust their producers.",
-  answer: evidenceSchema.extend({ producers: producersWith }),
-  example: EVIDENCE,
+  answer: evidenceSchema.extend({ producers: attachedProducersSchema }),
+  example: EXAMPLE_EVIDENCE,
 });

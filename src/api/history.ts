@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { ENGINE_NAMES } from "../../chain/producers/engineName.ts";
 import { blockParams } from "./blocks.ts";
-import { LOST_BLOCK, lostBlockSchema } from "./chain.ts";
+import { EXAMPLE_LOST_BLOCK, lostBlockSchema } from "./chain.ts";
 import { differenceSchema } from "./proposals.ts";
 import { route } from "./route.ts";
 import {
@@ -10,11 +10,11 @@ import {
   count,
   height,
   hex,
-  ID,
+  EXAMPLE_ID,
   idParams,
-  KEY,
+  EXAMPLE_KEY,
   time,
-  TRANSACTION_CONTENT,
+  EXAMPLE_TRANSACTION_CONTENT,
   transactionSchema,
 } from "./schemas.ts";
 
@@ -23,12 +23,12 @@ export type SignersAnswer = AnswerOf<typeof signersSchema>;
 export type LostBlockAnswer = AnswerOf<typeof lostBlockAnswerSchema>;
 export type LostOutcome = LostBlockAnswer["outcomes"][number];
 
-const named = z.object({
+const namedProducerSchema = z.object({
   key: hex,
   name: z.string().describe("empty: it has none, or this node lacks the block that gave it"),
 });
 
-const NODE0 = { key: KEY, name: "node0" };
+const EXAMPLE_PRODUCER = { key: EXAMPLE_KEY, name: "node0" };
 
 const producerHistorySchema = z.object({
   sets: z
@@ -44,7 +44,7 @@ const producerHistorySchema = z.object({
       }),
     )
     .describe("the sets of the irreversible chain, oldest first"),
-  producers: z.array(named).describe("all current and former producers"),
+  producers: z.array(namedProducerSchema).describe("all current and former producers"),
 });
 
 export const producerHistoryRoute = route({
@@ -55,17 +55,20 @@ export const producerHistoryRoute = route({
   tag: "chain",
   summary: "All producer sets of the irreversible chain, and the names of current and former producers",
   answer: producerHistorySchema,
-  example: { sets: [{ from: 0, engine: "raft", members: [KEY], changing: false }], producers: [NODE0] },
+  example: {
+    sets: [{ from: 0, engine: "raft", members: [EXAMPLE_KEY], changing: false }],
+    producers: [EXAMPLE_PRODUCER],
+  },
 });
 
 const signersSchema = z.object({
-  producer: named.nullable().describe("the producer of the block; null for block 0"),
+  producer: namedProducerSchema.nullable().describe("the producer of the block; null for block 0"),
   certifiedHeight: height
     .nullable()
     .describe(
       "height of the block whose certificate makes this block irreversible; null: this node has no certificate yet",
     ),
-  signers: z.array(named).describe("of that certificate"),
+  signers: z.array(namedProducerSchema).describe("of that certificate"),
 });
 
 export const blockSignersRoute = route({
@@ -78,7 +81,7 @@ export const blockSignersRoute = route({
   description: "The response is not a proof. For a proof, use /v1/blocks/{ref}/proof.",
   params: blockParams,
   answer: signersSchema,
-  example: { producer: NODE0, certifiedHeight: 2, signers: [NODE0] },
+  example: { producer: EXAMPLE_PRODUCER, certifiedHeight: 2, signers: [EXAMPLE_PRODUCER] },
   errors: ["AMBIGUOUS_ID", "BLOCK_NOT_FOUND", "BLOCKS_GONE"],
 });
 
@@ -112,15 +115,15 @@ export const lostBlockRoute = route({
   params: idParams,
   answer: lostBlockAnswerSchema,
   example: {
-    ...LOST_BLOCK,
+    ...EXAMPLE_LOST_BLOCK,
     outcomes: [
       {
-        id: ID,
-        expiresAt: TRANSACTION_CONTENT.expiresAt,
+        id: EXAMPLE_ID,
+        expiresAt: EXAMPLE_TRANSACTION_CONTENT.expiresAt,
         status: "irreversible",
         height: 2,
         index: 0,
-        transaction: TRANSACTION_CONTENT,
+        transaction: EXAMPLE_TRANSACTION_CONTENT,
       },
     ],
   },

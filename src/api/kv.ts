@@ -1,11 +1,11 @@
 /** Routes for the state of the key-value application. */
 import { z } from "zod";
 import { KV_LIMIT } from "../directory/limits.ts";
-import { producersWith, PROVEN_PAGE, provenWith } from "./proofs.ts";
+import { attachedProducersSchema, EXAMPLE_PROVEN_PAGE, attachedProofSchema } from "./proofs.ts";
 import { route } from "./route.ts";
 import {
   type AnswerOf,
-  at,
+  atParam,
   base64url,
   bytesText,
   cursor,
@@ -26,8 +26,8 @@ const kvSchema = z.object({
   text: z.string().optional().describe("the value, when it is UTF-8"),
   version: height.describe("height of the last write"),
   height: height.describe("height of the state that was read"),
-  proof: provenWith,
-  producers: producersWith,
+  proof: attachedProofSchema,
+  producers: attachedProducersSchema,
 });
 
 const kvListSchema = z.object({
@@ -35,18 +35,18 @@ const kvListSchema = z.object({
   height,
   more: z.boolean(),
   next: z.string().nullable().describe("cursor of the next request; null at the end"),
-  proof: provenWith,
-  producers: producersWith,
+  proof: attachedProofSchema,
+  producers: attachedProducersSchema,
 });
 
-const ENTRY = { key: "greeting", value: "aGVsbG8", text: "hello", version: 2 };
+const EXAMPLE_ENTRY = { key: "greeting", value: "aGVsbG8", text: "hello", version: 2 };
 
 const kvListQuery = z.strictObject({
   prefix: z.string().default("").meta({ example: "greet" }),
   after: z.string().optional().meta({ description: "only keys greater than this key", example: "greeting" }),
   cursor,
   limit: wholeNumber(1, KV_LIMIT).default(100).meta({ example: "20" }),
-  at,
+  at: atParam,
   encoding,
   proof: withProof,
 });
@@ -61,10 +61,10 @@ export const kvListRoute = route({
   description:
     "A page has fewer than limit entries if they exceed 8 MiB together. next is the cursor of the next " +
     "request. " +
-    PROVEN_PAGE,
+    EXAMPLE_PROVEN_PAGE,
   query: kvListQuery,
   answer: kvListSchema,
-  example: { entries: [ENTRY], height: 2, more: true, next: "Z3JlZXRpbmc" },
+  example: { entries: [EXAMPLE_ENTRY], height: 2, more: true, next: "Z3JlZXRpbmc" },
   errors: ["NO_KV", "NO_PROOF"],
 });
 
@@ -83,13 +83,13 @@ export const kvGetRoute = route({
     "round trips.",
   params: z.object({ "*": z.string().meta({ example: "greeting" }) }),
   query: z.strictObject({
-    at,
+    at: atParam,
     encoding,
     linearizable,
     proof: withProof,
   }),
   answer: kvSchema,
-  example: { ...ENTRY, height: 2 },
+  example: { ...EXAMPLE_ENTRY, height: 2 },
   bytes: "the value",
   errors: ["NO_KV", "KEY_NOT_FOUND", "NO_PROOF", "NO_LEADER", "NO_QUORUM", "BEHIND"],
 });

@@ -1,6 +1,6 @@
 /** The route of live queries. */
 import { z } from "zod";
-import { LIVE_QUERIES_A_STREAM, QUERY_BODY_BYTES } from "../directory/limits.ts";
+import { LIVE_QUERIES_PER_STREAM, QUERY_BODY_BYTES } from "../directory/limits.ts";
 import { route } from "./route.ts";
 import { EVENT_STREAM } from "./schemas.ts";
 
@@ -18,7 +18,7 @@ export const liveBody = z.strictObject({
       }),
     )
     .min(1)
-    .max(LIVE_QUERIES_A_STREAM),
+    .max(LIVE_QUERIES_PER_STREAM),
   once: z.boolean().optional().describe("ends after the first answers, and does not count as live queries"),
 });
 

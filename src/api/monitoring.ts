@@ -1,7 +1,7 @@
 /** Routes for programs that watch a node: metrics, health checks and the last hour. */
 import { z } from "zod";
 import { route } from "./route.ts";
-import { type AnswerOf, count, hex, KEY, time, wholeNumber } from "./schemas.ts";
+import { type AnswerOf, count, hex, EXAMPLE_KEY, time, wholeNumber } from "./schemas.ts";
 
 export type LastHour = AnswerOf<typeof lastHourSchema>;
 export type HourSample = LastHour["samples"][number];
@@ -104,10 +104,10 @@ export const lastHourRoute = route({
       {
         time: 1795634725000,
         transactions: 1,
-        blocks: { [KEY]: 2 },
+        blocks: { [EXAMPLE_KEY]: 2 },
         latencyMs: 3,
         latencyMaxMs: 4,
-        seen: { view: 1, leader: KEY, waiting: 0, peers: 1, faulty: [], stopped: [] },
+        seen: { view: 1, leader: EXAMPLE_KEY, waiting: 0, peers: 1, faulty: [], stopped: [] },
       },
     ],
   },

@@ -1,7 +1,7 @@
 /** Routes about the network: the paths to the producers, and the graph of the links. */
 import { z } from "zod";
 import { route } from "./route.ts";
-import { type AnswerOf, hex, KEY, PEER_KEY } from "./schemas.ts";
+import { type AnswerOf, hex, EXAMPLE_KEY, EXAMPLE_PEER_KEY } from "./schemas.ts";
 
 export type Routes = AnswerOf<typeof routesSchema>;
 export type RouteJson = Routes["routes"][number];
@@ -37,12 +37,12 @@ export const routesRoute = route({
   example: {
     routes: [
       {
-        producer: KEY,
+        producer: EXAMPLE_KEY,
         name: "node0",
-        via: PEER_KEY,
+        via: EXAMPLE_PEER_KEY,
         metric: 103,
         seqno: "01a2131a2b3c0001",
-        candidates: [{ via: PEER_KEY, metric: 103, feasible: true }],
+        candidates: [{ via: EXAMPLE_PEER_KEY, metric: 103, feasible: true }],
       },
     ],
   },
@@ -80,9 +80,9 @@ export const networkRoute = route({
   answer: networkSchema,
   example: {
     nodes: [
-      { key: KEY, name: "node0", role: "producer", state: "self" },
-      { key: PEER_KEY, name: "node1", role: "follower", state: "active" },
+      { key: EXAMPLE_KEY, name: "node0", role: "producer", state: "self" },
+      { key: EXAMPLE_PEER_KEY, name: "node1", role: "follower", state: "active" },
     ],
-    links: [{ from: KEY, to: PEER_KEY, rttMs: 0.9, measured: true }],
+    links: [{ from: EXAMPLE_KEY, to: EXAMPLE_PEER_KEY, rttMs: 0.9, measured: true }],
   },
 });

@@ -1,13 +1,13 @@
 /** Routes for an operator's decisions about one node: bans of peers, rejections of blocks and leadership transfer. */
 import { z } from "zod";
 import { route } from "./route.ts";
-import { hex, ID, idParams, PEER_KEY } from "./schemas.ts";
+import { hex, EXAMPLE_ID, idParams, EXAMPLE_PEER_KEY } from "./schemas.ts";
 
-const peerParams = z.object({ peer: hex.meta({ description: "the peer's key", example: PEER_KEY }) });
+const peerParams = z.object({ peer: hex.meta({ description: "the peer's key", example: EXAMPLE_PEER_KEY }) });
 
-const peerOffSchema = z.object({ key: hex, off: z.boolean() });
+const peerBanSchema = z.object({ key: hex, off: z.boolean() });
 
-export const switchPeerOffRoute = route({
+export const banPeerRoute = route({
   method: "POST",
   path: "/v1/peers/:peer/off",
   right: "operate",
@@ -16,12 +16,12 @@ export const switchPeerOffRoute = route({
   summary: "Bans a peer on this node: closes and refuses its connections",
   description: "The peer need not be known or connected. The request is idempotent, and the ban survives a restart.",
   params: peerParams,
-  answer: peerOffSchema,
-  example: { key: PEER_KEY, off: true },
+  answer: peerBanSchema,
+  example: { key: EXAMPLE_PEER_KEY, off: true },
   errors: ["PEER_IS_SELF", "TOO_MANY_OFF", "NOT_KEPT"],
 });
 
-export const switchPeerOnRoute = route({
+export const unbanPeerRoute = route({
   method: "POST",
   path: "/v1/peers/:peer/on",
   right: "operate",
@@ -30,12 +30,12 @@ export const switchPeerOnRoute = route({
   summary: "Lifts the ban on a peer",
   description: "The node dials the peer's known addresses at once.",
   params: peerParams,
-  answer: peerOffSchema,
-  example: { key: PEER_KEY, off: false },
+  answer: peerBanSchema,
+  example: { key: EXAMPLE_PEER_KEY, off: false },
   errors: ["PEER_IS_SELF", "NOT_KEPT"],
 });
 
-export const passLeadRoute = route({
+export const transferLeadershipRoute = route({
   method: "POST",
   path: "/v1/lead/pass",
   right: "operate",
@@ -57,7 +57,7 @@ export const rejectedBlocksRoute = route({
   tag: "node",
   summary: "Blocks that the operator of this node rejected",
   answer: z.object({ rejected: z.array(hex).describe("ids, oldest decision first") }),
-  example: { rejected: [ID] },
+  example: { rejected: [EXAMPLE_ID] },
 });
 
 const rejectionSchema = z.object({ id: hex, rejected: z.boolean() });
@@ -72,7 +72,7 @@ export const rejectBlockRoute = route({
   description: "A block that the node does not have yet is refused when it arrives. The rejection survives a restart.",
   params: idParams,
   answer: rejectionSchema,
-  example: { id: ID, rejected: true },
+  example: { id: EXAMPLE_ID, rejected: true },
   errors: ["BLOCK_IRREVERSIBLE", "TOO_MANY_REJECTED", "NOT_KEPT"],
 });
 
@@ -86,6 +86,6 @@ export const acceptBlockRoute = route({
   description: "A block that the node already has is accepted after the node's next restart.",
   params: idParams,
   answer: rejectionSchema,
-  example: { id: ID, rejected: false },
+  example: { id: EXAMPLE_ID, rejected: false },
   errors: ["NOT_KEPT"],
 });

@@ -13,7 +13,7 @@ import type * as operator from "./operator.ts";
 import type * as proofs from "./proofs.ts";
 import type * as proposals from "./proposals.ts";
 import type * as query from "./query.ts";
-import type { Route, RouteAnswer, Sent } from "./route.ts";
+import type { Route, RouteAnswer, ClientParams } from "./route.ts";
 import type * as transactions from "./transactions.ts";
 import type * as upgrade from "./upgrade.ts";
 import type * as versions from "./versions.ts";
@@ -41,8 +41,8 @@ type GetRoute = GetRoutesOf<
 type GetRoutesOf<Module> = Module extends unknown ? Extract<Module[keyof Module], Route<"GET">> : never;
 
 /** The type of a template literal that fills in the parameters of a declared path. */
-type Filled<Path> = Path extends `${infer Start}:${string}/${infer Rest}`
-  ? `${Start}${string}/${Filled<Rest>}`
+type FilledPath<Path> = Path extends `${infer Start}:${string}/${infer Rest}`
+  ? `${Start}${string}/${FilledPath<Rest>}`
   : Path extends `${infer Start}${":" | "*"}${string}`
     ? `${Start}${string}`
     : Path;
@@ -54,7 +54,7 @@ type WithoutQuery<Request> = Request extends `${infer Path}?${string}` ? Path : 
  * other routes.
  */
 type RouteAt<Path, R extends Route = GetRoute> = R extends unknown
-  ? [Path, Filled<R["path"]>] extends [Filled<R["path"]>, Path]
+  ? [Path, FilledPath<R["path"]>] extends [FilledPath<R["path"]>, Path]
     ? R
     : never
   : never;
@@ -66,5 +66,5 @@ export type AnswerAt<Request extends string> = [RouteAt<WithoutQuery<Request>>] 
 
 /** The query parameters of a path. Their values can come from a user, so the node checks them. */
 export type QueryAt<Path extends string> = {
-  readonly [Name in keyof Sent<RouteAt<Path>, "query">]: string | number | undefined;
+  readonly [Name in keyof ClientParams<RouteAt<Path>, "query">]: string | number | undefined;
 };

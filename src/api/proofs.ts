@@ -5,30 +5,35 @@ import { PRODUCERS_PROOF_FORMAT } from "../../consensus/proofs/producersProof.ts
 import { BLOCK_PROOF_FORMAT, HEAD_PROOF_FORMAT } from "../../consensus/proofs/proofs.ts";
 import { STATE_PROOF_FORMAT } from "../../consensus/proofs/stateProof.ts";
 import { KV_LIMIT } from "../directory/limits.ts";
-import { BLOCK, blockParams } from "./blocks.ts";
+import { EXAMPLE_BLOCK, blockParams } from "./blocks.ts";
 import { route } from "./route.ts";
 import {
   base64url,
-  CHAIN_ID,
+  EXAMPLE_CHAIN_ID,
   count,
   flag,
   height,
   hex,
-  KEY,
-  PARENT_ID,
-  PEER_KEY,
+  EXAMPLE_KEY,
+  EXAMPLE_PARENT_ID,
+  EXAMPLE_PEER_KEY,
   terms,
   wholeNumber,
 } from "./schemas.ts";
 
-export const path = z.array(hex).describe("hashes of siblings, lowest first");
+export const merklePathSchema = z.array(hex).describe("hashes of siblings, lowest first");
 
-const certifiedMembers = { chainId: hex, historyPath: path, certificate: base64url };
+const certifiedMembers = { chainId: hex, historyPath: merklePathSchema, certificate: base64url };
 
 // The examples have the shape of proofs; their hashes do not match.
-const CERTIFIED = { chainId: CHAIN_ID, historyPath: [PARENT_ID], certificate: BLOCK.certificate };
+const EXAMPLE_CERTIFIED = {
+  chainId: EXAMPLE_CHAIN_ID,
+  historyPath: [EXAMPLE_PARENT_ID],
+  certificate: EXAMPLE_BLOCK.certificate,
+};
 
-const HEADER = "CAESINzDXn2bgG40FEPhWxeSQj49SB2v1cMAZ7MrpP1MxV1DIiAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAACgB";
+const EXAMPLE_HEADER =
+  "CAESINzDXn2bgG40FEPhWxeSQj49SB2v1cMAZ7MrpP1MxV1DIiAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAACgB";
 
 const blockProofSchema = z.object({
   format: z.literal(BLOCK_PROOF_FORMAT),
@@ -37,7 +42,12 @@ const blockProofSchema = z.object({
   ...certifiedMembers,
 });
 
-const BLOCK_PROOF = { format: "cairn-block-proof-1" as const, height: 1, header: HEADER, ...CERTIFIED };
+const EXAMPLE_BLOCK_PROOF = {
+  format: "cairn-block-proof-1" as const,
+  height: 1,
+  header: EXAMPLE_HEADER,
+  ...EXAMPLE_CERTIFIED,
+};
 
 const stateProofSchema = z.object({
   format: z.literal(STATE_PROOF_FORMAT),
@@ -60,14 +70,14 @@ const producersProofSchema = z.object({
       applicationVersion: count.optional(),
       engine: z.enum(ENGINE_NAMES).optional().describe("new engine; absent: as in the genesis"),
       ...terms.shape,
-      historyPath: path,
+      historyPath: merklePathSchema,
       certificate: base64url,
     }),
   ),
 });
 
 /** Schema of the producer changes that accompany a proof in a response. */
-export const producersWith = z
+export const attachedProducersSchema = z
   .array(producersProofSchema)
   .optional()
   .describe(
@@ -75,26 +85,26 @@ export const producersWith = z
   );
 
 /** Parameter of routes whose whole answer is a proof. Verifiers of earlier releases refuse a proof with further fields. */
-const withProducers = flag.default(false).meta({
+const withProducersParam = flag.default(false).meta({
   description: "adds the changes of the producers, so that a saved response can be verified alone",
   example: "false",
 });
 
 /** Schema of the optional state proof in a response. */
-export const provenWith = stateProofSchema
+export const attachedProofSchema = stateProofSchema
   .optional()
   .describe("with proof=true; docs/proofs.md says how it is checked");
 
-const STATE_PROOF = {
+const EXAMPLE_STATE_PROOF = {
   format: "cairn-state-proof-1" as const,
-  block: BLOCK_PROOF,
+  block: EXAMPLE_BLOCK_PROOF,
   start: "Z3JlZXRpbmc",
   end: "Z3JlZXRpbmcA",
   entries: [{ key: "Z3JlZXRpbmc", value: "AAAAAAAAAAJoZWxsbw" }],
   tree: "AAhncmVldGluZw",
 };
 
-export const PROVEN_PAGE =
+export const EXAMPLE_PROVEN_PAGE =
   "With proof=true, the response shows the state of the newest certified block, and proves that it leaves out " +
   "no entry.";
 
@@ -107,9 +117,9 @@ export const blockProofRoute = route({
   summary: "Proof that a block is irreversible, verifiable with the genesis alone",
   description: "docs/proofs.md says how it is checked. The first proof after a start reads the ids of all blocks.",
   params: blockParams,
-  query: z.strictObject({ producers: withProducers }),
-  answer: blockProofSchema.extend({ producers: producersWith }),
-  example: BLOCK_PROOF,
+  query: z.strictObject({ producers: withProducersParam }),
+  answer: blockProofSchema.extend({ producers: attachedProducersSchema }),
+  example: EXAMPLE_BLOCK_PROOF,
   errors: ["AMBIGUOUS_ID", "BLOCK_NOT_FOUND", "BLOCKS_GONE", "NO_PROOF"],
 });
 
@@ -127,14 +137,14 @@ export const producersProofRoute = route({
   answer: producersProofSchema,
   example: {
     format: "cairn-producers-proof-1",
-    chainId: CHAIN_ID,
+    chainId: EXAMPLE_CHAIN_ID,
     above: 0,
     changes: [
       {
-        header: HEADER,
-        producers: [KEY, PEER_KEY],
-        historyPath: CERTIFIED.historyPath,
-        certificate: CERTIFIED.certificate,
+        header: EXAMPLE_HEADER,
+        producers: [EXAMPLE_KEY, EXAMPLE_PEER_KEY],
+        historyPath: EXAMPLE_CERTIFIED.historyPath,
+        certificate: EXAMPLE_CERTIFIED.certificate,
       },
     ],
   },
@@ -156,10 +166,10 @@ export const stateProofRoute = route({
     start: z.string().default("").meta({ description: "base64url", example: "Z3JlZXRpbmc" }),
     end: z.string().optional().meta({ description: "base64url; absent: no upper bound", example: "Z3JlZXRpbmcA" }),
     limit: wholeNumber(1, KV_LIMIT).default(100).meta({ example: "20" }),
-    producers: withProducers,
+    producers: withProducersParam,
   }),
-  answer: stateProofSchema.extend({ producers: producersWith }),
-  example: STATE_PROOF,
+  answer: stateProofSchema.extend({ producers: attachedProducersSchema }),
+  example: EXAMPLE_STATE_PROOF,
   errors: ["NO_PROOF"],
 });
 
@@ -173,22 +183,22 @@ export const headProofRoute = route({
   description: "docs/proofs.md says how it is checked.",
   query: z.strictObject({
     from: wholeNumber(0, Number.MAX_SAFE_INTEGER).default(0).meta({ example: "2" }),
-    producers: withProducers,
+    producers: withProducersParam,
   }),
   answer: z.object({
     format: z.literal(HEAD_PROOF_FORMAT),
     from: height,
     fromHeader: base64url,
-    consistencyPath: path,
+    consistencyPath: merklePathSchema,
     ...certifiedMembers,
-    producers: producersWith,
+    producers: attachedProducersSchema,
   }),
   example: {
     format: "cairn-head-proof-1",
     from: 1,
-    fromHeader: HEADER,
-    consistencyPath: [PARENT_ID],
-    ...CERTIFIED,
+    fromHeader: EXAMPLE_HEADER,
+    consistencyPath: [EXAMPLE_PARENT_ID],
+    ...EXAMPLE_CERTIFIED,
   },
   errors: ["BLOCK_NOT_FOUND", "BLOCKS_GONE", "NO_PROOF"],
 });

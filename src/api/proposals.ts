@@ -5,7 +5,19 @@ import { PRODUCERS_MAX } from "../../chain/constants.ts";
 import { ENGINE_NAMES } from "../../chain/producers/engineName.ts";
 import { PROPOSAL_BODY_BYTES } from "../directory/limits.ts";
 import { route } from "./route.ts";
-import { type AnswerOf, cap, count, height, hex, ID, KEY, PEER_KEY, producerEntry, time, TIME } from "./schemas.ts";
+import {
+  type AnswerOf,
+  cap,
+  count,
+  height,
+  hex,
+  EXAMPLE_ID,
+  EXAMPLE_KEY,
+  EXAMPLE_PEER_KEY,
+  producerEntry,
+  time,
+  EXAMPLE_TIME,
+} from "./schemas.ts";
 import { PROPOSAL_MAX_CHARACTERS } from "../../consensus/replica/gossip/messages.ts";
 
 export type SignedProposal = AnswerOf<typeof signedProposalSchema>;
@@ -42,40 +54,42 @@ export const signedProposalSchema = z.strictObject({
   ),
 });
 
-const shift = <Value extends z.ZodType>(value: Value) => z.object({ from: value, to: value });
+const fromToSchema = <Value extends z.ZodType>(value: Value) => z.object({ from: value, to: value });
 
 export const differenceSchema = z.object({
   joins: z.array(producerEntry),
   leaves: z.array(producerEntry),
-  newKeys: z.array(shift(producerEntry)).describe("a key leaves, and another key joins under its name"),
-  edited: z.array(shift(producerEntry)).describe("a key stays, with another name or address"),
+  newKeys: z.array(fromToSchema(producerEntry)).describe("a key leaves, and another key joins under its name"),
+  edited: z.array(fromToSchema(producerEntry)).describe("a key stays, with another name or address"),
   sharedNames: z.array(z.string()).describe("names that several producers of the new set have"),
   reordered: z.boolean().optional(),
-  engine: shift(z.enum(ENGINE_NAMES)).optional(),
-  rules: shift(count).optional(),
-  application: shift(count).optional(),
-  code: shift(hex.nullable()).optional(),
-  private: shift(z.boolean()).optional(),
+  engine: fromToSchema(z.enum(ENGINE_NAMES)).optional(),
+  rules: fromToSchema(count).optional(),
+  application: fromToSchema(count).optional(),
+  code: fromToSchema(hex.nullable()).optional(),
+  private: fromToSchema(z.boolean()).optional(),
   governanceKeys: z
-    .array(shift(z.string().nullable()).extend({ producer: producerEntry }))
+    .array(fromToSchema(z.string().nullable()).extend({ producer: producerEntry }))
     .optional()
     .describe("null: the producer has none"),
   limits: z
-    .array(shift(z.string().nullable()).extend({ name: z.string() }))
+    .array(fromToSchema(z.string().nullable()).extend({ name: z.string() }))
     .optional()
     .describe("null: the value of the genesis"),
   caps: z
-    .array(shift(cap.nullable()).extend({ producer: producerEntry }))
+    .array(fromToSchema(cap.nullable()).extend({ producer: producerEntry }))
     .optional()
     .describe("null: the producer has none"),
   barred: z.array(z.string()).optional().describe("node keys that get no links any more"),
   unbarred: z.array(z.string()).optional(),
-  tolerates: shift(z.object({ producers: count, crashed: count, lying: count })).describe("producers that can fail"),
+  tolerates: fromToSchema(z.object({ producers: count, crashed: count, lying: count })).describe(
+    "producers that can fail",
+  ),
   force: z.boolean().optional().describe("the change does not wait for all new producers"),
   cancelsWaiting: z.boolean().optional().describe("the proposal cancels a change that waits for its new producers"),
 });
 
-export const namedKey = z.object({
+export const namedKeySchema = z.object({
   key: hex,
   name: z.string(),
   governanceKey: hex.optional().describe("the key that signs for this producer in place of `key`"),
@@ -99,11 +113,11 @@ const proposalSchema = z.object({
   state: z
     .enum(["open", "approved", ...ENDED_STATES])
     .describe("approved: nodes submit it; accepted: the chain has it"),
-  proposer: namedKey,
+  proposer: namedKeySchema,
   expiresAt: time,
-  approvedBy: z.array(namedKey),
-  withdrawnBy: z.array(namedKey),
-  undecided: z.array(namedKey).describe("producers that have neither approved nor withdrawn"),
+  approvedBy: z.array(namedKeySchema),
+  withdrawnBy: z.array(namedKeySchema),
+  undecided: z.array(namedKeySchema).describe("producers that have neither approved nor withdrawn"),
   needed: count.describe("approvals"),
   missing: count.describe("approvals"),
   difference: differenceSchema,
@@ -121,16 +135,16 @@ export const proposalSummarySchema = proposalSchema
 
 const NO_FAILURE = { producers: 2, crashed: 0, lying: 0 };
 
-const SIGNATURE = "_Ur6wNhNhyKbCwYUVm7R9LgkoGJi_Zc-FZv2oi30fYV_Sf_CY1RGP-bOIlFzAInM8n0AY3hIfRlFTXC_y2nJDg";
+const EXAMPLE_SIGNATURE = "_Ur6wNhNhyKbCwYUVm7R9LgkoGJi_Zc-FZv2oi30fYV_Sf_CY1RGP-bOIlFzAInM8n0AY3hIfRlFTXC_y2nJDg";
 
-const PROPOSAL: ProposalView = {
-  id: ID,
+const EXAMPLE_PROPOSAL: ProposalView = {
+  id: EXAMPLE_ID,
   state: "open",
-  proposer: { key: KEY, name: "node0" },
-  expiresAt: TIME + 86_400_000,
-  approvedBy: [{ key: KEY, name: "node0" }],
+  proposer: { key: EXAMPLE_KEY, name: "node0" },
+  expiresAt: EXAMPLE_TIME + 86_400_000,
+  approvedBy: [{ key: EXAMPLE_KEY, name: "node0" }],
   withdrawnBy: [],
-  undecided: [{ key: PEER_KEY, name: "node1" }],
+  undecided: [{ key: EXAMPLE_PEER_KEY, name: "node1" }],
   needed: 2,
   missing: 1,
   difference: {
@@ -144,11 +158,11 @@ const PROPOSAL: ProposalView = {
   },
   signed: {
     proposal: "CiAyus7N39nd3YjLYcY4Zx0M_mjib6ebl6hOesQUSJOcYiAF",
-    proposer: KEY,
-    openedAt: TIME,
-    expiresAt: TIME + 86_400_000,
-    signature: SIGNATURE,
-    approvals: [{ producer: KEY, signature: SIGNATURE }],
+    proposer: EXAMPLE_KEY,
+    openedAt: EXAMPLE_TIME,
+    expiresAt: EXAMPLE_TIME + 86_400_000,
+    signature: EXAMPLE_SIGNATURE,
+    approvals: [{ producer: EXAMPLE_KEY, signature: EXAMPLE_SIGNATURE }],
     withdrawals: [],
   },
 };
@@ -162,7 +176,7 @@ export const proposalsRoute = route({
   summary: "Proposals to change the producers, with their approvals and states",
   description: "Oldest first. The list has the open proposals and recently ended proposals, each with its state.",
   answer: proposalsSchema,
-  example: { time: TIME, proposals: [PROPOSAL] },
+  example: { time: EXAMPLE_TIME, proposals: [EXAMPLE_PROPOSAL] },
 });
 
 export const publishProposalRoute = route({
@@ -177,8 +191,8 @@ export const publishProposalRoute = route({
     "node merges them with the signatures that it has, and passes them on. With enough approvals it " +
     "submits the change. The request is idempotent.",
   bodyBytes: PROPOSAL_BODY_BYTES,
-  bodies: { "application/json": { schema: signedProposalSchema, examples: { proposal: PROPOSAL.signed } } },
+  bodies: { "application/json": { schema: signedProposalSchema, examples: { proposal: EXAMPLE_PROPOSAL.signed } } },
   answer: proposalSchema,
-  example: PROPOSAL,
+  example: EXAMPLE_PROPOSAL,
   errors: ["BODY_MISSING", "PROPOSAL_REFUSED", "NOT_KEPT"],
 });

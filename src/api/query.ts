@@ -1,12 +1,12 @@
 /** Routes for the queries of an application that is not built in. The input is in the URL, or in the body if it is long. */
 import { z } from "zod";
-import { QUERIES_A_BATCH, QUERY_BODY_BYTES } from "../directory/limits.ts";
+import { QUERIES_PER_BATCH, QUERY_BODY_BYTES } from "../directory/limits.ts";
 import { route } from "./route.ts";
-import { at, height, linearizable, NDJSON } from "./schemas.ts";
+import { atParam, height, linearizable, NDJSON } from "./schemas.ts";
 
-const stateQuery = z.strictObject({ at, linearizable });
+const stateQuery = z.strictObject({ at: atParam, linearizable });
 
-const ERRORS = [
+const QUERY_ERRORS = [
   "UNKNOWN_QUERY",
   "INVALID_INPUT",
   "QUERY_FAILED",
@@ -16,7 +16,7 @@ const ERRORS = [
   "BEHIND",
 ] as const;
 
-const common = {
+const commonRouteFields = {
   tag: "application" as const,
   notForKv: true,
   params: z.object({
@@ -38,7 +38,7 @@ export const queryRoute = route({
   method: "GET",
   path: "/v1/query/:name",
   right: "read",
-  ...common,
+  ...commonRouteFields,
   operationId: "query",
   summary: "Runs a query of the application",
   description: "Not for the built-in application. The inputs of the queries are described under x-queries.",
@@ -49,28 +49,28 @@ export const queryRoute = route({
     }),
     ...stateQuery.shape,
   }),
-  errors: ERRORS,
+  errors: QUERY_ERRORS,
 });
 
 export const queryWithBodyRoute = route({
   method: "POST",
   path: "/v1/query/:name",
   right: "read",
-  ...common,
+  ...commonRouteFields,
   operationId: "queryWithBody",
   summary: "A query whose input is too long for a URL",
   description: "The body is the input. The request changes nothing, and needs the same right as a GET.",
   query: stateQuery,
   bodyBytes: QUERY_BODY_BYTES,
   bodies: { "application/json": { schema: z.unknown(), examples: { list: { after: "a" } } } },
-  errors: ERRORS,
+  errors: QUERY_ERRORS,
 });
 
 export const queryBatchBody = z.strictObject({
   queries: z
     .array(z.strictObject({ name: z.string(), input: z.unknown().optional().describe("default: {}") }))
     .min(1)
-    .max(QUERIES_A_BATCH),
+    .max(QUERIES_PER_BATCH),
 });
 
 export const queryBatchRoute = route({

@@ -4,7 +4,7 @@
  */
 import type { z } from "zod";
 import type { Right } from "../directory/settings.ts";
-import { conforms } from "./conforms.ts";
+import { conformsToSchema } from "./conforms.ts";
 import { BODY_ERRORS, COMMON_ERRORS, type ErrorCode, WRITE_ERRORS } from "./errorCodes.ts";
 import type { AnswerOf } from "./schemas.ts";
 
@@ -25,7 +25,7 @@ export interface Body {
 }
 
 /** The part of a route's declaration that does not affect the types of handlers and clients. */
-interface Description {
+interface RouteDescription {
   /** The right that a request needs. A POST with `read` has the bounds of a GET. */
   readonly right: Right | "none";
   /** Unique name of the route, for generated clients. */
@@ -47,11 +47,11 @@ interface Description {
   readonly answerType?: string;
   /** Content of the answer for clients that accept `application/octet-stream`. */
   readonly bytes?: string;
-  /** Errors of the handler. {@link errorsOf} adds those of the guards. */
+  /** Errors of the handler. {@link listRouteErrors} adds those of the guards. */
   readonly errors?: readonly ErrorCode[];
 }
 
-interface Declaration<Method, Path, Answer, Params, Query, Headers, Bodies> extends Description {
+interface RouteDeclaration<Method, Path, Answer, Params, Query, Headers, Bodies> extends RouteDescription {
   readonly method: Method;
   /** The path, in which `:name` stands for one segment and a final `*` for the rest. */
   readonly path: Path;
@@ -77,7 +77,7 @@ export interface Route<
   Query = z.ZodType,
   Headers = z.ZodType,
   Bodies = AnyBodies,
-> extends Declaration<Method, Path, Answer, Params, Query, Headers, Bodies> {
+> extends RouteDeclaration<Method, Path, Answer, Params, Query, Headers, Bodies> {
   /** Example of the answer with status 200. */
   readonly example: unknown;
   /** Whether a JSON value is this route's answer, from a node of any supported release. */
@@ -93,15 +93,15 @@ export function route<
   Headers extends z.ZodType = Nothing,
   Bodies extends AnyBodies = Record<never, never>,
 >(
-  declaration: Declaration<Method, Path, Answer, Params, Query, Headers, Bodies> & {
+  declaration: RouteDeclaration<Method, Path, Answer, Params, Query, Headers, Bodies> & {
     readonly example: NoInfer<AnswerOf<Answer>>;
   },
 ): Route<Method, Path, Answer, Params, Query, Headers, Bodies> {
-  return { ...declaration, isAnswer: (value) => conforms(value, declaration.answer) };
+  return { ...declaration, isAnswer: (value) => conformsToSchema(value, declaration.answer) };
 }
 
 /** All errors that a route may answer with. */
-export function errorsOf({ method, right, errors = [] }: Route): ErrorCode[] {
+export function listRouteErrors({ method, right, errors = [] }: Route): ErrorCode[] {
   const ofPost = method === "GET" ? [] : [...BODY_ERRORS, ...(right === "read" ? [] : WRITE_ERRORS)];
   return [...new Set([...COMMON_ERRORS, ...ofPost, ...errors])];
 }
@@ -109,15 +109,17 @@ export function errorsOf({ method, right, errors = [] }: Route): ErrorCode[] {
 export type RouteAnswer<R extends Route> = AnswerOf<R["answer"]>;
 
 /** A part of a request as the handler gets it: parsed, and with its defaults. */
-export type Received<R extends Route, Part extends "params" | "query" | "headers"> = z.output<NonNullable<R[Part]>>;
-
-/** Parameters as a client gives them: parsed or as text, and optional where they have a default. */
-export type Sent<R extends Route, Part extends "params" | "query"> = Given<
-  z.input<NonNullable<R[Part]>>,
-  Received<R, Part>
+export type ParsedRequestPart<R extends Route, Part extends "params" | "query" | "headers"> = z.output<
+  NonNullable<R[Part]>
 >;
 
-type Given<Text, Parsed> = { readonly [Name in keyof Text]: Text[Name] | Parsed[Name & keyof Parsed] };
+/** Parameters as a client gives them: parsed or as text, and optional where they have a default. */
+export type ClientParams<R extends Route, Part extends "params" | "query"> = TextOrParsed<
+  z.input<NonNullable<R[Part]>>,
+  ParsedRequestPart<R, Part>
+>;
+
+type TextOrParsed<Text, Parsed> = { readonly [Name in keyof Text]: Text[Name] | Parsed[Name & keyof Parsed] };
 
 /** The JSON body that a client sends; undefined if the route takes none. */
 export type JsonBody<R extends Route> =

@@ -8,15 +8,15 @@ import {
   count,
   height,
   hex,
-  KV_OPERATION,
+  EXAMPLE_KV_OPERATION,
   kvOperation,
   NDJSON,
-  PARENT_ID,
-  PLACED,
+  EXAMPLE_PARENT_ID,
+  EXAMPLE_INCLUSION,
   rawBytes,
   receipt,
   time,
-  TRANSACTION_CONTENT,
+  EXAMPLE_TRANSACTION_CONTENT,
   wholeNumber,
 } from "./schemas.ts";
 
@@ -30,17 +30,17 @@ const submitQuery = z.strictObject({
 /** Errors of all routes that take transactions. */
 const SUBMIT_ERRORS: readonly ErrorCode[] = ["BODY_MISSING", "NO_LEADER"];
 
-const once = { nonce: z.string().optional().describe("32 hex digits"), expiresAt: time.optional() };
+const idempotencyFields = { nonce: z.string().optional().describe("32 hex digits"), expiresAt: time.optional() };
 
 /** One transaction of the key-value application. */
 const transactionBody = z.union([
-  z.intersection(kvOperation, z.object(once)),
+  z.intersection(kvOperation, z.object(idempotencyFields)),
   z.array(kvOperation).min(1),
-  z.object({ operations: z.array(kvOperation).min(1), ...once }),
+  z.object({ operations: z.array(kvOperation).min(1), ...idempotencyFields }),
 ]);
 
 /** Several operations, of which all succeed or none. */
-const ATOMIC = [KV_OPERATION, { delete: { key: "farewell" } }];
+const EXAMPLE_ATOMIC = [EXAMPLE_KV_OPERATION, { delete: { key: "farewell" } }];
 
 const resultSchema = z.object({
   id: hex,
@@ -73,21 +73,21 @@ export const submitRoute = route({
     "application/json": {
       schema: transactionBody,
       examples: {
-        put: KV_OPERATION,
+        put: EXAMPLE_KV_OPERATION,
         delete: { delete: { key: { base64url: "_wA" } } },
         compareAndSet: { compareAndSet: { key: "greeting", expectedVersion: 2, value: "hi" } },
-        atomic: ATOMIC,
+        atomic: EXAMPLE_ATOMIC,
         repeatable: {
-          operations: [KV_OPERATION],
-          nonce: TRANSACTION_CONTENT.nonce,
-          expiresAt: TRANSACTION_CONTENT.expiresAt,
+          operations: [EXAMPLE_KV_OPERATION],
+          nonce: EXAMPLE_TRANSACTION_CONTENT.nonce,
+          expiresAt: EXAMPLE_TRANSACTION_CONTENT.expiresAt,
         },
       },
     },
     [BYTES_TYPE]: { schema: rawBytes },
   },
   answer: resultSchema,
-  example: PLACED,
+  example: EXAMPLE_INCLUSION,
   errors: [
     ...SUBMIT_ERRORS,
     "TRANSACTION_JSON_INVALID",
@@ -131,9 +131,9 @@ export const submitRoute = route({
   ],
 });
 
-const lines = z.string().describe("one line for each transaction, in order");
+const resultLinesSchema = z.string().describe("one line for each transaction, in order");
 
-function linesOf(...values: readonly unknown[]): string {
+function formatJsonLines(...values: readonly unknown[]): string {
   return values.map((value) => `${JSON.stringify(value)}\n`).join("");
 }
 
@@ -153,12 +153,12 @@ export const submitBatchRoute = route({
   bodyBytes: BATCH_BODY_BYTES,
   checksContentType: true,
   bodies: {
-    [NDJSON]: { schema: lines, examples: { lines: linesOf(KV_OPERATION, ATOMIC) } },
+    [NDJSON]: { schema: resultLinesSchema, examples: { lines: formatJsonLines(EXAMPLE_KV_OPERATION, EXAMPLE_ATOMIC) } },
     [BYTES_TYPE]: { schema: rawBytes },
   },
-  answer: lines,
+  answer: resultLinesSchema,
   answerType: NDJSON,
-  example: linesOf(PLACED, { id: PARENT_ID, status: "pending" }),
+  example: formatJsonLines(EXAMPLE_INCLUSION, { id: EXAMPLE_PARENT_ID, status: "pending" }),
   errors: [...SUBMIT_ERRORS, "TOO_MANY_TRANSACTIONS"],
 });
 
@@ -182,6 +182,6 @@ export const submitStreamRoute = route({
   bodies: { [BYTES_TYPE]: { schema: rawBytes } },
   answer: z.string().describe("an empty line, then one line for each transaction"),
   answerType: NDJSON,
-  example: `\n${JSON.stringify(PLACED)}\n`,
+  example: `\n${JSON.stringify(EXAMPLE_INCLUSION)}\n`,
   errors: SUBMIT_ERRORS,
 });

@@ -3,25 +3,25 @@ import { z } from "zod";
 import { TRANSACTION_PROOF_FORMAT } from "../../consensus/proofs/proofs.ts";
 import { SEARCH_LIMIT } from "../directory/limits.ts";
 import { checkedAs } from "./conforms.ts";
-import { path, producersWith, provenWith } from "./proofs.ts";
+import { merklePathSchema, attachedProducersSchema, attachedProofSchema } from "./proofs.ts";
 import { route } from "./route.ts";
 import {
   type AnswerOf,
   base64url,
-  BLOCK_ID,
+  EXAMPLE_BLOCK_ID,
   count,
   encoding,
   flag,
   height,
   hex,
-  ID,
+  EXAMPLE_ID,
   idParams,
-  PEER_KEY,
-  PLACED,
+  EXAMPLE_PEER_KEY,
+  EXAMPLE_INCLUSION,
   receipt,
   time,
-  TIME,
-  TRANSACTION_CONTENT,
+  EXAMPLE_TIME,
+  EXAMPLE_TRANSACTION_CONTENT,
   transactionSchema,
   wholeNumber,
 } from "./schemas.ts";
@@ -37,12 +37,12 @@ const proofSchema = z.object({
   index: count,
   count: count.describe("transactions of the block"),
   transaction: base64url,
-  transactionPath: path,
+  transactionPath: merklePathSchema,
   receipt: base64url,
-  receiptPath: path,
-  countPeaks: z.array(z.object({ receipt: base64url, path })),
+  receiptPath: merklePathSchema,
+  countPeaks: z.array(z.object({ receipt: base64url, path: merklePathSchema })),
   header: base64url,
-  historyPath: path,
+  historyPath: merklePathSchema,
   certificate: base64url,
 });
 
@@ -60,12 +60,18 @@ const transactionStateSchema = z.object({
   receipt: receipt.optional(),
   transaction: transactionSchema.omit({ id: true, index: true }).optional(),
   authorName: z.string().optional().describe("name that the application has for the key that signed"),
-  authorProof: provenWith.describe("with proof=true: proof of authorName, if the chain has proofs of its state"),
+  authorProof: attachedProofSchema.describe(
+    "with proof=true: proof of authorName, if the chain has proofs of its state",
+  ),
   proof: proofSchema.optional().describe("with proof=true; docs/proofs.md says how it is checked"),
-  producers: producersWith,
+  producers: attachedProducersSchema,
 });
 
-const TRANSACTION = { ...PLACED, blockId: BLOCK_ID, transaction: TRANSACTION_CONTENT };
+const EXAMPLE_TRANSACTION = {
+  ...EXAMPLE_INCLUSION,
+  blockId: EXAMPLE_BLOCK_ID,
+  transaction: EXAMPLE_TRANSACTION_CONTENT,
+};
 
 export const transactionRoute = route({
   method: "GET",
@@ -80,7 +86,7 @@ export const transactionRoute = route({
   params: idParams,
   query: z.strictObject({ proof: flag.default(false).meta({ example: "false" }) }),
   answer: transactionStateSchema,
-  example: TRANSACTION,
+  example: EXAMPLE_TRANSACTION,
   bytes: "the transaction as it was submitted",
   errors: ["TRANSACTION_NOT_FOUND", "BLOCKS_GONE", "NO_PROOF"],
 });
@@ -88,10 +94,10 @@ export const transactionRoute = route({
 const digits = z.string().regex(/^[0-9a-f]{8,64}$/, "must be 64 lower-case hex digits, or at least the first 8");
 
 const searchQuery = z.strictObject({
-  id: digits.optional().meta({ description: "first digits of the transaction id", example: ID.slice(0, 12) }),
+  id: digits.optional().meta({ description: "first digits of the transaction id", example: EXAMPLE_ID.slice(0, 12) }),
   author: digits
     .optional()
-    .meta({ description: "the key that signed the transaction, or its first digits", example: PEER_KEY }),
+    .meta({ description: "the key that signed the transaction, or its first digits", example: EXAMPLE_PEER_KEY }),
   key: z.string().min(1).optional().meta({ description: "kv: a key that the transaction writes", example: "greeting" }),
   encoding,
   text: z.string().min(1).optional().meta({ description: "a string in the payload, as UTF-8", example: "hello" }),
@@ -105,7 +111,7 @@ const searchQuery = z.strictObject({
     .optional()
     .meta({
       description: "accounts: a request that the transaction has opened, approved or ended",
-      example: ID,
+      example: EXAMPLE_ID,
     }),
   before: z
     .string()
@@ -121,22 +127,22 @@ const searchQuery = z.strictObject({
 type Query = z.output<typeof searchQuery>;
 export type SearchQuery = Omit<Query, "encoding"> & Partial<Pick<Query, "encoding">>;
 type AnyAnswer = AnswerOf<typeof searchSchema>;
-type Found = AnyAnswer["transactions"][number];
+type SearchHit = AnyAnswer["transactions"][number];
 
 /** Found transactions are in blocks: only the receipt and the name of the author may be absent. */
 export interface SearchAnswer extends Omit<AnyAnswer, "transactions"> {
-  readonly transactions: readonly (Required<Omit<Found, "receipt" | "authorName">> &
-    Pick<Found, "receipt" | "authorName">)[];
+  readonly transactions: readonly (Required<Omit<SearchHit, "receipt" | "authorName">> &
+    Pick<SearchHit, "receipt" | "authorName">)[];
 }
 
-const foundSchema = transactionStateSchema
+const searchHitSchema = transactionStateSchema
   .omit({ chainId: true, proof: true, authorProof: true, producers: true })
   .extend({ time: time.describe("of its block") });
 
-const inBlock = { height, index: count, blockId: hex, transaction: foundSchema.shape.transaction.unwrap() };
+const inBlock = { height, index: count, blockId: hex, transaction: searchHitSchema.shape.transaction.unwrap() };
 
 const searchSchema = z.object({
-  transactions: z.array(checkedAs(foundSchema, foundSchema.extend(inBlock))).describe("newest first"),
+  transactions: z.array(checkedAs(searchHitSchema, searchHitSchema.extend(inBlock))).describe("newest first"),
   looked: z
     .object({ from: height, to: height })
     .nullable()
@@ -156,6 +162,6 @@ export const searchTransactionsRoute = route({
     "reports the range. If next is not null, lower blocks can have more matches.",
   query: searchQuery,
   answer: searchSchema as z.ZodType<SearchAnswer>,
-  example: { transactions: [{ ...TRANSACTION, time: TIME }], looked: { from: 1, to: 2 }, next: null },
+  example: { transactions: [{ ...EXAMPLE_TRANSACTION, time: EXAMPLE_TIME }], looked: { from: 1, to: 2 }, next: null },
   errors: ["NO_KV", "BLOCKS_GONE"],
 });

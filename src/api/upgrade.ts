@@ -41,12 +41,12 @@ export const codeRoute = route({
   errors: ["NO_CODE"],
 });
 
-const counted = z.boolean().describe("false: there are more than the trial could count in its time");
+const isFullCountSchema = z.boolean().describe("false: there are more than the trial could count in its time");
 
 const backgroundSchema = z.object({
   switchMs: count.describe("estimated time for which the old version still serves, on an idle chain"),
   totalMs: count.describe("estimated time of the whole migration, on an idle chain"),
-  counted,
+  counted: isFullCountSchema,
   collections: z
     .array(z.object({ name: z.string(), entries: count, tried: count }))
     .describe("a large collection is tried by samples"),
@@ -63,7 +63,7 @@ const requestsSchema = z.object({
   ending: z.record(z.string(), count),
   outlasting: z.record(z.string(), count),
   partiesChecked: z.boolean().describe("false: an outlasting request still ends if it gets other parties"),
-  counted,
+  counted: isFullCountSchema,
 });
 
 const trialSchema = z.object({

@@ -4,14 +4,14 @@ import { KV_LIMIT } from "../directory/limits.ts";
 import { route } from "./route.ts";
 import {
   type AnswerOf,
-  at,
+  atParam,
   count,
   cursor,
   entryChange,
   height,
   hex,
-  ID,
-  KEY,
+  EXAMPLE_ID,
+  EXAMPLE_KEY,
   time,
   timeParameter,
   wholeNumber,
@@ -80,12 +80,20 @@ export const entryHistoryRoute = route({
       .optional()
       .meta({ description: "only versions up to this time: ms, or ISO 8601", example: "2026-03-17T12:00:00Z" }),
     limit,
-    at,
+    at: atParam,
   }),
   answer: entryHistorySchema,
   example: {
     versions: [
-      { number: 1, height: 2, time: 1773748800000, transaction: ID, operation: "give", author: KEY, value: "ann" },
+      {
+        number: 1,
+        height: 2,
+        time: 1773748800000,
+        transaction: EXAMPLE_ID,
+        operation: "give",
+        author: EXAMPLE_KEY,
+        value: "ann",
+      },
     ],
     count: 1,
     next: null,
@@ -114,8 +122,8 @@ export const transactionChangesRoute = route({
   summary: "The entries that a transaction has changed in collections that keep their history",
   description: "The list is empty for a transaction that is not in the state that was read.",
   notForKv: true,
-  params: z.object({ id: hex.meta({ example: ID }) }),
-  query: z.strictObject({ cursor, limit, at }),
+  params: z.object({ id: hex.meta({ example: EXAMPLE_ID }) }),
+  query: z.strictObject({ cursor, limit, at: atParam }),
   answer: transactionChangesSchema,
   example: {
     changes: [{ collection: "assets", key: "a", number: 2, before: "ann", after: "bob" }],

@@ -2,7 +2,7 @@
  * Names of authors. An application names them in a collection called `authorNames`, with public keys as its keys and
  * `{ name }` as its values. The name of the collection is fixed, so a proof of an entry needs no code of the application.
  */
-import { collectionPrefix } from "./collection.ts";
+import { toCollectionPrefix } from "./collection.ts";
 import { decodeJson } from "./json.ts";
 import { encodeKey } from "./key.ts";
 
@@ -12,12 +12,12 @@ export const AUTHOR_NAMES = "authorNames";
 const NAME_MAX = 100;
 
 /** Key of the state that holds the name of an author, as a binary string. */
-export function authorNameKey(author: string): string {
-  return collectionPrefix(AUTHOR_NAMES) + encodeKey(author);
+export function toAuthorNameKey(author: string): string {
+  return toCollectionPrefix(AUTHOR_NAMES) + encodeKey(author);
 }
 
 /** Reads the name from an entry of `authorNames`; undefined if it has no valid one. */
-export function nameIn(value: unknown): string | undefined {
+export function parseAuthorName(value: unknown): string | undefined {
   const { name } = Object(value instanceof Uint8Array ? decodeJson(value) : value) as { readonly name?: unknown };
   return typeof name === "string" && name.length <= NAME_MAX ? name : undefined;
 }

@@ -7,7 +7,7 @@ export interface Site {
 }
 
 /** The calls on the stack that have led to a running function, the innermost first, without those of built-in functions. */
-export function callSites(called: (...given: never[]) => unknown, limit: number): Site[] {
+export function listCallSites(called: (...given: never[]) => unknown, limit: number): Site[] {
   const prepareStackTrace = Reflect.get(Error, "prepareStackTrace") as typeof Error.prepareStackTrace;
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = limit;
@@ -29,6 +29,6 @@ export function callSites(called: (...given: never[]) => unknown, limit: number)
 export const definitionSites = new WeakMap<object, readonly Site[]>();
 
 export function noteDefinition<T extends object>(application: T): T {
-  definitionSites.set(application, callSites(noteDefinition, 50));
+  definitionSites.set(application, listCallSites(noteDefinition, 50));
   return application;
 }

@@ -13,7 +13,7 @@ export const NOT_JSON = "is not JSON";
 
 /** Parses JSON strictly. An error is the end of a sentence whose subject the caller adds, such as "the body". */
 export function parseJson(text: string): Result<unknown, string> {
-  const fault = findLoss(text);
+  const fault = findLossyJson(text);
   if (fault !== undefined) return err(fault);
   try {
     return ok(JSON.parse(text) as unknown);
@@ -23,18 +23,18 @@ export function parseJson(text: string): Result<unknown, string> {
 }
 
 /** Scans JSON text for inexact numbers and excessive nesting, without parsing it. */
-export function findLoss(text: string): string | undefined {
+export function findLossyJson(text: string): string | undefined {
   let depth = 0;
   for (let at = 0; at < text.length; at++) {
     const code = text.charCodeAt(at);
-    if (code === QUOTE) at = endOfString(text, at);
+    if (code === QUOTE) at = findStringEnd(text, at);
     else if (code === OPEN_ARRAY || code === OPEN_OBJECT) {
       if (++depth > DEPTH_MAX) return `is nested deeper than ${DEPTH_MAX} levels`;
     } else if (code === CLOSE_ARRAY || code === CLOSE_OBJECT) depth--;
     else if (isDigit(code)) {
-      const end = endOfDigits(text, at);
+      const end = findDigitsEnd(text, at);
       const isShort = end - at <= SAFE_DIGITS && (text.charCodeAt(end) | LOWER_CASE) !== EXPONENT;
-      const lost = isShort ? undefined : lostNumber(text, at);
+      const lost = isShort ? undefined : findInexactNumber(text, at);
       if (lost !== undefined) return `has the number ${lost}, which cannot be kept exactly: write it as text`;
       at = end - 1;
     }
@@ -46,7 +46,7 @@ const [QUOTE, BACKSLASH, OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = [
 const [ZERO, NINE, DOT, EXPONENT, LOWER_CASE] = [0x30, 0x39, 0x2e, 0x65, 0x20];
 
 /** Place of the quote that ends a string, or the end of the text. */
-function endOfString(text: string, start: number): number {
+function findStringEnd(text: string, start: number): number {
   for (let end = text.indexOf('"', start + 1); end !== -1; end = text.indexOf('"', end + 1)) {
     let first = end;
     while (text.charCodeAt(first - 1) === BACKSLASH) first--;
@@ -59,7 +59,7 @@ function isDigit(code: number): boolean {
   return code >= ZERO && code <= NINE;
 }
 
-function endOfDigits(text: string, start: number): number {
+function findDigitsEnd(text: string, start: number): number {
   let end = start + 1;
   while (isDigit(text.charCodeAt(end)) || text.charCodeAt(end) === DOT) end++;
   return end;
@@ -71,29 +71,30 @@ const SAFE_DIGITS = 15;
 const NORMAL_MIN = 2 ** -1022;
 /** The highest precision that `toPrecision` accepts. */
 const DIGITS_MAX = 100;
-const SHOWN = 40;
+const DISPLAY_LENGTH_MAX = 40;
 
 /**
  * Returns the number literal at an offset if a double cannot preserve its digits. So 9007199254740993 is inexact, but
  * not 0.10000000000000001, which is how some languages write 0.1.
  */
-function lostNumber(text: string, at: number): string | undefined {
+function findInexactNumber(text: string, at: number): string | undefined {
   const number = /[\d.]+(?:e[+-]?\d+)?/iy;
   number.lastIndex = at;
   const [literal = ""] = number.exec(text) ?? [];
   const value = Number(literal);
   if (literal.length <= SAFE_DIGITS && value >= NORMAL_MIN && value < Number.POSITIVE_INFINITY) return undefined;
-  const digits = digitsOf(literal);
+  const digits = normalizeDigits(literal);
   const count = Math.max(1, literal.replace(/e.*|\./gi, "").replace(/^0+/, "").length);
   // Next to a power of two, the shortest form of a number is not a rounded one.
   const isKept =
-    digits === digitsOf(String(value)) || (count <= DIGITS_MAX && digits === digitsOf(value.toPrecision(count)));
+    digits === normalizeDigits(String(value)) ||
+    (count <= DIGITS_MAX && digits === normalizeDigits(value.toPrecision(count)));
   if (isKept) return undefined;
-  return literal.length > SHOWN ? `${literal.slice(0, SHOWN)}...` : literal;
+  return literal.length > DISPLAY_LENGTH_MAX ? `${literal.slice(0, DISPLAY_LENGTH_MAX)}...` : literal;
 }
 
 /** Normalizes a number to its significant digits and exponent: `1234e-2` for 12.340. */
-function digitsOf(number: string): string {
+function normalizeDigits(number: string): string {
   const [, whole = "", fraction = "", exponent = "0"] = /^(\d+)(?:\.(\d*))?(?:e([+-]?\d+))?$/i.exec(number) ?? [];
   const all = (whole + fraction).replace(/^0+/, "");
   const digits = all.replace(/(?<!0)0+$/, "");

@@ -1,10 +1,10 @@
 /** Parts of an application's state: collections with their indexes, and events. */
 import type { Collection, CollectionView, Entries } from "./collection.ts";
-import type { History } from "./history/versions.ts";
-import { type Indexed, type Kept, NOTHING_KEPT } from "./indexes.ts";
+import type { History } from "./history/entryVersions.ts";
+import { type Indexed, type Kept, NO_INDEXES } from "./indexes.ts";
 import type { Job, JobPart, JobView } from "./jobs/types.ts";
 import type { Key } from "./key.ts";
-import { type InputOf, jsonSchemaOf, type Schema } from "./schema.ts";
+import { type InputOf, toJsonSchema, type Schema } from "./schema.ts";
 
 /** A collection of the state, ordered by key. `I` has the types of its indexes by name. */
 export interface CollectionPart<V, K extends Key, I = {}> {
@@ -64,10 +64,10 @@ export interface EventPart<T> {
 export function collection<V, K extends Key = string>({ key }: CollectionOptions<K> = {}): NewCollection<V, K> {
   const keyNames = key === undefined ? undefined : ([key].flat() as readonly string[]);
   for (const name of keyNames ?? []) requireName("key", name);
-  return collectionWith(NOTHING_KEPT, keyNames) as NewCollection<V, K>;
+  return createCollectionPart(NO_INDEXES, keyNames) as NewCollection<V, K>;
 }
 
-function collectionWith(
+function createCollectionPart(
   kept: Kept,
   keyNames: readonly string[] | undefined,
   isVersioned = false,
@@ -80,10 +80,14 @@ function collectionWith(
     index: (name: string, of: (value: never, key: never) => Indexed) => {
       requireName("index", name);
       if (Object.hasOwn(kept.indexes, name)) throw new TypeError(`index ${name}: it is defined twice`);
-      return collectionWith({ ...kept, indexes: { ...kept.indexes, [name]: of } }, keyNames, isVersioned) as never;
+      return createCollectionPart(
+        { ...kept, indexes: { ...kept.indexes, [name]: of } },
+        keyNames,
+        isVersioned,
+      ) as never;
     },
-    counted: () => collectionWith({ ...kept, isCounted: true }, keyNames, isVersioned),
-    versioned: () => collectionWith(kept, keyNames, true) as never,
+    counted: () => createCollectionPart({ ...kept, isCounted: true }, keyNames, isVersioned),
+    versioned: () => createCollectionPart(kept, keyNames, true) as never,
   };
 }
 
@@ -96,9 +100,9 @@ export function event(schema?: Schema): EventPart<unknown> {
 }
 
 /** JSON Schemas of the events by name. An event without a schema has the empty one. */
-export function eventSchemasIn(parts: Parts): Readonly<Record<string, unknown>> {
+export function listEventSchemas(parts: Parts): Readonly<Record<string, unknown>> {
   const events = Object.entries(parts).filter((each): each is [string, EventPart<unknown>] => each[1].kind === "event");
-  return Object.fromEntries(events.map(([name, { schema }]) => [name, (schema && jsonSchemaOf(schema)) ?? {}]));
+  return Object.fromEntries(events.map(([name, { schema }]) => [name, (schema && toJsonSchema(schema)) ?? {}]));
 }
 
 /** Kinds of values in `T` that JSON does not have; `never` if there are none. The depth limits recursive types. */
@@ -205,21 +209,22 @@ export type Migration<Old, New> =
     }) => Iterator<unknown>);
 
 /** Returns a collection's indexes, and whether it has counters. */
-export function keptOf(parts: Parts, name: string): Kept {
-  return (parts[name] as Partial<CollectionPart<unknown, Key>> | undefined)?.kept ?? NOTHING_KEPT;
+export function getIndexDefinitions(parts: Parts, name: string): Kept {
+  return (parts[name] as Partial<CollectionPart<unknown, Key>> | undefined)?.kept ?? NO_INDEXES;
 }
 
 /** Names of the elements of keys, by collection, where the application names them. */
-export function keyNamesIn(parts: Parts): Readonly<Record<string, readonly string[]>> {
+export function listKeyNames(parts: Parts): Readonly<Record<string, readonly string[]>> {
   const named = Object.entries(parts as Readonly<Record<string, CollectionPart<unknown, Key>>>).flatMap(
     ([name, { keyNames }]) => (keyNames === undefined ? [] : [[name, keyNames] as const]),
   );
   return Object.fromEntries(named);
 }
 
-const NAME = /^[A-Za-z][A-Za-z0-9_]{0,63}$/;
+const NAME_PATTERN = /^[A-Za-z][A-Za-z0-9_]{0,63}$/;
 
 /** Throws a TypeError if a name has other characters than letters, digits and `_`. */
 export function requireName(what: string, name: string): void {
-  if (!NAME.test(name)) throw new TypeError(`${what} ${JSON.stringify(name)}: letters, digits and _, a letter first`);
+  if (!NAME_PATTERN.test(name))
+    throw new TypeError(`${what} ${JSON.stringify(name)}: letters, digits and _, a letter first`);
 }

@@ -29,54 +29,55 @@ export interface Ended {
 
 export type RequestStep = Waiting | Ended;
 
-const REQUEST_ID = /^[0-9a-f]{64}$/;
-const ENDINGS: readonly unknown[] = ["executed", "declined", "withdrawn", "expired", "void"];
+const REQUEST_ID_PATTERN = /^[0-9a-f]{64}$/;
+const END_STATUSES: readonly unknown[] = ["executed", "declined", "withdrawn", "expired", "void"];
 
-const fieldsOf = (value: unknown) => Object(value) as Readonly<Record<string, unknown>>;
+const toFields = (value: unknown) => Object(value) as Readonly<Record<string, unknown>>;
 
 /**
  * Reads from a receipt which requests wait or have ended. A transaction that opens a request and ends it without an
  * execution has both steps: its operation must not pass for one that has run.
  */
 export function requestStepsOf(receipt: unknown): RequestStep[] {
-  const { events } = fieldsOf(receipt);
+  const { events } = toFields(receipt);
   if (!Array.isArray(events)) return [];
-  const steps = events.flatMap((event) => stepOf(fieldsOf(event)) ?? []);
+  const steps = events.flatMap((event) => parseRequestStep(toFields(event)) ?? []);
   const placeOf = ({ request, status }: RequestStep): string =>
     status === "waiting" || status === "executed" ? request : `end of ${request}`;
   return [...new Map(steps.map((step) => [placeOf(step), step])).values()];
 }
 
 /** Lists the ids of the approval requests that a receipt opens, approves or ends. */
-export function requestsIn(receipt: unknown): string[] {
+export function listRequestIds(receipt: unknown): string[] {
   return [...new Set(requestStepsOf(receipt).map(({ request }) => request))];
 }
 
-function stepOf({ approvalGiven, requestEnded }: Readonly<Record<string, unknown>>): RequestStep | undefined {
-  const { request, operation, missing, status, input, requester, approvedBy, declinedBy } = fieldsOf(
+function parseRequestStep({ approvalGiven, requestEnded }: Readonly<Record<string, unknown>>): RequestStep | undefined {
+  const { request, operation, missing, status, input, requester, approvedBy, declinedBy } = toFields(
     approvalGiven ?? requestEnded,
   );
-  if (typeof request !== "string" || !REQUEST_ID.test(request) || typeof operation !== "string") return undefined;
+  if (typeof request !== "string" || !REQUEST_ID_PATTERN.test(request) || typeof operation !== "string")
+    return undefined;
   if (approvalGiven !== undefined) {
     if (typeof missing !== "number") return undefined;
     return missing > 0
       ? { status: "waiting", request, operation, missing }
       : { status: "executed", request, operation };
   }
-  if (!ENDINGS.includes(status) || typeof requester !== "string") return undefined;
+  if (!END_STATUSES.includes(status) || typeof requester !== "string") return undefined;
   const ran = { ...(input !== undefined && { input }), ...readSigners({ approvedBy, declinedBy }) };
   return { status: status as Ended["status"], request, operation, requester, ...ran };
 }
 
 type Signers = Pick<Ended, "approvedBy" | "declinedBy">;
 
-const isNames = (value: unknown): value is string[] =>
+const isNameList = (value: unknown): value is string[] =>
   Array.isArray(value) && value.every((name) => typeof name === "string");
 
 /** Reads who has approved and declined from a request, its end, or a version of an entry. */
 export function readSigners(record: unknown): Signers {
-  const { approvedBy, declinedBy } = fieldsOf(record);
-  return { ...(isNames(approvedBy) && { approvedBy }), ...(isNames(declinedBy) && { declinedBy }) };
+  const { approvedBy, declinedBy } = toFields(record);
+  return { ...(isNameList(approvedBy) && { approvedBy }), ...(isNameList(declinedBy) && { declinedBy }) };
 }
 
 /** Describes a request's signers: "approved by north/ann, north/bob" and "declined by south/sam". */
@@ -88,12 +89,12 @@ export function describeSigners(record: unknown): string[] {
 
 /** Describes the approvals of `approveEach` that have failed or were skipped. They have no events. */
 export function describeMissedApprovals(receipt: unknown): string[] {
-  const { result } = fieldsOf(receipt);
+  const { result } = toFields(receipt);
   if (!Array.isArray(result)) return [];
   return result.flat().flatMap((outcome) => {
-    const { request, status, error } = fieldsOf(outcome);
-    const { code, message } = fieldsOf(error);
-    if (typeof request !== "string" || !REQUEST_ID.test(request)) return [];
+    const { request, status, error } = toFields(outcome);
+    const { code, message } = toFields(error);
+    if (typeof request !== "string" || !REQUEST_ID_PATTERN.test(request)) return [];
     if (status === "skipped") return `skipped: the transaction was full; approve it again (request ${request})`;
     if (status !== "failed" || typeof code !== "string" || typeof message !== "string") return [];
     return `failed: ${code}: ${message} (request ${request})`;
@@ -101,13 +102,13 @@ export function describeMissedApprovals(receipt: unknown): string[] {
 }
 
 /** The field `waiting` for the outcome of a transaction; no field if every requested operation has run. */
-export function waitingIn(receipt: unknown): { readonly waiting?: readonly Waiting[] } {
+export function readWaitingRequests(receipt: unknown): { readonly waiting?: readonly Waiting[] } {
   const waiting = requestStepsOf(receipt).filter((step) => step.status === "waiting");
   return waiting.length === 0 ? {} : { waiting };
 }
 
 /** Formats the state of a requested operation: "has not run: it needs 1 more approval". */
-export function stepText(step: RequestStep): string {
+export function describeRequestStep(step: RequestStep): string {
   if (step.status === "waiting")
     return `has not run: it needs ${step.missing} more approval${step.missing === 1 ? "" : "s"}`;
   if (step.status === "executed") return `was executed${step.requester === undefined ? "" : ` for ${step.requester}`}`;
@@ -118,15 +119,15 @@ export function stepText(step: RequestStep): string {
  * Formats the state of a request as a line: "waiting: transfer has not run: it needs 1 more approval (request
  * 4f0c...)".
  */
-export function stepLine(step: RequestStep): string {
-  const line = `${step.operation} ${stepText(step)} (request ${step.request})`;
+export function formatRequestStepLine(step: RequestStep): string {
+  const line = `${step.operation} ${describeRequestStep(step)} (request ${step.request})`;
   if (step.status === "waiting") return `waiting: ${line}`;
   return [line, ...describeSigners(step)].join(", ");
 }
 
 /** Describes each step and each missed approval of a receipt in a line. */
 export function describeOutcomes(receipt: unknown): string[] {
-  return [...requestStepsOf(receipt).map(stepLine), ...describeMissedApprovals(receipt)];
+  return [...requestStepsOf(receipt).map(formatRequestStepLine), ...describeMissedApprovals(receipt)];
 }
 
 const ENDING_TEXTS = { declined: "was declined", withdrawn: "was withdrawn", expired: "has expired", void: "is void" };

@@ -11,7 +11,7 @@ export const SALT_BYTES = 16;
 
 /** SHA-256 of bytes, or of a string in UTF-8, as 64 hex digits. Anybody who guesses the data can confirm the guess. */
 export function sha256(data: string | Uint8Array): string {
-  return toHex(digest(bytesOf(data)));
+  return toHex(digest(toBytes(data)));
 }
 
 /**
@@ -22,9 +22,9 @@ export function saltedHash(salt: string, data: string | Uint8Array): string {
   const key = typeof salt === "string" ? fromHex(salt) : undefined;
   if (key === undefined || key.length < SALT_BYTES)
     throw new TypeError("the salt comes first, and has at least 32 lower-case hex digits; newSalt() makes a salt");
-  return toHex(hmac(digest, key, bytesOf(data)));
+  return toHex(hmac(digest, key, toBytes(data)));
 }
 
-function bytesOf(data: string | Uint8Array): Uint8Array {
+function toBytes(data: string | Uint8Array): Uint8Array {
   return typeof data === "string" ? utf8(data) : data;
 }

@@ -6,7 +6,7 @@ import { findNonJson } from "./json.ts";
 import { type Schema, validate } from "./schema.ts";
 
 /** The `source` of the guard `repeating`. */
-export const REPEATING = "cairn/repeating";
+export const REPEATING_GUARD_SOURCE = "cairn/repeating";
 /** Longest key of a repeating call. It leaves room for the time, which is appended to the key of a failed run. */
 const REPEATING_KEY_BYTES = 240;
 
@@ -30,13 +30,15 @@ export function scheduleCall(context: ExecutionContext, operation: CalledOperati
   const { scheduler, rules } = context;
   const { key, at, name, input, steps, deadline, party } = call;
   if (scheduler === undefined)
-    refuse("scheduled calls need version 6 of the rules; cairn producers propose --upgrade brings it");
+    failInvalidSchedule("scheduled calls need version 6 of the rules; cairn producers propose --upgrade brings it");
   if (typeof key !== "string" || !key.isWellFormed() || !Number.isFinite(at))
-    refuse("schedule takes a key as text, and then a time in milliseconds");
-  if (!isOwnKey(context, key)) refuse("a scheduled call: keys that begin with cairn/ are reserved; choose another");
-  if (steps !== undefined && !Number.isFinite(steps)) refuse("a scheduled call: its steps must be a number");
-  if (operation === undefined) refuse(`a scheduled call: there is no operation ${name}`);
-  const repeats = operation.guard?.source === REPEATING;
+    failInvalidSchedule("schedule takes a key as text, and then a time in milliseconds");
+  if (!isApplicationKey(context, key))
+    failInvalidSchedule("a scheduled call: keys that begin with cairn/ are reserved; choose another");
+  if (steps !== undefined && !Number.isFinite(steps))
+    failInvalidSchedule("a scheduled call: its steps must be a number");
+  if (operation === undefined) failInvalidSchedule(`a scheduled call: there is no operation ${name}`);
+  const repeats = operation.guard?.source === REPEATING_GUARD_SOURCE;
   if (repeats) requireRepeatable(call, rules);
   const payload = `{"${name}":${stringifyInput(name, operation.schema, input)}}`;
   const hasKinds = rules >= PIECE_RULES;
@@ -49,29 +51,29 @@ export function scheduleCall(context: ExecutionContext, operation: CalledOperati
 }
 
 /** Whether an application may use the key of a scheduled call. Jobs and migrations reserve the prefix `cairn/`. */
-export function isOwnKey({ rules }: ExecutionContext, key: unknown): boolean {
+export function isApplicationKey({ rules }: ExecutionContext, key: unknown): boolean {
   return typeof key === "string" && (rules < PIECE_RULES || !key.startsWith("cairn/"));
 }
 
 /** Checks the input of a call or a job. @returns its JSON */
 export function stringifyInput(name: string, schema: Schema, input: unknown): string {
   const lost = findNonJson({ [name]: input });
-  if (lost !== undefined) refuse(`a scheduled call: the input of ${lost.slice(1)}`);
+  if (lost !== undefined) failInvalidSchedule(`a scheduled call: the input of ${lost.slice(1)}`);
   const json = JSON.stringify(input) as string | undefined;
   // The message gives no reason: another release of the schema library may word it differently.
   if (json === undefined || "problem" in validate(schema, JSON.parse(json)))
-    refuse(`a scheduled call: its input is not what ${name} takes`);
+    failInvalidSchedule(`a scheduled call: its input is not what ${name} takes`);
   return json;
 }
 
 function requireRepeatable({ key, deadline }: Call, rules: number): void {
   if (rules < PIECE_RULES)
-    refuse("repeating calls need version 7 of the rules; cairn producers propose --upgrade brings it");
-  if (deadline) refuse("a repeating call cannot be a deadline; let each run schedule one");
+    failInvalidSchedule("repeating calls need version 7 of the rules; cairn producers propose --upgrade brings it");
+  if (deadline) failInvalidSchedule("a repeating call cannot be a deadline; let each run schedule one");
   if (toBinaryString(utf8(key)).length > REPEATING_KEY_BYTES)
-    refuse(`a repeating call: its key may have at most ${REPEATING_KEY_BYTES} bytes`);
+    failInvalidSchedule(`a repeating call: its key may have at most ${REPEATING_KEY_BYTES} bytes`);
 }
 
-function refuse(message: string): never {
+function failInvalidSchedule(message: string): never {
   throw new TransactionFailed("INVALID_SCHEDULE", message);
 }

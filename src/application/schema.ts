@@ -35,13 +35,13 @@ export type InputOf<S extends Schema> = NonNullable<S["~standard"]["types"]>["in
 export type OutputOf<S extends Schema> = NonNullable<S["~standard"]["types"]>["output"];
 
 /** The value that a schema returns, or its first issue as text. */
-export type Read = { readonly value: unknown } | { readonly problem: string };
+export type ValidationResult = { readonly value: unknown } | { readonly problem: string };
 
-export function validate(schema: Schema, value: unknown): Read {
+export function validate(schema: Schema, value: unknown): ValidationResult {
   return tryValidate(schema, value) ?? runSchema(schema, value);
 }
 
-function runSchema(schema: Schema, value: unknown): Read {
+function runSchema(schema: Schema, value: unknown): ValidationResult {
   let checked: object;
   try {
     checked = schema["~standard"].validate(value);
@@ -52,7 +52,7 @@ function runSchema(schema: Schema, value: unknown): Read {
   if (isPromise(checked)) return { problem: "its schema throws, or answers later; it must answer at once" };
   if ("issues" in checked && checked.issues !== undefined) {
     const [issue] = checked.issues as readonly Issue[];
-    return { problem: issue === undefined ? "it has another shape" : issueText(issue) };
+    return { problem: issue === undefined ? "it has another shape" : formatIssue(issue) };
   }
   return { value: (checked as { readonly value: unknown }).value };
 }
@@ -70,13 +70,13 @@ export function isPromise(value: unknown): boolean {
   return true;
 }
 
-function issueText({ path = [], message }: Issue): string {
+function formatIssue({ path = [], message }: Issue): string {
   const place = path.map((step) => String(typeof step === "object" ? step.key : step)).join(".");
   return place === "" ? message : `${place}: ${message}`;
 }
 
 /** Converts a schema to JSON Schema; undefined if the library cannot. */
-export function jsonSchemaOf(schema: Schema): unknown {
+export function toJsonSchema(schema: Schema): unknown {
   try {
     // With this option, Zod describes the other fields of an input that has a custom check, such as a sealed value.
     const libraryOptions = { unrepresentable: "any" };

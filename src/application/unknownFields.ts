@@ -11,12 +11,12 @@ import { type Schema, validate } from "./schema.ts";
  */
 const TRIALS_MAX = 100;
 /** Value that no schema of a field accepts. */
-const NO_JSON = Symbol("not JSON");
+const PROBE_VALUE = Symbol("not JSON");
 
 type Fields = Record<string, unknown>;
 
 /** A field of the input, or an element of an array in it, that the output lacks. */
-interface Suspect {
+interface CandidateField {
   readonly holder: Fields;
   readonly name: string;
   /** Place in the input, such as `lines.2.note`. */
@@ -32,7 +32,7 @@ interface Suspect {
  */
 export function dropUnknownFields(schema: Schema, input: unknown, output: unknown): string[] {
   const shapes = new Map<string, number>();
-  const suspects: Suspect[] = [];
+  const suspects: CandidateField[] = [];
   const collect = (given: unknown, kept: unknown, path: string, kind: string): void => {
     if (!isObject(given)) return;
     const isList = Array.isArray(given);
@@ -46,7 +46,7 @@ export function dropUnknownFields(schema: Schema, input: unknown, output: unknow
         collect(value, isKept ? kept[name] : undefined, `${ownPath}.`, ownKind);
       else {
         // The variants of a union differ in the fields of their outputs.
-        shape ??= numberOf(isObject(kept) ? Object.keys(kept).join() : "", shapes);
+        shape ??= internText(isObject(kept) ? Object.keys(kept).join() : "", shapes);
         suspects.push({ holder: given, name, path: ownPath, kind: `${ownKind}${shape}` });
       }
     }
@@ -54,18 +54,18 @@ export function dropUnknownFields(schema: Schema, input: unknown, output: unknow
   collect(input, output, "", "");
   if (suspects.length === 0) return [];
 
-  const expected = textOf(output);
-  const areIgnored = (tried: readonly Suspect[]): boolean =>
-    [NO_JSON, undefined].every((value) => {
+  const expected = stringifyOutput(output);
+  const areIgnored = (tried: readonly CandidateField[]): boolean =>
+    [PROBE_VALUE, undefined].every((value) => {
       const values = tried.map(({ holder, name }) => holder[name]);
-      assign(tried, value);
+      assignFields(tried, value);
       const read = validate(schema, input);
-      const isSame = "value" in read && expected !== undefined && textOf(read.value) === expected;
+      const isSame = "value" in read && expected !== undefined && stringifyOutput(read.value) === expected;
       for (const [index, { holder, name }] of tried.entries()) holder[name] = values[index];
       return isSame;
     });
 
-  const unknown: Suspect[] = [];
+  const unknown: CandidateField[] = [];
   let trials = 0;
   for (let round = suspects.splice(0); round.length > 0; round = suspects.splice(0)) {
     const areAllIgnored = areIgnored(round);
@@ -80,12 +80,12 @@ export function dropUnknownFields(schema: Schema, input: unknown, output: unknow
   }
   // The fields are checked together once more, because a schema may need any one of two fields.
   if (unknown.length === 0 || !areIgnored(unknown)) return [];
-  assign(unknown, undefined);
+  assignFields(unknown, undefined);
   return unknown.map(({ path }) => path);
 }
 
 /** Gives fields a value. An array that then ends with undefined is shortened, since JSON would write null there. */
-function assign(fields: readonly Suspect[], value: unknown): void {
+function assignFields(fields: readonly CandidateField[], value: unknown): void {
   for (const { holder, name } of fields) holder[name] = value;
   for (const { holder } of fields)
     while (Array.isArray(holder) && holder.length > 0 && holder.at(-1) === undefined) holder.pop();
@@ -95,13 +95,13 @@ function isObject(value: unknown): value is Fields {
   return typeof value === "object" && value !== null;
 }
 
-function numberOf(text: string, numbers: Map<string, number>): number {
+function internText(text: string, numbers: Map<string, number>): number {
   if (!numbers.has(text)) numbers.set(text, numbers.size);
   return numbers.get(text) as number;
 }
 
 /** Text by which two outputs are compared; undefined if the output contains itself. */
-function textOf(output: unknown): string | undefined {
+function stringifyOutput(output: unknown): string | undefined {
   try {
     return JSON.stringify([output], (_, value: unknown) => {
       if (typeof value === "bigint" || typeof value === "symbol") return value.toString();
@@ -112,12 +112,12 @@ function textOf(output: unknown): string | undefined {
   }
 }
 
-const FIELDS_SHOWN = 5;
-const PATH_SHOWN = 80;
+const DISPLAYED_FIELDS_MAX = 5;
+const PATH_LENGTH_MAX = 80;
 
 /** Names some fields for a message: `the field a`, or `the fields a, b and 7 more`. */
-export function fieldsText(paths: readonly string[]): string {
-  const shown = paths.slice(0, FIELDS_SHOWN).map((path) => JSON.stringify(path.slice(0, PATH_SHOWN)));
-  const more = paths.length > FIELDS_SHOWN ? ` and ${paths.length - FIELDS_SHOWN} more` : "";
+export function describeFields(paths: readonly string[]): string {
+  const shown = paths.slice(0, DISPLAYED_FIELDS_MAX).map((path) => JSON.stringify(path.slice(0, PATH_LENGTH_MAX)));
+  const more = paths.length > DISPLAYED_FIELDS_MAX ? ` and ${paths.length - DISPLAYED_FIELDS_MAX} more` : "";
   return `the ${paths.length === 1 ? "field" : "fields"} ${shown.join(", ")}${more}`;
 }

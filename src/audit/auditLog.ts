@@ -2,8 +2,8 @@
 import { appendFileSync, closeSync, fstatSync, openSync, readSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import type { ForkEvidence, LightHead, LightState } from "../client/light/index.ts";
-import { whyNotWritten } from "../system/systemError.ts";
-import { writeWhole } from "../system/wholeFile.ts";
+import { describeWriteError } from "../system/systemError.ts";
+import { writeAtomically } from "../system/atomicFile.ts";
 import { readBytes } from "../system/textFile.ts";
 import { makeDirectory } from "../system/ownership.ts";
 
@@ -18,7 +18,7 @@ export class AuditLog {
   readonly #heads: string;
   readonly #dir: string;
   /** Id of the head in {@link headFile}. */
-  #keptId: string | undefined;
+  #savedHeadId: string | undefined;
 
   /** Creates the audit directory. Throws a system error. */
   constructor(dir: string) {
@@ -29,23 +29,23 @@ export class AuditLog {
   }
 
   /** Records which head {@link headFile} already proves, so that it is not written again. */
-  begin(head: LightHead | undefined): void {
-    this.#keptId = head?.id;
+  markHeadSaved(head: LightHead | undefined): void {
+    this.#savedHeadId = head?.id;
   }
 
   /** Renames a {@link headFile} that belongs to another chain. Throws a system error. @returns the new path */
-  setAside(chainId: string): string {
+  archiveHeadFile(chainId: string): string {
     const file = join(this.#dir, `head-${chainId}.json`);
     renameSync(this.headFile, file);
     return file;
   }
 
-  keep({ height, id, time }: LightHead, state: LightState | undefined): void {
-    if (id === this.#keptId) return;
-    this.#attempt(() => {
+  saveHead({ height, id, time }: LightHead, state: LightState | undefined): void {
+    if (id === this.#savedHeadId) return;
+    this.#tryWrite(() => {
       this.#write("head.json", state);
       this.#append(`${JSON.stringify({ height, id, time, seen: Date.now() })}\n`);
-      this.#keptId = id;
+      this.#savedHeadId = id;
     });
   }
 
@@ -53,38 +53,38 @@ export class AuditLog {
    * Writes evidence to a file, in place of earlier evidence: former producers can sign any number of histories.
    * @returns the file; undefined if it could not be written
    */
-  keepEvidence(name: string, evidence: ForkEvidence | undefined): string | undefined {
-    return this.#attempt(() => this.#write(name, evidence));
+  saveEvidence(name: string, evidence: ForkEvidence | undefined): string | undefined {
+    return this.#tryWrite(() => this.#write(name, evidence));
   }
 
-  #attempt<T>(write: () => T): T | undefined {
+  #tryWrite<T>(write: () => T): T | undefined {
     try {
       const written = write();
       this.notKept = undefined;
       return written;
     } catch (error) {
-      this.notKept = whyNotWritten(this.#dir, error);
+      this.notKept = describeWriteError(this.#dir, error);
       return undefined;
     }
   }
 
   #write(name: string, value: unknown): string {
     const file = join(this.#dir, name);
-    writeWhole(file, `${JSON.stringify(value, null, 1)}\n`);
+    writeAtomically(file, `${JSON.stringify(value, null, 1)}\n`);
     return file;
   }
 
   /** Appends a line. If a crash or a full disk has cut the last one, the new one still begins a line. */
   #append(line: string): void {
-    const { size, isCut } = endOf(this.#heads);
+    const { size, isCut } = readFileEnd(this.#heads);
     appendFileSync(this.#heads, isCut ? `\n${line}` : line);
     if (size + line.length <= LOG_MAX_BYTES) return;
     const lines = readBytes(this.#heads).toString().split("\n");
-    writeWhole(this.#heads, lines.slice(Math.floor(lines.length / 2)).join("\n"));
+    writeAtomically(this.#heads, lines.slice(Math.floor(lines.length / 2)).join("\n"));
   }
 }
 
-function endOf(file: string): { readonly size: number; readonly isCut: boolean } {
+function readFileEnd(file: string): { readonly size: number; readonly isCut: boolean } {
   const descriptor = openSync(file, "a+");
   try {
     const { size } = fstatSync(descriptor);

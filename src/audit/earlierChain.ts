@@ -23,7 +23,7 @@ export interface EarlierChain {
  * Compares a genesis with an audited head; undefined unless it continues that chain.
  * @param kept the content of head.json
  */
-export function earlierChainOf(genesis: unknown, kept: unknown): EarlierChain | undefined {
+export function compareEarlierChain(genesis: unknown, kept: unknown): EarlierChain | undefined {
   const parsed = parseGenesis(genesis);
   const { continues } = parsed.ok ? parsed.value : {};
   if (continues === undefined || !isObject(kept) || kept["chainId"] !== continues.chainId) return undefined;

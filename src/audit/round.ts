@@ -3,10 +3,10 @@ import { type LightClient, LightError, type NodeReport, type SyncReport } from "
 import type { AuditLog } from "./auditLog.ts";
 
 /** Findings that an operator has to look into. */
-export const WRONG: ReadonlySet<NodeReport["verdict"]> = new Set(["lying", "wentBack", "forked"]);
+export const ALARMING_FINDINGS: ReadonlySet<NodeReport["verdict"]> = new Set(["lying", "wentBack", "forked"]);
 
 /** The outcome of an audit round. Its kind is `nothing` if no node has proven a head. */
-export type Round =
+export type AuditRound =
   | { readonly kind: "report"; readonly report: SyncReport }
   | {
       readonly kind: "nothing";
@@ -19,10 +19,10 @@ export type Round =
 export async function syncOnce(
   light: LightClient,
   log?: AuditLog,
-): Promise<Round | { readonly kind: "forked"; readonly error: LightError }> {
+): Promise<AuditRound | { readonly kind: "forked"; readonly error: LightError }> {
   try {
     const report = await light.sync();
-    log?.keep(report.head, light.state);
+    log?.saveHead(report.head, light.state);
     return { kind: "report", report };
   } catch (error) {
     if (!(error instanceof LightError)) throw error;
@@ -32,6 +32,6 @@ export async function syncOnce(
   }
 }
 
-export function reportsOf(round: Round): readonly NodeReport[] {
+export function getNodeReports(round: AuditRound): readonly NodeReport[] {
   return round.kind === "report" ? round.report.nodes : round.reports;
 }

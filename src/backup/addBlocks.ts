@@ -1,18 +1,25 @@
 /** Adds the blocks, receipts and certificates that a node has and a backup lacks. */
 import { join } from "node:path";
 import { findRange, formatRanges, type HeightRange, listGaps } from "../../chain/history/heightRanges.ts";
-import type { OpenedEntry, OpenedPage } from "../../chain/history/historyPage.ts";
-import type { DeletedIds } from "../../chain/history/historyTree.ts";
-import { BackupError, endOf, type Entry, listRanges, listSnapshots, type Part } from "./backupFolder.ts";
-import { ownCertificate } from "./certifiedBlock.ts";
+import type { VerifiedPageEntry, VerifiedHistoryPage } from "../../chain/history/historyPage.ts";
+import type { PrunedIdsSummary } from "../../chain/history/historyTree.ts";
+import {
+  BackupError,
+  getLastEntry,
+  type ManifestEntry,
+  listRanges,
+  listSnapshots,
+  type BackupPart,
+} from "./backupFolder.ts";
+import { getOwnCertificate } from "./certifiedBlock.ts";
 import { extendFrontier, findPart, readPageAt, readPages } from "./readParts.ts";
-import type { Run } from "./run.ts";
+import type { BackupRun } from "./backupRun.ts";
 import { requireSameBlock, requireSameHistory } from "./sameChain.ts";
-import { listParts, type Start, writeParts } from "./writeParts.ts";
+import { addPartsToManifest, type StartFrontier, writeParts } from "./writeParts.ts";
 
 /** Compares the newest block of the backup with the node's, if the node has that block or the next one. */
-export async function requireSameEnd(run: Run): Promise<void> {
-  const end = endOf(run.manifest);
+export async function requireSameLastBlock(run: BackupRun): Promise<void> {
+  const end = getLastEntry(run.manifest);
   if (end === undefined) return;
   const found =
     (await fetchBlock(run, end.height))?.block.id ?? (await fetchBlock(run, end.height + 1))?.block.header.parent;
@@ -24,14 +31,14 @@ export async function requireSameEnd(run: Run): Promise<void> {
  * @param snapshot the snapshot that this run has fetched
  */
 export async function addBlocks(
-  run: Run,
-  snapshot: { readonly entry: Entry; readonly deleted: DeletedIds } | undefined,
+  run: BackupRun,
+  snapshot: { readonly entry: ManifestEntry; readonly deleted: PrunedIdsSummary } | undefined,
 ): Promise<void> {
   const { source, manifest, problems } = run;
   const stateHeight = (snapshot?.entry ?? listSnapshots(manifest).at(-1))?.height ?? 0;
   // A snapshot can be newer than the height that was read before it.
   const target = Math.max(source.irreversibleHeight, snapshot?.entry.height ?? 0);
-  const end = readIntactPage(run, endOf(manifest)?.height ?? 0);
+  const end = readIntactPage(run, getLastEntry(manifest)?.height ?? 0);
   if (end && snapshot) requireSameHistory(run, extendFrontier(end), snapshot.deleted);
   let gaps = await source.gaps();
   for (const wanted of listGaps(target + 1, listRanges(manifest))) {
@@ -57,7 +64,7 @@ export async function addBlocks(
         continue;
       }
       if (known !== undefined && known.size > from) to = Math.min(to, known.size - 1);
-      if (start !== undefined || to > stateHeight) throw missingBlock(run, next);
+      if (start !== undefined || to > stateHeight) throw createMissingBlockError(run, next);
       problems.push(
         `${source.name} gives no proof of blocks ${formatRanges([{ from, to }])}; back up its directory into this folder once`,
       );
@@ -67,13 +74,13 @@ export async function addBlocks(
 }
 
 /** Copies a range of blocks into new parts. @returns the height of the first block that was not copied */
-async function copyRange(run: Run, start: Start, range: HeightRange): Promise<number> {
+async function copyRange(run: BackupRun, start: StartFrontier, range: HeightRange): Promise<number> {
   const { source, manifest, added } = run;
   const before = readIntactPage(run, manifest.parts.findLast(({ height }) => height < range.from)?.height ?? 0);
   const after = readIntactPage(run, manifest.parts.find(({ from }) => from > range.to)?.from ?? 0);
   let done = 0;
-  const blocks = async function* (): AsyncGenerator<OpenedEntry, void, undefined> {
-    for await (const entry of source.blocks(range)) {
+  const blocks = async function* (): AsyncGenerator<VerifiedPageEntry, void, undefined> {
+    for await (const entry of source.readBlocks(range)) {
       yield entry;
       added.transactions += entry.block.transactions.count;
       run.onProgress({ step: "copies", done: ++done, total: range.to - range.from + 1 });
@@ -85,14 +92,14 @@ async function copyRange(run: Run, start: Start, range: HeightRange): Promise<nu
   if (before && start !== "genesis") requireSameHistory(run, extendFrontier(before), { frontier: start });
   if (after) requireSameHistory(run, extendFrontier(readPageAt(run.folder, last, last.height)), after);
   run.manifest = { ...manifest, code: [...new Set([...manifest.code, ...code])] };
-  listParts(run, parts);
+  addPartsToManifest(run, parts);
   added.blocks += done;
   for (const { bytes } of parts) added.bytes += bytes;
   return last.height + 1;
 }
 
 /** Adds missing receipts from the node to the parts up to height `end`. */
-export async function addReceipts(run: Run, end: number): Promise<void> {
+export async function addReceipts(run: BackupRun, end: number): Promise<void> {
   const gaps = await run.source.gaps();
   for (const part of run.manifest.parts) {
     const { lacksReceipts: lacking } = part;
@@ -105,11 +112,11 @@ export async function addReceipts(run: Run, end: number): Promise<void> {
 }
 
 /** Adds the certificate that the newest block has got since it was copied. */
-export async function addLateCertificate(run: Run): Promise<void> {
+export async function addLateCertificate(run: BackupRun): Promise<void> {
   const part = run.manifest.parts.at(-1);
   if (part === undefined || part.certifiedHeight === part.height) return;
   const { block, certificate } = (await fetchBlock(run, part.height)) ?? {};
-  if (block && ownCertificate({ block, certificate }))
+  if (block && getOwnCertificate({ block, certificate }))
     await completePart(run, part, { from: part.height, to: part.height }, "certificate");
 }
 
@@ -118,44 +125,44 @@ export async function addLateCertificate(run: Run): Promise<void> {
  * none comes along with receipts: a false one would spoil a good part.
  */
 async function completePart(
-  run: Run,
-  part: Part,
+  run: BackupRun,
+  part: BackupPart,
   range: HeightRange,
   field: "receipts" | "certificate",
 ): Promise<void> {
   const first = readIntactPage(run, part.from);
   if (first === undefined) return;
   const offered = (async function* () {
-    yield* run.source.blocks(range);
+    yield* run.source.readBlocks(range);
   })();
-  const blocks = async function* (): AsyncGenerator<OpenedEntry, void, undefined> {
+  const blocks = async function* (): AsyncGenerator<VerifiedPageEntry, void, undefined> {
     for (const { entries } of readPages(join(run.folder, part.file)))
       for (const entry of entries) {
         const { value } = entry.block.header.height < range.from ? {} : await offered.next();
         yield { ...entry, [field]: entry[field] ?? value?.[field] };
       }
   };
-  listParts(run, (await writeParts(run, first.frontier, blocks())).parts, part);
+  addPartsToManifest(run, (await writeParts(run, first.frontier, blocks())).parts, part);
 }
 
 /** Finds the history before the first block of a part, in the backup or else on the node. */
-export async function findFrontier(run: Run, height: number): Promise<Start | undefined> {
+export async function findFrontier(run: BackupRun, height: number): Promise<StartFrontier | undefined> {
   if (height === 1) return "genesis";
   const before = readIntactPage(run, height - 1);
-  return before ? extendFrontier(before) : run.source.frontier(height);
+  return before ? extendFrontier(before) : run.source.getFrontier(height);
 }
 
 /** Reads the page with a block; undefined if no part has it, or the part is known to be damaged. */
-export function readIntactPage(run: Run, height: number): OpenedPage | undefined {
+export function readIntactPage(run: BackupRun, height: number): VerifiedHistoryPage | undefined {
   const part = findPart(run, height);
   return part === undefined || run.damaged.has(part.file) ? undefined : readPageAt(run.folder, part, height);
 }
 
-export function missingBlock({ source }: Run, height: number): BackupError {
+export function createMissingBlockError({ source }: BackupRun, height: number): BackupError {
   return new BackupError(`${source.name} does not give block ${height}; back up another node`);
 }
 
-async function fetchBlock({ source }: Run, height: number): Promise<OpenedEntry | undefined> {
+async function fetchBlock({ source }: BackupRun, height: number): Promise<VerifiedPageEntry | undefined> {
   if (height > source.irreversibleHeight) return undefined;
-  return (await Array.fromAsync(source.blocks({ from: height, to: height })))[0];
+  return (await Array.fromAsync(source.readBlocks({ from: height, to: height })))[0];
 }

@@ -7,11 +7,11 @@ import { join } from "node:path";
 import { z } from "zod";
 import { locateDocuments } from "../storage/documents/folder.ts";
 import { type DocumentFile, HeldFiles, removePath, writeMarker } from "../storage/documents/heldFiles.ts";
-import { messageOf } from "../system/systemError.ts";
+import { getErrorMessage } from "../system/systemError.ts";
 import { readJsonValue } from "../system/textFile.ts";
-import { jsonFileText, writeWhole } from "../system/wholeFile.ts";
+import { formatJsonFile, writeAtomically } from "../system/atomicFile.ts";
 import type { DocumentSource } from "./documentSource.ts";
-import type { Run } from "./run.ts";
+import type { BackupRun } from "./backupRun.ts";
 
 const CURSOR_FILE = "cursor.json";
 /** Number of failed files after which a run stops copying, and only applies erasures. */
@@ -37,7 +37,7 @@ export interface CheckedDocuments {
  * Brings the documents up to date, and notes what fails among the run's problems.
  * @returns undefined if the node has never held documents
  */
-export async function saveDocuments(run: Run): Promise<SavedDocuments | undefined> {
+export async function saveDocuments(run: BackupRun): Promise<SavedDocuments | undefined> {
   const { folder, problems } = run;
   const { name, documents: source } = run.source;
   const files = new HeldFiles(locateDocuments(folder));
@@ -54,13 +54,13 @@ export async function saveDocuments(run: Run): Promise<SavedDocuments | undefine
     await removePath(files.partial);
     await copyChanges(run, source, files, readCursor(files, epoch), saved);
   } catch (error) {
-    problems.push(`the blocks are saved, but not all documents of ${name}: ${messageOf(error)}`);
+    problems.push(`the blocks are saved, but not all documents of ${name}: ${getErrorMessage(error)}`);
   }
   return saved;
 }
 
 async function copyChanges(
-  run: Run,
+  run: BackupRun,
   source: DocumentSource,
   files: HeldFiles,
   from: number,
@@ -92,11 +92,14 @@ async function copyChanges(
         await files.writeTombstone(entry.id);
         failures.delete(entry.id);
       } else if (failures.size >= FAILURES_MAX) hasSkipped = true;
-      else await copyFile(entry).catch((error: unknown) => failures.set(entry.id, `${entry.id}: ${messageOf(error)}`));
+      else
+        await copyFile(entry).catch((error: unknown) =>
+          failures.set(entry.id, `${entry.id}: ${getErrorMessage(error)}`),
+        );
     }
     after = page.cursor;
     if (failures.size === 0 && !hasSkipped)
-      writeWhole(join(files.folder, CURSOR_FILE), jsonFileText({ epoch, cursor: after }));
+      writeAtomically(join(files.folder, CURSOR_FILE), formatJsonFile({ epoch, cursor: after }));
     // A file can have failed because it was just erased, which the next page shows.
     isDone = page.isLast && failures.size <= failedBefore;
   }

@@ -10,11 +10,11 @@ import { type HeightRange, listGaps } from "../../chain/history/heightRanges.ts"
 import { MANIFEST_FILE, PAGE_FILE_SUFFIX } from "../storage/history/pageFile.ts";
 import { NODE_FILES } from "../directory/directory.ts";
 import { type GenesisFile, readGenesisFile } from "../directory/genesisFile.ts";
-import { issueOf } from "../directory/zodIssue.ts";
-import { systemCode } from "../system/systemError.ts";
+import { toValueIssue } from "../directory/zodIssue.ts";
+import { getSystemErrorCode } from "../system/systemError.ts";
 // oxlint-disable-next-line no-restricted-imports -- The parts of a backup are binary.
 import { readChunks, readJsonValue } from "../system/textFile.ts";
-import { jsonFileText, writeWhole } from "../system/wholeFile.ts";
+import { formatJsonFile, writeAtomically } from "../system/atomicFile.ts";
 import { RepeatedName } from "../../base/jsonText.ts";
 
 export const BACKUP_FORMAT = "cairn-backup/3";
@@ -26,37 +26,37 @@ export { MANIFEST_FILE };
 /** Size limit of a manifest. A part takes about 350 bytes in it, so this is a backup every minute for over a year. */
 const MANIFEST_MAX_BYTES = 256 * 1024 * 1024;
 
-const count = z.int().nonnegative();
-const hash = z.string().regex(/^[0-9a-f]{64}$/);
+const countSchema = z.int().nonnegative();
+const hashSchema = z.string().regex(/^[0-9a-f]{64}$/);
 
 const entrySchema = z.strictObject({
-  bytes: count,
-  sha256: hash,
+  bytes: countSchema,
+  sha256: hashSchema,
   /** Height, id and time of the newest block in the file. */
-  height: count,
-  id: hash,
-  time: count,
+  height: countSchema,
+  id: hashSchema,
+  time: countSchema,
   /** Height of the newest certificate in the file; 0 if there is none. */
-  certifiedHeight: count,
+  certifiedHeight: countSchema,
 });
 
 const partSchema = entrySchema.extend({
   file: z.string().regex(PART_NAME),
-  from: count.min(1),
+  from: countSchema.min(1),
   /** The first and the last block whose receipts no node has given. */
-  lacksReceipts: z.strictObject({ from: count, to: count }).optional(),
+  lacksReceipts: z.strictObject({ from: countSchema, to: countSchema }).optional(),
 });
 
 /** Evidence against producers. `evidence` is the message `Evidence` of proto/bft.proto. Other fields are dropped. */
-export const evidenceSchema = z.array(z.object({ producer: hash, kind: z.string(), evidence: z.base64url() }));
+export const evidenceSchema = z.array(z.object({ producer: hashSchema, kind: z.string(), evidence: z.base64url() }));
 
 const commonSchema = z.strictObject({
-  chainId: hash,
+  chainId: hashSchema,
   /** Time at which the last run ended; null until the first run has ended. */
   completedAt: z.iso.datetime().nullable(),
   evidence: evidenceSchema,
   /** Hashes of the packed applications that the chain has named, oldest first. `code/` has the files that a node gave. */
-  code: z.array(hash),
+  code: z.array(hashSchema),
 });
 
 const manifestSchema = commonSchema.extend({
@@ -88,18 +88,18 @@ const oldManifestSchema = commonSchema
     base: base && { ...base, file: BASE_FILE },
     parts: parts.map((part, at) => ({
       ...part,
-      file: nameOldPart(at),
+      file: formatOldPartName(at),
       from: ((parts[at - 1] ?? base)?.height ?? 0) + 1,
     })),
   }));
 
 /** A part or a snapshot, as the manifest lists it. */
-export type Entry = z.output<typeof entrySchema> & { readonly file: string };
-export type Part = z.output<typeof partSchema>;
+export type ManifestEntry = z.output<typeof entrySchema> & { readonly file: string };
+export type BackupPart = z.output<typeof partSchema>;
 
 export interface Manifest extends Omit<z.output<typeof manifestSchema>, "format" | "base"> {
   readonly format: z.output<typeof manifestSchema | typeof oldManifestSchema>["format"];
-  readonly base?: Entry | undefined;
+  readonly base?: ManifestEntry | undefined;
 }
 
 export interface Backup {
@@ -118,8 +118,9 @@ export class BackupError extends Error {
 /** A file that the manifest lists is damaged. */
 export class FileDamaged extends BackupError {}
 
-const REPAIR = "take that file from another copy of this backup, or make a new backup in another folder";
-const FROM_A_NODE = "cairn backup create repairs it from a node, or take that file from another copy of this backup";
+const REPAIR_FROM_COPY_HINT = "take that file from another copy of this backup, or make a new backup in another folder";
+const REPAIR_FROM_NODE_HINT =
+  "cairn backup create repairs it from a node, or take that file from another copy of this backup";
 
 export class ManifestDamaged extends BackupError {
   /** The message without its remedy. */
@@ -127,7 +128,7 @@ export class ManifestDamaged extends BackupError {
 
   constructor(file: string, why: string) {
     const what = `${file} is damaged: ${why}`;
-    super(`${what}; ${REPAIR}`);
+    super(`${what}; ${REPAIR_FROM_COPY_HINT}`);
     this.what = what;
   }
 }
@@ -149,13 +150,13 @@ export function readManifest(folder: string): Manifest {
     );
   const read = (format === BACKUP_FORMAT ? manifestSchema : oldManifestSchema).safeParse(value);
   if (read.success) return read.data;
-  const { path, message } = issueOf(read.error, value);
+  const { path, message } = toValueIssue(read.error, value);
   throw new ManifestDamaged(file, `${path}: ${message}`);
 }
 
 /** Replaces the manifest atomically. Throws a system error. */
 export function writeManifest(folder: string, manifest: Manifest): void {
-  writeWhole(join(folder, MANIFEST_FILE), jsonFileText(manifest, MANIFEST_MAX_BYTES));
+  writeAtomically(join(folder, MANIFEST_FILE), formatJsonFile(manifest, MANIFEST_MAX_BYTES));
 }
 
 /** Opens a backup. Its parts are checked when they are read. Throws as {@link readManifest}. */
@@ -170,23 +171,23 @@ export function openBackup(folder: string): Backup {
   if (manifest.completedAt === null)
     throw new BackupError(`${folder}: its first backup was never completed; run cairn backup create again`);
   const genesis = readGenesisFile(file);
-  if (!genesis.ok) throw new BackupError(`${genesis.error.message}; ${FROM_A_NODE}`);
+  if (!genesis.ok) throw new BackupError(`${genesis.error.message}; ${REPAIR_FROM_NODE_HINT}`);
   if (genesis.value.chainId !== manifest.chainId)
-    throw damaged(file, `it is not the genesis of chain ${manifest.chainId}`);
+    throw createDamageError(file, `it is not the genesis of chain ${manifest.chainId}`);
   return { folder, manifest, genesis: genesis.value };
 }
 
 /** Names a part by its content, so that no other part ever replaces it. */
-export function namePart({ from, height, sha256 }: Pick<Part, "from" | "height" | "sha256">): string {
+export function formatPartName({ from, height, sha256 }: Pick<BackupPart, "from" | "height" | "sha256">): string {
   return `${padHeight(from)}-${padHeight(height)}-${sha256.slice(0, 8)}${PAGE_FILE_SUFFIX}`;
 }
 
-export function nameSnapshot(height: number): string {
+export function formatSnapshotName(height: number): string {
   return `${padHeight(height)}.snapshot`;
 }
 
 /** Names a part of the formats 1 and 2. */
-export function nameOldPart(index: number): string {
+export function formatOldPartName(index: number): string {
   return `${String(index + 1).padStart(6, "0")}.blocks`;
 }
 
@@ -195,12 +196,12 @@ function padHeight(height: number): string {
 }
 
 /** The newest block of a backup; undefined if it has only the genesis. */
-export function endOf({ base, parts }: Manifest): Entry | undefined {
+export function getLastEntry({ base, parts }: Manifest): ManifestEntry | undefined {
   return parts.at(-1) ?? base;
 }
 
 /** Lists the snapshots, the older one first. */
-export function listSnapshots({ base, snapshot }: Manifest): Entry[] {
+export function listSnapshots({ base, snapshot }: Manifest): ManifestEntry[] {
   return [base, snapshot].filter((entry) => entry !== undefined);
 }
 
@@ -222,12 +223,12 @@ export function listBackupGaps(manifest: Manifest): HeightRange[] {
   return listGaps(ranges.at(-1)?.from ?? 1, ranges).filter(({ from, to }) => from > 1 || to > baseHeight);
 }
 
-export function hasSize(folder: string, { file, bytes }: Entry): boolean {
+export function hasExpectedSize(folder: string, { file, bytes }: ManifestEntry): boolean {
   return statSync(join(folder, file), { throwIfNoEntry: false })?.size === bytes;
 }
 
 /** Compares a file with the size and checksum of its entry. Rejects with the system's error. */
-export async function findDamage(folder: string, entry: Entry): Promise<BackupError | undefined> {
+export async function findDamage(folder: string, entry: ManifestEntry): Promise<BackupError | undefined> {
   try {
     for await (const _ of readEntry(folder, entry));
     return undefined;
@@ -238,9 +239,9 @@ export async function findDamage(folder: string, entry: Entry): Promise<BackupEr
 }
 
 /** Reads a file. Throws BackupError at its end unless it matches its entry, or the system's error. */
-export async function* readEntry(folder: string, entry: Entry): AsyncGenerator<Uint8Array, void, undefined> {
+export async function* readEntry(folder: string, entry: ManifestEntry): AsyncGenerator<Uint8Array, void, undefined> {
   const file = join(folder, entry.file);
-  if (!existsSync(file)) throw new BackupError(`${file} is missing; ${adviseRepair(file)}`);
+  if (!existsSync(file)) throw new BackupError(`${file} is missing; ${getRepairHint(file)}`);
   const digest = createHash("sha256");
   let bytes = 0;
   try {
@@ -250,27 +251,29 @@ export async function* readEntry(folder: string, entry: Entry): AsyncGenerator<U
       yield chunk;
     }
   } catch (error) {
-    throw systemCode(error) === "EIO" ? damaged(file, `the disk cannot read it after ${bytes} bytes`) : error;
+    throw getSystemErrorCode(error) === "EIO"
+      ? createDamageError(file, `the disk cannot read it after ${bytes} bytes`)
+      : error;
   }
-  if (bytes !== entry.bytes) throw damaged(file, `it has ${bytes} bytes instead of ${entry.bytes}`);
-  if (digest.digest("hex") !== entry.sha256) throw damaged(file, "its checksum is wrong");
+  if (bytes !== entry.bytes) throw createDamageError(file, `it has ${bytes} bytes instead of ${entry.bytes}`);
+  if (digest.digest("hex") !== entry.sha256) throw createDamageError(file, "its checksum is wrong");
 }
 
 /** Computes the size and checksum of a file. Rejects with a system error. */
-export async function measureFile(file: string): Promise<Pick<Entry, "bytes" | "sha256">> {
+export async function measureFile(file: string): Promise<Pick<ManifestEntry, "bytes" | "sha256">> {
   const digest = createHash("sha256");
   for await (const chunk of readChunks(file)) digest.update(chunk);
   return { bytes: statSync(file).size, sha256: digest.digest("hex") };
 }
 
-export function damaged(file: string, why: string): BackupError {
-  return new FileDamaged(`${file} is damaged: ${why}; ${adviseRepair(file)}`);
+export function createDamageError(file: string, why: string): BackupError {
+  return new FileDamaged(`${file} is damaged: ${why}; ${getRepairHint(file)}`);
 }
 
-function adviseRepair(file: string): string {
-  return basename(file) === BASE_FILE ? REPAIR : FROM_A_NODE;
+function getRepairHint(file: string): string {
+  return basename(file) === BASE_FILE ? REPAIR_FROM_COPY_HINT : REPAIR_FROM_NODE_HINT;
 }
 
-export function wrongEnd(folder: string, { file, height, id }: Part): BackupError {
-  return damaged(join(folder, file), `it does not end with block ${height} ${id}, as ${MANIFEST_FILE} says`);
+export function createWrongEndError(folder: string, { file, height, id }: BackupPart): BackupError {
+  return createDamageError(join(folder, file), `it does not end with block ${height} ${id}, as ${MANIFEST_FILE} says`);
 }

@@ -1,10 +1,10 @@
 /** Replaces the snapshot of a backup. The new file is read back and checked before the manifest names it. */
 import { basename, join } from "node:path";
-import type { DeletedIds } from "../../chain/history/historyTree.ts";
-import type { StoredSets } from "../../chain/stored.ts";
-import { inChunks } from "../inspect/exportChain.ts";
-import { ProvenCheck } from "../snapshot/snapshotCheck.ts";
-import { laterCodeIn } from "../snapshot/snapshotCode.ts";
+import type { PrunedIdsSummary } from "../../chain/history/historyTree.ts";
+import type { StoredSets } from "../../chain/storedRecords.ts";
+import { joinIntoChunks } from "../inspect/exportChain.ts";
+import { SignedSnapshotVerifier } from "../snapshot/snapshotVerifier.ts";
+import { listUpgradeCodes } from "../snapshot/snapshotCode.ts";
 import { readSnapshot, SnapshotError, type SnapshotRecord, writeSnapshot } from "../snapshot/snapshotFile.ts";
 import { StorageError } from "../storage/types.ts";
 // oxlint-disable-next-line no-restricted-imports -- A snapshot is binary.
@@ -12,25 +12,25 @@ import { readChunks } from "../system/textFile.ts";
 import { readIntactPage } from "./addBlocks.ts";
 import {
   BASE_FILE,
-  damaged,
-  endOf,
-  type Entry,
+  createDamageError,
+  getLastEntry,
+  type ManifestEntry,
   listRanges,
   listSnapshots,
   measureFile,
-  nameSnapshot,
+  formatSnapshotName,
 } from "./backupFolder.ts";
-import type { Run } from "./run.ts";
+import type { BackupRun } from "./backupRun.ts";
 import { requireSameBlock } from "./sameChain.ts";
 import { publishFile, writeTemporary } from "./writeParts.ts";
 
 export const NEXT_SNAPSHOT_FILE = "snapshot.new";
-const UNSIGNED = "the producers of this chain have not signed it";
+const UNSIGNED_MESSAGE = "the producers of this chain have not signed it";
 
 interface CheckedSnapshot {
-  readonly entry: Entry;
+  readonly entry: ManifestEntry;
   /** The history tree below the first block of the snapshot. */
-  readonly deleted: DeletedIds;
+  readonly deleted: PrunedIdsSummary;
   readonly producerSets: readonly StoredSets[];
   /** Hashes of the code that the chain has named after its genesis. */
   readonly code: ReadonlySet<string>;
@@ -39,7 +39,7 @@ interface CheckedSnapshot {
 /**
  * Fetches the node's signed snapshot if it is newer than the backup's. A failure is recorded, and the run continues.
  */
-export async function fetchSnapshot(run: Run): Promise<CheckedSnapshot | undefined> {
+export async function fetchSnapshot(run: BackupRun): Promise<CheckedSnapshot | undefined> {
   const { source, folder, manifest } = run;
   const held = listSnapshots(manifest).findLast(({ file }) => !run.damaged.has(file));
   // A restore needs every block after the snapshot.
@@ -47,21 +47,21 @@ export async function fetchSnapshot(run: Run): Promise<CheckedSnapshot | undefin
   if (source.snapshotHeight < lowest) return undefined;
   const file = join(folder, NEXT_SNAPSHOT_FILE);
   const records = async function* (): AsyncGenerator<SnapshotRecord, void, undefined> {
-    for await (const record of source.snapshot()) {
-      if (record.kind === "head") throw new SnapshotError(UNSIGNED);
+    for await (const record of source.readSnapshot()) {
+      if (record.kind === "head") throw new SnapshotError(UNSIGNED_MESSAGE);
       yield record;
     }
   };
   try {
     await writeTemporary(file, async (sink) => {
-      for await (const chunk of inChunks(writeSnapshot(records()))) await sink(chunk);
+      for await (const chunk of joinIntoChunks(writeSnapshot(records()))) await sink(chunk);
     });
     const checked = await checkRecords(file, manifest.chainId, readChunks(file));
     return checked.entry.height < lowest ? undefined : checked;
   } catch (error) {
     if (!(error instanceof SnapshotError || error instanceof StorageError)) throw error;
     // After 256 changes, release 0.4.0 cannot prove its snapshots, which is like having none.
-    if (error.message !== UNSIGNED)
+    if (error.message !== UNSIGNED_MESSAGE)
       run.problems.push(
         `the snapshot of ${source.name} was not saved: ${error.message}\nRun this command again, or back up another node`,
       );
@@ -70,15 +70,17 @@ export async function fetchSnapshot(run: Run): Promise<CheckedSnapshot | undefin
 }
 
 /** Adds a fetched snapshot to the manifest, once the blocks up to its height are copied. */
-export function adoptSnapshot(run: Run, { entry, code }: CheckedSnapshot): void {
+export function adoptSnapshot(run: BackupRun, { entry, code }: CheckedSnapshot): void {
   const { source, manifest, folder } = run;
-  if ((endOf(manifest)?.height ?? 0) < entry.height) return;
+  if ((getLastEntry(manifest)?.height ?? 0) < entry.height) return;
   const own = readIntactPage(run, entry.height)?.entries.find(({ block }) => block.header.height === entry.height);
   if (own !== undefined) requireSameBlock(run, entry.height, own.block.id, entry.id);
   const isFirst =
     listSnapshots(manifest).length === 0 && (manifest.completedAt === null || listRanges(manifest).length === 1);
   const isBase = (isFirst && listRanges(manifest).at(-1)?.from !== 1) || manifest.base?.height === entry.height;
-  const [key, file] = isBase ? (["base", BASE_FILE] as const) : (["snapshot", nameSnapshot(entry.height)] as const);
+  const [key, file] = isBase
+    ? (["base", BASE_FILE] as const)
+    : (["snapshot", formatSnapshotName(entry.height)] as const);
   publishFile(run, NEXT_SNAPSHOT_FILE, file);
   const replaced = manifest[key]?.file;
   if (replaced !== undefined && run.damaged.delete(replaced)) run.repaired.push(join(folder, replaced));
@@ -93,20 +95,21 @@ export function checkSnapshot(
   bytes: AsyncIterable<Uint8Array> = readChunks(file),
 ): Promise<CheckedSnapshot> {
   return checkRecords(file, chainId, bytes).catch((error: unknown) => {
-    throw error instanceof SnapshotError ? damaged(file, error.message) : error;
+    throw error instanceof SnapshotError ? createDamageError(file, error.message) : error;
   });
 }
 
 async function checkRecords(file: string, chainId: string, bytes: AsyncIterable<Uint8Array>): Promise<CheckedSnapshot> {
-  let check: ProvenCheck | undefined;
+  let check: SignedSnapshotVerifier | undefined;
   let [code, time] = [new Set<string>(), 0];
   for await (const record of readSnapshot(bytes)) {
-    if (check !== undefined) time = check.take(record)?.header.time ?? time;
-    else if (record.kind === "offer") [check, code] = [new ProvenCheck(record.offer), laterCodeIn(record)];
+    if (check !== undefined) time = check.verifyRecord(record)?.header.time ?? time;
+    else if (record.kind === "offer")
+      [check, code] = [new SignedSnapshotVerifier(record.offer), listUpgradeCodes(record)];
     else break;
   }
-  check?.end();
-  if (check?.genesis.chainId !== chainId || check.anchor === undefined) throw new SnapshotError(UNSIGNED);
+  check?.finish();
+  if (check?.genesis.chainId !== chainId || check.anchor === undefined) throw new SnapshotError(UNSIGNED_MESSAGE);
   const { height, id } = check.signed.root;
   const entry = { file: basename(file), height, id, time, certifiedHeight: height, ...(await measureFile(file)) };
   return { entry, deleted: check.anchor.deleted, producerSets: check.anchor.producerSets, code };

@@ -6,28 +6,28 @@ import { toBase64Url } from "../../base/base64url.ts";
 import { findCode } from "../directory/codeFiles.ts";
 import { FIRST_STATE_FILE } from "../directory/firstStateFile.ts";
 import type { GenesisFile } from "../directory/genesisFile.ts";
-import { historyBelow } from "../snapshot/makeSnapshot.ts";
-import { newestProven } from "../snapshot/snapshotFolder.ts";
+import { readHistoryBelow } from "../snapshot/makeSnapshot.ts";
+import { openNewestProven } from "../snapshot/snapshotFolder.ts";
 import { StateReader } from "../storage/derived/stateDatabase.ts";
 import type { SnapshotRecord } from "../snapshot/snapshotFile.ts";
-import { bestSnapshot } from "../snapshot/takeSnapshot.ts";
+import { readBestSnapshot } from "../snapshot/takeSnapshot.ts";
 import { ChainReader } from "../storage/chain/chainReader.ts";
 import { STORE_EVERY_MS } from "../storage/chain/chainStore.ts";
-import { journalsOf } from "../storage/chain/journal.ts";
+import { listJournalFiles } from "../storage/chain/journal.ts";
 import { HistoryReader } from "../storage/history/historyReader.ts";
 import { LocalPages } from "../storage/history/localPages.ts";
 import { StorageError } from "../storage/types.ts";
 import type { Manifest } from "./backupFolder.ts";
 import { type DocumentSource, openDocumentSource } from "./documentSource.ts";
-import { Archive, segmentDir } from "../storage/archive.ts";
-import type { OpenedEntry } from "../../chain/history/historyPage.ts";
+import { Archive, getSegmentDir } from "../storage/archive.ts";
+import type { VerifiedPageEntry } from "../../chain/history/historyPage.ts";
 import type { Frontier } from "../../chain/history/merkle.ts";
 import { findRange, type HeightRange, listGaps } from "../../chain/history/heightRanges.ts";
 import { openChain, readNodeGenesis } from "../inspect/openChain.ts";
-import type { Source } from "../inspect/source/source.ts";
+import type { ChainSource } from "../inspect/source/source.ts";
 
 /** The node from which a backup reads. It can prune and backfill meanwhile, so its gaps can change. */
-export interface BackupSource extends Pick<Source, "gaps" | "code" | "close"> {
+export interface BackupSource extends Pick<ChainSource, "gaps" | "code" | "close"> {
   /** The directory or URL, for messages. */
   readonly name: string;
   readonly genesis: GenesisFile;
@@ -46,11 +46,11 @@ export interface BackupSource extends Pick<Source, "gaps" | "code" | "close"> {
   /** Height of the newest snapshot that producers have signed; 0 if there is none. */
   readonly snapshotHeight: number;
   /** Irreversible blocks, with receipts as far as the node gives them. The blocks end early if one is missing. */
-  blocks(range: HeightRange): AsyncIterable<OpenedEntry> | Iterable<OpenedEntry>;
+  readBlocks(range: HeightRange): AsyncIterable<VerifiedPageEntry> | Iterable<VerifiedPageEntry>;
   /** Frontier of the history tree over the blocks below a height, unchecked; undefined if the node cannot tell it. */
-  frontier(height: number): Promise<Frontier | undefined>;
+  getFrontier(height: number): Promise<Frontier | undefined>;
   /** The newest snapshot that producers have signed, or else the present state. */
-  snapshot(): AsyncIterable<SnapshotRecord>;
+  readSnapshot(): AsyncIterable<SnapshotRecord>;
 }
 
 /** Opens the directory of a node that runs, is stopped or has crashed. No application is needed. Throws StorageError. */
@@ -58,16 +58,16 @@ export async function openBackupSource(dir: string): Promise<BackupSource> {
   const genesis = readNodeGenesis(dir);
   const chain = openChain(dir, genesis.chainId);
   // A running node has its newest writes only in its journal, for a moment.
-  const isRunning = journalsOf(dir).length > 0;
+  const isRunning = listJournalFiles(dir).length > 0;
   if (isRunning) await sleep(2 * STORE_EVERY_MS);
   const state = readIfPossible(() => StateReader.open(dir, genesis.chainId));
   try {
-    const irreversibleHeight = chain.meta().irreversible?.height ?? 0;
+    const irreversibleHeight = chain.readMeta().irreversible?.height ?? 0;
     const archive = new Archive(dir, genesis.chainId);
     const history = new HistoryReader(chain, archive, state);
     const pages = new LocalPages(dir, archive, () => undefined);
     await pages.refresh();
-    const proven = newestProven(dir);
+    const proven = openNewestProven(dir);
     proven?.file.close();
     const firstState = join(dir, FIRST_STATE_FILE);
     return {
@@ -78,29 +78,31 @@ export async function openBackupSource(dir: string): Promise<BackupSource> {
       irreversibleHeight,
       isRunning,
       documents: openDocumentSource(dir, genesis.chainId, state, isRunning),
-      isBackfilling: findRange(pages.sources, (chain.firstHeight() ?? 1) - 1) !== undefined,
-      uncommitted: isRunning ? 0 : [...chain.blocksAbove(irreversibleHeight)].length,
-      evidence: chain.evidence().map(({ producer, kind, bytes }) => ({ producer, kind, evidence: toBase64Url(bytes) })),
-      gaps: async () => listGaps(chain.firstHeight() ?? 1, archive.ranges),
-      *blocks({ from, to }) {
+      isBackfilling: findRange(pages.sources, (chain.readFirstHeight() ?? 1) - 1) !== undefined,
+      uncommitted: isRunning ? 0 : [...chain.readBlocksAbove(irreversibleHeight)].length,
+      evidence: chain
+        .readEvidence()
+        .map(({ producer, kind, bytes }) => ({ producer, kind, evidence: toBase64Url(bytes) })),
+      gaps: async () => listGaps(chain.readFirstHeight() ?? 1, archive.ranges),
+      *readBlocks({ from, to }) {
         for (let height = from; height <= to; height++) {
           const block = history.readBlock(height);
           if (block === undefined) return;
           const receipts = readIfPossible(() => history.readReceipts(height));
-          yield { block, receipts, certificate: history.certificate(height) };
+          yield { block, receipts, certificate: history.readCertificate(height) };
         }
       },
-      async frontier(height) {
-        const segment = height < (chain.firstHeight() ?? 1) ? findRange(archive.ranges, height) : undefined;
-        const reader = ChainReader.open(segment ? segmentDir(dir, segment) : dir);
+      async getFrontier(height) {
+        const segment = height < (chain.readFirstHeight() ?? 1) ? findRange(archive.ranges, height) : undefined;
+        const reader = ChainReader.open(segment ? getSegmentDir(dir, segment) : dir);
         try {
-          reader.hold();
-          return height < (reader.firstHeight() ?? 1) ? undefined : historyBelow(reader, height)?.frontier;
+          reader.beginRead();
+          return height < (reader.readFirstHeight() ?? 1) ? undefined : readHistoryBelow(reader, height)?.frontier;
         } finally {
           reader.close();
         }
       },
-      snapshot: () => bestSnapshot(dir),
+      readSnapshot: () => readBestSnapshot(dir),
       code: async (hash) => findCode(dir, hash),
       close() {
         for (const reader of [chain, state, archive]) reader?.close();

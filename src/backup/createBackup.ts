@@ -4,13 +4,13 @@ import { join } from "node:path";
 import { findRange, formatRanges, listGaps } from "../../chain/history/heightRanges.ts";
 import { acquireLock } from "../storage/lock.ts";
 import { makeDirectory } from "../system/ownership.ts";
-import { UNFINISHED_SUFFIX } from "../system/wholeFile.ts";
-import { addBlocks, addLateCertificate, addReceipts, requireSameEnd } from "./addBlocks.ts";
+import { TEMPORARY_SUFFIX } from "../system/atomicFile.ts";
+import { addBlocks, addLateCertificate, addReceipts, requireSameLastBlock } from "./addBlocks.ts";
 import {
   BACKUP_FORMAT,
   BackupError,
   BASE_FILE,
-  endOf,
+  getLastEntry,
   FileDamaged,
   listBackupGaps,
   listRanges,
@@ -26,13 +26,13 @@ import {
 import { resetDocumentCursor, saveDocuments, type SavedDocuments } from "./backupDocuments.ts";
 import { adoptSnapshot, fetchSnapshot, NEXT_SNAPSHOT_FILE } from "./backupSnapshot.ts";
 import type { BackupSource } from "./backupSource.ts";
-import { withoutManifest } from "./lostManifest.ts";
+import { rebuildManifest } from "./rebuildManifest.ts";
 import { convertParts } from "./legacy/convertParts.ts";
-import { addCode, repairGenesis, repairParts, requireFirstState } from "./repairBackup.ts";
+import { copyMissingCode, repairGenesis, repairParts, requireFirstState } from "./repairBackup.ts";
 import { RECHECK_FILE, requestRecheck, rereadFiles } from "./rereadFiles.ts";
-import { type Run, SIZES } from "./run.ts";
+import { type BackupRun, DEFAULT_SIZES } from "./backupRun.ts";
 
-export interface Created extends Pick<Run, "manifest" | "added" | "repaired" | "problems"> {
+export interface BackupResult extends Pick<BackupRun, "manifest" | "added" | "repaired" | "problems"> {
   /** Number of earlier files, and how many of them were compared with their checksums. */
   readonly reread: { readonly files: number; readonly of: number };
   /** Hashes of the packed applications that neither the backup nor the node has. */
@@ -41,11 +41,11 @@ export interface Created extends Pick<Run, "manifest" | "added" | "repaired" | "
 }
 
 /** Names that a folder may have before its first backup. */
-const NAMES_OF_EMPTY_FOLDER: ReadonlySet<string> = new Set([
+const IGNORED_FILE_NAMES: ReadonlySet<string> = new Set([
   "lock",
   "lock-journal",
   "lost+found",
-  MANIFEST_FILE + UNFINISHED_SUFFIX,
+  MANIFEST_FILE + TEMPORARY_SUFFIX,
   `${MANIFEST_FILE}.new`, // of releases up to 0.4.0
 ]);
 
@@ -56,22 +56,22 @@ const NAMES_OF_EMPTY_FOLDER: ReadonlySet<string> = new Set([
 export async function createBackup(
   source: BackupSource,
   folder: string,
-  onProgress: Run["onProgress"],
-  sizes = SIZES,
-): Promise<Created> {
-  if (!existsSync(join(folder, MANIFEST_FILE)) && (await withoutManifest(folder)) === undefined)
+  onProgress: BackupRun["onProgress"],
+  sizes = DEFAULT_SIZES,
+): Promise<BackupResult> {
+  if (!existsSync(join(folder, MANIFEST_FILE)) && (await rebuildManifest(folder)) === undefined)
     await makeFolder(source, folder);
   const lock = acquireLock(folder);
   try {
-    const salvaged = await withoutManifest(folder);
+    const salvaged = await rebuildManifest(folder);
     // Only the manifest tells which blocks a damaged part had.
     if (salvaged?.isWhole === false) throw salvaged.damage as BackupError;
     const before = salvaged?.manifest ?? (existsSync(join(folder, MANIFEST_FILE)) ? readManifest(folder) : undefined);
     const manifest = before === undefined || before.completedAt === null ? beginBackup(source, folder) : before;
-    refuseOtherChain(source, folder, manifest);
+    assertSameChain(source, folder, manifest);
     const added = { blocks: 0, transactions: 0, bytes: 0 };
     const repaired = salvaged === undefined ? [] : [join(folder, MANIFEST_FILE)];
-    const run: Run = {
+    const run: BackupRun = {
       source,
       folder,
       sizes,
@@ -96,11 +96,11 @@ export async function createBackup(
   }
 }
 
-async function updateBackup(run: Run, isSalvaged: boolean): Promise<Created> {
+async function updateBackup(run: BackupRun, isSalvaged: boolean): Promise<BackupResult> {
   const { source, folder, problems, damaged } = run;
   const isNew = run.manifest.completedAt === null;
-  const end = endOf(run.manifest)?.height ?? 0;
-  await requireSameEnd(run);
+  const end = getLastEntry(run.manifest)?.height ?? 0;
+  await requireSameLastBlock(run);
   if (existsSync(join(folder, RECHECK_FILE))) await resetDocumentCursor(folder);
   const reread = await rereadFiles(run);
   if (run.manifest.format !== BACKUP_FORMAT) await convertParts(run);
@@ -114,9 +114,9 @@ async function updateBackup(run: Run, isSalvaged: boolean): Promise<Created> {
   if (run.added.blocks === 0) await addLateCertificate(run);
   const rewritten = repairGenesis(run);
   if (!isNew) run.repaired.push(...rewritten);
-  const missingCode = await addCode(run);
-  noteShortfalls(run, end);
-  noteGaps(run, isNew || isSalvaged ? undefined : end);
+  const missingCode = await copyMissingCode(run);
+  reportShortfalls(run, end);
+  reportGaps(run, isNew || isSalvaged ? undefined : end);
   const pieces = new Map(
     [...run.manifest.evidence, ...source.evidence].map((each) => [`${each.producer} ${each.kind}`, each]),
   );
@@ -136,7 +136,7 @@ async function updateBackup(run: Run, isSalvaged: boolean): Promise<Created> {
 }
 
 /** Reports damaged snapshots, and a node that is behind the backup. @param end the backup's height before this run */
-function noteShortfalls({ source, folder, manifest, added, damaged, problems }: Run, end: number): void {
+function reportShortfalls({ source, folder, manifest, added, damaged, problems }: BackupRun, end: number): void {
   const { name, irreversibleHeight } = source;
   for (const { file } of listSnapshots(manifest).filter((entry) => damaged.has(entry.file))) {
     const otherwise = file === BASE_FILE ? "choose a new folder" : "back up a node that has a signed snapshot";
@@ -154,8 +154,11 @@ function noteShortfalls({ source, folder, manifest, added, damaged, problems }: 
  * Reports missing blocks.
  * @param end height up to which earlier runs have reported them; undefined if that is unknown
  */
-function noteGaps({ source: { name, isBackfilling }, folder, manifest, problems }: Run, end: number | undefined): void {
-  const lacking = listGaps(endOf(manifest)?.height ?? 1, listRanges(manifest));
+function reportGaps(
+  { source: { name, isBackfilling }, folder, manifest, problems }: BackupRun,
+  end: number | undefined,
+): void {
+  const lacking = listGaps(getLastEntry(manifest)?.height ?? 1, listRanges(manifest));
   if (isBackfilling && lacking.length > 0) {
     const why = `${folder} lacks blocks ${formatRanges(lacking)}, which are not here yet: ${name} is copying its history`;
     problems.push(`${why}\nLet the node run until cairn status shows no backfill, and run this command again`);
@@ -170,7 +173,7 @@ function noteGaps({ source: { name, isBackfilling }, folder, manifest, problems 
 }
 
 /** Deletes unlisted files only if intact ones replace them, because the manifest may come from an older copy of the backup. */
-function removeReplacedFiles({ folder, manifest, damaged }: Run): void {
+function removeReplacedFiles({ folder, manifest, damaged }: BackupRun): void {
   const listed = new Set([...manifest.parts, ...listSnapshots(manifest)].map(({ file }) => file));
   const ranges = listRanges({ ...manifest, parts: manifest.parts.filter(({ file }) => !damaged.has(file)) });
   const snapshot = listSnapshots(manifest).findLast(({ file }) => !damaged.has(file));
@@ -183,7 +186,7 @@ function removeReplacedFiles({ folder, manifest, damaged }: Run): void {
 }
 
 async function makeFolder(source: BackupSource, folder: string): Promise<void> {
-  if (existsSync(folder) && readdirSync(folder).some((name) => !NAMES_OF_EMPTY_FOLDER.has(name)))
+  if (existsSync(folder) && readdirSync(folder).some((name) => !IGNORED_FILE_NAMES.has(name)))
     throw new BackupError(`${folder} is not empty, and has no ${MANIFEST_FILE}; choose a new or empty folder`);
   if ((await source.gaps()).length === 0) requireFirstState(source);
   makeDirectory(folder, source.genesis.terms.private);
@@ -198,7 +201,7 @@ function beginBackup({ genesis: { chainId, terms } }: BackupSource, folder: stri
   return manifest;
 }
 
-function refuseOtherChain({ name, genesis }: BackupSource, folder: string, { chainId }: Manifest): void {
+function assertSameChain({ name, genesis }: BackupSource, folder: string, { chainId }: Manifest): void {
   if (genesis.chainId !== chainId) {
     const remedy =
       genesis.continues?.chainId === chainId

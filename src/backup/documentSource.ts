@@ -1,13 +1,13 @@
 /** Reads the private documents of a node's directory for a backup. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { readDocumentState } from "../application/documents/documentState.ts";
-import { type StateReader, stateReader } from "../storage/derived/stateDatabase.ts";
+import { type StateReader, toCoreStateReader } from "../storage/derived/stateDatabase.ts";
 import { FileIndex, hasApplied, type SettledPage } from "../storage/documents/fileIndex.ts";
 import { locateDocuments } from "../storage/documents/folder.ts";
 import { type DocumentFile, HeldFiles } from "../storage/documents/heldFiles.ts";
 
 /** Number and interval of the polls with which a backup waits until a running node has applied its change feeds. */
-const FEED_WAIT = { tries: 50, ms: 100 };
+const FEED_POLLING = { tries: 50, ms: 100 };
 
 export interface DocumentSource {
   /** Lists what the node has stored or erased, and whose erasures it follows. Rejects with a message for the operator. */
@@ -22,12 +22,12 @@ export function openDocumentSource(
   isRunning: boolean,
 ): DocumentSource {
   const files = new HeldFiles(locateDocuments(dir));
-  const state = database && readDocumentState(stateReader(database));
+  const state = database && readDocumentState(toCoreStateReader(database));
   return {
     async list(after) {
       const organisations = files.listOrganisations();
       const last = organisations.length === 0 ? 0 : (state?.readLastChange() ?? 0);
-      for (let tries = isRunning ? FEED_WAIT.tries : 1; tries > 0; tries--) {
+      for (let tries = isRunning ? FEED_POLLING.tries : 1; tries > 0; tries--) {
         const index = new FileIndex(files.folder, chainId, "read");
         try {
           if (organisations.length === 0 || (state && hasApplied(state, index.readCursors(organisations), last)))
@@ -35,7 +35,7 @@ export function openDocumentSource(
         } finally {
           index.close();
         }
-        await sleep(FEED_WAIT.ms);
+        await sleep(FEED_POLLING.ms);
       }
       throw new Error(
         "it may not have applied all erasures; let the node run and catch up, and run this command again",

@@ -3,7 +3,7 @@ import { chmodSync, constants, existsSync, linkSync, realpathSync, renameSync, r
 import { copyFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { codeFile, findCode, writeCode } from "../directory/codeFiles.ts";
+import { getCodePath, findCode, writeCode } from "../directory/codeFiles.ts";
 import { checkFirstState, FIRST_STATE_FILE } from "../directory/firstStateFile.ts";
 import type { GenesisFile } from "../directory/genesisFile.ts";
 import { copyHistory } from "../snapshot/copyHistory.ts";
@@ -14,26 +14,26 @@ import { StateReader } from "../storage/derived/stateDatabase.ts";
 import { HISTORY_FOLDER } from "../storage/history/pageFile.ts";
 import { acquireLock, findHolder } from "../storage/lock.ts";
 import { syncDirectory, syncFile } from "../system/diskSync.ts";
-import { handOverNewFiles, makeDirectory, MODES } from "../system/ownership.ts";
-import { type Backup, BACKUP_FORMAT, BackupError, listRanges, MANIFEST_FILE, type Part } from "./backupFolder.ts";
+import { chownNewFiles, makeDirectory, FILE_MODES } from "../system/ownership.ts";
+import { type Backup, BACKUP_FORMAT, BackupError, listRanges, MANIFEST_FILE, type BackupPart } from "./backupFolder.ts";
 import { readOldParts } from "./legacy/oldParts.ts";
 import { writeOldBlocks } from "./legacy/convertParts.ts";
 import { checkSuspectFiles } from "./rereadFiles.ts";
-import { SIZES } from "./run.ts";
+import { DEFAULT_SIZES } from "./backupRun.ts";
 
 /** A restore copies a history of up to this size itself, in about a second. */
-const SMALL_HISTORY = { blocks: 4_000, bytes: 4 * 1024 * 1024 };
+const INLINE_COPY_LIMITS = { blocks: 4_000, bytes: 4 * 1024 * 1024 };
 /** Time without progress after which the wait for a running node ends, and the polling interval, ms. */
 const [STALL_MS, POLL_MS] = [20_000, 100];
 
 /** The lowest heights from which a node has all blocks and all receipts, and its irreversible height. */
-export interface Held {
+export interface StoredHeights {
   readonly firstHeight: number;
   readonly firstReceiptHeight: number;
   readonly height: number;
 }
 
-export interface Filled extends Held {
+export interface FillResult extends StoredHeights {
   /** Messages about parts that are damaged, missing or false. */
   readonly faults: readonly string[];
 }
@@ -43,12 +43,12 @@ export async function restoreHistory(
   backup: Backup,
   dir: string,
   height: number,
-): Promise<Filled & { readonly isCopied: boolean }> {
+): Promise<FillResult & { readonly isCopied: boolean }> {
   const parts = backup.manifest.parts.filter(({ from }) => from <= height);
   const faults = await stageParts(backup, parts, dir);
   const blocks = parts.reduce((sum, part) => sum + Math.min(height, part.height) - part.from + 1, 0);
   const isCopied =
-    blocks <= SMALL_HISTORY.blocks && parts.reduce((sum, { bytes }) => sum + bytes, 0) <= SMALL_HISTORY.bytes;
+    blocks <= INLINE_COPY_LIMITS.blocks && parts.reduce((sum, { bytes }) => sum + bytes, 0) <= INLINE_COPY_LIMITS.bytes;
   if (isCopied && parts.length > 0) {
     const copied = await copyHistory(dir, backup.genesis.chainId, undefined, true);
     const reachable = listRanges(backup.manifest).findLast(({ from }) => from <= height)?.from ?? 1;
@@ -56,18 +56,18 @@ export async function restoreHistory(
     for (const { from, file } of parts)
       if (from >= copied.firstHeight) rmSync(join(dir, HISTORY_FOLDER, file), { force: true });
   }
-  return { ...readHeld(dir, backup.genesis), faults, isCopied };
+  return { ...readStoredHeights(dir, backup.genesis), faults, isCopied };
 }
 
 /**
  * Copies the old blocks that a node lacks, or waits while the running node does. Rejects with a BackupError, a StorageError,
  * or the system's error. @param onProgress gets the lowest height so far
  */
-export async function fillNode(backup: Backup, dir: string, onProgress: (height: number) => void): Promise<Filled> {
+export async function fillNode(backup: Backup, dir: string, onProgress: (height: number) => void): Promise<FillResult> {
   const { folder, manifest, genesis } = backup;
   const lock = findHolder(dir) === undefined ? acquireLock(dir) : undefined;
   try {
-    const before = readHeld(dir, genesis);
+    const before = readStoredHeights(dir, genesis);
     // A node that is far behind takes a snapshot from its peers, and then needs the blocks above its present height, too.
     const parts = manifest.parts.filter(
       ({ from, height }) => from < before.firstReceiptHeight || height > before.height,
@@ -79,13 +79,13 @@ export async function fillNode(backup: Backup, dir: string, onProgress: (height:
       checkFirstState(firstState, genesis.firstState);
       await linkOrCopy(firstState, join(dir, FIRST_STATE_FILE));
     }
-    handOverNewFiles(dir);
+    chownNewFiles(dir);
     if (lock !== undefined) faults.push(...(await copyHistory(dir, genesis.chainId, onProgress)).faults);
     else await waitForNode(backup, dir, onProgress);
-    return { ...readHeld(dir, genesis), faults };
+    return { ...readStoredHeights(dir, genesis), faults };
   } finally {
     lock?.release();
-    handOverNewFiles(dir);
+    chownNewFiles(dir);
   }
 }
 
@@ -96,8 +96,8 @@ async function waitForNode(
 ): Promise<void> {
   let [lowest, deadline] = [Infinity, Infinity];
   for (; performance.now() < deadline; await sleep(POLL_MS)) {
-    const { firstHeight, firstReceiptHeight } = readHeld(dir, genesis);
-    if (firstReceiptHeight <= findWantedHeight(manifest, dir)) return;
+    const { firstHeight, firstReceiptHeight } = readStoredHeights(dir, genesis);
+    if (firstReceiptHeight <= findLowestHeight(manifest, dir)) return;
     if (firstHeight + firstReceiptHeight < lowest)
       [lowest, deadline] = [firstHeight + firstReceiptHeight, performance.now() + STALL_MS];
     onProgress(firstHeight);
@@ -105,20 +105,20 @@ async function waitForNode(
 }
 
 /** Finds the lowest block in a backup and in the archive of a node. */
-function findWantedHeight(manifest: Backup["manifest"], dir: string): number {
+function findLowestHeight(manifest: Backup["manifest"], dir: string): number {
   return Math.min(listRanges(manifest)[0]?.from ?? 1, listSegments(dir)[0]?.from ?? Infinity);
 }
 
 /** Reads which blocks and receipts a node stores. Throws StorageError, also for the directory of another chain. */
-export function readHeld(dir: string, { chainId }: GenesisFile): Held {
+export function readStoredHeights(dir: string, { chainId }: GenesisFile): StoredHeights {
   const chain = ChainReader.open(dir, chainId);
   let state: StateReader | undefined;
   try {
     state = StateReader.open(dir, chainId);
-    const { firstHeight = 1, irreversible } = chain.meta();
+    const { firstHeight = 1, irreversible } = chain.readMeta();
     return {
       firstHeight,
-      firstReceiptHeight: Math.max(firstHeight, state.firstReceiptHeight()),
+      firstReceiptHeight: Math.max(firstHeight, state.readFirstReceiptHeight()),
       height: irreversible?.height ?? 0,
     };
   } finally {
@@ -129,13 +129,13 @@ export function readHeld(dir: string, { chainId }: GenesisFile): Held {
 /** Installs the isolated code of old blocks, which a verification of the node executes. */
 export function copyIsolatedCode({ folder, genesis }: Backup, dir: string): void {
   for (const hash of listNamedCode(dir, genesis)) {
-    const packed = existsSync(codeFile(dir, "installed", hash)) ? undefined : findCode(folder, hash);
+    const packed = existsSync(getCodePath(dir, "installed", hash)) ? undefined : findCode(folder, hash);
     if (packed?.isIsolated === true) writeCode(dir, "installed", packed);
   }
 }
 
 /** Puts parts into the node's folder of page files. @returns messages about those that are known to be damaged */
-async function stageParts(backup: Backup, parts: readonly Part[], dir: string): Promise<string[]> {
+async function stageParts(backup: Backup, parts: readonly BackupPart[], dir: string): Promise<string[]> {
   const { folder, manifest } = backup;
   const target = join(dir, HISTORY_FOLDER);
   if (parts.length === 0) return [];
@@ -144,7 +144,7 @@ async function stageParts(backup: Backup, parts: readonly Part[], dir: string): 
   makeDirectory(target);
   if (manifest.format !== BACKUP_FORMAT) {
     await writeOldBlocks(
-      { folder: target, sizes: SIZES, unlisted: [], source: { name: folder } },
+      { folder: target, sizes: DEFAULT_SIZES, unlisted: [], source: { name: folder } },
       backup,
       readOldParts(folder, manifest.parts),
     );
@@ -167,7 +167,7 @@ async function linkOrCopy(from: string, to: string): Promise<void> {
     // The backup is on another file system, or on one without hard links.
   }
   await copyFile(from, unfinished, constants.COPYFILE_FICLONE);
-  chmodSync(unfinished, MODES.shared);
+  chmodSync(unfinished, FILE_MODES.shared);
   syncFile(unfinished);
   renameSync(unfinished, to);
 }

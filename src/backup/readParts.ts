@@ -1,28 +1,35 @@
 /** Reads the blocks of a backup in any format. Everything here throws BackupError, or the system's error. */
 import { join } from "node:path";
-import { hexBytes } from "../../base/bytes.ts";
+import { fromTrustedHex } from "../../base/bytes.ts";
 import type { Block } from "../../chain/block/block.ts";
 import type { HeightRange } from "../../chain/history/heightRanges.ts";
-import { type OpenedPage, openPage } from "../../chain/history/historyPage.ts";
-import { append, type Frontier, leafHash } from "../../chain/history/merkle.ts";
-import type { ReadBlock } from "../inspect/exportChain.ts";
+import { type VerifiedHistoryPage, verifyHistoryPage } from "../../chain/history/historyPage.ts";
+import { appendLeaf, type Frontier, hashLeaf } from "../../chain/history/merkle.ts";
+import type { LoadedBlock } from "../inspect/exportChain.ts";
 import { listPages, readPage } from "../storage/history/pageFile.ts";
 import { StorageError } from "../storage/types.ts";
-import { systemCode } from "../system/systemError.ts";
-import { type Backup, BACKUP_FORMAT, damaged, findDamage, type Part, wrongEnd } from "./backupFolder.ts";
+import { getSystemErrorCode } from "../system/systemError.ts";
+import {
+  type Backup,
+  BACKUP_FORMAT,
+  createDamageError,
+  findDamage,
+  type BackupPart,
+  createWrongEndError,
+} from "./backupFolder.ts";
 import { findCarriedCertificates } from "./certifiedBlock.ts";
 import { readOldParts } from "./legacy/oldParts.ts";
 
-type Folder = Pick<Backup, "folder" | "manifest">;
+type BackupFolder = Pick<Backup, "folder" | "manifest">;
 
 /**
  * Reads the blocks of a range, each with its own certificate. The blocks before a damage come first. A part is checked to its
  * end unless the caller stops reading.
  */
 export async function* readBlocks(
-  { folder, manifest }: Folder,
+  { folder, manifest }: BackupFolder,
   range: HeightRange,
-): AsyncGenerator<ReadBlock, void, undefined> {
+): AsyncGenerator<LoadedBlock, void, undefined> {
   const parts = manifest.parts.filter(({ height }) => height >= range.from);
   const blocks =
     manifest.format === BACKUP_FORMAT
@@ -37,9 +44,9 @@ export async function* readBlocks(
 
 async function* readParts(
   folder: string,
-  parts: readonly Part[],
+  parts: readonly BackupPart[],
   from: number,
-): AsyncGenerator<ReadBlock, void, undefined> {
+): AsyncGenerator<LoadedBlock, void, undefined> {
   for (const part of parts) {
     const damage = await findDamage(folder, part);
     let last: Block | undefined;
@@ -50,17 +57,17 @@ async function* readParts(
       throw damage ?? error;
     }
     if (damage !== undefined) throw damage;
-    if (last?.id !== part.id || last.header.height !== part.height) throw wrongEnd(folder, part);
+    if (last?.id !== part.id || last.header.height !== part.height) throw createWrongEndError(folder, part);
   }
 }
 
 /** Reads the pages of a file from a height on, and verifies the hashes of their blocks and receipts. */
-export function* readPages(file: string, from = 1): Generator<OpenedPage, void, undefined> {
+export function* readPages(file: string, from = 1): Generator<VerifiedHistoryPage, void, undefined> {
   try {
     for (const place of listPages(file)) {
       if (place.to < from) continue;
-      const page = openPage(readPage(file, place));
-      if (!page.ok) throw damaged(file, page.error);
+      const page = verifyHistoryPage(readPage(file, place));
+      if (!page.ok) throw createDamageError(file, page.error);
       const { frontier, entries } = page.value;
       const carried = findCarriedCertificates(entries);
       yield {
@@ -69,23 +76,25 @@ export function* readPages(file: string, from = 1): Generator<OpenedPage, void, 
       };
     }
   } catch (error) {
-    if (systemCode(error) === "ENOENT") throw damaged(file, "it is missing");
-    throw error instanceof StorageError || systemCode(error) === "EIO" ? damaged(file, "a page cannot be read") : error;
+    if (getSystemErrorCode(error) === "ENOENT") throw createDamageError(file, "it is missing");
+    throw error instanceof StorageError || getSystemErrorCode(error) === "EIO"
+      ? createDamageError(file, "a page cannot be read")
+      : error;
   }
 }
 
-export function findPart({ manifest }: Folder, at: number): Part | undefined {
+export function findPart({ manifest }: BackupFolder, at: number): BackupPart | undefined {
   return manifest.parts.find(({ from, height }) => from <= at && at <= height);
 }
 
 /** Reads the page that contains the block at a height. */
-export function readPageAt(folder: string, part: Part, height: number): OpenedPage {
+export function readPageAt(folder: string, part: BackupPart, height: number): VerifiedHistoryPage {
   const [page] = readPages(join(folder, part.file), height);
-  if (page === undefined) throw wrongEnd(folder, part);
+  if (page === undefined) throw createWrongEndError(folder, part);
   return page;
 }
 
 /** Computes the frontier of the history tree after the last block of a page. */
-export function extendFrontier({ frontier, entries }: OpenedPage): Frontier {
-  return entries.reduce((before, { block }) => append(before, leafHash(hexBytes(block.id))), frontier);
+export function extendFrontier({ frontier, entries }: VerifiedHistoryPage): Frontier {
+  return entries.reduce((before, { block }) => appendLeaf(before, hashLeaf(fromTrustedHex(block.id))), frontier);
 }

@@ -2,53 +2,53 @@
 import { existsSync, rmSync } from "node:fs";
 import { join, relative } from "node:path";
 import type { HeightRange } from "../../chain/history/heightRanges.ts";
-import type { OpenedEntry } from "../../chain/history/historyPage.ts";
+import type { VerifiedPageEntry } from "../../chain/history/historyPage.ts";
 import type { Packed } from "../application/loading/packedFile.ts";
 import { compress } from "../system/zstd.ts";
-import { codeFile, writeCode } from "../directory/codeFiles.ts";
+import { getCodePath, writeCode } from "../directory/codeFiles.ts";
 import { NODE_FILES } from "../directory/directory.ts";
 import { checkFirstState, copyFirstState, FIRST_STATE_FILE } from "../directory/firstStateFile.ts";
-import { genesisFileText, readGenesisFile } from "../directory/genesisFile.ts";
+import { formatGenesisFile, readGenesisFile } from "../directory/genesisFile.ts";
 import { syncFile } from "../system/diskSync.ts";
-import { writeWhole } from "../system/wholeFile.ts";
-import { findFrontier, missingBlock } from "./addBlocks.ts";
-import { BackupError, listRanges, type Part } from "./backupFolder.ts";
+import { writeAtomically } from "../system/atomicFile.ts";
+import { findFrontier, createMissingBlockError } from "./addBlocks.ts";
+import { BackupError, listRanges, type BackupPart } from "./backupFolder.ts";
 import type { BackupSource } from "./backupSource.ts";
-import type { Run } from "./run.ts";
+import type { BackupRun } from "./backupRun.ts";
 import { requireSameBlock } from "./sameChain.ts";
-import { listParts, writeParts } from "./writeParts.ts";
+import { addPartsToManifest, writeParts } from "./writeParts.ts";
 
-export async function repairParts(run: Run): Promise<void> {
+export async function repairParts(run: BackupRun): Promise<void> {
   for (const part of run.manifest.parts.filter(({ file }) => run.damaged.has(file))) {
     const frontier =
       part.height <= run.source.irreversibleHeight && hasBlocks(await run.source.gaps(), part)
         ? await findFrontier(run, part.from)
         : undefined;
     if (frontier === undefined) run.problems.push(describeLoss(run, part));
-    else listParts(run, (await writeParts(run, frontier, fetchPart(run, part))).parts, part);
+    else addPartsToManifest(run, (await writeParts(run, frontier, fetchPart(run, part))).parts, part);
   }
 }
 
 /** Reads the blocks of a damaged part from the node, and notes the repair. */
 export async function* fetchPart(
-  run: Run,
-  { file, from, height, id }: Part,
-): AsyncGenerator<OpenedEntry, void, undefined> {
+  run: BackupRun,
+  { file, from, height, id }: BackupPart,
+): AsyncGenerator<VerifiedPageEntry, void, undefined> {
   let next = from;
-  for await (const entry of run.source.blocks({ from, to: height })) {
+  for await (const entry of run.source.readBlocks({ from, to: height })) {
     if (next++ === height) requireSameBlock(run, height, id, entry.block.id);
     yield entry;
   }
-  if (next <= height) throw missingBlock(run, next);
+  if (next <= height) throw createMissingBlockError(run, next);
   run.damaged.delete(file);
   run.repaired.push(join(run.folder, file));
 }
 
-export function hasBlocks(gaps: readonly HeightRange[], part: Part): boolean {
+export function hasBlocks(gaps: readonly HeightRange[], part: BackupPart): boolean {
   return gaps.every(({ from, to }) => to < part.from || from > part.height);
 }
 
-export function describeLoss({ source, folder }: Run, { file, from }: Part): string {
+export function describeLoss({ source, folder }: BackupRun, { file, from }: BackupPart): string {
   const why = `${join(folder, file)} is damaged or missing, and ${source.name} lacks blocks from ${from} on to repair it`;
   const remedy = "Back up a node that has them, take the file from another copy, or choose a new folder";
   return `${why}\n${remedy}. cairn backup verify names the last good block`;
@@ -62,13 +62,13 @@ export function requireFirstState({ name, genesis, firstState }: BackupSource): 
 }
 
 /** Writes the files of the genesis that are missing or damaged. @returns their paths */
-export function repairGenesis({ source, folder, manifest }: Run): string[] {
+export function repairGenesis({ source, folder, manifest }: BackupRun): string[] {
   const { genesis } = source;
   const written: string[] = [];
   const file = join(folder, NODE_FILES.genesis);
   const read = readGenesisFile(file);
   if (!read.ok || read.value.chainId !== genesis.chainId) {
-    writeWhole(file, genesisFileText(genesis));
+    writeAtomically(file, formatGenesisFile(genesis));
     written.push(file);
   }
   if (genesis.firstState === undefined || listRanges(manifest)[0]?.from !== 1) return written;
@@ -88,10 +88,10 @@ export function repairGenesis({ source, folder, manifest }: Run): string[] {
 }
 
 /** Copies the packed applications that the folder lacks or has in a damaged file. @returns those that the node lacks, too */
-export async function addCode({ source, folder, manifest, damaged, repaired }: Run): Promise<string[]> {
+export async function copyMissingCode({ source, folder, manifest, damaged, repaired }: BackupRun): Promise<string[]> {
   const missing: string[] = [];
   for (const hash of new Set(manifest.code)) {
-    const file = codeFile(folder, "installed", hash);
+    const file = getCodePath(folder, "installed", hash);
     if (existsSync(file) && !damaged.has(relative(folder, file))) continue;
     const packed = await source.code(hash);
     if (packed === undefined) missing.push(hash);

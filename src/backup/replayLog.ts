@@ -8,22 +8,22 @@
 import type { Block } from "../../chain/block/block.ts";
 import type { Application } from "../../chain/execution/application.ts";
 import { PRODUCER_SET_KEY, readProducerSetRecord } from "../../chain/producers/producerChange.ts";
-import type { StoredEvidence, StoredSets } from "../../chain/stored.ts";
+import type { StoredEvidence, StoredSets } from "../../chain/storedRecords.ts";
 import { type GenesisFile, toGenesis } from "../directory/genesisFile.ts";
 import { checkStoredEvidence } from "../inspect/chainRows.ts";
-import type { ReadBlock } from "../inspect/exportChain.ts";
-import { type Check, type Counts, FaultFound } from "../inspect/report.ts";
-import { producerEntryOf } from "../../chain/producers/governed.ts";
-import { ownCertificate } from "./certifiedBlock.ts";
-import { RestoredChain } from "./restoredChain.ts";
+import type { LoadedBlock } from "../inspect/exportChain.ts";
+import { type Check, type VerifiedCounts, FaultFound } from "../inspect/report.ts";
+import { findProducerEntry } from "../../chain/producers/governedSettings.ts";
+import { getOwnCertificate } from "./certifiedBlock.ts";
+import { RestoredChainWriter } from "./restoredChainWriter.ts";
 import type { Frontier } from "../../chain/history/merkle.ts";
-import { type Base, withBase } from "../inspect/replay/base.ts";
-import { type ReadBlocks, replay } from "../inspect/replay/replay.ts";
+import { type ReplayBase, withReplayBase } from "../inspect/replay/replayBase.ts";
+import { type BlockStreamReader, replay } from "../inspect/replay/replay.ts";
 import { readSnapshot, SnapshotError } from "../snapshot/snapshotFile.ts";
 import { decodeStoredSets } from "../storage/chain/storedBlocks.ts";
-import { BASE_FILE, damaged } from "./backupFolder.ts";
+import { BASE_FILE, createDamageError } from "./backupFolder.ts";
 
-export interface Log {
+export interface ReplayableLog {
   /** The folder or file, for messages. */
   readonly name: string;
   readonly genesis: GenesisFile;
@@ -42,9 +42,9 @@ export interface Log {
   readonly executes?: boolean;
   /** The folder of an audit. Its checkpoint takes the place of `base` and `start`, unless it is below both. */
   readonly audit?: string | undefined;
-  readonly blocks: AsyncIterable<ReadBlock> | ReadBlocks;
+  readonly blocks: AsyncIterable<LoadedBlock> | BlockStreamReader;
   /** A block that a signed snapshot proves irreversible. */
-  readonly proven?: Log["trusted"];
+  readonly proven?: ReplayableLog["trusted"];
   readonly evidence: readonly StoredEvidence[];
   /** A block that the log must have. */
   readonly trusted: { readonly height: number; readonly id: string } | undefined;
@@ -57,7 +57,7 @@ export interface Log {
   readonly waitingMaxBytes?: number;
 }
 
-export interface Replayed extends Counts {
+export interface ReplayResult extends VerifiedCounts {
   readonly checks: readonly Check[];
   /** Id and time of the newest block, whose height is `blocks`. */
   readonly id: string;
@@ -82,15 +82,15 @@ const BLOCK_OVERHEAD_BYTES = 2_048;
  * @param dir receives the databases, and must have a chain.db without blocks; if undefined, nothing is stored
  */
 export async function replayLog(
-  log: Log,
+  log: ReplayableLog,
   dir: string | undefined,
-  onProgress: (counts: Counts) => void,
-): Promise<Replayed> {
+  onProgress: (counts: VerifiedCounts) => void,
+): Promise<ReplayResult> {
   const { application, firstState, audit, base: snapshot, start, executes = start === undefined } = log;
   const genesis = toGenesis(log.genesis);
   const state = snapshot ? readSnapshot(snapshot.bytes) : executes ? "genesis" : "none";
   const gapEnd = snapshot && Math.min(snapshot.height, (start?.frontier.size ?? Number.POSITIVE_INFINITY) - 1);
-  return withBase({ genesis, application, firstState, state, dir, audit, gapEnd }, (base) => {
+  return withReplayBase({ genesis, application, firstState, state, dir, audit, gapEnd }, (base) => {
     if (start === undefined || base.audit?.anchor !== undefined) return replayBlocks(log, base, dir, onProgress);
     const { frontier } = start;
     const producerSets = base.anchor?.producerSets ?? decodeStoredSets(log.name, genesis, start.producerSets ?? []);
@@ -102,34 +102,36 @@ export async function replayLog(
       onProgress,
     );
   }).catch((error: unknown) => {
-    throw error instanceof SnapshotError ? damaged(snapshot?.file ?? `${log.name}/${BASE_FILE}`, error.message) : error;
+    throw error instanceof SnapshotError
+      ? createDamageError(snapshot?.file ?? `${log.name}/${BASE_FILE}`, error.message)
+      : error;
   });
 }
 
 async function replayBlocks(
-  log: Log,
-  base: Base,
+  log: ReplayableLog,
+  base: ReplayBase,
   dir: string | undefined,
-  onProgress: (counts: Counts) => void,
-): Promise<Replayed> {
+  onProgress: (counts: VerifiedCounts) => void,
+): Promise<ReplayResult> {
   const lowest = base.start?.height ?? base.anchor?.block.header.height ?? 0;
   if (log.trusted !== undefined && log.trusted.height < lowest)
     throw new FaultFound("chain row", `the blocks begin after the trusted block ${log.trusted.height}`, {
       height: lowest,
     });
-  const chain = dir === undefined ? undefined : new RestoredChain(dir);
-  const uncommitted: ReadBlock[] = [];
-  let spoiled: Replayed["spoiled"];
-  let end!: Omit<Replayed, keyof Counts | "checks">;
+  const chain = dir === undefined ? undefined : new RestoredChainWriter(dir);
+  const uncommitted: LoadedBlock[] = [];
+  let spoiled: ReplayResult["spoiled"];
+  let end!: Omit<ReplayResult, keyof VerifiedCounts | "checks">;
   const onSpoiled = (height: number): void => {
     spoiled = { blocks: (spoiled?.blocks ?? 0) + 1, firstHeight: Math.min(spoiled?.firstHeight ?? height, height) };
   };
-  const { ok: _, ...report } = await replay(base, (from) => committedBlocks(log, base, from, uncommitted), {
+  const { ok: _, ...report } = await replay(base, (from) => readCommittedBlocks(log, base, from, uncommitted), {
     onSpoiled: log.mayBeSpoiled === true ? onSpoiled : undefined,
-    onStart: ({ verifier }) => refuseUntrusted(log, verifier.block),
+    onStart: ({ verifier }) => assertMatchesTrusted(log, verifier.block),
     onBlock({ verifier }, { block, certificate }) {
-      refuseUntrusted(log, block);
-      chain?.irreversible(verifier, certificate);
+      assertMatchesTrusted(log, block);
+      chain?.writeIrreversible(verifier, certificate);
       onProgress(verifier.counts);
     },
     async onEnd(run) {
@@ -137,21 +139,21 @@ async function replayBlocks(
       const irreversibleHeight = verifier.height;
       for (const read of uncommitted) await run.add(read, false);
       const { id, header } = verifier.block;
-      for (const { height } of listTrusted(log))
+      for (const { height } of listTrustedBlocks(log))
         if (height > header.height)
           throw new FaultFound("chain row", `the blocks end before the trusted block ${height}`, {
             height: header.height,
           });
       const evidenceRows = () => log.evidence.map((piece) => ({ ...piece, isIntact: true }));
-      const evidence = checkStoredEvidence({ file: log.name, evidenceRows }, verifier.kit);
-      chain?.end(
+      const evidence = checkStoredEvidence({ file: log.name, readEvidenceRows: evidenceRows }, verifier.kit);
+      chain?.finish(
         uncommitted.map(({ block }) => block),
         log.evidence,
       );
       const record = readProducerSetRecord(execution?.read(PRODUCER_SET_KEY));
       const signers = [...verifier.signers].map((key) => ({
         key,
-        name: producerEntryOf(key, record, log.genesis).name,
+        name: findProducerEntry(key, record, log.genesis).name,
       }));
       end = { id, time: header.time, irreversibleHeight, evidence, signers };
     },
@@ -159,12 +161,12 @@ async function replayBlocks(
   return { ...report, ...end, ...(spoiled && { spoiled }) };
 }
 
-function listTrusted({ trusted, proven }: Log): NonNullable<Log["trusted"]>[] {
+function listTrustedBlocks({ trusted, proven }: ReplayableLog): NonNullable<ReplayableLog["trusted"]>[] {
   return [trusted, proven].filter((each) => each !== undefined);
 }
 
-function refuseUntrusted(log: Log, { id, header: { height } }: Block): void {
-  for (const trusted of listTrusted(log))
+function assertMatchesTrusted(log: ReplayableLog, { id, header: { height } }: Block): void {
+  for (const trusted of listTrustedBlocks(log))
     if (trusted.height === height && trusted.id !== id)
       throw new FaultFound("block id", "it is not the trusted block", { height, expected: trusted.id, found: id });
 }
@@ -175,18 +177,18 @@ function refuseUntrusted(log: Log, { id, header: { height } }: Block): void {
  * many wait. Then a later proof must cover it.
  * @param waiting has the blocks that were not passed on
  */
-async function* committedBlocks(
-  log: Log,
-  { anchor }: Base,
+async function* readCommittedBlocks(
+  log: ReplayableLog,
+  { anchor }: ReplayBase,
   from: number,
-  waiting: ReadBlock[],
-): AsyncGenerator<ReadBlock, void, undefined> {
+  waiting: LoadedBlock[],
+): AsyncGenerator<LoadedBlock, void, undefined> {
   const { blocks, waitingMaxBytes = WAITING_MAX_BYTES } = log;
-  const countBytes = ({ block, receipts }: ReadBlock): number =>
+  const countBytes = ({ block, receipts }: LoadedBlock): number =>
     block.body.length + (receipts?.length ?? 0) + BLOCK_OVERHEAD_BYTES;
   // An audit may have stopped between two certificates. Then the proof of its blocks is still due.
   let passed = anchor?.block.header.height ?? 0;
-  let proven = Math.max(anchor?.certifiedHeight ?? 0, ...listTrusted(log).map(({ height }) => height));
+  let proven = Math.max(anchor?.certifiedHeight ?? 0, ...listTrustedBlocks(log).map(({ height }) => height));
   let bytes = 0;
   let isFirst = true;
   for await (const read of typeof blocks === "function" ? blocks(from) : blocks) {
@@ -198,7 +200,7 @@ async function* committedBlocks(
       throw new FaultFound("chain row", detail, { height });
     }
     isFirst = false;
-    const certificate = ownCertificate(read);
+    const certificate = getOwnCertificate(read);
     if (block.proof !== undefined) proven = Math.max(proven, irreversibleHeight);
     if (certificate !== undefined) proven = Math.max(proven, height);
     waiting.push({ ...read, certificate });

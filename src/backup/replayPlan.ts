@@ -3,69 +3,73 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { findRange, formatRanges, type HeightRange } from "../../chain/history/heightRanges.ts";
 import type { Frontier } from "../../chain/history/merkle.ts";
-import type { StoredSets } from "../../chain/stored.ts";
+import type { StoredSets } from "../../chain/storedRecords.ts";
 import { FIRST_STATE_FILE } from "../directory/firstStateFile.ts";
-import type { ReadBlock } from "../inspect/exportChain.ts";
+import type { LoadedBlock } from "../inspect/exportChain.ts";
 import { type Check, listCheck } from "../inspect/report.ts";
 import {
   type Backup,
   BACKUP_FORMAT,
   BackupError,
-  damaged,
-  type Entry,
+  createDamageError,
+  type ManifestEntry,
   findDamage,
   listRanges,
   listSnapshots,
   MANIFEST_FILE,
-  type Part,
+  type BackupPart,
   readEntry,
 } from "./backupFolder.ts";
 import { checkSnapshot } from "./backupSnapshot.ts";
 import { extendFrontier, findPart, readBlocks, readPageAt } from "./readParts.ts";
-import type { Log } from "./replayLog.ts";
+import type { ReplayableLog } from "./replayLog.ts";
 import { checkSuspectFiles } from "./rereadFiles.ts";
 
 /** The replay of one range of consecutive blocks. */
-export interface Stage extends Pick<Log, "base" | "start" | "proven" | "trusted" | "audit"> {
-  readonly blocks: (from: number) => AsyncIterable<ReadBlock>;
+export interface ReplayStage extends Pick<ReplayableLog, "base" | "start" | "proven" | "trusted" | "audit"> {
+  readonly blocks: (from: number) => AsyncIterable<LoadedBlock>;
 }
 
-export interface Plan {
+export interface ReplayPlan {
   /** Ranges before a gap, which are only checked. */
-  readonly earlier: readonly Stage[];
-  readonly last: Stage;
+  readonly earlier: readonly ReplayStage[];
+  readonly last: ReplayStage;
   /** Checks that the planning has made. */
   readonly checks: readonly Check[];
   /** Errors for the damaged files that the plan skips. */
   readonly damages: readonly BackupError[];
 }
 
-interface Wanted extends Pick<Log, "trusted"> {
+interface ReplayTarget extends Pick<ReplayableLog, "trusted"> {
   /** Height of the last block; default: all. */
   readonly to: number | undefined;
 }
 
 /** The folder of an audit, and the height of its checkpoint if it has one. */
-interface AuditPlace {
+interface AuditLocation {
   readonly folder: string;
   readonly height: number | undefined;
 }
 
 /** Executes every range from its oldest state, and checks all snapshots. An audit skips the files below its checkpoint. */
-export async function planVerification(backup: Backup, wanted: Wanted, audit?: AuditPlace): Promise<Plan> {
+export async function planVerification(
+  backup: Backup,
+  wanted: ReplayTarget,
+  audit?: AuditLocation,
+): Promise<ReplayPlan> {
   const { folder, manifest } = backup;
   const ranges = chooseRanges(backup, wanted);
   const audited = audit?.height ?? -1;
   const snapshots = listSnapshots(manifest);
   const skipped = [...snapshots.slice(0, -1), ...manifest.parts].filter(({ height }) => height <= audited);
-  const [intact, damages] = [[] as Entry[], await checkSuspectFiles(backup, skipped)];
+  const [intact, damages] = [[] as ManifestEntry[], await checkSuspectFiles(backup, skipped)];
   let producerSets: readonly StoredSets[] | undefined;
   for (const entry of snapshots.filter((each) => !skipped.includes(each))) {
     const file = join(folder, entry.file);
     try {
       const checked = await checkSnapshot(file, manifest.chainId, readEntry(folder, entry));
       if (checked.entry.id !== entry.id || checked.entry.height !== entry.height)
-        throw damaged(file, `it is not the snapshot that ${MANIFEST_FILE} names`);
+        throw createDamageError(file, `it is not the snapshot that ${MANIFEST_FILE} names`);
       ({ producerSets } = checked);
       intact.push(entry);
     } catch (error) {
@@ -75,9 +79,9 @@ export async function planVerification(backup: Backup, wanted: Wanted, audit?: A
   }
   const checks: Check[] = [];
   const due = ranges.filter((range) => range.to > audited || range === ranges.at(-1));
-  const stages = due.map((range): Stage => {
+  const stages = due.map((range): ReplayStage => {
     const within = intact.filter((entry) => isWithin(range, entry));
-    const base = hasGenesis(backup, range) ? undefined : within[0];
+    const base = startsFromGenesis(backup, range) ? undefined : within[0];
     for (const { height } of within) checks.push({ kind: "snapshot", from: height, to: height });
     const isAudited = range.from - 1 <= audited || range === ranges.at(-1);
     const stage = {
@@ -85,27 +89,27 @@ export async function planVerification(backup: Backup, wanted: Wanted, audit?: A
       proven: within.at(-1),
       audit: isAudited ? audit?.folder : undefined,
     };
-    if (hasGenesis(backup, range) || base?.height === range.from - 1) return stage;
+    if (startsFromGenesis(backup, range) || base?.height === range.from - 1) return stage;
     // Only a snapshot proves the producers of the blocks after a gap.
     if (producerSets === undefined || intact.every(({ height }) => height < range.from))
-      throw damages[0] ?? lacksState(backup, range);
+      throw damages[0] ?? createMissingStateError(backup, range);
     return { ...stage, start: { frontier: readFrontier(backup, range.from), producerSets } };
   });
   let { trusted } = wanted;
   if (trusted !== undefined && trusted.height < audited && findRange(ranges, audited) !== undefined)
     trusted = await extendTrust(backup, trusted, audited);
-  const last = { ...(stages.pop() as Stage), trusted };
+  const last = { ...(stages.pop() as ReplayStage), trusted };
   if (wanted.to === undefined && last.start && !last.base && damages.length === 0)
-    damages.push(lacksState(backup, ranges.at(-1) as HeightRange));
+    damages.push(createMissingStateError(backup, ranges.at(-1) as HeightRange));
   return { earlier: stages, last, checks, damages };
 }
 
 /** Begins with the newest snapshot, unless execution from an older state is wanted, or gives receipts that the backup lacks. */
-export async function planRestore(backup: Backup, wanted: Wanted, executesAll: boolean): Promise<Plan> {
+export async function planRestore(backup: Backup, wanted: ReplayTarget, executesAll: boolean): Promise<ReplayPlan> {
   const { folder, manifest } = backup;
   const range = chooseRanges(backup, wanted).at(-1) as HeightRange;
   const within = listSnapshots(manifest).filter((entry) => isWithin(range, entry));
-  const states = hasGenesis(backup, range) ? [undefined, ...within] : within;
+  const states = startsFromGenesis(backup, range) ? [undefined, ...within] : within;
   const oldest = states[0]?.height ?? 0;
   const lacking = manifest.parts.find(({ lacksReceipts }) => (lacksReceipts?.to ?? 0) > oldest)?.lacksReceipts;
   const prefersOldest = executesAll || (lacking !== undefined && lacking.from <= (states.at(-1)?.height ?? 0));
@@ -135,7 +139,7 @@ export async function planRestore(backup: Backup, wanted: Wanted, executesAll: b
       damages,
     };
   }
-  throw new BackupError([...damages, lacksState(backup, range)].map(({ message }) => message).join("\n"));
+  throw new BackupError([...damages, createMissingStateError(backup, range)].map(({ message }) => message).join("\n"));
 }
 
 async function hasIntactPart(backup: Backup, height: number): Promise<boolean> {
@@ -143,7 +147,7 @@ async function hasIntactPart(backup: Backup, height: number): Promise<boolean> {
   return part !== undefined && (await findDamage(backup.folder, part)) === undefined;
 }
 
-function chooseRanges({ folder, manifest }: Backup, { to = Infinity, trusted }: Wanted): HeightRange[] {
+function chooseRanges({ folder, manifest }: Backup, { to = Infinity, trusted }: ReplayTarget): HeightRange[] {
   const all = listRanges(manifest);
   if (to < (all.at(-1) as HeightRange).to && findRange(all, to) === undefined && to !== manifest.base?.height)
     throw new BackupError(`--to ${to}: ${folder} has only blocks ${formatRanges(all)}`);
@@ -156,19 +160,19 @@ function chooseRanges({ folder, manifest }: Backup, { to = Infinity, trusted }: 
   return ranges;
 }
 
-function isWithin({ from, to }: HeightRange, { height }: Entry): boolean {
+function isWithin({ from, to }: HeightRange, { height }: ManifestEntry): boolean {
   return from - 1 <= height && height <= to;
 }
 
 /** Whether a range is executed from the genesis. A backup that began with a snapshot may lack the chain's first state. */
-function hasGenesis({ folder, manifest, genesis }: Backup, { from }: HeightRange): boolean {
+function startsFromGenesis({ folder, manifest, genesis }: Backup, { from }: HeightRange): boolean {
   return (
     from === 1 &&
     (manifest.base === undefined || genesis.firstState === undefined || existsSync(join(folder, FIRST_STATE_FILE)))
   );
 }
 
-function makeStage(backup: Backup, range: HeightRange, base: Entry | undefined): Stage {
+function makeStage(backup: Backup, range: HeightRange, base: ManifestEntry | undefined): ReplayStage {
   const { folder } = backup;
   return {
     base: base && { height: base.height, file: join(folder, base.file), bytes: readEntry(folder, base) },
@@ -181,16 +185,16 @@ function makeStage(backup: Backup, range: HeightRange, base: Entry | undefined):
 }
 
 function readFrontier(backup: Backup, height: number): Frontier {
-  const { frontier, entries } = readPageAt(backup.folder, findPart(backup, height) as Part, height);
+  const { frontier, entries } = readPageAt(backup.folder, findPart(backup, height) as BackupPart, height);
   return extendFrontier({ frontier, entries: entries.slice(0, height - frontier.size) });
 }
 
 /** Follows the links from a trusted block up to a height. A chain that has the resulting block has the trusted one, too. */
 async function extendTrust(
   backup: Backup,
-  trusted: NonNullable<Log["trusted"]>,
+  trusted: NonNullable<ReplayableLog["trusted"]>,
   height: number,
-): Promise<Log["trusted"]> {
+): Promise<ReplayableLog["trusted"]> {
   let { id } = trusted;
   for await (const { block } of readBlocks(backup, { from: trusted.height + 1, to: height })) {
     if (block.header.parent !== id) break;
@@ -200,10 +204,11 @@ async function extendTrust(
   throw new BackupError(`block ${trusted.height} of ${backup.folder} is not the trusted block`);
 }
 
-function lacksState(backup: Backup, { from, to }: HeightRange): BackupError {
+function createMissingStateError(backup: Backup, { from, to }: HeightRange): BackupError {
   const { folder, manifest } = backup;
   const earlier = listRanges(manifest).findLast(
-    (range) => range.to < from && (hasGenesis(backup, range) || (manifest.base && isWithin(range, manifest.base))),
+    (range) =>
+      range.to < from && (startsFromGenesis(backup, range) || (manifest.base && isWithin(range, manifest.base))),
   );
   const otherwise = earlier === undefined ? "" : `, or restore the earlier blocks with --to ${earlier.to}`;
   const why = `${folder} lacks block ${from - 1}, and has no intact snapshot from there to block ${to}`;

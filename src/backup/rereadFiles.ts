@@ -1,18 +1,18 @@
 /** Looks for damage in the earlier files of a backup, at a cost that does not grow with their size. */
 import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { codeFile, readCode } from "../directory/codeFiles.ts";
-import { writeWhole } from "../system/wholeFile.ts";
+import { getCodePath, readCode } from "../directory/codeFiles.ts";
+import { writeAtomically } from "../system/atomicFile.ts";
 import {
   type Backup,
   BACKUP_FORMAT,
   type BackupError,
-  type Entry,
+  type ManifestEntry,
   findDamage,
-  hasSize,
+  hasExpectedSize,
   listSnapshots,
 } from "./backupFolder.ts";
-import type { Run } from "./run.ts";
+import type { BackupRun } from "./backupRun.ts";
 
 /** While this file exists, a run reads all files. */
 export const RECHECK_FILE = "recheck";
@@ -20,7 +20,10 @@ export const RECHECK_FILE = "recheck";
 /** Tells the next run that there is damage. @returns false if the folder cannot be written */
 export function requestRecheck(folder: string): boolean {
   try {
-    writeWhole(join(folder, RECHECK_FILE), "A check has failed, so the next cairn backup create reads all files.\n");
+    writeAtomically(
+      join(folder, RECHECK_FILE),
+      "A check has failed, so the next cairn backup create reads all files.\n",
+    );
     return true;
   } catch {
     return false;
@@ -30,12 +33,12 @@ export function requestRecheck(folder: string): boolean {
 /** Checks the files that have a wrong size, or that an earlier check has put in doubt. No other file is read. */
 export async function checkSuspectFiles(
   { folder, manifest }: Backup,
-  entries: readonly Entry[],
+  entries: readonly ManifestEntry[],
 ): Promise<BackupError[]> {
   const doubtsAll = existsSync(join(folder, RECHECK_FILE));
   const damages: BackupError[] = [];
   for (const entry of entries) {
-    const isSuspect = doubtsAll || manifest.damaged?.includes(entry.file) === true || !hasSize(folder, entry);
+    const isSuspect = doubtsAll || manifest.damaged?.includes(entry.file) === true || !hasExpectedSize(folder, entry);
     const damage = isSuspect ? await findDamage(folder, entry) : undefined;
     if (damage !== undefined) damages.push(damage);
   }
@@ -46,16 +49,16 @@ export async function checkSuspectFiles(
  * Compares the sizes of all parts, and the checksums of the files that a restore reads first and of a share of the others, in
  * rotation. @returns how many files were read
  */
-export async function rereadFiles(run: Run): Promise<{ readonly files: number; readonly of: number }> {
+export async function rereadFiles(run: BackupRun): Promise<{ readonly files: number; readonly of: number }> {
   const { folder, manifest, damaged } = run;
   const snapshot = listSnapshots(manifest).at(-1);
   const entries = [...listSnapshots(manifest), ...manifest.parts].map((entry) => ({
     ...entry,
-    isDue: entry === snapshot || entry === manifest.parts.at(-1) || !hasSize(folder, entry),
+    isDue: entry === snapshot || entry === manifest.parts.at(-1) || !hasExpectedSize(folder, entry),
     isIntact: async () => (await findDamage(folder, entry)) === undefined,
   }));
   const code = [...new Set(manifest.code)].flatMap((hash) => {
-    const file = codeFile("", "installed", hash);
+    const file = getCodePath("", "installed", hash);
     const bytes = statSync(join(folder, file), { throwIfNoEntry: false })?.size;
     const isIntact = async (): Promise<boolean> => readCode(folder, "installed", hash).ok;
     return bytes === undefined

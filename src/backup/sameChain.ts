@@ -1,12 +1,12 @@
 /** Makes sure that a node and a backup have the same history, as far as their hashes overlap. All checks throw BackupError. */
 import { equalBytes } from "../../base/bytes.ts";
-import type { DeletedIds } from "../../chain/history/historyTree.ts";
-import { type Frontier, nodeHash } from "../../chain/history/merkle.ts";
+import type { PrunedIdsSummary } from "../../chain/history/historyTree.ts";
+import { type Frontier, hashNode } from "../../chain/history/merkle.ts";
 import { BackupError } from "./backupFolder.ts";
-import type { Run } from "./run.ts";
+import type { BackupRun } from "./backupRun.ts";
 
-export function requireSameBlock({ source }: Run, height: number, own: string, found: string): void {
-  if (own !== found) throw forkError(`block ${height} is ${own} in the backup, and ${found} on ${source.name}`);
+export function requireSameBlock({ source }: BackupRun, height: number, own: string, found: string): void {
+  if (own !== found) throw createForkError(`block ${height} is ${own} in the backup, and ${found} on ${source.name}`);
 }
 
 /**
@@ -14,9 +14,9 @@ export function requireSameBlock({ source }: Run, height: number, own: string, f
  * and the path of block 0 leads from the earlier peak to the later one. So over half of the earlier blocks are compared.
  */
 export function requireSameHistory(
-  { source }: Run,
+  { source }: BackupRun,
   earlier: Frontier,
-  { frontier, genesisPath }: Pick<DeletedIds, "frontier"> & Partial<DeletedIds>,
+  { frontier, genesisPath }: Pick<PrunedIdsSummary, "frontier"> & Partial<PrunedIdsSummary>,
 ): void {
   const [bits, laterBits] = [earlier.size.toString(2), frontier.size.toString(2)];
   const expected: Uint8Array[] = [];
@@ -25,12 +25,12 @@ export function requireSameHistory(
       if (bits[at] === "1") expected.push(earlier.peaks[expected.length] as Uint8Array);
   } else if (genesisPath !== undefined && bits.length < laterBits.length)
     expected.push(
-      genesisPath.slice(bits.length - 1).reduce((left, right) => nodeHash(left, right), earlier.peaks[0] as Uint8Array),
+      genesisPath.slice(bits.length - 1).reduce((left, right) => hashNode(left, right), earlier.peaks[0] as Uint8Array),
     );
   if (!expected.every((peak, at) => equalBytes(peak, frontier.peaks[at] as Uint8Array)))
-    throw forkError(`the blocks up to ${earlier.size - 1} are others in the backup than on ${source.name}`);
+    throw createForkError(`the blocks up to ${earlier.size - 1} are others in the backup than on ${source.name}`);
 }
 
-function forkError(why: string): BackupError {
+function createForkError(why: string): BackupError {
   return new BackupError(`${why}: they are on different forks. Keep this backup, and compare both with other nodes`);
 }

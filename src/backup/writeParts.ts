@@ -2,45 +2,57 @@
 import { createHash } from "node:crypto";
 import { existsSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { EMPTY_BYTES, hexBytes, toHex } from "../../base/bytes.ts";
-import { blockBytes } from "../../chain/block/block.ts";
+import { EMPTY_BYTES, fromTrustedHex, toHex } from "../../base/bytes.ts";
+import { estimateBlockBytes } from "../../chain/block/block.ts";
 import {
   hashReceipts,
   makePageEntry,
-  type OpenedEntry,
-  type OpenedPage,
+  type VerifiedPageEntry,
+  type VerifiedHistoryPage,
   PAGE_BLOCKS_MAX,
   PAGE_BYTES,
 } from "../../chain/history/historyPage.ts";
-import { append, EMPTY_FRONTIER, type Frontier, frontierRoot, leafHash } from "../../chain/history/merkle.ts";
+import {
+  appendLeaf,
+  EMPTY_FRONTIER,
+  type Frontier,
+  computeFrontierRoot,
+  hashLeaf,
+} from "../../chain/history/merkle.ts";
 import { packPage } from "../storage/history/pageFile.ts";
 import { syncDirectory } from "../system/diskSync.ts";
 import { type Sink, writeNewFile } from "../system/streamedFile.ts";
-import { BackupError, namePart, type Part } from "./backupFolder.ts";
-import { findCarriedCertificates, ownCertificate } from "./certifiedBlock.ts";
+import { BackupError, formatPartName, type BackupPart } from "./backupFolder.ts";
+import { findCarriedCertificates, getOwnCertificate } from "./certifiedBlock.ts";
 import { extendFrontier } from "./readParts.ts";
-import type { Run } from "./run.ts";
+import type { BackupRun } from "./backupRun.ts";
 
-export type PartContent = Omit<Part, "file" | "bytes" | "sha256">;
+export type PartContent = Omit<BackupPart, "file" | "bytes" | "sha256">;
 /**
  * The frontier of the history tree below a range of blocks. With `genesis`, it is derived from the parent of block 1.
  */
-export type Start = Frontier | "genesis";
-type Blocks = AsyncIterable<OpenedEntry> | Iterable<OpenedEntry>;
+export type StartFrontier = Frontier | "genesis";
+type BlockStream = AsyncIterable<VerifiedPageEntry> | Iterable<VerifiedPageEntry>;
 
 /** The destination folder of new parts, and the name of their source. */
-export type Writer = Pick<Run, "folder" | "sizes" | "unlisted"> & { readonly source: { readonly name: string } };
+export type PartWriterContext = Pick<BackupRun, "folder" | "sizes" | "unlisted"> & {
+  readonly source: { readonly name: string };
+};
 
-interface Written {
-  readonly parts: Part[];
+interface WrittenParts {
+  readonly parts: BackupPart[];
   /** Hashes of the code that the blocks name. */
   readonly code: ReadonlySet<string>;
 }
 
 /** Writes blocks into new parts. Rejects with a BackupError unless the blocks follow `start` and each other. */
-export async function writeParts(run: Writer, start: Start, blocks: Blocks): Promise<Written> {
-  const [parts, code] = [[] as Part[], new Set<string>()];
-  const pages = cutPages(run, start, blocks);
+export async function writeParts(
+  run: PartWriterContext,
+  start: StartFrontier,
+  blocks: BlockStream,
+): Promise<WrittenParts> {
+  const [parts, code] = [[] as BackupPart[], new Set<string>()];
+  const pages = splitIntoPages(run, start, blocks);
   let next = await pages.next();
   while (next.done !== true) {
     const part = await writeTemporary(join(run.folder, "part.new"), async (sink) => {
@@ -68,7 +80,7 @@ export async function writeParts(run: Writer, start: Start, blocks: Blocks): Pro
       }
       return { ...(content as PartContent), bytes, sha256: digest.digest("hex") };
     });
-    const file = namePart(part);
+    const file = formatPartName(part);
     publishFile(run, "part.new", file);
     parts.push({ file, ...part });
   }
@@ -76,7 +88,7 @@ export async function writeParts(run: Writer, start: Start, blocks: Blocks): Pro
 }
 
 /** Puts parts into the manifest of a run. */
-export function listParts(run: Run, added: readonly Part[], replaced?: Part): void {
+export function addPartsToManifest(run: BackupRun, added: readonly BackupPart[], replaced?: BackupPart): void {
   const parts = [...run.manifest.parts.filter((part) => part !== replaced), ...added];
   run.manifest = { ...run.manifest, parts: parts.sort((a, b) => a.from - b.from) };
 }
@@ -88,7 +100,7 @@ export function writeTemporary<T>(file: string, write: (sink: Sink) => Promise<T
 }
 
 /** Renames a complete temporary file durably. */
-export function publishFile({ folder, unlisted }: Writer, temporary: string, name: string): void {
+export function publishFile({ folder, unlisted }: PartWriterContext, temporary: string, name: string): void {
   if (!existsSync(join(folder, name))) unlisted.push(name);
   renameSync(join(folder, temporary), join(folder, name));
   syncDirectory(folder);
@@ -97,7 +109,7 @@ export function publishFile({ folder, unlisted }: Writer, temporary: string, nam
 /** Adds the next block to the description of a part. @param code gets the hash of the code that the block names */
 export function summarizeBlock(
   before: PartContent | undefined,
-  { block, receipts, certificate }: OpenedEntry,
+  { block, receipts, certificate }: VerifiedPageEntry,
   code: Set<string>,
 ): PartContent {
   const { height, time } = block.header;
@@ -112,20 +124,20 @@ export function summarizeBlock(
   };
 }
 
-async function* cutPages(
-  { source }: Writer,
-  start: Start,
-  blocks: Blocks,
-): AsyncGenerator<OpenedPage, void, undefined> {
+async function* splitIntoPages(
+  { source }: PartWriterContext,
+  start: StartFrontier,
+  blocks: BlockStream,
+): AsyncGenerator<VerifiedHistoryPage, void, undefined> {
   let frontier = start === "genesis" ? undefined : start;
-  let entries: OpenedEntry[] = [];
+  let entries: VerifiedPageEntry[] = [];
   let bytes = 0;
   for await (const { block, receipts = EMPTY_BYTES, certificate } of blocks) {
     const { height, parent, historyRoot, receiptRoot } = block.header;
-    frontier ??= append(EMPTY_FRONTIER, leafHash(hexBytes(parent)));
+    frontier ??= appendLeaf(EMPTY_FRONTIER, hashLeaf(fromTrustedHex(parent)));
     const expected = frontier.size + entries.length;
     const follows =
-      entries.length > 0 ? parent === entries.at(-1)?.block.id : historyRoot === toHex(frontierRoot(frontier));
+      entries.length > 0 ? parent === entries.at(-1)?.block.id : historyRoot === toHex(computeFrontierRoot(frontier));
     if (height !== expected || !follows)
       throw new BackupError(
         `block ${expected} of ${source.name} does not follow the blocks before it; back up another node`,
@@ -133,9 +145,9 @@ async function* cutPages(
     entries.push({
       block,
       receipts: hashReceipts(receipts) === receiptRoot ? receipts : undefined,
-      certificate: ownCertificate({ block, certificate }),
+      certificate: getOwnCertificate({ block, certificate }),
     });
-    bytes += blockBytes(block) + receipts.length;
+    bytes += estimateBlockBytes(block) + receipts.length;
     if (bytes < PAGE_BYTES && entries.length < PAGE_BLOCKS_MAX) continue;
     yield { frontier, entries };
     frontier = extendFrontier({ frontier, entries });

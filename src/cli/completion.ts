@@ -5,7 +5,7 @@ import { print } from "./terminal.ts";
 
 export function printCompletion(shell: string, program: Command): void {
   if (shell !== "bash") throw new CliError(EXIT.usage, `completion ${shell}: only bash is supported`);
-  const cases = wordsAfter(program).map(([path, words]) => `    "${path}") words="${words.join(" ")}" ;;`);
+  const cases = listCompletions(program).map(([path, words]) => `    "${path}") words="${words.join(" ")}" ;;`);
   print(`_cairn() {
   local path="" word words="" current="\${COMP_WORDS[COMP_CWORD]}"
   for word in "\${COMP_WORDS[@]:1:COMP_CWORD-1}"; do
@@ -25,11 +25,11 @@ complete -o filenames -F _cairn cairn`);
 }
 
 /** Words that may follow a command and those below it, each by its path, such as " kv put"; "" is the program itself. */
-function wordsAfter(command: CommandUnknownOpts, path = ""): [path: string, words: string[]][] {
+function listCompletions(command: CommandUnknownOpts, path = ""): [path: string, words: string[]][] {
   const help = command.createHelp();
   // commander adds `help` to the visible commands of every group.
   const commands = help.visibleCommands(command).filter((each) => command.commands.includes(each));
   const options = help.visibleOptions(command).flatMap(({ long }) => long ?? []);
   const words = [...commands.map((each) => each.name()), ...options];
-  return [[path, words], ...commands.flatMap((each) => wordsAfter(each, `${path} ${each.name()}`))];
+  return [[path, words], ...commands.flatMap((each) => listCompletions(each, `${path} ${each.name()}`))];
 }

@@ -1,24 +1,24 @@
 /** Asks the user to confirm a step that cannot be undone, such as a signature. */
 import { closeSync, fstatSync, openSync, writeSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { harmless } from "../system/shownText.ts";
+import { escapeKeepingColours } from "../system/displayText.ts";
 import { CliError, EXIT } from "./error.ts";
 import { print } from "./terminal.ts";
 
-export interface AskFlags {
+export interface ConfirmFlags {
   readonly yes?: boolean;
   readonly json?: boolean;
 }
 
 /** An open pipe that is silent for this long counts as empty input, since scripts inherit pipes that nobody closes. */
-const SILENT_PIPE_MS = 10_000;
+const PIPE_TIMEOUT_MS = 10_000;
 /** Timeout if standard input is a socket. Parent processes leave these open, and write any answer at once. */
-const SILENT_SOCKET_MS = 250;
+const SOCKET_TIMEOUT_MS = 250;
 
 /** Shows what is about to be confirmed. A person who will be asked sees it also if standard output is JSON or a file. */
-export function showBeforeAsking(text: string, { yes, json }: AskFlags): void {
+export function printBeforeConfirm(text: string, { yes, json }: ConfirmFlags): void {
   if (json !== true) print(text);
-  if (yes !== true && process.stdin.isTTY && (json === true || !process.stdout.isTTY)) tell(`${text}\n`);
+  if (yes !== true && process.stdin.isTTY && (json === true || !process.stdout.isTTY)) writeToTerminal(`${text}\n`);
 }
 
 /**
@@ -26,26 +26,31 @@ export function showBeforeAsking(text: string, { yes, json }: AskFlags): void {
  * @param refusal says what has not happened, such as "nothing was signed"
  * @param isExplicit empty input is no consent
  */
-export async function confirm(question: string, refusal: string, { yes }: AskFlags, isExplicit = false): Promise<void> {
+export async function confirm(
+  question: string,
+  refusal: string,
+  { yes }: ConfirmFlags,
+  isExplicit = false,
+): Promise<void> {
   if (yes === true) return;
   const prompt = `${question} [y/N] `;
-  const answer = await (process.stdin.isTTY ? typedAnswer(prompt) : pipedAnswer(prompt, isExplicit));
+  const answer = await (process.stdin.isTTY ? readTerminalAnswer(prompt) : readPipedAnswer(prompt, isExplicit));
   if (answer === undefined ? !isExplicit : /^y(?:es)?$/i.test(answer.trim())) return;
   const why = answer === undefined ? "this step needs an answer" : "standard input does not say yes";
   throw new CliError(EXIT.no, process.stdin.isTTY ? refusal : `${refusal}: ${why}; in a script, add --yes`);
 }
 
 /** Reads an answer from the terminal. Ctrl-D is an empty answer. */
-function typedAnswer(prompt: string): Promise<string> {
+function readTerminalAnswer(prompt: string): Promise<string> {
   const lines = createInterface({ input: process.stdin, terminal: false });
-  tell(prompt);
+  writeToTerminal(prompt);
   return new Promise<string>((resolve) => lines.once("line", resolve).once("close", () => resolve(""))).finally(() =>
     lines.close(),
   );
 }
 
 /** Reads the first line of standard input, or as much of it as arrives; undefined if nothing arrives. */
-function pipedAnswer(prompt: string, isExplicit: boolean): Promise<string | undefined> {
+function readPipedAnswer(prompt: string, isExplicit: boolean): Promise<string | undefined> {
   const { stdin } = process;
   if (!stdin.readable) return Promise.resolve(undefined);
   const isPipe = fstatSync(0).isFIFO();
@@ -57,10 +62,12 @@ function pipedAnswer(prompt: string, isExplicit: boolean): Promise<string | unde
       resolve(text?.split("\n")[0]);
     };
     // A person may be at the other end of the pipe, as with `ssh HOST cairn ...`.
-    const otherwise = `Without an answer in ${SILENT_PIPE_MS / 1000} s, the command ${isExplicit ? "ends" : "goes on"}.`;
-    const timers = [setTimeout(end, isPipe ? SILENT_PIPE_MS : SILENT_SOCKET_MS)];
+    const otherwise = `Without an answer in ${PIPE_TIMEOUT_MS / 1000} s, the command ${isExplicit ? "ends" : "goes on"}.`;
+    const timers = [setTimeout(end, isPipe ? PIPE_TIMEOUT_MS : SOCKET_TIMEOUT_MS)];
     if (isPipe)
-      timers.push(setTimeout(() => process.stderr.write(harmless(`${otherwise}\n${prompt}\n`)), SILENT_SOCKET_MS));
+      timers.push(
+        setTimeout(() => process.stderr.write(escapeKeepingColours(`${otherwise}\n${prompt}\n`)), SOCKET_TIMEOUT_MS),
+      );
     stdin.once("end", end).once("error", end);
     stdin.on("data", (chunk: Buffer) => {
       text = (text ?? "") + chunk.toString("latin1");
@@ -70,12 +77,12 @@ function pipedAnswer(prompt: string, isExplicit: boolean): Promise<string | unde
 }
 
 /** Writes to the person at the terminal, also if the command's output goes elsewhere. */
-function tell(text: string): void {
+function writeToTerminal(text: string): void {
   try {
     if (!process.stderr.isTTY) {
       const terminal = openSync("/dev/tty", "r+");
       try {
-        return void writeSync(terminal, harmless(text));
+        return void writeSync(terminal, escapeKeepingColours(text));
       } finally {
         closeSync(terminal);
       }
@@ -83,5 +90,5 @@ function tell(text: string): void {
   } catch {
     // The process has no controlling terminal.
   }
-  process.stderr.write(harmless(text));
+  process.stderr.write(escapeKeepingColours(text));
 }

@@ -5,7 +5,7 @@ import { ClientError } from "../client/errors.ts";
 import type { DirectoryError } from "../directory/directory.ts";
 import { SourceError } from "../inspect/source/error.ts";
 import { Failure } from "../system/failure.ts";
-import { whyNotWritten } from "../system/systemError.ts";
+import { describeWriteError } from "../system/systemError.ts";
 
 /** 0 ok, 1 the answer is no, 2 wrong usage, 3 cannot reach or read. */
 export const EXIT = { ok: 0, no: 1, usage: 2, unreachable: 3 } as const;
@@ -21,7 +21,7 @@ export class CliError extends Error {
   }
 }
 
-const STATUS_OF_KIND = { refused: EXIT.no, invalid: EXIT.usage, unavailable: EXIT.unreachable } as const;
+const STATUS_BY_KIND = { refused: EXIT.no, invalid: EXIT.usage, unavailable: EXIT.unreachable } as const;
 
 /** These classes are known by name, because importing them would load their modules for every command. */
 const STATUS_BY_NAME = new Map<string, ExitStatus>([
@@ -45,7 +45,7 @@ export function toCliError(error: unknown): CliError | undefined {
 }
 
 function findExitStatus(error: Error): ExitStatus | undefined {
-  if (error instanceof Failure) return STATUS_OF_KIND[error.kind];
+  if (error instanceof Failure) return STATUS_BY_KIND[error.kind];
   if (error instanceof SourceError) return error.reason === "noProgress" ? EXIT.unreachable : EXIT.no;
   return error instanceof LinkError ? EXIT.unreachable : STATUS_BY_NAME.get(error.name);
 }
@@ -60,7 +60,7 @@ export function explainClientError({ code, message, details }: ClientError): Cli
       );
     }
     case "UNREACHABLE":
-      return new CliError(EXIT.unreachable, `${message}${howToReach(details.systemCode)}`);
+      return new CliError(EXIT.unreachable, `${message}${getConnectionHint(details.systemCode)}`);
     case "INVALID_ARGUMENT":
     case "STREAM_PRUNED":
     case "UNSUPPORTED":
@@ -72,7 +72,7 @@ export function explainClientError({ code, message, details }: ClientError): Cli
   }
 }
 
-function howToReach(systemCode = ""): string {
+function getConnectionHint(systemCode = ""): string {
   if (systemCode === "ECONNREFUSED") return "; is the node running? Use --url to ask another node";
   if (systemCode === "ECONNRESET") return "; if that is a node's peer port, its HTTP port is usually the next one";
   if (systemCode === "UND_ERR_SOCKET") return "; a node that serves TLS needs https://...";
@@ -91,11 +91,11 @@ export function isSystemError(error: unknown): error is NodeJS.ErrnoException {
 
 /** Throws CliError 3 for a failed system call, which it takes for a write to `path`. Rethrows any other error. */
 export function throwWriteError(path: string, error: unknown): never {
-  throw isSystemError(error) ? new CliError(EXIT.unreachable, whyNotWritten(path, error)) : error;
+  throw isSystemError(error) ? new CliError(EXIT.unreachable, describeWriteError(path, error)) : error;
 }
 
 /** Errors of a node's directory that count as wrong usage. */
-const WRONG_USAGE: ReadonlySet<DirectoryError["code"]> = new Set([
+const USAGE_ERROR_CODES: ReadonlySet<DirectoryError["code"]> = new Set([
   "DIRECTORY_NOT_EMPTY",
   "APPLICATION_UNKNOWN",
   "INITIAL_STATE_INVALID",
@@ -114,5 +114,5 @@ export function orThrow<T>(
   const { error } = result;
   if (typeof error === "string") throw new CliError(status, error);
   if ("message" in error) throw new CliError(status, error.message);
-  throw new CliError(WRONG_USAGE.has(error.code) ? EXIT.usage : EXIT.unreachable, error.messages.join("\n"));
+  throw new CliError(USAGE_ERROR_CODES.has(error.code) ? EXIT.usage : EXIT.unreachable, error.messages.join("\n"));
 }

@@ -15,72 +15,77 @@ export type InferFlags<Add extends (...given: never[]) => object> = {
   [Name in keyof ReturnType<Add>]: DeclaredFlags<ReturnType<Add>[Name]>;
 };
 
-type Status = ExitStatus | Promise<ExitStatus>;
+type CommandResult = ExitStatus | Promise<ExitStatus>;
 
 /**
  * Checks at compile time that a command's function matches its declaration. Gives `unknown` if so, and otherwise a type
  * that names the mismatch. Flag names are compared both ways, since an undeclared optional flag is assignable.
  */
-type Fits<Run, Args extends unknown[], Flags, More extends unknown[]> = Run extends (...given: infer Taken) => Status
-  ? None<"readsUndeclaredFlag", Exclude<keyof Taken[Args["length"]], keyof Flags>> &
-      None<"ignoresDeclaredFlag", Exclude<keyof Flags, keyof Taken[Args["length"]]>> &
+type MatchesDeclaration<Run, Args extends unknown[], Flags, More extends unknown[]> = Run extends (
+  ...given: infer Taken
+) => CommandResult
+  ? AssertNoNames<"readsUndeclaredFlag", Exclude<keyof Taken[Args["length"]], keyof Flags>> &
+      AssertNoNames<"ignoresDeclaredFlag", Exclude<keyof Flags, keyof Taken[Args["length"]]>> &
       ([...Args, Flags, ...More] extends Taken ? unknown : { mustTake: [...Args, Flags, ...More] })
   : never;
 
-type None<Fault extends string, Names> = [Names] extends [never] ? unknown : Record<Fault, Names>;
+type AssertNoNames<Fault extends string, Names> = [Names] extends [never] ? unknown : Record<Fault, Names>;
 
 /**
  * Makes the action of a command from a function of another file. The function gets the arguments of the command, its
  * flags, and `more`. The file is loaded when the command runs: asking a node for a value should not load a database.
  */
-export type Runs = <Module, Name extends keyof Module, Given extends unknown[], More extends unknown[]>(
+export type ActionFactory = <Module, Name extends keyof Module, Given extends unknown[], More extends unknown[]>(
   load: () => Promise<Module>,
   name: Name &
-    NoInfer<Given extends [...infer Args, infer Flags, unknown] ? Fits<Module[Name], Args, Flags, More> : never>,
+    NoInfer<
+      Given extends [...infer Args, infer Flags, unknown] ? MatchesDeclaration<Module[Name], Args, Flags, More> : never
+    >,
   ...more: More
 ) => (...given: Given) => Promise<void>;
 
 /** @param finish gets the exit status of the command */
-export function runsWith(finish: (status: ExitStatus) => void): Runs {
+export function createActionFactory(finish: (status: ExitStatus) => void): ActionFactory {
   return (load, name, ...more) =>
     async (...given) => {
       const command = given.at(-1) as CommandUnknownOpts;
-      const run = (await load())[name] as (...given: unknown[]) => Status;
+      const run = (await load())[name] as (...given: unknown[]) => CommandResult;
       // commander gives an option that a command shares with the one above it to the upper one.
       finish(await run(...command.processedArgs, command.optsWithGlobals(), ...more));
     };
 }
 
-/** Formats examples for the end of a help text: `.addHelpText(...examples("cairn devnet"))`. */
-export function examples(...lines: readonly string[]): ["after", string] {
+/** Formats examples for the end of a help text: `.addHelpText(...formatExamples("cairn devnet"))`. */
+export function formatExamples(...lines: readonly string[]): ["after", string] {
   return ["after", `\nExample${lines.length > 1 ? "s" : ""}:\n  ${lines.join("\n  ")}`];
 }
 
 /** Prefix of the description of a hidden command or flag that is kept for compatibility. The reference lists these. */
-export const ALIAS = "alias of ";
+export const ALIAS_PREFIX = "alias of ";
 
 /** Declares a hidden flag that is kept for compatibility. `taught` is its documented replacement. */
-export function aliasFlag<Usage extends string>(usage: Usage, taught: string) {
-  return new Option(usage, ALIAS + taught).hideHelp();
+export function createAliasFlag<Usage extends string>(usage: Usage, taught: string) {
+  return new Option(usage, ALIAS_PREFIX + taught).hideHelp();
 }
 
 /** Collects the values of an option that may be repeated. */
-export function collect(value: string, before: readonly string[] | undefined): string[] {
+export function collectRepeated(value: string, before: readonly string[] | undefined): string[] {
   return [...(before ?? []), value];
 }
 
 /** The peer port of the first node of a network on this machine. */
 export const BASE_PORT = "26600";
 
-export const APPLICATION = "file or package of the chain's application, or kv (default: from package.json, else kv)";
+export const APPLICATION_HELP =
+  "file or package of the chain's application, or kv (default: from package.json, else kv)";
 
-export const AUDIT = "keep the progress of execution in this folder, and continue from it";
+export const AUDIT_HELP = "keep the progress of execution in this folder, and continue from it";
 
 /** The help of `--producers` where it names a file. */
-export const CHANGES_FILE =
+export const CHANGES_FILE_HELP =
   "output of producers prove; needed if the producers have changed and the file lacks that proof";
 
-export function engineOption() {
+export function createEngineOption() {
   return new Option("--engine <engine>", "consensus engine of a new chain (default: raft)").choices([
     "raft",
     "vsr",
@@ -89,21 +94,21 @@ export function engineOption() {
 }
 
 /** The help of `--token` where several nodes can be asked. */
-export const TOKENS = "bearer token for all nodes; repeat it to give each URL its own";
+export const TOKENS_HELP = "bearer token for all nodes; repeat it to give each URL its own";
 
 /** Declares the flags of commands that ask a running node. */
-export function forNode(command: Command) {
+export function withClientFlags(command: Command) {
   const url = `URL of a node; repeat it for failover (default: CAIRN_URL or ${DEFAULT_URL})`;
   return command
-    .option("--url <url>", url, collect)
-    .option("--token <token>", `${TOKENS} (default: CAIRN_TOKEN)`, collect)
+    .option("--url <url>", url, collectRepeated)
+    .option("--token <token>", `${TOKENS_HELP} (default: CAIRN_TOKEN)`, collectRepeated)
     .option("--json", "print JSON");
 }
 
-/** The help of `--key` where a person signs. `signerOfFlags` opens the key. */
-export const KEY = "a key file, NAME for NAME.key, or a public key (a file or hex) for ssh-agent or --signer";
+/** The help of `--key` where a person signs. `openSignerFromFlags` opens the key. */
+export const KEY_HELP = "a key file, NAME for NAME.key, or a public key (a file or hex) for ssh-agent or --signer";
 
-export const SIGNER =
+export const SIGNER_HELP =
   "shell command that signs for the public key of --key: it reads bytes and prints their signature (default: CAIRN_SIGNER)";
 
 /** Declares the flags of commands that sign for a producer. */
@@ -111,14 +116,14 @@ export function withGovernanceKey<Args extends unknown[], Opts extends OptionVal
   command: Command<Args, Opts, Global>,
 ) {
   return command
-    .option("--key <file>", `the producer's governance key, if it has one: ${KEY}`)
-    .option("--signer <command>", SIGNER);
+    .option("--key <file>", `the producer's governance key, if it has one: ${KEY_HELP}`)
+    .option("--signer <command>", SIGNER_HELP);
 }
 
 /** Declares the flags of commands that make the directory of a node. */
 export function withNewNodeFlags<Flags extends OptionValues>(command: Command<[], Flags>) {
   return command
-    .option("--peer <address>", "a node to connect to, HOST:PORT or a multiaddr; may be repeated", collect)
+    .option("--peer <address>", "a node to connect to, HOST:PORT or a multiaddr; may be repeated", collectRepeated)
     .option("--name <name>", "name of the node (default: the name of the directory)")
     .option("--listen <address>", "address to listen on for peers (default: 127.0.0.1:26600)")
     .option("--http <address>", "address to listen on for HTTP (default: 127.0.0.1:26601)");
@@ -134,8 +139,8 @@ export function withSettingFlags(command: Command) {
     .option("--trust <value>", "HEIGHT:ID of a block that the chain must have")
     .option("--log-level <value>", "debug, info, warn or error")
     .option("--log-format <value>", "text or json")
-    .option("--peer <address>", "a node to connect to; may be repeated", collect)
-    .option("--set <name=value>", "override a setting of config.toml; may be repeated", collect);
+    .option("--peer <address>", "a node to connect to; may be repeated", collectRepeated)
+    .option("--set <name=value>", "override a setting of config.toml; may be repeated", collectRepeated);
 }
 
 export type SettingOptions = DeclaredFlags<ReturnType<typeof withSettingFlags>>;

@@ -1,13 +1,13 @@
 /** Parsers for a command's input: numbers, durations, ids, files, standard input. */
 import { parseDuration, type Unit, UNIT_MS } from "../system/duration.ts";
-import { asHex, timeText } from "../system/shownText.ts";
-import { whyNotRead } from "../system/systemError.ts";
+import { normalizeHex, formatUtcTime } from "../system/displayText.ts";
+import { describeReadError } from "../system/systemError.ts";
 import { CliError, EXIT } from "./error.ts";
 // oxlint-disable-next-line no-restricted-imports -- A transaction may be binary, and callers pass text to `decodeText`.
 import { readBytes, readStream } from "../system/textFile.ts";
 
 /** Parses a whole number within bounds. Throws CliError 2. */
-export function wholeNumber(flag: string, text: string, min = 0, max = Number.MAX_SAFE_INTEGER): number {
+export function parseIntegerFlag(flag: string, text: string, min = 0, max = Number.MAX_SAFE_INTEGER): number {
   const value = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (value >= min && value <= max) return value;
   throw new CliError(EXIT.usage, `${flag} ${text}: must be a whole number from ${min} to ${max}`);
@@ -21,10 +21,10 @@ interface DurationRule {
 }
 
 /** Reads a duration such as `30s` or `5m`, and returns milliseconds. Throws CliError 2. */
-export function durationMs(flag: string, text: string, { bare, minMs = 0, maxMs }: DurationRule): number {
+export function parseDurationFlag(flag: string, text: string, { bare, minMs = 0, maxMs }: DurationRule): number {
   const ms = parseDuration(text, bare);
   if (ms >= minMs && ms <= (maxMs ?? ms)) return ms;
-  const bounds = maxMs === undefined ? "" : `, from ${withUnit(minMs)} to ${withUnit(maxMs)}`;
+  const bounds = maxMs === undefined ? "" : `, from ${formatDurationFlag(minMs)} to ${formatDurationFlag(maxMs)}`;
   throw new CliError(EXIT.usage, `${flag} ${text}: must be a duration such as 500ms, 30s, 5m, 12h or 7d${bounds}`);
 }
 
@@ -39,7 +39,7 @@ const TIME_LIMIT_MS = Date.UTC(9000, 0);
 export function parseTime(flag: string, text: string, now?: number): number {
   const [, day] = ISO_TIME.exec(text) ?? [];
   // Date.parse takes 30 February for a day in March.
-  const isDay = day !== undefined && timeText(Date.parse(day)).startsWith(day);
+  const isDay = day !== undefined && formatUtcTime(Date.parse(day)).startsWith(day);
   const time = isDay ? Date.parse(text) : (now ?? Number.NaN) + parseDuration(text);
   if (time < TIME_LIMIT_MS) return time;
   const forms = `${now === undefined ? "" : "30d, "}2040-01-31 or 2040-01-31T18:00:00Z`;
@@ -47,19 +47,19 @@ export function parseTime(flag: string, text: string, now?: number): number {
 }
 
 /** Writes a duration in the largest unit that gives a whole number. */
-function withUnit(ms: number): string {
+function formatDurationFlag(ms: number): string {
   const [unit, size] = Object.entries(UNIT_MS).find(([, each]) => ms >= each && ms % each === 0) ?? ["s", 1_000];
   return `${ms / size}${unit}`;
 }
 
 /** Parses an optional flag as a block height. Throws CliError 2. */
-export function heightIn(flag: string, text: string | undefined): number | undefined {
-  return text === undefined ? undefined : wholeNumber(flag, text);
+export function parseHeightFlag(flag: string, text: string | undefined): number | undefined {
+  return text === undefined ? undefined : parseIntegerFlag(flag, text);
 }
 
 /** Reads the whole id of a block or transaction. Throws CliError 2. */
-export function wholeId(text: string, of: "block" | "transaction"): string {
-  const id = asHex(text);
+export function parseFullId(text: string, of: "block" | "transaction"): string {
+  const id = normalizeHex(text);
   if (/^[0-9a-f]{64}$/.test(id)) return id;
   const command = `cairn inspect URL ${of === "block" ? "block" : "tx"} ${id}`;
   const remedy = /^[0-9a-f]{8,63}$/.test(id) ? `; ${command} shows the whole id` : "";
@@ -72,10 +72,10 @@ export async function readInput(file: string, maxBytes: number): Promise<Uint8Ar
     // A synchronous read would fail while a pipe is empty.
     return file === "-" ? await readStream(process.stdin, maxBytes) : readBytes(file, maxBytes);
   } catch (error) {
-    throw new CliError(EXIT.unreachable, whyNotRead(nameOfInput(file), error));
+    throw new CliError(EXIT.unreachable, describeReadError(getInputName(file), error));
   }
 }
 
-export function nameOfInput(file: string): string {
+export function getInputName(file: string): string {
   return file === "-" ? "standard input" : file;
 }

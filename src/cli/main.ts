@@ -1,45 +1,45 @@
 /** Entry point of the command `cairn`: parses the command line, and turns errors into an exit status. */
 import { type Command, CommanderError } from "@commander-js/extra-typings";
-import { hideSecrets } from "../system/shownText.ts";
-import { messageOf } from "../system/systemError.ts";
+import { redactSecrets } from "../system/displayText.ts";
+import { getErrorMessage } from "../system/systemError.ts";
 import { CliError, EXIT, type ExitStatus, toCliError } from "./error.ts";
-import { subcommandFirst } from "./inspect/wordOrder.ts";
+import { moveSubcommandFirst } from "./inspect/argumentOrder.ts";
 import { makeProgram } from "./program.ts";
-import { endWithOutput, printError } from "./terminal.ts";
+import { exitOnOutputError, printError } from "./terminal.ts";
 
 /** Commands that read their arguments themselves. They are tools, so no other file of the product loads them. */
-const TOOLS: Readonly<Record<string, () => Promise<{ run(argv: string[]): Promise<number> }>>> = {
+const TOOL_COMMANDS: Readonly<Record<string, () => Promise<{ run(argv: string[]): Promise<number> }>>> = {
   sim: () => import("../../tools/sim/command.ts"),
   bench: () => import("../../tools/bench/command.ts"),
 };
 
 /** Runs a command line, without the program's own name. Resolves with the exit status; never rejects. */
 export async function main(argv: readonly string[]): Promise<number> {
-  endWithOutput();
+  exitOnOutputError();
   try {
-    refuseUnreadable(argv);
+    assertUtf8Arguments(argv);
     const [first = "", ...rest] = argv;
-    if (Object.hasOwn(TOOLS, first)) return await (await TOOLS[first]!()).run(rest);
-    refuseSynonym(first, rest[0]);
+    if (Object.hasOwn(TOOL_COMMANDS, first)) return await (await TOOL_COMMANDS[first]!()).run(rest);
+    rejectCommandSynonym(first, rest[0]);
     let status: ExitStatus = EXIT.ok;
     const program = makeProgram((ended) => (status = ended));
-    await program.parseAsync(forCommander(argv, program), { from: "user" });
+    await program.parseAsync(normalizeArguments(argv, program), { from: "user" });
     return status;
   } catch (error) {
-    return statusOfError(error);
+    return reportCommandError(error);
   }
 }
 
 /** Rewrites the command lines that commander cannot read as they are. */
-function forCommander(argv: readonly string[], { commands }: Command): readonly string[] {
+function normalizeArguments(argv: readonly string[], { commands }: Command): readonly string[] {
   const [first, ...rest] = argv;
   if (first === "version" || first === "-v") return ["--version"];
   const command = commands.find((each) => each.name() === first);
-  return command?.name() === "inspect" ? ["inspect", ...subcommandFirst(rest, command)] : argv;
+  return command?.name() === "inspect" ? ["inspect", ...moveSubcommandFirst(rest, command)] : argv;
 }
 
 /** Refuses arguments that are not UTF-8: Node puts a U+FFFD for each wrong byte, so two keys would become one. */
-function refuseUnreadable(argv: readonly string[]): void {
+function assertUtf8Arguments(argv: readonly string[]): void {
   const unreadable = argv.find((text) => text.includes("\ufffd"));
   if (unreadable === undefined) return;
   const what = `${JSON.stringify(unreadable)} has bytes that are not UTF-8`;
@@ -55,19 +55,21 @@ const SYNONYMS: Readonly<Record<string, string>> = {
   ls: "list",
 };
 
-function refuseSynonym(group: string, word = ""): void {
+function rejectCommandSynonym(group: string, word = ""): void {
   if (group !== "kv" || !Object.hasOwn(SYNONYMS, word)) return;
   throw new CliError(EXIT.usage, `there is no cairn kv ${word}; did you mean cairn kv ${SYNONYMS[word]}?`);
 }
 
-function statusOfError(error: unknown): number {
+function reportCommandError(error: unknown): number {
   const expected = toCliError(error);
   if (expected !== undefined) {
-    for (const line of hideSecrets(expected.message).split("\n")) printError(`cairn: ${line}`);
+    for (const line of redactSecrets(expected.message).split("\n")) printError(`cairn: ${line}`);
     return expected.status;
   }
   // commander has printed what is wrong. --help and --version end with an error, too, but nothing is wrong then.
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
-  printError(`cairn: internal error: ${error instanceof Error ? (error.stack ?? error.message) : messageOf(error)}`);
+  printError(
+    `cairn: internal error: ${error instanceof Error ? (error.stack ?? error.message) : getErrorMessage(error)}`,
+  );
   return EXIT.unreachable;
 }

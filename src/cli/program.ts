@@ -1,7 +1,7 @@
 /** The tree of all commands. Each folder declares its own commands in `commands.ts`. */
 import { Command, type CommandUnknownOpts } from "@commander-js/extra-typings";
 import { VERSION } from "../node/release.ts";
-import { hideSecrets } from "../system/shownText.ts";
+import { redactSecrets } from "../system/displayText.ts";
 import * as backup from "./backup/commands.ts";
 import * as code from "./code/commands.ts";
 import * as documents from "./documents/commands.ts";
@@ -17,10 +17,10 @@ import * as setup from "./setup/commands.ts";
 import * as transactions from "./transactions/commands.ts";
 import { printCompletion } from "./completion.ts";
 import type { ExitStatus } from "./error.ts";
-import { ALIAS, examples, runsWith } from "./flags.ts";
-import { colour } from "./terminal.ts";
+import { ALIAS_PREFIX, formatExamples, createActionFactory } from "./flags.ts";
+import { colourize } from "./terminal.ts";
 
-const FOLDERS = [
+const COMMAND_MODULES = [
   backup,
   code,
   documents,
@@ -46,26 +46,26 @@ export function makeProgram(finish: (status: ExitStatus) => void): Command {
     .showSuggestionAfterError()
     .configureOutput({
       outputError: (text, write) =>
-        write(colour("red", hideSecrets(text).replace(/^(error: unknown option '[^=\n]*)=.*/, "$1'"))),
+        write(colourize("red", redactSecrets(text).replace(/^(error: unknown option '[^=\n]*)=.*/, "$1'"))),
     })
     .addHelpText("after", HELP);
-  const runs = runsWith(finish);
-  for (const folder of FOLDERS) folder.addCommands(program, runs);
+  const runs = createActionFactory(finish);
+  for (const folder of COMMAND_MODULES) folder.addCommands(program, runs);
   program
     .command("completion")
     .description("print a shell completion script")
     .argument("<shell>", "bash")
-    .addHelpText(...examples("cairn completion bash > ~/.local/share/bash-completion/completions/cairn"))
+    .addHelpText(...formatExamples("cairn completion bash > ~/.local/share/bash-completion/completions/cairn"))
     .action((shell: string) => printCompletion(shell, program));
-  program.command("version", { hidden: true }).description(`${ALIAS}cairn --version`);
+  program.command("version", { hidden: true }).description(`${ALIAS_PREFIX}cairn --version`);
   program.command("sim").description("run the simulator: cairn sim --help").allowUnknownOption();
   program.command("bench").description("run benchmarks: cairn bench --help").allowUnknownOption();
   program.helpCommand("help [command]", "print the help of a command");
-  return grouped(program);
+  return groupCommands(program);
 }
 
 /** The commands by task, in the order of the help. */
-const GROUPS: Readonly<Record<string, string>> = {
+const HELP_GROUPS: Readonly<Record<string, string>> = {
   "Try it:": "devnet kv status",
   "Found or join a chain:": "member found join init testnet keys",
   "Run and monitor a node:": "start wait doctor config peers routes blocks",
@@ -76,14 +76,17 @@ const GROUPS: Readonly<Record<string, string>> = {
   "Other commands:": "sim bench completion help",
 };
 
-function grouped(program: Command): Command {
-  const places = Object.entries(GROUPS).flatMap(([group, names]) => names.split(" ").map((name) => ({ group, name })));
-  const placeOf = (command: CommandUnknownOpts): number => places.findIndex(({ name }) => name === command.name());
+function groupCommands(program: Command): Command {
+  const places = Object.entries(HELP_GROUPS).flatMap(([group, names]) =>
+    names.split(" ").map((name) => ({ group, name })),
+  );
+  const getHelpPosition = (command: CommandUnknownOpts): number =>
+    places.findIndex(({ name }) => name === command.name());
   // commander lists groups and commands in the order of this array.
   const commands = program.commands as Command[];
-  commands.sort((a, b) => placeOf(a) - placeOf(b));
+  commands.sort((a, b) => getHelpPosition(a) - getHelpPosition(b));
   for (const command of program.createHelp().visibleCommands(program))
-    command.helpGroup(places[placeOf(command)]?.group ?? "Commands:");
+    command.helpGroup(places[getHelpPosition(command)]?.group ?? "Commands:");
   return program.configureHelp({ subcommandTerm: (command) => command.name() });
 }
 

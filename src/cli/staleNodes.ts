@@ -1,24 +1,24 @@
 /** How commands treat the answers of stale nodes, which may lack the newest blocks. */
 import type { ClientError } from "../client/errors.ts";
-import { type OnStale, withoutRepeats } from "../client/request/stale.ts";
+import { type OnStale, throttleStaleWarnings } from "../client/request/stale.ts";
 import { CliError, EXIT } from "./error.ts";
 import { printError } from "./terminal.ts";
 
 /** Problem codes that can mean that the whole chain has stopped, so the node may still have the newest block. */
-const OF_STANDING_CHAIN: ReadonlySet<string | undefined> = new Set(["QUORUM_UNREACHABLE", "SEARCHING"]);
+const STALLED_CHAIN_CODES: ReadonlySet<string | undefined> = new Set(["QUORUM_UNREACHABLE", "SEARCHING"]);
 
 /** Whether the chain can go on without the node, so that its newest block says nothing about the chain's. */
 export function isCutOff({ details }: ClientError): boolean {
-  return !OF_STANDING_CHAIN.has(details.nodeCode);
+  return !STALLED_CHAIN_CODES.has(details.nodeCode);
 }
 
-export function warnOfStale(): OnStale {
-  return withoutRepeats((message) => printError(`warning: ${message}`));
+export function createStaleWarner(): OnStale {
+  return throttleStaleWarnings((message) => printError(`warning: ${message}`));
 }
 
 /** Records stale responses, so that a command that needs the newest blocks can finish its work and then fail. */
-export class StaleWatch {
-  readonly #warn = warnOfStale();
+export class StaleResponseTracker {
+  readonly #warn = createStaleWarner();
   #cutOff: ClientError | undefined;
 
   readonly onStale: OnStale = (error) => {

@@ -1,15 +1,15 @@
 /** Output of commands: text for people, JSON for programs, and what happens when it cannot be written. */
 import { indentJson } from "../../base/indentedJson.ts";
-import { outlive } from "../system/logOutput.ts";
-import { harmless } from "../system/shownText.ts";
-import { systemCode, whyNotWritten } from "../system/systemError.ts";
+import { ignoreStreamErrors } from "../system/logOutput.ts";
+import { escapeKeepingColours } from "../system/displayText.ts";
+import { getSystemErrorCode, describeWriteError } from "../system/systemError.ts";
 import { EXIT, type ExitStatus } from "./error.ts";
 
-const CODES = { bold: 1, dim: 2, red: 31, green: 32, yellow: 33, cyan: 36 } as const;
+const COLOUR_CODES = { bold: 1, dim: 2, red: 31, green: 32, yellow: 33, cyan: 36 } as const;
 
 /** Prints to standard output, with control characters escaped. */
 export function print(text: string): void {
-  process.stdout.write(`${harmless(text)}\n`);
+  process.stdout.write(`${escapeKeepingColours(text)}\n`);
 }
 
 /** Longest JSON that is indented. Indentation can make it four times as long, and the length of strings has a limit. */
@@ -36,15 +36,15 @@ export function printResult<T>(
 }
 
 export function printError(text: string): void {
-  process.stderr.write(`${harmless(text)}\n`);
+  process.stderr.write(`${escapeKeepingColours(text)}\n`);
 }
 
-export function colour(name: keyof typeof CODES, text: string): string {
-  return process.stdout.isTTY && !process.env["NO_COLOR"] ? `\x1b[${CODES[name]}m${text}\x1b[0m` : text;
+export function colourize(name: keyof typeof COLOUR_CODES, text: string): string {
+  return process.stdout.isTTY && !process.env["NO_COLOR"] ? `\x1b[${COLOUR_CODES[name]}m${text}\x1b[0m` : text;
 }
 
 /** Formats a table whose columns are as wide as their widest cell. Rows have as many cells as the head. */
-export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
+export function formatTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
   // The last column is not padded, because one long receipt or value there would lengthen every row.
   const widths = head
     .slice(0, -1)
@@ -54,17 +54,17 @@ export function table(head: readonly string[], rows: readonly (readonly string[]
       .map((cell, column) => cell.padEnd(widths[column] ?? 0))
       .join("  ")
       .trimEnd();
-  return [colour("bold", line(head)), ...rows.map(line)].join("\n");
+  return [colourize("bold", line(head)), ...rows.map(line)].join("\n");
 }
 
 /** Formats pairs of a name and a value as two aligned columns. */
-export function fields(entries: readonly (readonly [name: string, value: string])[]): string {
+export function formatFields(entries: readonly (readonly [name: string, value: string])[]): string {
   const width = Math.max(...entries.map(([name]) => name.length));
   return entries.map(([name, value]) => `${name.padEnd(width)}  ${value}`).join("\n");
 }
 
 /** Formats a duration, such as 42 s, 3 min 5 s or 2 h 10 min. */
-export function durationText(seconds: number): string {
+export function formatSeconds(seconds: number): string {
   const [hours, minutes] = [Math.floor(seconds / 3600), Math.floor(seconds / 60) % 60];
   if (hours > 0) return `${hours} h ${minutes} min`;
   return minutes > 0 ? `${minutes} min ${Math.floor(seconds % 60)} s` : `${Math.ceil(seconds)} s`;
@@ -74,25 +74,25 @@ export function durationText(seconds: number): string {
  * Ends the process when standard output cannot be written. `cairn ... | head` is not an error, a full disk is one. What goes to
  * standard error may be lost.
  */
-export function endWithOutput(): void {
+export function exitOnOutputError(): void {
   process.stderr.on("error", () => undefined);
-  process.stdout.on("error", end);
+  process.stdout.on("error", onOutputError);
 }
 
 /** Lets a command that runs long continue when nobody reads its output, or when the output cannot be written. */
-export function outliveOutput(): void {
-  process.stdout.off("error", end);
-  for (const stream of [process.stdout, process.stderr]) outlive(stream);
+export function ignoreOutputErrors(): void {
+  process.stdout.off("error", onOutputError);
+  for (const stream of [process.stdout, process.stderr]) ignoreStreamErrors(stream);
 }
 
 /**
  * Calls `stop` when nobody can read the command any more: both its streams are closed pipes, as after `ssh HOST cairn
  * devnet`. A closed terminal sends a signal instead.
  */
-export function stopWithReaders(stop: () => void): void {
+export function stopWhenPipesClose(stop: () => void): void {
   let isRead = true;
   const onClosed = (stream: NodeJS.WriteStream, then: () => void): void => {
-    stream.on("error", (error) => void (systemCode(error) === "EPIPE" && then()));
+    stream.on("error", (error) => void (getSystemErrorCode(error) === "EPIPE" && then()));
   };
   onClosed(process.stdout, () => {
     if (isRead) printError(`nothing reads standard output any more; to end the command: kill ${process.pid}`);
@@ -101,8 +101,8 @@ export function stopWithReaders(stop: () => void): void {
   onClosed(process.stderr, () => void (isRead || stop()));
 }
 
-function end(error: Error): void {
-  if (systemCode(error) === "EPIPE") process.exit(EXIT.ok);
-  printError(`cairn: ${whyNotWritten("standard output", error)}`);
+function onOutputError(error: Error): void {
+  if (getSystemErrorCode(error) === "EPIPE") process.exit(EXIT.ok);
+  printError(`cairn: ${describeWriteError("standard output", error)}`);
   process.exit(EXIT.unreachable);
 }

@@ -7,7 +7,11 @@ import { ClientError } from "./errors.ts";
 import { isId, isObject, isText } from "./shape.ts";
 
 /** Validation rule for an option. `convert` runs before the check, and returns undefined to select the default. */
-type Rule = readonly [expected: string, accepts: (value: unknown) => boolean, convert?: (value: unknown) => unknown];
+type OptionRule = readonly [
+  expected: string,
+  accepts: (value: unknown) => boolean,
+  convert?: (value: unknown) => unknown,
+];
 
 const isFunction = (value: unknown): boolean => typeof value === "function";
 const isNumber = (value: unknown): boolean => typeof value === "number" && !Number.isNaN(value);
@@ -21,18 +25,18 @@ function readNumber(value: unknown): unknown {
   return isText(value) || typeof value === "bigint" ? Number(value) : value;
 }
 
-const NUMBER: Rule = ["a number", isNumber, readNumber];
+const NUMBER_RULE: OptionRule = ["a number", isNumber, readNumber];
 /** `Number(undefined)` gives NaN, which sets no bound. */
-const BOUND: Rule = ["a number", isNumber, (value) => (Number.isNaN(value) ? undefined : readNumber(value))];
-const FUNCTION: Rule = ["a function", isFunction, (value) => value || undefined];
-const TEXT: Rule = ["a string", (value) => isText(value) && value.isWellFormed()];
+const BOUND_RULE: OptionRule = ["a number", isNumber, (value) => (Number.isNaN(value) ? undefined : readNumber(value))];
+const FUNCTION_RULE: OptionRule = ["a function", isFunction, (value) => value || undefined];
+const TEXT_RULE: OptionRule = ["a string", (value) => isText(value) && value.isWellFormed()];
 
-const CALL_RULES: Readonly<Record<string, Rule>> = {
-  timeoutMs: NUMBER,
-  giveUpMs: NUMBER,
-  maxBytes: BOUND,
-  minHeight: BOUND,
-  refreshMs: BOUND,
+const CALL_RULES: Readonly<Record<string, OptionRule>> = {
+  timeoutMs: NUMBER_RULE,
+  giveUpMs: NUMBER_RULE,
+  maxBytes: BOUND_RULE,
+  minHeight: BOUND_RULE,
+  refreshMs: BOUND_RULE,
   expiresInMs: ["a whole number", (value) => Number.isInteger(value) && Math.abs(value as number) < 1e12, readNumber],
   wait: [
     "accepted, included or irreversible",
@@ -49,12 +53,12 @@ const CALL_RULES: Readonly<Record<string, Rule>> = {
     isObject,
     (value) => Object.fromEntries(Object.entries(value as object).filter(([, member]) => member !== undefined)),
   ],
-  onError: FUNCTION,
-  onStale: FUNCTION,
-  onWarning: FUNCTION,
+  onError: FUNCTION_RULE,
+  onStale: FUNCTION_RULE,
+  onWarning: FUNCTION_RULE,
 };
 
-const STREAM_RULES: Readonly<Record<string, Rule>> = {
+const STREAM_RULES: Readonly<Record<string, OptionRule>> = {
   ...CALL_RULES,
   name: ["the name of one event", (value) => isText(value) && /^\w+$/.test(value)],
   where: [
@@ -62,12 +66,13 @@ const STREAM_RULES: Readonly<Record<string, Rule>> = {
     (value) => isRecord(value) && Object.values(value).every(isComparable),
   ],
   topic: ["base64url", (value) => isText(value) && fromBase64Url(value) !== undefined],
-  chainId: TEXT,
-  onCursor: FUNCTION,
+  chainId: TEXT_RULE,
+  onCursor: FUNCTION_RULE,
 };
 
 /** Option names that users may mistake for `from` or `after`. */
-const MISNAMED_START = /^(?:from|after|start|since|last)?_?(?:cursor|height|block|position|offset|eventId|at)?$/i;
+const MISNAMED_START_OPTIONS =
+  /^(?:from|after|start|since|last)?_?(?:cursor|height|block|position|offset|eventId|at)?$/i;
 
 export function refuseArgument(name: string, expected: string): never {
   throw new ClientError("INVALID_ARGUMENT", `${name}: must be ${expected}`);
@@ -83,7 +88,7 @@ export function checkOptions<T extends object>(options: T, rules = CALL_RULES): 
   for (const name in options) {
     const given: unknown = options[name];
     if (given === undefined || !Object.hasOwn(rules, name)) continue;
-    const [expected, accepts, convert = () => given] = rules[name] as Rule;
+    const [expected, accepts, convert = () => given] = rules[name] as OptionRule;
     const value = given === null ? undefined : convert(given);
     if (value !== undefined && !accepts(value)) refuseArgument(name, expected);
     if (value !== given) checked = { ...checked, [name]: value };
@@ -98,7 +103,9 @@ export function checkOptions<T extends object>(options: T, rules = CALL_RULES): 
 export function checkStreamOptions<T extends { readonly after?: unknown; readonly from?: unknown }>(options: T): T {
   const start = "{ from: height } or { after: cursor }";
   if (!isRecord(options)) refuseArgument("the options of a stream", `an object, such as ${start}`);
-  const unknown = Object.keys(options).find((name) => name !== "from" && name !== "after" && MISNAMED_START.test(name));
+  const unknown = Object.keys(options).find(
+    (name) => name !== "from" && name !== "after" && MISNAMED_START_OPTIONS.test(name),
+  );
   if (unknown !== undefined && options.after === undefined && options.from === undefined)
     throw new ClientError("INVALID_ARGUMENT", `${unknown}: a stream has no such option; its start is ${start}`);
   return checkOptions(options, STREAM_RULES);

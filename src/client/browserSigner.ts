@@ -1,8 +1,15 @@
 /**
  * Keys that a browser keeps in IndexedDB, for the origin of the page. Scripts can sign with such a key, and cannot read it.
  */
-import { ClientError, shortMessage } from "./errors.ts";
-import { explainKeyError, type KeyPair, needSubtle, newSigner, type Signer, signerOf } from "./submit/signer.ts";
+import { ClientError, formatShortMessage } from "./errors.ts";
+import {
+  explainKeyError,
+  type KeyPair,
+  requireSubtleCrypto,
+  newSigner,
+  type Signer,
+  signerOf,
+} from "./submit/signer.ts";
 
 const DATABASE = "cairn";
 const STORE = "keys";
@@ -26,8 +33,8 @@ export interface BrowserSignerOptions {
  */
 export async function browserSigner(name = DEFAULT_NAME, { keyFile }: BrowserSignerOptions = {}): Promise<Signer> {
   // The key is made first, because a transaction of IndexedDB ends when it waits for anything else.
-  const offered = keyFile === undefined ? (await newSigner()).pair : await pairOfFile(keyFile);
-  const kept = await inTransaction((keys) => {
+  const offered = keyFile === undefined ? (await newSigner()).pair : await importKeyFile(keyFile);
+  const kept = await runInTransaction((keys) => {
     const request = keys.get(name);
     request.onsuccess = () => {
       if (request.result === undefined) keys.add(offered, name);
@@ -42,22 +49,22 @@ export async function browserSigner(name = DEFAULT_NAME, { keyFile }: BrowserSig
 
 /** Whether the browser has a key of this name. */
 export async function hasBrowserSigner(name = DEFAULT_NAME): Promise<boolean> {
-  return (await inTransaction((keys) => keys.get(name))) !== undefined;
+  return (await runInTransaction((keys) => keys.get(name))) !== undefined;
 }
 
 /** Deletes the key of this name. A key that the browser has made cannot be restored. */
 export async function forgetBrowserSigner(name = DEFAULT_NAME): Promise<void> {
-  await inTransaction((keys) => keys.delete(name));
+  await runInTransaction((keys) => keys.delete(name));
 }
 
 /** Stores a key pair in IndexedDB, and replaces any pair of the same name. */
-export async function keepPair(name: string, pair: KeyPair): Promise<void> {
-  await inTransaction((keys) => keys.put(pair, name));
+export async function storeKeyPair(name: string, pair: KeyPair): Promise<void> {
+  await runInTransaction((keys) => keys.put(pair, name));
 }
 
 /** Imports a private key so that scripts cannot read it. */
-export async function pairOfPkcs8(bytes: Uint8Array<ArrayBuffer>): Promise<KeyPair> {
-  const subtle = needSubtle();
+export async function importPkcs8KeyPair(bytes: Uint8Array<ArrayBuffer>): Promise<KeyPair> {
+  const subtle = requireSubtleCrypto();
   // PKCS #8 has no public key, and only an export of the private key computes it.
   const { x = "" } = await subtle.exportKey("jwk", await subtle.importKey("pkcs8", bytes, "Ed25519", true, ["sign"]));
   return {
@@ -66,8 +73,8 @@ export async function pairOfPkcs8(bytes: Uint8Array<ArrayBuffer>): Promise<KeyPa
   };
 }
 
-async function pairOfFile(text: string): Promise<KeyPair> {
-  needSubtle();
+async function importKeyFile(text: string): Promise<KeyPair> {
+  requireSubtleCrypto();
   if (text.includes("ENCRYPTED PRIVATE KEY"))
     throw new ClientError(
       "INVALID_ARGUMENT",
@@ -75,7 +82,7 @@ async function pairOfFile(text: string): Promise<KeyPair> {
     );
   try {
     const base64 = text.replaceAll(/-----[A-Z ]{1,30}-----|\s/g, "");
-    return await pairOfPkcs8(Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0)));
+    return await importPkcs8KeyPair(Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0)));
   } catch (error) {
     if (error instanceof Error && error.name === "NotSupportedError") explainKeyError(error);
     throw new ClientError("INVALID_ARGUMENT", "this is not a key file; `cairn keys generate FILE` makes a key file");
@@ -91,7 +98,7 @@ interface Request<T> {
   onerror: () => void;
 }
 
-interface Keys {
+interface KeyStore {
   get(name: string): Request<KeyPair | undefined>;
   add(pair: KeyPair, name: string): unknown;
   put(pair: KeyPair, name: string): Request<unknown>;
@@ -104,18 +111,18 @@ interface Database {
     store: string,
     mode: "readwrite",
     options: { readonly durability: "strict" },
-  ): { readonly error: unknown; objectStore(name: string): Keys; oncomplete: () => void; onabort: () => void };
+  ): { readonly error: unknown; objectStore(name: string): KeyStore; oncomplete: () => void; onabort: () => void };
   close(): void;
 }
 
-interface Factory {
+interface DatabaseFactory {
   open(name: string): Request<Database> & { onupgradeneeded: () => void };
 }
 
 /**
  * Runs an IndexedDB request, and returns its result once it is durable. The transactions of all tabs are serialized.
  */
-async function inTransaction<T>(use: (keys: Keys) => Request<T>): Promise<T> {
+async function runInTransaction<T>(use: (keys: KeyStore) => Request<T>): Promise<T> {
   let database: Database | undefined;
   try {
     const opened = (database = await openDatabase());
@@ -126,14 +133,14 @@ async function inTransaction<T>(use: (keys: Keys) => Request<T>): Promise<T> {
       transaction.onabort = () => reject(transaction.error);
     });
   } catch (error) {
-    throw new ClientError("UNSUPPORTED", `keys cannot be kept here: ${shortMessage(error)}`);
+    throw new ClientError("UNSUPPORTED", `keys cannot be kept here: ${formatShortMessage(error)}`);
   } finally {
     database?.close();
   }
 }
 
 function openDatabase(): Promise<Database> {
-  const { indexedDB } = globalThis as unknown as { readonly indexedDB?: Factory };
+  const { indexedDB } = globalThis as unknown as { readonly indexedDB?: DatabaseFactory };
   if (indexedDB === undefined)
     throw new Error("there is no IndexedDB; outside of browsers, use readNodeKey or newSigner");
   return new Promise((resolve, reject) => {

@@ -1,18 +1,18 @@
 /** Requests by the declaration of a route, for commands and other programs in Node.js. */
-import type { JsonBody, Route, RouteAnswer, Sent } from "../api/route.ts";
+import type { JsonBody, Route, RouteAnswer, ClientParams } from "../api/route.ts";
 import type { CairnClient } from "./client.ts";
 import { ClientError } from "./errors.ts";
 import type { ReadOptions } from "./request/reads.ts";
 
 /** A property that is optional if its type accepts `Nothing`. */
-type Member<Name extends string, Value, Nothing> = Nothing extends Value
+type OptionalMember<Name extends string, Value, Nothing> = Nothing extends Value
   ? { readonly [_ in Name]?: Value }
   : { readonly [_ in Name]: Value };
 
 type CallOptions<R extends Route> = ReadOptions &
-  Member<"params", Sent<R, "params">, Record<never, never>> &
-  Member<"query", Sent<R, "query">, Record<never, never>> &
-  Member<"json", JsonBody<R>, undefined>;
+  OptionalMember<"params", ClientParams<R, "params">, Record<never, never>> &
+  OptionalMember<"query", ClientParams<R, "query">, Record<never, never>> &
+  OptionalMember<"json", JsonBody<R>, undefined>;
 
 type Parameters = Readonly<Record<string, string | number | boolean | undefined>>;
 
@@ -23,7 +23,7 @@ interface AnyOptions extends ReadOptions {
 }
 
 /** Calls a JSON route, and validates the response against the route's schema. Throws ClientError. */
-export async function call<R extends Route>(
+export async function callRoute<R extends Route>(
   client: Pick<CairnClient, "get" | "post">,
   route: R,
   options: NoInfer<CallOptions<R>>,

@@ -71,17 +71,17 @@ export class ClientError extends Error {
 }
 
 /** Code of Node.js for the reason why `fetch` has failed. */
-export function systemCodeOf(error: unknown): string | undefined {
+export function getSystemCode(error: unknown): string | undefined {
   const code = error instanceof Error ? (error.cause as { readonly code?: unknown } | undefined)?.code : undefined;
   return typeof code === "string" ? code : undefined;
 }
 
 /** Short message of anything that was thrown. */
-export function shortMessage(error: unknown): string {
+export function formatShortMessage(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   // The message of `fetch` is only "fetch failed"; its cause has the reason.
   const { cause } = error;
-  const code = systemCodeOf(error);
+  const code = getSystemCode(error);
   if (code === "ECONNREFUSED") return "nothing listens there";
   if (code === "ERR_SSL_WRONG_VERSION_NUMBER") return "it does not speak TLS, so its address begins with http://";
   return cause instanceof Error ? cause.message || (code ?? error.message) : error.message;

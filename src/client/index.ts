@@ -3,7 +3,15 @@
  * {@link CairnClient}; docs/guides/client.md is the guide.
  */
 export type { ApplicationClient, ApplicationOptions } from "./application.ts";
-export type { BlockAnswer, BlockHeader, BlockPage, GenesisAnswer, NodeStatus, Peers, Producers } from "./answers.ts";
+export type {
+  BlockAnswer,
+  BlockHeader,
+  BlockPage,
+  GenesisAnswer,
+  NodeStatus,
+  Peers,
+  Producers,
+} from "./responseGuards.ts";
 export { browserSigner, type BrowserSignerOptions, forgetBrowserSigner, hasBrowserSigner } from "./browserSigner.ts";
 export { CairnClient, type ClientOptions, type WatchOptions } from "./client.ts";
 export type { Console, Seed } from "./console.ts";

@@ -3,7 +3,7 @@ import type { LostBlock } from "../api/chain.ts";
 import type { LostOutcome } from "../api/history.ts";
 
 /** @param nameOf gives the name of a producer */
-export function whyLostText(block: LostBlock, nameOf: (key: string) => string): string {
+export function describeLossReason(block: LostBlock, nameOf: (key: string) => string): string {
   const { reason, detail = "", winner, height, view } = block;
   const isFirst = height === winner.height;
   const it = isFirst ? "it" : `block ${winner.height} of its branch`;
@@ -24,7 +24,10 @@ export function whyLostText(block: LostBlock, nameOf: (key: string) => string): 
 }
 
 /** @param timeText formats a time of the chain */
-export function outcomeText({ status, height, expiresAt }: LostOutcome, timeText: (timeMs: number) => string): string {
+export function describeLostTransaction(
+  { status, height, expiresAt }: LostOutcome,
+  timeText: (timeMs: number) => string,
+): string {
   switch (status) {
     case "irreversible":
       return `irreversible in block ${height}`;

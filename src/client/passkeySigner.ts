@@ -2,9 +2,9 @@
  * Keys that a passkey holds. By the extension PRF of WebAuthn, a passkey gives the same 32 secret bytes each time, and these
  * are the seed of an ordinary Ed25519 key. So the key survives the browser's storage, and nodes need to know nothing of it.
  */
-import { keepPair, pairOfPkcs8 } from "./browserSigner.ts";
-import { ClientError, shortMessage } from "./errors.ts";
-import { explainKeyError, needSubtle, type Signer, signerOf } from "./submit/signer.ts";
+import { storeKeyPair, importPkcs8KeyPair } from "./browserSigner.ts";
+import { ClientError, formatShortMessage } from "./errors.ts";
+import { explainKeyError, requireSubtleCrypto, type Signer, signerOf } from "./submit/signer.ts";
 
 /** The input of the PRF. Another input would give every passkey another key. */
 const PRF_INPUT = "cairn/key/1";
@@ -26,7 +26,7 @@ export interface PasskeyOptions {
  * @throws ClientError ABORTED if the person declines; UNSUPPORTED if the browser or the authenticator lacks PRF
  */
 export async function newPasskeySigner(name: string, options: PasskeyOptions = {}): Promise<Signer> {
-  const made = await ask("create", {
+  const made = await requestPasskey("create", {
     rp: {
       name: options.domain ?? (globalThis as { location?: URL }).location?.hostname ?? name,
       ...(options.domain !== undefined && { id: options.domain }),
@@ -40,7 +40,7 @@ export async function newPasskeySigner(name: string, options: PasskeyOptions = {
   // Some authenticators evaluate the PRF only when they sign in.
   const needsSignIn = enabled === true && results === undefined;
   const allowCredentials = [{ type: "public-key", id: made.rawId }];
-  return signerIn(needsSignIn ? await signIn(options, { allowCredentials }) : made, options);
+  return deriveSigner(needsSignIn ? await requestAssertion(options, { allowCredentials }) : made, options);
 }
 
 /**
@@ -54,24 +54,28 @@ export async function newPasskeySigner(name: string, options: PasskeyOptions = {
  * export const signIn = (): Promise<Signer> => passkeySigner();
  */
 export async function passkeySigner(options: PasskeyOptions = {}): Promise<Signer> {
-  return signerIn(await signIn(options), options);
+  return deriveSigner(await requestAssertion(options), options);
 }
 
 /** Requests a passkey assertion. User verification is required, because the PRF returns different bytes without it. */
-function signIn({ domain }: PasskeyOptions, more: object = {}): Promise<Passkey> {
-  return ask("get", { userVerification: "required", ...(domain !== undefined && { rpId: domain }), ...more });
+function requestAssertion({ domain }: PasskeyOptions, more: object = {}): Promise<Passkey> {
+  return requestPasskey("get", {
+    userVerification: "required",
+    ...(domain !== undefined && { rpId: domain }),
+    ...more,
+  });
 }
 
-async function signerIn(passkey: Passkey, { keepAs }: PasskeyOptions): Promise<Signer> {
+async function deriveSigner(passkey: Passkey, { keepAs }: PasskeyOptions): Promise<Signer> {
   const seed = new Uint8Array(passkey.getClientExtensionResults().prf?.results?.first ?? new ArrayBuffer(0));
   if (seed.length !== 32) {
     const remedy = "use another authenticator, or browserSigner";
     throw new ClientError("UNSUPPORTED", `this passkey cannot hold a key, since it lacks the extension PRF; ${remedy}`);
   }
   const pkcs8 = Uint8Array.of(...PKCS8_PREFIX, ...seed);
-  const pair = await pairOfPkcs8(pkcs8).catch(explainKeyError);
+  const pair = await importPkcs8KeyPair(pkcs8).catch(explainKeyError);
   for (const secret of [seed, pkcs8]) secret.fill(0);
-  if (keepAs !== undefined) await keepPair(keepAs, pair);
+  if (keepAs !== undefined) await storeKeyPair(keepAs, pair);
   return signerOf(pair);
 }
 
@@ -86,8 +90,8 @@ interface Passkey {
 
 type Credentials = Record<"create" | "get", (options: { readonly publicKey: object }) => Promise<Passkey>>;
 
-async function ask(step: keyof Credentials, request: object): Promise<Passkey> {
-  needSubtle();
+async function requestPasskey(step: keyof Credentials, request: object): Promise<Passkey> {
+  requireSubtleCrypto();
   const { navigator } = globalThis as { readonly navigator?: { readonly credentials?: Credentials } };
   if (navigator?.credentials === undefined)
     throw new ClientError(
@@ -101,7 +105,7 @@ async function ask(step: keyof Credentials, request: object): Promise<Passkey> {
     if (error instanceof Error && (error.name === "NotAllowedError" || error.name === "AbortError"))
       throw new ClientError("ABORTED", "no passkey was used: the person has declined, or has none for this site");
     const need = "they need https or localhost, and a domain in place of an IP address";
-    throw new ClientError("UNSUPPORTED", `passkeys do not work on this page (${shortMessage(error)}); ${need}`);
+    throw new ClientError("UNSUPPORTED", `passkeys do not work on this page (${formatShortMessage(error)}); ${need}`);
   }
 }
 

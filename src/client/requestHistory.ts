@@ -25,7 +25,7 @@ const SEARCHES_MAX = 25;
  * @param get returns the JSON of a node's answer
  * @param hasNoRecords tells whether an error of `get` means that the application lacks the query `requestStatus`
  */
-export async function requestHistory(
+export async function fetchRequestHistory(
   request: string,
   get: (path: string) => Promise<unknown>,
   hasNoRecords: (error: unknown) => boolean,
@@ -59,7 +59,7 @@ export async function requestHistory(
       const operations = transaction.operations ?? [];
       // The opening transaction can also contain the request id, which is predictable, but it never approves its own
       // request.
-      if (!mayBeSingle && operations.some((each) => isApprovalOf(request, each))) continue;
+      if (!mayBeSingle && operations.some((each) => approvesRequest(request, each))) continue;
       const named = operations.filter((each) => isObject(each) && step.operation in each);
       if (named.length === 0 && !mayBeSingle) continue;
       const isOnly = named.length === 1;
@@ -76,6 +76,6 @@ export async function requestHistory(
   return history;
 }
 
-function isApprovalOf(request: string, operation: unknown): boolean {
+function approvesRequest(request: string, operation: unknown): boolean {
   return isObject(operation) && isObject(operation["approve"]) && operation["approve"]["request"] === request;
 }

@@ -58,6 +58,6 @@ export function parseJson(text: string): unknown {
 }
 
 /** Whether the JSON of a receipt says that its transaction succeeded; undefined if it does not say. */
-export function hadEffect(receipt: unknown): boolean | undefined {
+export function isSuccessReceipt(receipt: unknown): boolean | undefined {
   return isObject(receipt) && "ok" in receipt ? receipt["ok"] === true : undefined;
 }

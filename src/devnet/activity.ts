@@ -2,7 +2,7 @@
  * Reports the activity of a node that is used to develop an application: its transactions, and the errors that it logs.
  */
 import { closeSync, openSync, readFileSync } from "node:fs";
-import type { BlockAnswer } from "../client/answers.ts";
+import type { BlockAnswer } from "../client/responseGuards.ts";
 import { CairnClient } from "../client/index.ts";
 
 export type Activity =
@@ -18,11 +18,11 @@ export type Activity =
     };
 
 /** Yields each transaction as it becomes irreversible, after the errors logged so far. Ends when the node stops. */
-export async function* activityOf(url: string, logFile: string, signal: AbortSignal, skipsLogged: boolean): AsyncGenerator<Activity> {
+export async function* watchActivity(url: string, logFile: string, signal: AbortSignal, skipsLogged: boolean): AsyncGenerator<Activity> {
   const client = new CairnClient(url);
   const names = new Map<string, string | undefined>();
   /** The node is asked once for each author of a block. */
-  const nameOf = async (author: string, id: string): Promise<string | undefined> => {
+  const fetchAuthorName = async (author: string, id: string): Promise<string | undefined> => {
     if (!names.has(author)) {
       const state = await client.transaction(id, { signal }).catch(() => undefined);
       names.set(author, state !== undefined && "authorName" in state ? state.authorName : undefined);
@@ -37,7 +37,7 @@ export async function* activityOf(url: string, logFile: string, signal: AbortSig
       const written = readFileSync(log, "utf8"); // what was added since the last time
       for (const [, text = ""] of written.matchAll(/ error \[application\] (.*)/g)) yield { kind: "error", text };
       for (const [i, { id, operations, author }] of transactions.entries()) {
-        const authorName = author === undefined ? undefined : await nameOf(author, id);
+        const authorName = author === undefined ? undefined : await fetchAuthorName(author, id);
         yield { kind: "transaction", operations, receipt: receipts?.[i], author, authorName };
       }
     }

@@ -5,15 +5,15 @@ import { z } from "zod";
 import { ENGINE_NAMES } from "../../chain/genesis.ts";
 import type { NodeStatus } from "../api/node.ts";
 import type { NetworkNode, NetworkPlan } from "../directory/network.ts";
-import { issueOf } from "../directory/zodIssue.ts";
+import { toValueIssue } from "../directory/zodIssue.ts";
 import { Failure } from "../system/failure.ts";
 import { readJson } from "../system/textFile.ts";
 import type { NodeProcess } from "./nodeProcess.ts";
-import { jsonFileText, writeNew } from "../system/wholeFile.ts";
+import { formatJsonFile, writeExclusive } from "../system/atomicFile.ts";
 
 const STATUS_TIMEOUT_MS = 2_000;
 /** Time after which nodes are killed; longer than a node takes to stop itself. */
-const STOP_LIMIT_MS = 20_000;
+const STOP_TIMEOUT_MS = 20_000;
 
 /** The content of `devnet.json`: how the devnet was made, and its nodes. */
 const devnetSchema = z.strictObject({
@@ -39,38 +39,38 @@ export interface Devnet extends Pick<NetworkPlan, "engine" | "producers" | "foll
 /** Writes `devnet.json` for a new network. */
 export function writeDevnet(dir: string, { engine, producers, followers, basePort, nodes }: Devnet): void {
   const content = { engine, producers, followers, basePort, nodes: nodes.map(({ dir: _, ...node }) => node) };
-  writeNew(fileIn(dir), jsonFileText(content));
+  writeExclusive(getDevnetFile(dir), formatJsonFile(content));
 }
 
 /** The devnet in a directory; undefined if there is none. Throws a Failure. */
 export function readDevnet(dir: string): Devnet | undefined {
-  const file = fileIn(dir);
+  const file = getDevnetFile(dir);
   if (!existsSync(file)) return undefined;
   const value = readJson(file);
   const parsed = devnetSchema.safeParse(value);
   if (!parsed.success) {
-    const { path, message } = issueOf(parsed.error, value);
+    const { path, message } = toValueIssue(parsed.error, value);
     throw new Failure("unavailable", `${file}: ${path}: ${message}`);
   }
   return { ...parsed.data, nodes: parsed.data.nodes.map((node) => ({ ...node, dir: join(dir, node.name) })) };
 }
 
-function fileIn(dir: string): string {
+function getDevnetFile(dir: string): string {
   return join(dir, "devnet.json");
 }
 
 /** Resolves when all nodes serve. Rejects with a Failure as soon as one ends before that. */
-export async function allServing(processes: readonly NodeProcess[]): Promise<void> {
+export async function awaitAllServing(processes: readonly NodeProcess[]): Promise<void> {
   const serve = async (child: NodeProcess): Promise<void> => {
     if (await child.serving) return;
     const what = `${child.node.name} did not start (${child.ending}); the devnet is stopped`;
-    throw new Failure("unavailable", `${what}\n${child.logTail().replaceAll("cairn: ", "")}`);
+    throw new Failure("unavailable", `${what}\n${child.readLogTail().replaceAll("cairn: ", "")}`);
   };
   await Promise.all(processes.map(serve));
 }
 
 /** The status of a node; undefined if it does not answer. */
-export async function statusOf(url: string): Promise<NodeStatus | undefined> {
+export async function fetchNodeStatus(url: string): Promise<NodeStatus | undefined> {
   try {
     const response = await fetch(`${url}/v1/status`, { signal: AbortSignal.timeout(STATUS_TIMEOUT_MS) });
     return response.status === 200 ? ((await response.json()) as NodeStatus) : undefined;
@@ -83,7 +83,7 @@ export async function stopAll(processes: readonly NodeProcess[]): Promise<void> 
   for (const child of processes) child.signal("SIGTERM");
   const timer = setTimeout(() => {
     for (const child of processes) child.signal("SIGKILL");
-  }, STOP_LIMIT_MS);
+  }, STOP_TIMEOUT_MS);
   await Promise.all(processes.map((child) => child.exited));
   clearTimeout(timer);
 }

@@ -7,13 +7,13 @@ import type { NetworkNode } from "../directory/network.ts";
 import { acquireLock } from "../storage/lock.ts";
 import { Failure } from "../system/failure.ts";
 import { HEAP_FLAGS } from "../system/processLimits.ts";
-import { messageOf, whyNotWritten } from "../system/systemError.ts";
+import { getErrorMessage, describeWriteError } from "../system/systemError.ts";
 
 const LOG_TAIL_LINES = 5;
-const STOP_MS = 5_000;
+const STOP_TIMEOUT_MS = 5_000;
 
 /** Arguments for `process.execPath` that run this program with `args`. */
-export function cairnArguments(args: readonly string[]): string[] {
+export function buildCairnArguments(args: readonly string[]): string[] {
   const isSource = import.meta.url.endsWith(".ts");
   // Built, this file is dist/src/devnet/nodeProcess.js.
   const script = new URL(isSource ? "../cli/run.ts" : "../../../bin/cairn.js", import.meta.url);
@@ -27,17 +27,17 @@ function openLog(file: string): number {
     if (existsSync(file)) renameSync(file, `${file}.1`);
     return openSync(file, "a");
   } catch (error) {
-    throw new Failure("unavailable", whyNotWritten(file, error));
+    throw new Failure("unavailable", describeWriteError(file, error));
   }
 }
 
 
 /** Throws a Failure if a node runs in the directory, such as that of the same command in another terminal. */
-export function refuseRunning(dir: string): void {
+export function assertNotRunning(dir: string): void {
   try {
     acquireLock(dir).release();
   } catch (error) {
-    throw new Failure("unavailable", messageOf(error));
+    throw new Failure("unavailable", getErrorMessage(error));
   }
 }
 
@@ -67,7 +67,7 @@ export class NodeProcess {
     this.logFile = `${node.dir}.log`;
     const log = openLog(this.logFile);
     // The closing of the channel tells the node that this process is gone, even if it was killed.
-    const child = spawn(process.execPath, [...nodeFlags, ...cairnArguments(command ?? ["start", node.dir, "--with-parent"])], {
+    const child = spawn(process.execPath, [...nodeFlags, ...buildCairnArguments(command ?? ["start", node.dir, "--with-parent"])], {
       stdio: ["ignore", "pipe", log, "ipc"],
       serialization: "advanced",
       env,
@@ -81,8 +81,8 @@ export class NodeProcess {
         this.#serving.resolve(true);
       });
     }
-    child.on("error", (error) => this.#end(`cannot be started: ${error.message}`));
-    child.on("exit", (status, signal) => this.#end(signal ?? `exit status ${status}`));
+    child.on("error", (error) => this.#onExit(`cannot be started: ${error.message}`));
+    child.on("exit", (status, signal) => this.#onExit(signal ?? `exit status ${status}`));
   }
 
   /** Resolves with true when the node serves, with false when it ended before. */
@@ -121,17 +121,17 @@ export class NodeProcess {
   /** Stops the node, and kills it if it ignores SIGTERM, as at a breakpoint. */
   async stop(): Promise<void> {
     this.signal("SIGTERM");
-    const timer = setTimeout(() => this.signal("SIGKILL"), STOP_MS);
+    const timer = setTimeout(() => this.signal("SIGKILL"), STOP_TIMEOUT_MS);
     await this.exited;
     clearTimeout(timer);
   }
 
   /** The last lines of the node's log. */
-  logTail(): string {
+  readLogTail(): string {
     return readFileSync(this.logFile, "utf8").trimEnd().split("\n").slice(-LOG_TAIL_LINES).join("\n");
   }
 
-  #end(how: string): void {
+  #onExit(how: string): void {
     if (this.ending !== undefined) return;
     this.ending = how;
     this.#serving.resolve(false);

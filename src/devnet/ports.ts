@@ -1,31 +1,31 @@
 /** Finds free ports on loopback for the nodes of a new network. */
 import { createServer } from "node:net";
-import { isPortRangeValid, nodePorts } from "../directory/network.ts";
+import { isPortRangeValid, computeNodePorts } from "../directory/network.ts";
 import { Failure } from "../system/failure.ts";
 
 /** Distance between the base ports that are tried. */
-const STEP = 100;
-const TRIES = 50;
+const BASE_PORT_STEP = 100;
+const ATTEMPTS_MAX = 50;
 
 /**
  * Finds a base port for which all ports of a new devnet are free. Throws a Failure if there is none.
  * @param isGiven whether the user chose the port: then no other one is tried
  */
-export async function freeBasePort(nodes: number, wanted: number, isGiven: boolean): Promise<number> {
-  const taken = await firstTaken(wanted, nodes);
+export async function findFreeBasePort(nodes: number, wanted: number, isGiven: boolean): Promise<number> {
+  const taken = await findUsedPort(wanted, nodes);
   if (taken === undefined) return wanted;
   for (
-    let base = wanted + STEP;
-    !isGiven && base <= wanted + TRIES * STEP && isPortRangeValid(base, nodes);
-    base += STEP
+    let base = wanted + BASE_PORT_STEP;
+    !isGiven && base <= wanted + ATTEMPTS_MAX * BASE_PORT_STEP && isPortRangeValid(base, nodes);
+    base += BASE_PORT_STEP
   )
-    if ((await firstTaken(base, nodes)) === undefined) return base;
+    if ((await findUsedPort(base, nodes)) === undefined) return base;
   throw new Failure("unavailable", `port ${taken} is in use by another program; choose others with --base-port`);
 }
 
-async function firstTaken(base: number, nodes: number): Promise<number | undefined> {
+async function findUsedPort(base: number, nodes: number): Promise<number | undefined> {
   for (let index = 0; index < nodes; index++) {
-    const { peers, http } = nodePorts(base, index);
+    const { peers, http } = computeNodePorts(base, index);
     for (const port of [peers, http]) if (!(await isFree(port))) return port;
   }
   return undefined;

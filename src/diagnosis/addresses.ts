@@ -5,32 +5,32 @@ import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import { parseAddress } from "../../net/link/address.ts";
 import { HttpProxy, ProxyError } from "../../net/link/proxy.ts";
 import type { DialFailure } from "../../net/link/types.ts";
-import { ADVICE } from "../node/health/refusedLinks.ts";
+import { ADVICE_BY_REASON } from "../node/health/refusedLinks.ts";
 import type { Config } from "../directory/config.ts";
-import { type Finding, findingOf } from "./finding.ts";
-import type { TriedLinks } from "./handshakes.ts";
-import { refusalProblems } from "../node/health/health.ts";
-import { messageOf, systemCode } from "../system/systemError.ts";
-import { whyNotListening } from "./listenFailure.ts";
+import { type Finding, toFinding } from "./finding.ts";
+import type { HandshakeResults } from "./handshakes.ts";
+import { listRefusalProblems } from "../node/health/health.ts";
+import { getErrorMessage, getSystemErrorCode } from "../system/systemError.ts";
+import { describeListenFailure } from "./listenFailure.ts";
 
-const CONNECT_MS = 3_000;
+const CONNECT_TIMEOUT_MS = 3_000;
 /** Length of the random string by which the check recognizes its own test server. */
 const GREETING_LENGTH = 32;
 /** Most addresses of other nodes that are tried. */
-const PEERS_TRIED = 30;
+const PROBED_PEERS_MAX = 30;
 
-interface Place {
+interface Endpoint {
   readonly host: string;
   readonly port: number;
 }
 
-export function placeOf(address: string): Place {
+export function parseEndpoint(address: string): Endpoint {
   const [, , host = "", , port] = parseAddress(address).text.split("/");
   return { host, port: Number(port) };
 }
 
 /** Listens as the node would, and connects to the addresses at which others expect it. */
-export async function* ownAddresses(
+export async function* checkOwnAddresses(
   { p2p, http }: Config,
   own: ProducerEntry | undefined,
   isRunning: boolean,
@@ -40,14 +40,14 @@ export async function* ownAddresses(
   try {
     if (!isRunning) {
       const places = [
-        ["p2p.listen", "--listen", placeOf(p2p.listen)],
+        ["p2p.listen", "--listen", parseEndpoint(p2p.listen)],
         ["http.listen", "--http", http],
       ] as const;
       for (const [setting, flag, place] of places) {
-        const server = await listenAt(place, greeting);
+        const server = await startTestServer(place, greeting);
         if (server instanceof Server) servers.push(server);
         else {
-          const why = whyNotListening(flag, systemCode(server), messageOf(server));
+          const why = describeListenFailure(flag, getSystemErrorCode(server), getErrorMessage(server));
           const message = `${setting} ${place.host}:${place.port}: ${why}`;
           yield { check: "address", severity: "critical", message };
         }
@@ -55,7 +55,7 @@ export async function* ownAddresses(
       if (servers.length < places.length) return;
     }
     const expected = new Set([...(own === undefined || own.address === "" ? [] : [own.address]), ...p2p.announce]);
-    for (const address of expected) yield await ownAddress(address, p2p, isRunning ? undefined : greeting);
+    for (const address of expected) yield await checkAnnouncedAddress(address, p2p, isRunning ? undefined : greeting);
   } finally {
     for (const server of servers) server.close();
   }
@@ -65,12 +65,12 @@ export async function* ownAddresses(
  * Checks that an announced address leads to this machine.
  * @param greeting the string that the test server sends; undefined if the node itself is listening
  */
-async function ownAddress(
+async function checkAnnouncedAddress(
   address: string,
   { listen, proxy }: Config["p2p"],
   greeting: string | undefined,
 ): Promise<Finding> {
-  const answer = await greetingAt(address, proxy, greeting !== undefined);
+  const answer = await probeAddress(address, proxy, greeting !== undefined);
   if (answer.ok && (greeting === undefined || answer.text === greeting))
     return { check: "address", severity: "ok", message: `${address} leads to this node` };
   if (!answer.ok && answer.reason !== undefined)
@@ -92,7 +92,7 @@ async function ownAddress(
 }
 
 /** Starts a test server that sends `greeting`. Resolves with the error if it cannot listen. */
-function listenAt({ host, port }: Place, greeting: string): Promise<Server | Error> {
+function startTestServer({ host, port }: Endpoint, greeting: string): Promise<Server | Error> {
   return new Promise((resolve) => {
     const server = createServer((socket) => {
       socket.on("error", () => undefined);
@@ -104,7 +104,7 @@ function listenAt({ host, port }: Place, greeting: string): Promise<Server | Err
 }
 
 /** The result of a test connection. `reason` is set only for a failure at the proxy. */
-type Answer =
+type ProbeResult =
   | { readonly ok: true; readonly text: string }
   | { readonly ok: false; readonly why: string; readonly reason?: DialFailure };
 
@@ -112,27 +112,33 @@ type Answer =
  * Connects to an address as the node would.
  * @param reads whether to wait for the server's greeting
  */
-async function greetingAt(address: string, options: Config["p2p"]["proxy"], reads: boolean): Promise<Answer> {
+async function probeAddress(address: string, options: Config["p2p"]["proxy"], reads: boolean): Promise<ProbeResult> {
   const { text } = parseAddress(address);
   const proxy = options && new HttpProxy(options);
   try {
-    return await readGreeting(proxy?.isUsedFor(text) ? await proxy.openTunnel(text) : connect(placeOf(address)), reads);
+    return await readGreeting(
+      proxy?.isUsedFor(text) ? await proxy.openTunnel(text) : connect(parseEndpoint(address)),
+      reads,
+    );
   } catch (error) {
     if (!(error instanceof ProxyError)) throw error;
     return { ok: false, why: error.message, reason: error.reason };
   }
 }
 
-function readGreeting(socket: Socket, reads: boolean): Promise<Answer> {
+function readGreeting(socket: Socket, reads: boolean): Promise<ProbeResult> {
   return new Promise((resolve) => {
     let text = "";
-    const end = (answer: Answer): void => {
+    const end = (answer: ProbeResult): void => {
       clearTimeout(timer);
       socket.destroy();
       resolve(answer);
     };
-    const timer = setTimeout(() => end({ ok: false, why: `no answer within ${CONNECT_MS / 1000} s` }), CONNECT_MS);
-    socket.once("error", (error) => end({ ok: false, why: systemCode(error) ?? messageOf(error) }));
+    const timer = setTimeout(
+      () => end({ ok: false, why: `no answer within ${CONNECT_TIMEOUT_MS / 1000} s` }),
+      CONNECT_TIMEOUT_MS,
+    );
+    socket.once("error", (error) => end({ ok: false, why: getSystemErrorCode(error) ?? getErrorMessage(error) }));
     if (!reads && !socket.connecting) return end({ ok: true, text });
     socket.once("connect", () => !reads && end({ ok: true, text }));
     socket.on("data", (data) => (text += data.toString("latin1")).length >= GREETING_LENGTH && end({ ok: true, text }));
@@ -141,26 +147,26 @@ function readGreeting(socket: Socket, reads: boolean): Promise<Answer> {
 }
 
 /** Tries the addresses that the node would dial. @param refusalsAt makes handshakes with the addresses that answer */
-export async function* otherNodes(
+export async function* checkPeerAddresses(
   { p2p }: Config,
   producers: readonly string[],
-  refusalsAt: (addresses: readonly string[]) => Promise<TriedLinks | undefined>,
+  refusalsAt: (addresses: readonly string[]) => Promise<HandshakeResults | undefined>,
 ): AsyncGenerator<Finding> {
   const addresses = [...new Set([...producers, ...p2p.peers])]
     .filter((address) => address !== "")
-    .slice(0, PEERS_TRIED);
+    .slice(0, PROBED_PEERS_MAX);
   if (addresses.length === 0) return;
-  const answers = await Promise.all(addresses.map((address) => greetingAt(address, p2p.proxy, false)));
+  const answers = await Promise.all(addresses.map((address) => probeAddress(address, p2p.proxy, false)));
   yield* findProxyFaults(answers);
   const answering = addresses.filter((_, i) => answers[i]?.ok);
   const tried = answering.length === 0 ? undefined : await refusalsAt(answering);
   const failed = addresses.flatMap((address, i) => {
-    const answer = answers[i] as Answer;
+    const answer = answers[i] as ProbeResult;
     const why = answer.ok ? tried?.failed.get(address) : answer.why;
     return why === undefined ? [] : [`${address} (${why})`];
   });
-  for (const problem of refusalProblems(tried?.refused ?? [], failed.length === addresses.length))
-    yield findingOf("links", problem);
+  for (const problem of listRefusalProblems(tried?.refused ?? [], failed.length === addresses.length))
+    yield toFinding("links", problem);
   const message = `${addresses.length - failed.length} of ${addresses.length} other nodes can be reached`;
   if (failed.length === 0) yield { check: "other nodes", severity: "ok", message };
   else
@@ -173,11 +179,11 @@ export async function* otherNodes(
 }
 
 /** Yields one finding for each way in which the proxy is at fault. */
-function* findProxyFaults(answers: readonly Answer[]): Generator<Finding> {
+function* findProxyFaults(answers: readonly ProbeResult[]): Generator<Finding> {
   const failed = answers.filter((answer) => !answer.ok);
   for (const [reason, message] of new Map(failed.map((each) => [each.reason, each.why]))) {
     if (reason === undefined || reason === "unreachable") continue;
-    const { lasts, action } = ADVICE[reason];
+    const { lasts, action } = ADVICE_BY_REASON[reason];
     const severity = lasts || failed.length === answers.length ? "critical" : "notice";
     yield { check: "proxy", severity, message, action };
   }

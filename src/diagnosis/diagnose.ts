@@ -4,77 +4,82 @@
  */
 import { statSync } from "node:fs";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
-import { termsOf } from "../../chain/producers/terms.ts";
+import { getTermsInForce } from "../../chain/producers/terms.ts";
 import type { Config, ConfigSources } from "../directory/config.ts";
-import { awaitsFirstCode, type NodeDirectory, readWithoutKey } from "../directory/directory.ts";
-import { passphraseOfUser, type PassphraseSource } from "../directory/signing/passphrase.ts";
-import { knownVersions } from "../../chain/versions.ts";
-import { installedCodeOf } from "../directory/findApplication.ts";
-import { otherNodes, ownAddresses } from "./addresses.ts";
-import { type Finding, findingOf } from "./finding.ts";
-import { ownStatus, tryLinks, WITHOUT_TLS } from "./handshakes.ts";
-import { ownKey } from "./ownKey.ts";
+import { awaitsGenesisCode, type NodeDirectory, readWithoutKey } from "../directory/directory.ts";
+import { readUserPassphrase, type PassphraseSource } from "../directory/signing/passphrase.ts";
+import { getSupportedVersions } from "../../chain/versions.ts";
+import { openInstalledCode } from "../directory/findApplication.ts";
+import { checkPeerAddresses, checkOwnAddresses } from "./addresses.ts";
+import { type Finding, toFinding } from "./finding.ts";
+import { fetchOwnStatus, tryHandshakes, NO_TLS_REASON } from "./handshakes.ts";
+import { readOwnKey } from "./ownKey.ts";
 import { listGaps } from "../../chain/history/heightRanges.ts";
 import { ChainDirectory } from "../inspect/chainDirectory.ts";
-import { accessOf } from "../node/health/access.ts";
-import { accessProblems, describeHistoryGap } from "../node/health/health.ts";
+import { computeAccessFacts } from "../node/health/access.ts";
+import { listAccessProblems, describeHistoryGap } from "../node/health/health.ts";
 import { acquireLock, findHolder } from "../storage/lock.ts";
 import { StorageError } from "../storage/types.ts";
-import { clock, disk, nodeVersion, openFiles } from "./machine.ts";
-import { applicationUnder } from "../../chain/execution/code.ts";
-import { type ProducerSets, singleSet } from "../../chain/producers/producerSets.ts";
+import { checkClock, checkDisk, checkNodeJsVersion, checkOpenFilesLimit } from "./machine.ts";
+import { resolveApplication } from "../../chain/execution/codeSelection.ts";
+import { type ProducerSets, makeSingleSet } from "../../chain/producers/producerSets.ts";
 import { toGenesis } from "../directory/genesisFile.ts";
-import { certificate, contradictionsOf } from "./settings.ts";
+import { checkTlsCertificate, findSettingConflicts } from "./settings.ts";
 
 /** Yields the findings, check by check. @param sources settings that override config.toml */
-export async function* findingsOf(
+export async function* diagnoseNode(
   dir: string,
   sources: ConfigSources = {},
-  passphraseOf: PassphraseSource = passphraseOfUser,
+  passphraseOf: PassphraseSource = readUserPassphrase,
 ): AsyncGenerator<Finding> {
-  yield nodeVersion(process.versions.node);
+  yield checkNodeJsVersion(process.versions.node);
   const read = readWithoutKey(dir, sources);
-  if (!read.ok) return yield* ofUnreadable(dir, read.error.messages);
-  const readKey = ownKey(dir, passphraseOf);
-  if (!readKey.ok) return yield* ofUnreadable(dir, readKey.error.messages);
+  if (!read.ok) return yield* checkUnreadableDirectory(dir, read.error.messages);
+  const readKey = readOwnKey(dir, passphraseOf);
+  if (!readKey.ok) return yield* checkUnreadableDirectory(dir, readKey.error.messages);
   const { config, loaded } = read.value;
   const { key, publicKey, finding } = readKey.value;
   if (finding !== undefined) yield finding;
   for (const message of loaded.warnings) yield { check: "settings", severity: "warning", message };
-  const holder = holderOf(dir);
+  const holder = checkDirectoryLock(dir);
   if (holder !== undefined) yield holder;
   const isRunning = holder?.severity === "notice";
-  if (isRunning) yield* ofRunningNode(dir, config, publicKey);
-  const chain = chainOf(read.value);
+  if (isRunning) yield* checkRunningNode(dir, config, publicKey);
+  const chain = readChainFacts(read.value);
   if (chain.finding !== undefined) yield chain.finding;
   const { producers, time, hasRecord } = chain;
   const own = producers.find((each) => each.key === publicKey);
-  if (own !== undefined && !hasRecord) yield LOST_RECORD;
-  const contradictions = [...contradictionsOf(config, producers.length)];
+  if (own !== undefined && !hasRecord) yield LOST_RECORD_FINDING;
+  const contradictions = [...findSettingConflicts(config, producers.length)];
   if (contradictions.length > 0) yield* contradictions;
   else yield { check: "settings", severity: "ok", message: `${loaded.file} is consistent` };
-  const isPrivate = termsOf(chain.sets?.current ?? {}, read.value.genesis.terms).private;
+  const isPrivate = getTermsInForce(chain.sets?.current ?? {}, read.value.genesis.terms).private;
   // A running node has reported these problems in its status.
-  if (!isRunning) for (const each of accessProblems(accessOf(config, isPrivate))) yield findingOf("access", each);
+  if (!isRunning)
+    for (const each of listAccessProblems(computeAccessFacts(config, isPrivate))) yield toFinding("access", each);
   if (!isRunning) yield* chain.gaps ?? [];
-  yield openFiles(config);
-  yield* certificate(config);
-  yield* clock(time);
-  yield* disk(dir);
-  yield* ownAddresses(config, own, isRunning);
+  yield checkOpenFilesLimit(config);
+  yield* checkTlsCertificate(config);
+  yield* checkClock(time);
+  yield* checkDisk(dir);
+  yield* checkOwnAddresses(config, own, isRunning);
   const first = toGenesis(read.value.genesis);
-  const installed = installedCodeOf(read.value.genesis.application.name, config.applicationModule, dir);
-  const application = applicationUnder(installed.application, chain.sets ?? singleSet(first.configuration), first);
-  if (!application.ok && !awaitsFirstCode(dir))
+  const installed = openInstalledCode(read.value.genesis.application.name, config.applicationModule, dir);
+  const application = resolveApplication(
+    installed.application,
+    chain.sets ?? makeSingleSet(first.configuration),
+    first,
+  );
+  if (!application.ok && !awaitsGenesisCode(dir))
     yield { check: "application", severity: "critical", message: application.error };
   // Without its key, a producer cannot tell itself from the others.
   if (publicKey === undefined) return;
   const others = producers.filter((each) => each !== own).map(({ address }) => address);
-  yield* otherNodes(config, others, async (addresses) =>
-    key !== undefined && holder === undefined && (application.ok || awaitsFirstCode(dir))
-      ? tryLinks(
+  yield* checkPeerAddresses(config, others, async (addresses) =>
+    key !== undefined && holder === undefined && (application.ok || awaitsGenesisCode(dir))
+      ? tryHandshakes(
           { ...read.value, key },
-          knownVersions(application.ok ? application.value : read.value.genesis.application),
+          getSupportedVersions(application.ok ? application.value : read.value.genesis.application),
           producers,
           addresses,
         )
@@ -82,19 +87,19 @@ export async function* findingsOf(
   );
 }
 
-async function* ofUnreadable(dir: string, messages: readonly string[]): AsyncGenerator<Finding> {
+async function* checkUnreadableDirectory(dir: string, messages: readonly string[]): AsyncGenerator<Finding> {
   for (const message of messages) yield { check: "directory", severity: "critical", message };
-  if (statSync(dir, { throwIfNoEntry: false })?.isDirectory()) yield* disk(dir);
+  if (statSync(dir, { throwIfNoEntry: false })?.isDirectory()) yield* checkDisk(dir);
 }
 
 /**
  * Yields every problem that the running node reports, so that the diagnosis is never more optimistic than its status.
  */
-async function* ofRunningNode(dir: string, config: Config, publicKey: string | undefined): AsyncGenerator<Finding> {
+async function* checkRunningNode(dir: string, config: Config, publicKey: string | undefined): AsyncGenerator<Finding> {
   const http = { ...config.http, ...findHolder(dir)?.http };
-  const status = await ownStatus({ ...config, http }, publicKey);
+  const status = await fetchOwnStatus({ ...config, http }, publicKey);
   const { host, port } = http;
-  if (status === WITHOUT_TLS) {
+  if (status === NO_TLS_REASON) {
     const message = `the settings turn TLS on, but the running node serves plain HTTP at ${host}:${port}`;
     yield {
       check: "status",
@@ -111,11 +116,11 @@ async function* ofRunningNode(dir: string, config: Config, publicKey: string | u
     return;
   }
   const { problems, health } = status;
-  for (const problem of problems) yield findingOf("status", problem);
+  for (const problem of problems) yield toFinding("status", problem);
   if (health.state === "healthy") yield { check: "status", severity: "ok", message: health.text };
 }
 
-const LOST_RECORD: Finding = {
+const LOST_RECORD_FINDING: Finding = {
   check: "vote record",
   severity: "warning",
   message: "the vote record is lost or damaged, so this producer will follow without voting",
@@ -123,7 +128,7 @@ const LOST_RECORD: Finding = {
 };
 
 /** Checks the directory's lock. Returns undefined if no process holds it, and it can be written. */
-function holderOf(dir: string): Finding | undefined {
+function checkDirectoryLock(dir: string): Finding | undefined {
   try {
     acquireLock(dir).release();
     return undefined;
@@ -146,11 +151,11 @@ interface ChainFacts {
   readonly gaps?: readonly Finding[];
 }
 
-function chainOf({
+function readChainFacts({
   dir,
   genesis,
 }: Pick<NodeDirectory, "dir" | "genesis">): ChainFacts & { readonly finding?: Finding } {
-  if (awaitsFirstCode(dir)) {
+  if (awaitsGenesisCode(dir)) {
     const message = "the node makes them at its first start, once a peer has sent the application's code";
     return {
       producers: genesis.producers,
@@ -170,16 +175,16 @@ function chainOf({
     return {
       gaps: gap
         ? [
-            findingOf(
+            toFinding(
               "databases",
               describeHistoryGap({ height: gap.to, firstHeight: gap.to + 1, archived }, "it has not copied them yet"),
             ),
           ]
         : [],
-      producers: chain.producers(),
-      sets: chain.nextSets(),
+      producers: chain.listProducers(),
+      sets: chain.getNextSets(),
       time,
-      hasRecord: chain.voteRecord().verdict === "ok",
+      hasRecord: chain.readVoteRecord().verdict === "ok",
     };
   } catch (error) {
     if (!(error instanceof StorageError)) throw error;

@@ -10,6 +10,6 @@ export interface Finding {
   readonly action?: string;
 }
 
-export function findingOf(check: string, { severity, message, action }: Problem): Finding {
+export function toFinding(check: string, { severity, message, action }: Problem): Finding {
   return { check, severity, message, action };
 }

@@ -7,29 +7,29 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import type { Versions } from "../../chain/versions.ts";
 import { parseAddress } from "../../net/link/address.ts";
-import { isVeiled } from "../../net/link/init.ts";
+import { isRedactedInit } from "../../net/link/init.ts";
 import { LinkLayer } from "../../net/link/layer.ts";
 import { DEFAULT_LIMITS } from "../../net/link/limits.ts";
 import type { Init, Refusal } from "../../net/link/types.ts";
 import type { NodeStatus, RefusedLink } from "../api/node.ts";
-import { isStatus } from "../client/answers.ts";
+import { isStatus } from "../client/responseGuards.ts";
 import { describeOldRelease } from "../client/request/release.ts";
 import type { Config } from "../directory/config.ts";
 import type { NodeDirectory } from "../directory/directory.ts";
-import { refusedLinkOf } from "../node/health/refusedLinks.ts";
-import { featuresOf, outdatedPeer, PROTOCOL_VERSION } from "../node/version.ts";
+import { toRefusedLink } from "../node/health/refusedLinks.ts";
+import { toVersionFeatures, describeOutdatedPeer, PROTOCOL_VERSION } from "../node/version.ts";
 import { acquireLock } from "../storage/lock.ts";
-import { messageOf } from "../system/systemError.ts";
+import { getErrorMessage } from "../system/systemError.ts";
 import { readPem } from "../system/textFile.ts";
 
-const ANSWER_MS = 5_000;
-const LOOK_EVERY_MS = 20;
+const RESPONSE_TIMEOUT_MS = 5_000;
+const POLL_INTERVAL_MS = 20;
 
-/** `ownStatus` gives this reason if the settings have a certificate, and the answer is no TLS. */
-export const WITHOUT_TLS = "it serves plain HTTP";
+/** `fetchOwnStatus` gives this reason if the settings have a certificate, and the answer is no TLS. */
+export const NO_TLS_REASON = "it serves plain HTTP";
 
 /** Asks the directory's node, at the address and with a token of its settings. @returns why it failed, as a string */
-export async function ownStatus({ http }: Config, publicKey: string | undefined): Promise<NodeStatus | string> {
+export async function fetchOwnStatus({ http }: Config, publicKey: string | undefined): Promise<NodeStatus | string> {
   try {
     const response = await requestStatus(http);
     const answer = await json(response);
@@ -40,9 +40,9 @@ export async function ownStatus({ http }: Config, publicKey: string | undefined)
     const { error } = answer as { readonly error?: { readonly message?: unknown } };
     return typeof error?.message === "string" ? error.message : `the answer has the status ${response.statusCode}`;
   } catch (error) {
-    const message = messageOf(error);
+    const message = getErrorMessage(error);
     // OpenSSL reads "HTTP/" as the header of a record, and its versions complain of different fields.
-    return /wrong version number|packet length too long/.test(message) ? WITHOUT_TLS : message;
+    return /wrong version number|packet length too long/.test(message) ? NO_TLS_REASON : message;
   }
 }
 
@@ -54,7 +54,7 @@ function requestStatus({ host, port, token, tokens, tls }: Config["http"]): Prom
     path: "/v1/status",
     headers: secret === undefined ? {} : { authorization: `Bearer ${secret}` },
     agent: false,
-    signal: AbortSignal.timeout(ANSWER_MS),
+    signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS),
   };
   return new Promise((resolve, reject) => {
     // The certificate names the node's public host. So the node is recognized by the certificate itself.
@@ -68,7 +68,7 @@ function requestStatus({ host, port, token, tokens, tls }: Config["http"]): Prom
   });
 }
 
-export interface TriedLinks {
+export interface HandshakeResults {
   readonly refused: readonly RefusedLink[];
   /** The reason for each address whose handshake has failed. A DNS name fails only if all its addresses do. */
   readonly failed: ReadonlyMap<string, string>;
@@ -78,17 +78,17 @@ export interface TriedLinks {
  * Makes the handshake that the node would make with each address, and hangs up. The directory is locked meanwhile,
  * because a node that started now would be taken for a copy.
  */
-export async function tryLinks(
+export async function tryHandshakes(
   { dir, config, genesis, key }: NodeDirectory,
   understands: Versions,
   producers: readonly ProducerEntry[],
   addresses: readonly string[],
-): Promise<TriedLinks> {
+): Promise<HandshakeResults> {
   const init: Init = {
     versionMajor: PROTOCOL_VERSION.major,
     versionMinor: PROTOCOL_VERSION.minor,
     chainId: genesis.chainId,
-    features: featuresOf(understands),
+    features: toVersionFeatures(understands),
     name: config.name,
     role: producers.some((each) => each.key === key.publicKey) ? "producer" : "follower",
     listenAddresses: [],
@@ -107,20 +107,26 @@ export async function tryLinks(
         privateKeySeed: key.seed,
         listen: "127.0.0.1:0",
         proxy: config.p2p.proxy,
-        init: () => init,
+        getInit: () => init,
         maxPeers: addresses.length,
         // A node of a private chain hides its versions from a peer that it has not admitted.
-        lacking: (theirs) => (isVeiled(theirs) ? undefined : outdatedPeer(theirs)),
+        findIncompatibility: (theirs) => (isRedactedInit(theirs) ? undefined : describeOutdatedPeer(theirs)),
         log: ignore,
       },
-      { up: (peer) => void linked.add(peer), down: ignore, message: ignore, drained: ignore, refused: ignore },
+      {
+        onLinkUp: (peer) => void linked.add(peer),
+        onLinkDown: ignore,
+        onMessage: ignore,
+        onDrained: ignore,
+        onRefused: ignore,
+      },
     );
     for (const address of addresses) layer.setTarget(address, producers.find((each) => each.address === address)?.key);
-    await untilTried(layer, linked);
-    const nameOf = (peer: string): string | undefined => producers.find((each) => each.key === peer)?.name;
+    await awaitDialResults(layer, linked);
+    const findProducerName = (peer: string): string | undefined => producers.find((each) => each.key === peer)?.name;
     const self = { key: key.publicKey, name: config.name };
-    const refused = layer.refusals().map((refusal) => refusedLinkOf(refusal, nameOf, self));
-    const { targets } = layer.stats();
+    const refused = layer.listRefusals().map((refusal) => toRefusedLink(refusal, findProducerName, self));
+    const { targets } = layer.getStats();
     const failed = new Map<string, string>();
     for (const address of addresses) {
       const { text } = parseAddress(address);
@@ -131,14 +137,17 @@ export async function tryLinks(
     const withOtherKey = refused.filter(({ reason }) => reason === "otherKey");
     if (linked.size > 0 || withOtherKey.length === 0) return { refused, failed };
     // The producers may have rotated their keys. A node without a link then takes any key at their addresses.
-    for (const { address } of withOtherKey) layer.tryAnyKey(address);
-    await untilTried(layer, linked);
+    for (const { address } of withOtherKey) layer.dialWithAnyKey(address);
+    await awaitDialResults(layer, linked);
     if (linked.size > 0)
       return { refused, failed: new Map([...failed].filter(([, why]) => !why.includes("otherKey"))) };
     const isNew = ({ address, reason }: Refusal): boolean =>
       !refused.some((each) => each.address === address && each.reason === reason);
-    const further = layer.refusals().filter(isNew);
-    return { refused: [...refused, ...further.map((refusal) => refusedLinkOf(refusal, nameOf, self))], failed };
+    const further = layer.listRefusals().filter(isNew);
+    return {
+      refused: [...refused, ...further.map((refusal) => toRefusedLink(refusal, findProducerName, self))],
+      failed,
+    };
   } finally {
     await layer?.stop();
     lock.release();
@@ -146,10 +155,10 @@ export async function tryLinks(
 }
 
 /** Waits until each dial has succeeded or failed. */
-async function untilTried(layer: LinkLayer, linked: ReadonlySet<string | undefined>): Promise<void> {
+async function awaitDialResults(layer: LinkLayer, linked: ReadonlySet<string | undefined>): Promise<void> {
   const end = performance.now() + 2 * DEFAULT_LIMITS.handshakeTimeoutMs;
   while (performance.now() < end) {
-    if (layer.stats().targets.every(({ peer, lastError }) => lastError !== undefined || linked.has(peer))) break;
-    await sleep(LOOK_EVERY_MS);
+    if (layer.getStats().targets.every(({ peer, lastError }) => lastError !== undefined || linked.has(peer))) break;
+    await sleep(POLL_INTERVAL_MS);
   }
 }

@@ -4,7 +4,7 @@
  * @param flag the flag that sets the address
  * @param message the explanation of an error that has none of the known codes
  */
-export function whyNotListening(flag: string, code: string | undefined, message: string): string {
+export function describeListenFailure(flag: string, code: string | undefined, message: string): string {
   switch (code) {
     case "EADDRINUSE":
       return `the port is in use by another program; stop that program, or choose another port with ${flag} or in config.toml`;

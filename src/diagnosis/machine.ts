@@ -5,21 +5,21 @@ import { open, statfs } from "node:fs/promises";
 import { join } from "node:path";
 import type { Config } from "../directory/config.ts";
 import { CONNECTIONS_MAX } from "../directory/limits.ts";
-import { type Finding, findingOf } from "./finding.ts";
-import { diskProblems } from "../node/health/health.ts";
-import { timeText } from "../system/shownText.ts";
-import { messageOf } from "../system/systemError.ts";
-import { filesNeeded, openFilesLimit } from "./openFiles.ts";
+import { type Finding, toFinding } from "./finding.ts";
+import { listDiskProblems } from "../node/health/health.ts";
+import { formatUtcTime } from "../system/displayText.ts";
+import { getErrorMessage } from "../system/systemError.ts";
+import { countFilesNeeded, readOpenFilesLimit } from "./openFiles.ts";
 
 /** Number of test writes that measure the disk's latency. */
-const WRITES = 20;
+const TEST_WRITE_COUNT = 20;
 const WRITE_BYTES = 4096;
 /** A clock that is behind the newest block by more than this is wrong, ms. */
 const CLOCK_BEHIND_MS = 60_000;
 /** Programs that keep the clock right, as /proc names them: at most 15 characters. */
 const TIME_SERVICES = new Set(["chronyd", "ntpd", "ntpd-rs", "openntpd", "systemd-timesyn", "timemaster", "phc2sys"]);
 
-export function nodeVersion(version: string): Finding {
+export function checkNodeJsVersion(version: string): Finding {
   const message = `Node.js ${version}`;
   // Releases with an odd number are supported for half a year.
   if (Number.parseInt(version) % 2 === 0) return { check: "node", severity: "ok", message };
@@ -27,29 +27,29 @@ export function nodeVersion(version: string): Finding {
   return { check: "node", severity: "warning", message, action };
 }
 
-export function openFiles({ p2p }: Config): Finding {
-  const [limit, needed] = [openFilesLimit(), filesNeeded(p2p.maxPeers)];
+export function checkOpenFilesLimit({ p2p }: Config): Finding {
+  const [limit, needed] = [readOpenFilesLimit(), countFilesNeeded(p2p.maxPeers)];
   const message = `this process may open ${limit === Number.POSITIVE_INFINITY ? "any number of" : limit} files`;
   if (limit >= needed + CONNECTIONS_MAX) return { check: "open files", severity: "ok", message };
   const action = `Raise the limit to ${needed + CONNECTIONS_MAX} with ulimit -n or LimitNOFILE=.`;
   return { check: "open files", severity: limit < needed ? "critical" : "warning", message, action };
 }
 
-export function* clock(blockTime: number): Generator<Finding> {
+export function* checkClock(blockTime: number): Generator<Finding> {
   const now = Date.now();
   const action = "Set the clock, and check that NTP is running (chrony, ntpd).";
   if (blockTime > now + CLOCK_BEHIND_MS) {
-    const message = `the clock shows ${timeText(now)}, and the newest block has the time ${timeText(blockTime)}`;
+    const message = `the clock shows ${formatUtcTime(now)}, and the newest block has the time ${formatUtcTime(blockTime)}`;
     yield { check: "clock", severity: "critical", message, action };
   } else if (hasTimeService() === false) {
-    const message = `the clock shows ${timeText(now)}, and no NTP service was found`;
+    const message = `the clock shows ${formatUtcTime(now)}, and no NTP service was found`;
     yield {
       check: "clock",
       severity: "notice",
       message,
       action: "In a container this is fine if the host runs NTP.",
     };
-  } else yield { check: "clock", severity: "ok", message: timeText(now) };
+  } else yield { check: "clock", severity: "ok", message: formatUtcTime(now) };
 }
 
 /** Whether an NTP daemon runs; undefined on systems without /proc. */
@@ -57,13 +57,13 @@ function hasTimeService(): boolean | undefined {
   try {
     return readdirSync("/proc")
       .filter((name) => /^\d+$/.test(name))
-      .some((pid) => TIME_SERVICES.has(nameOfProcess(pid)));
+      .some((pid) => TIME_SERVICES.has(readProcessName(pid)));
   } catch {
     return undefined;
   }
 }
 
-function nameOfProcess(pid: string): string {
+function readProcessName(pid: string): string {
   try {
     return readFileSync(`/proc/${pid}/comm`, "utf8").trim();
   } catch {
@@ -71,17 +71,17 @@ function nameOfProcess(pid: string): string {
   }
 }
 
-export async function* disk(dir: string): AsyncGenerator<Finding> {
+export async function* checkDisk(dir: string): AsyncGenerator<Finding> {
   try {
     const { bavail, blocks, bsize } = await statfs(dir);
     const space = { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
-    const diskMs = await slowestWrite(join(dir, `doctor-${process.pid}.tmp`));
-    const problems = [...diskProblems(space, diskMs)];
-    for (const problem of problems) yield findingOf("disk", problem);
+    const diskMs = await measureSlowestWrite(join(dir, `doctor-${process.pid}.tmp`));
+    const problems = [...listDiskProblems(space, diskMs)];
+    for (const problem of problems) yield toFinding("disk", problem);
     const message = `${(space.freeBytes / 1e9).toFixed(1)} GB are free; a write takes up to ${diskMs} ms`;
     if (problems.length === 0) yield { check: "disk", severity: "ok", message };
   } catch (error) {
-    const message = `${dir} cannot be written: ${messageOf(error)}`;
+    const message = `${dir} cannot be written: ${getErrorMessage(error)}`;
     yield {
       check: "disk",
       severity: "critical",
@@ -92,11 +92,11 @@ export async function* disk(dir: string): AsyncGenerator<Finding> {
 }
 
 /** Duration of the slowest of some writes with an fsync, in whole ms. */
-async function slowestWrite(file: string): Promise<number> {
+async function measureSlowestWrite(file: string): Promise<number> {
   const handle = await open(file, "wx", 0o600);
   try {
     let slowest = 0;
-    for (let i = 0; i < WRITES; i++) {
+    for (let i = 0; i < TEST_WRITE_COUNT; i++) {
       const began = performance.now();
       await handle.write(randomBytes(WRITE_BYTES));
       await handle.datasync();

@@ -16,7 +16,10 @@ export interface OwnKey {
 }
 
 /** A wrong passphrase and an unreadable file of CAIRN_PASSPHRASE_FILE are errors, because they would stop the node, too. */
-export function ownKey(dir: string, passphraseOf: PassphraseSource): Result<OwnKey, { readonly messages: string[] }> {
+export function readOwnKey(
+  dir: string,
+  passphraseOf: PassphraseSource,
+): Result<OwnKey, { readonly messages: string[] }> {
   const file = join(dir, NODE_FILES.key);
   let isWithheld = false;
   const key = readNodeKey(file, () => {

@@ -1,15 +1,15 @@
 /** Checks that a node's settings fit together, and that its certificate is usable. */
 import type { Config } from "../directory/config.ts";
 import { LOOPBACK } from "../directory/settings.ts";
-import { CertificateError, readCertificate, validityOf } from "../http/certificate.ts";
-import { placeOf } from "./addresses.ts";
-import { type Finding, findingOf } from "./finding.ts";
+import { CertificateError, readCertificate, getValidityPeriod } from "../http/certificate.ts";
+import { parseEndpoint } from "./addresses.ts";
+import { type Finding, toFinding } from "./finding.ts";
 import type { Problem } from "../api/node.ts";
-import { certificateProblems } from "../node/health/health.ts";
-import { timeText } from "../system/shownText.ts";
+import { listCertificateProblems } from "../node/health/health.ts";
+import { formatUtcTime } from "../system/displayText.ts";
 
 /** Yields a finding for each combination of settings that conflict. */
-export function* contradictionsOf(config: Config, producers: number): Generator<Finding> {
+export function* findSettingConflicts(config: Config, producers: number): Generator<Finding> {
   const { p2p, http, snapshotEveryMs } = config;
   const found = (severity: Problem["severity"], message: string, action: string): Finding => ({
     check: "settings",
@@ -24,7 +24,7 @@ export function* contradictionsOf(config: Config, producers: number): Generator<
         `storage.${name} has no effect while storage.snapshotSeconds is 0`,
         `Enable snapshots, or keep all blocks: storage.${name} = 0.`,
       );
-  const listen = placeOf(p2p.listen);
+  const listen = parseEndpoint(p2p.listen);
   const isSamePlace =
     listen.host === http.host || [listen.host, http.host].some((host) => /^(0\.0\.0\.0|::)$/.test(host));
   if (listen.port !== 0 && listen.port === http.port && isSamePlace)
@@ -47,13 +47,13 @@ export function* contradictionsOf(config: Config, producers: number): Generator<
     );
 }
 
-export async function* certificate({ http }: Config): AsyncGenerator<Finding> {
+export async function* checkTlsCertificate({ http }: Config): AsyncGenerator<Finding> {
   if (http.tls === undefined) return;
   try {
-    const validity = validityOf((await readCertificate(http.tls)).cert);
-    const problems = [...certificateProblems(validity, Date.now())];
-    for (const problem of problems) yield findingOf("certificate", problem);
-    const message = `${http.tls.certificate} is valid until ${timeText(validity.validTo)}`;
+    const validity = getValidityPeriod((await readCertificate(http.tls)).cert);
+    const problems = [...listCertificateProblems(validity, Date.now())];
+    for (const problem of problems) yield toFinding("certificate", problem);
+    const message = `${http.tls.certificate} is valid until ${formatUtcTime(validity.validTo)}`;
     if (problems.length === 0) yield { check: "certificate", severity: "ok", message };
   } catch (error) {
     if (!(error instanceof CertificateError)) throw error;

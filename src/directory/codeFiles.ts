@@ -7,25 +7,25 @@ import { existsSync, readdirSync, renameSync, rmSync, statSync, utimesSync } fro
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
 import { ISOLATION_RULES } from "../../chain/versions.ts";
-import { type Packed, PACKED_SUFFIX, packedAs, readPacked } from "../application/loading/packedFile.ts";
-import { systemCode } from "../system/systemError.ts";
-import { writeWhole } from "../system/wholeFile.ts";
-import { firstVersions, type GenesisFile } from "./genesisFile.ts";
+import { type Packed, PACKED_SUFFIX, matchPackedHash, readPacked } from "../application/loading/packedFile.ts";
+import { getSystemErrorCode } from "../system/systemError.ts";
+import { writeAtomically } from "../system/atomicFile.ts";
+import { getInitialVersions, type GenesisFile } from "./genesisFile.ts";
 import { readLossyText } from "../system/textFile.ts";
 import { makeDirectory } from "../system/ownership.ts";
 
 export const CODE_FOLDER = "code";
-const FOLDERS = { installed: CODE_FOLDER, received: join(CODE_FOLDER, "received") } as const;
+const FOLDER_BY_STATE = { installed: CODE_FOLDER, received: join(CODE_FOLDER, "received") } as const;
 /** Lists of installed files: those that the chain is known to name, and those that an open proposal has named. */
-const LISTS = { named: join(CODE_FOLDER, "named.txt"), proposed: join(CODE_FOLDER, "proposed.txt") } as const;
-export type CodeState = keyof typeof FOLDERS;
+const CODE_LIST_FILES = { named: join(CODE_FOLDER, "named.txt"), proposed: join(CODE_FOLDER, "proposed.txt") } as const;
+export type CodeState = keyof typeof FOLDER_BY_STATE;
 
-export function codeFile(dir: string, state: CodeState, code: string): string {
-  return join(dir, FOLDERS[state], code + PACKED_SUFFIX);
+export function getCodePath(dir: string, state: CodeState, code: string): string {
+  return join(dir, FOLDER_BY_STATE[state], code + PACKED_SUFFIX);
 }
 
-export function codeFoldersIn(dir: string): string[] {
-  return Object.values(FOLDERS).map((folder) => join(dir, folder));
+export function listCodeFolders(dir: string): string[] {
+  return Object.values(FOLDER_BY_STATE).map((folder) => join(dir, folder));
 }
 
 /** Extracts the hash from a file name of the form `HASH.cairn`; undefined for other names. */
@@ -35,22 +35,22 @@ export function parseCodeName(name: string): string | undefined {
 
 /** Lists the hashes of a node's packed files, from their names alone. */
 export function listCodes(dir: string, state: CodeState): string[] {
-  const folder = join(dir, FOLDERS[state]);
+  const folder = join(dir, FOLDER_BY_STATE[state]);
   if (!existsSync(folder)) return [];
   return readdirSync(folder).flatMap((name) => parseCodeName(name) ?? []);
 }
 
 /** Lists the hashes of a node's packed files, the oldest file first. */
-export function codesIn(dir: string, state: CodeState): string[] {
+export function listCodesByAge(dir: string, state: CodeState): string[] {
   return listCodes(dir, state)
-    .map((code) => ({ code, at: statSync(codeFile(dir, state, code), { throwIfNoEntry: false })?.mtimeMs ?? 0 }))
+    .map((code) => ({ code, at: statSync(getCodePath(dir, state, code), { throwIfNoEntry: false })?.mtimeMs ?? 0 }))
     .sort((a, b) => a.at - b.at)
     .map(({ code }) => code);
 }
 
 /** Reads a packed file, and checks its hash. */
 export function readCode(dir: string, state: CodeState, code: string): Result<Packed, string> {
-  const file = codeFile(dir, state, code);
+  const file = getCodePath(dir, state, code);
   const packed = readPacked(file);
   return packed.ok && packed.value.code !== code
     ? err(`${file} was changed: its hash is ${packed.value.code}`)
@@ -66,17 +66,17 @@ export function findCode(dir: string, code: string): Packed | undefined {
 
 /** Stores a packed file durably. Throws the system's error. */
 export function writeCode(dir: string, state: CodeState, packed: Packed): void {
-  writeCodeTo(join(dir, FOLDERS[state]), packed);
+  writeCodeTo(join(dir, FOLDER_BY_STATE[state]), packed);
 }
 
 /** Like {@link writeCode}, for any folder. */
 export function writeCodeTo(folder: string, { code, bytes }: Packed): void {
   makeDirectory(folder);
-  writeWhole(join(folder, code + PACKED_SUFFIX), bytes);
+  writeAtomically(join(folder, code + PACKED_SUFFIX), bytes);
 }
 
 export function removeCode(dir: string, state: CodeState, code: string): void {
-  rmSync(codeFile(dir, state, code), { force: true });
+  rmSync(getCodePath(dir, state, code), { force: true });
 }
 
 /**
@@ -85,54 +85,57 @@ export function removeCode(dir: string, state: CodeState, code: string): void {
 export function moveCode(dir: string, to: CodeState, code: string): void {
   const from = to === "installed" ? "received" : "installed";
   if (!readCode(dir, from, code).ok) return;
-  makeDirectory(join(dir, FOLDERS[to]));
+  makeDirectory(join(dir, FOLDER_BY_STATE[to]));
   try {
-    renameSync(codeFile(dir, from, code), codeFile(dir, to, code));
-    utimesSync(codeFile(dir, to, code), new Date(), new Date());
+    renameSync(getCodePath(dir, from, code), getCodePath(dir, to, code));
+    utimesSync(getCodePath(dir, to, code), new Date(), new Date());
   } catch (error) {
-    if (systemCode(error) !== "ENOENT") throw error;
+    if (getSystemErrorCode(error) !== "ENOENT") throw error;
   }
 }
 
 /** Reads a list of code hashes; undefined until the node has written it. */
-export function listedIn(dir: string, list: keyof typeof LISTS): string[] | undefined {
-  const file = join(dir, LISTS[list]);
+export function readCodeList(dir: string, list: keyof typeof CODE_LIST_FILES): string[] | undefined {
+  const file = join(dir, CODE_LIST_FILES[list]);
   return existsSync(file) ? (readLossyText(file).match(/[0-9a-f]{64}/g) ?? []) : undefined;
 }
 
 /** Replaces a list of code hashes. Throws the system's error. */
-export function writeList(dir: string, list: keyof typeof LISTS, codes: readonly string[]): void {
+export function writeCodeList(dir: string, list: keyof typeof CODE_LIST_FILES, codes: readonly string[]): void {
   makeDirectory(join(dir, CODE_FOLDER));
-  writeWhole(join(dir, LISTS[list]), codes.map((code) => `${code}\n`).join(""));
+  writeAtomically(join(dir, CODE_LIST_FILES[list]), codes.map((code) => `${code}\n`).join(""));
 }
 
 /** Hash of the code that a genesis names, if its rules allow that code to be isolated. Only the file shows whether it is. */
-export function fetchableCode(genesis: GenesisFile): string | undefined {
-  return firstVersions(genesis).rules >= ISOLATION_RULES ? genesis.terms.code : undefined;
+export function findFetchableCode(genesis: GenesisFile): string | undefined {
+  return getInitialVersions(genesis).rules >= ISOLATION_RULES ? genesis.terms.code : undefined;
 }
 
 /** The commands by which an operator reads and installs code. */
-export function installAdvice(dir: string, code: string): string {
+export function formatInstallAdvice(dir: string, code: string): string {
   return `Read it (cairn code fetch ${code}), then install it: cairn code install ${dir} ${code}`;
 }
 
 /** The command by which an operator supplies a file that no peer gives. */
-export function supplyAdvice(dir: string, code: string): string {
+export function formatSupplyAdvice(dir: string, code: string): string {
   return `Get the file with the hash ${code} from a member or a backup, then install it: cairn code install ${dir} FILE`;
 }
 
 /** Reads the packed file with which a node of this genesis is to begin. The file is not evaluated. */
-export function readFirstCode(file: string, genesis: Parameters<typeof unfitCode>[1]): Result<Packed, string> {
+export function readGenesisCode(
+  file: string,
+  genesis: Parameters<typeof findGenesisCodeMismatch>[1],
+): Result<Packed, string> {
   const read = readPacked(file);
   if (!read.ok) return read;
   const { code } = genesis.terms;
-  const packed = (code === undefined ? undefined : packedAs(read.value, code)) ?? read.value;
-  const unfit = unfitCode(packed, genesis);
+  const packed = (code === undefined ? undefined : matchPackedHash(read.value, code)) ?? read.value;
+  const unfit = findGenesisCodeMismatch(packed, genesis);
   return unfit === undefined ? ok(packed) : err(`${file}: ${unfit}`);
 }
 
 /** Why a packed file is not the application with which a node of this genesis can begin; undefined if it is. */
-function unfitCode(
+function findGenesisCodeMismatch(
   { name, version, code }: Packed,
   genesis: {
     readonly application: { readonly name: string; readonly version: number };

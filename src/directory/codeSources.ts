@@ -6,19 +6,19 @@ import {
   isPackedFile,
   type Packed,
   PACKED_SUFFIX,
-  packedAs,
-  type PackedHead,
+  matchPackedHash,
+  type PackedHeader,
   readPacked,
-  readPackedHead,
+  readPackedHeader,
 } from "../application/loading/packedFile.ts";
 import {
   CODE_FOLDER,
-  codeFile,
-  codeFoldersIn,
-  codesIn,
-  installAdvice,
+  getCodePath,
+  listCodeFolders,
+  listCodesByAge,
+  formatInstallAdvice,
   listCodes,
-  listedIn,
+  readCodeList,
   parseCodeName,
   readCode,
 } from "./codeFiles.ts";
@@ -26,16 +26,16 @@ import {
 /** A source of packed applications. Each may execute the blocks for which the chain names its hash. */
 export interface CodeSource {
   /** Lists the hashes of the packed files, the oldest file first. */
-  codes(): readonly string[];
+  listCodes(): readonly string[];
   read(code: string): Result<Packed, string>;
   /** Reads only a packed file's header, without verifying its hash. */
-  readHead?(code: string): PackedHead | undefined;
+  readHead?(code: string): PackedHeader | undefined;
   /** Whether a file may run in the place of a missing earlier one. A file contains all earlier versions. */
-  mayStandIn(code: string): boolean;
+  canSubstitute(code: string): boolean;
   /** A file to which nobody has consented. It runs only if it is isolated, and only where its own hash is named. */
-  received?(code: string): Packed | undefined;
+  findReceived?(code: string): Packed | undefined;
   /** Tells the user how to supply a missing file. */
-  advice(code: string): string;
+  formatAdvice(code: string): string;
 }
 
 /**
@@ -50,36 +50,36 @@ export function openNodeCode(dir: string, module: string | undefined): CodeSourc
   let named: readonly string[] | undefined;
   let installed = new Set<string>();
   return {
-    codes() {
-      named = listedIn(dir, "named");
+    listCodes() {
+      named = readCodeList(dir, "named");
       const listed = listCodes(dir, "installed");
       if (listed.length !== installed.size || !listed.every((code) => installed.has(code)))
-        installed = new Set(codesIn(dir, "installed"));
+        installed = new Set(listCodesByAge(dir, "installed"));
       return [...(ofSetting ? [ofSetting.code] : []), ...installed];
     },
     read: (code) => (ofSetting?.code === code ? ok(ofSetting) : readCode(dir, "installed", code)),
-    readHead: (code) => readPackedHead(codeFile(dir, "installed", code)),
-    mayStandIn: (code) => named?.includes(code) ?? true,
-    received(code) {
+    readHead: (code) => readPackedHeader(getCodePath(dir, "installed", code)),
+    canSubstitute: (code) => named?.includes(code) ?? true,
+    findReceived(code) {
       const received = readCode(dir, "received", code);
       return received.ok ? received.value : undefined;
     },
-    advice: (code) => installAdvice(dir, code),
+    formatAdvice: (code) => formatInstallAdvice(dir, code),
   };
 }
 
-/** A packed file in a folder. Its name and its first line are unverified until {@link readListed} has read it. */
-export interface ListedFile extends PackedHead {
+/** A packed file in a folder. Its name and its first line are unverified until {@link readListedFile} has read it. */
+export interface ListedFile extends PackedHeader {
   readonly path: string;
   readonly code: string;
 }
 
 /** Lists the packed files in some folders. Only those that are not named by a hash are read whole. */
 export function listPacked(folders: readonly string[]): ListedFile[] {
-  const paths = folders.flatMap((folder) => namesIn(folder).map((name) => join(folder, name)));
+  const paths = folders.flatMap((folder) => listFolderEntries(folder).map((name) => join(folder, name)));
   return paths.flatMap((path) => {
     const code = parseCodeName(basename(path));
-    const head = code === undefined ? undefined : readPackedHead(path);
+    const head = code === undefined ? undefined : readPackedHeader(path);
     if (code !== undefined && head !== undefined) return { ...head, path, code };
     const read = path.endsWith(PACKED_SUFFIX) ? readPacked(path) : undefined;
     if (read?.ok !== true) return [];
@@ -88,13 +88,13 @@ export function listPacked(folders: readonly string[]): ListedFile[] {
   });
 }
 
-export interface PackedAt {
+export interface LocatedPackedFile {
   readonly path: string;
   readonly packed: Packed;
 }
 
 /** Reads the first intact file with a hash. */
-export function readListed(files: readonly ListedFile[], code: string | undefined): PackedAt | undefined {
+export function readListedFile(files: readonly ListedFile[], code: string | undefined): LocatedPackedFile | undefined {
   for (const { path, isIsolated } of files.filter((each) => each.code === code)) {
     const read = readPacked(path);
     if (read.ok && read.value.code === code && read.value.isIsolated === isIsolated)
@@ -104,7 +104,7 @@ export function readListed(files: readonly ListedFile[], code: string | undefine
 }
 
 /** Lists a folder; empty if it is missing or unreadable. */
-function namesIn(folder: string): string[] {
+function listFolderEntries(folder: string): string[] {
   try {
     return readdirSync(folder);
   } catch {
@@ -113,57 +113,57 @@ function namesIn(folder: string): string[] {
 }
 
 /** The folder that holds the isolated code of an export or a snapshot. */
-export function codeFolderOf(file: string): string {
+export function getCodeFolder(file: string): string {
   return `${file}.${CODE_FOLDER}`;
 }
 
 /** Lists the packed files in the folders of the given files, and in the code folders that belong to them. */
-export function packedBeside(files: readonly (string | undefined)[]): ListedFile[] {
+export function listPackedBeside(files: readonly (string | undefined)[]): ListedFile[] {
   const folders = files.flatMap((file) =>
-    file === undefined ? [] : [dirname(file), ...codeFoldersIn(dirname(file)), codeFolderOf(file)],
+    file === undefined ? [] : [dirname(file), ...listCodeFolders(dirname(file)), getCodeFolder(file)],
   );
   return listPacked([...new Set(folders.map((folder) => resolve(folder)))]);
 }
 
-/** Finds a packed file by its hash in the folders that {@link packedBeside} searches. */
-export function findBeside(files: readonly (string | undefined)[], code: string): PackedAt | undefined {
-  const listed = packedBeside(files);
+/** Finds a packed file by its hash in the folders that {@link listPackedBeside} searches. */
+export function findPackedBeside(files: readonly (string | undefined)[], code: string): LocatedPackedFile | undefined {
+  const listed = listPackedBeside(files);
   const named = listed.filter((each) => each.code === code);
   // A file whose last line end has changed is listed with another hash, unless a hash is its name.
   for (const { path } of [...named, ...listed.filter((each) => parseCodeName(basename(each.path)) === undefined)]) {
     const read = readPacked(path);
-    const packed = read.ok ? packedAs(read.value, code) : undefined;
+    const packed = read.ok ? matchPackedHash(read.value, code) : undefined;
     if (packed !== undefined) return { path, packed };
   }
   return undefined;
 }
 
-interface OfferedFiles {
+interface FileCodeSourceOptions {
   /** Files to which the user has consented. */
   readonly files?: readonly ListedFile[];
   /** The file that the user has named. Only this one may stand in for others. */
   readonly given?: Packed | undefined;
-  readonly received?: (code: string) => Packed | undefined;
-  readonly advice?: CodeSource["advice"];
+  readonly findReceived?: (code: string) => Packed | undefined;
+  readonly advice?: CodeSource["formatAdvice"];
 }
 
 /** Creates the code source for a command that runs without a node's directory. */
-export function offerFiles({
+export function createFileCodeSource({
   files = [],
   given,
-  received = () => undefined,
+  findReceived: received = () => undefined,
   advice = () => "",
-}: OfferedFiles): CodeSource {
+}: FileCodeSourceOptions): CodeSource {
   const byCode = new Map([...files, ...(given ? [given] : [])].map((file) => [file.code, file]));
   return {
-    codes: () => [...byCode.keys()],
+    listCodes: () => [...byCode.keys()],
     read(code) {
-      const packed = code === given?.code ? given : readListed(files, code)?.packed;
+      const packed = code === given?.code ? given : readListedFile(files, code)?.packed;
       return packed === undefined ? err("there is no intact file with that hash") : ok(packed);
     },
     readHead: (code) => byCode.get(code),
-    mayStandIn: (code) => code === given?.code,
-    received,
-    advice,
+    canSubstitute: (code) => code === given?.code,
+    findReceived: received,
+    formatAdvice: advice,
   };
 }

@@ -8,25 +8,25 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { CONSENSUS_DEFAULTS, type ConsensusSettings } from "../../consensus/constants.ts";
 import type { TrustedRef } from "../../consensus/replica/start.ts";
 import type { LogFormat, LogLevel } from "../system/logging.ts";
-import { messageOf, systemCode, whyNotRead } from "../system/systemError.ts";
-import { nearestName } from "./nearestName.ts";
-import { nodeWithin } from "./nodeWithin.ts";
+import { getErrorMessage, getSystemErrorCode, describeReadError } from "../system/systemError.ts";
+import { findNearestName } from "./nearestName.ts";
+import { describeNestedNode } from "./nestedNodeHint.ts";
 import { readText } from "../system/textFile.ts";
 import {
   BLOCK_REF,
-  environmentName,
+  toEnvironmentName,
   LOOPBACK,
   parseHostPort,
   type Setting,
-  settingOf,
+  findSetting,
   SETTINGS,
   type SettingName,
   type SettingValue,
   parseToken,
   type Token,
-  tomlValue,
+  formatTomlValue,
 } from "./settings.ts";
-import { issueOf } from "./zodIssue.ts";
+import { toValueIssue } from "./zodIssue.ts";
 
 export const CONFIG_FILE = "config.toml";
 
@@ -121,7 +121,7 @@ export interface ConfigSources {
 }
 
 /** Variables of the command line, which are not settings of a node. */
-const OTHER_VARIABLES = new Set([
+const NON_SETTING_VARIABLES = new Set([
   "CAIRN_URL",
   "CAIRN_TOKEN",
   "CAIRN_KEY",
@@ -137,9 +137,9 @@ export function loadConfig(dir: string, sources: ConfigSources = {}): Result<Loa
   try {
     text = readText(file);
   } catch (error) {
-    const isMissing = systemCode(error) === "ENOENT";
-    const hint = isMissing ? (nodeWithin(dir) ?? `; create a node's directory with: cairn init ${dir}`) : "";
-    return err({ code: "CONFIG_UNREADABLE", problems: [`${whyNotRead(file, error)}${hint}`] });
+    const isMissing = getSystemErrorCode(error) === "ENOENT";
+    const hint = isMissing ? (describeNestedNode(dir) ?? `; create a node's directory with: cairn init ${dir}`) : "";
+    return err({ code: "CONFIG_UNREADABLE", problems: [`${describeReadError(file, error)}${hint}`] });
   }
   const loaded = resolveConfig(text, file, sources);
   if (!loaded.ok || text.trim() !== "") return loaded;
@@ -152,11 +152,13 @@ export function loadConfig(dir: string, sources: ConfigSources = {}): Result<Loa
 export function resolveConfig(text: string, file: string, sources: ConfigSources): Result<LoadedConfig, ConfigError> {
   let fileValues: ReadonlyMap<string, unknown>;
   try {
-    fileValues = leaves(parseToml(text));
+    fileValues = flattenTable(parseToml(text));
   } catch (error) {
     return err({ code: "CONFIG_NOT_TOML", problems: [`${file}: is not TOML: ${describeTomlError(error)}`] });
   }
-  const problems = [...fileValues.keys()].flatMap((name) => (settingOf(name) ? [] : [unknownSetting(name, file)]));
+  const problems = [...fileValues.keys()].flatMap((name) =>
+    findSetting(name) ? [] : [describeUnknownSetting(name, file)],
+  );
   const environment = readEnvironment(sources.environment ?? {});
   problems.push(...environment.problems);
   const settings: ResolvedSetting[] = [];
@@ -167,17 +169,17 @@ export function resolveConfig(text: string, file: string, sources: ConfigSources
   }
   if (problems.length > 0) return err({ code: "CONFIG_INVALID", problems });
   const values = new Map(settings.map(({ setting, value }) => [setting.name as SettingName, value]));
-  const config = configOf(values, dirname(file));
-  const contradictions = [...halvesIn(values), ...contradictionsIn(config)];
+  const config = buildConfig(values, dirname(file));
+  const contradictions = [...listUnpairedSettings(values), ...listConflictingSettings(config)];
   if (contradictions.length > 0) return err({ code: "CONFIG_INVALID", problems: contradictions });
-  const refused = needsToken(config, settings);
+  const refused = findMissingTokenError(config, settings);
   if (refused !== undefined) return err({ code: "HTTP_NEEDS_TOKEN", problems: [refused] });
   return ok({ config, file, settings, warnings: environment.warnings });
 }
 
 /** Formats a TOML error without the lines that the parser quotes, because they may have tokens. */
 function describeTomlError(error: unknown): string {
-  const [reason = ""] = messageOf(error).split("\n");
+  const [reason = ""] = getErrorMessage(error).split("\n");
   return error instanceof TomlError ? `line ${error.line}, column ${error.column}: ${reason}` : reason;
 }
 
@@ -190,7 +192,7 @@ export function withSettings(text: string, chosen: Partial<Record<SettingName, S
   for (const [setting, value] of Object.entries(chosen)) {
     const has = (toml: string): boolean => {
       try {
-        return JSON.stringify(leaves(parseToml(toml)).get(setting)) === JSON.stringify(value);
+        return JSON.stringify(flattenTable(parseToml(toml)).get(setting)) === JSON.stringify(value);
       } catch {
         return false; // the value had several lines, or the section is written in another way
       }
@@ -203,14 +205,14 @@ export function withSettings(text: string, chosen: Partial<Record<SettingName, S
     const next = lines.findIndex((line, index) => index > head && line.startsWith("["));
     const own = lines.slice(head + 1, next < 0 ? undefined : next).map((line) => line.split("=")[0]?.trim());
     const at = own.includes(name) ? own.indexOf(name) : own.indexOf(`# ${name}`);
-    lines.splice(head + 1 + Math.max(0, at), at < 0 ? 0 : 1, `${name} = ${tomlValue(value)}`);
+    lines.splice(head + 1 + Math.max(0, at), at < 0 ? 0 : 1, `${name} = ${formatTomlValue(value)}`);
     result = lines.join("\n");
     if (!has(result)) throw new Error(`${setting} cannot be changed here; delete its lines from the file first`);
   }
   return result;
 }
 
-export function sourceText(source: SettingSource): string {
+export function describeSettingSource(source: SettingSource): string {
   switch (source.kind) {
     case "flag":
       return `flag ${source.flag}`;
@@ -224,12 +226,13 @@ export function sourceText(source: SettingSource): string {
 }
 
 /** The values of TOML by `section.name`. A table in place of a value gives names that are not settings. */
-function leaves(table: Readonly<Record<string, unknown>>, prefix = ""): Map<string, unknown> {
+function flattenTable(table: Readonly<Record<string, unknown>>, prefix = ""): Map<string, unknown> {
   const found = new Map<string, unknown>();
   for (const [key, value] of Object.entries(table)) {
     const name = `${prefix}${key}`;
     const isTable = typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof Date);
-    const inner = isTable && !settingOf(name) ? leaves(value as Record<string, unknown>, `${name}.`) : undefined;
+    const inner =
+      isTable && !findSetting(name) ? flattenTable(value as Record<string, unknown>, `${name}.`) : undefined;
     // An empty section is valid, since the template has them. Any other empty table is an unknown name.
     if (inner === undefined || (inner.size === 0 && !isSection(name))) found.set(name, value);
     else for (const [innerName, innerValue] of inner) found.set(innerName, innerValue);
@@ -243,20 +246,20 @@ function isSection(name: string): boolean {
   return SECTIONS.has(name);
 }
 
-export function unknownSetting(name: string, where: string): string {
-  return `${where}: there is no setting ${JSON.stringify(name)}${didYouMean(nearestSetting(name))}`;
+export function describeUnknownSetting(name: string, where: string): string {
+  return `${where}: there is no setting ${JSON.stringify(name)}${formatSuggestion(findNearestSetting(name))}`;
 }
 
 /** The setting that was probably meant: the same name in another section, or the most similar one. */
-function nearestSetting(name: string): string | undefined {
+function findNearestSetting(name: string): string | undefined {
   const last = name.slice(name.lastIndexOf(".") + 1).toLowerCase();
   const names = SETTINGS.map((setting) => setting.name);
   const sameName = names.filter((known) => known.slice(known.indexOf(".") + 1).toLowerCase() === last);
   if (sameName.length === 1) return sameName[0];
-  return nearestName(name, sameName.length > 0 ? sameName : [...names, ...SECTIONS]) ?? sameName[0];
+  return findNearestName(name, sameName.length > 0 ? sameName : [...names, ...SECTIONS]) ?? sameName[0];
 }
 
-function didYouMean(name: string | undefined): string {
+function formatSuggestion(name: string | undefined): string {
   return name === undefined ? "" : `; did you mean ${JSON.stringify(name)}?`;
 }
 
@@ -268,28 +271,28 @@ interface EnvironmentValues {
 
 /** Reads variables that begin with CAIRN_. Other programs may have some, so only a name like that of a setting is an error. */
 function readEnvironment(environment: Readonly<Record<string, string | undefined>>): EnvironmentValues {
-  const byVariable = new Map<string, string>(SETTINGS.map(({ name }) => [environmentName(name), name]));
+  const byVariable = new Map<string, string>(SETTINGS.map(({ name }) => [toEnvironmentName(name), name]));
   const values = new Map<string, string>();
   const problems: string[] = [];
   const warnings: string[] = [];
   for (const [variable, value] of Object.entries(environment)) {
-    if (!variable.startsWith("CAIRN_") || value === undefined || OTHER_VARIABLES.has(variable)) continue;
+    if (!variable.startsWith("CAIRN_") || value === undefined || NON_SETTING_VARIABLES.has(variable)) continue;
     const name = byVariable.get(variable);
     if (name !== undefined) {
       values.set(name, value);
       continue;
     }
-    const near = nearestVariable(variable, [...byVariable.keys()]);
+    const near = findNearestVariable(variable, [...byVariable.keys()]);
     if (near === undefined) warnings.push(`environment variable ${variable} is not a setting and is ignored`);
-    else problems.push(`environment: there is no setting ${JSON.stringify(variable)}${didYouMean(near)}`);
+    else problems.push(`environment: there is no setting ${JSON.stringify(variable)}${formatSuggestion(near)}`);
   }
   return { values, problems, warnings };
 }
 
 /** The most similar variable. Names are compared without their common prefix. */
-function nearestVariable(variable: string, known: readonly string[]): string | undefined {
+function findNearestVariable(variable: string, known: readonly string[]): string | undefined {
   const [start, ...names] = ["CAIRN_", ...known];
-  const near = nearestName(
+  const near = findNearestName(
     variable.slice(start.length),
     names.map((name) => name.slice(start.length)),
   );
@@ -305,18 +308,23 @@ function resolveSetting(
 ): Result<ResolvedSetting, string> {
   const flag = flags[setting.name];
   const text = environment.get(setting.name);
-  if (flag !== undefined) return checked(setting, flag.value, { kind: "flag", flag: flag.flag }, flag.flag);
+  if (flag !== undefined) return validateSetting(setting, flag.value, { kind: "flag", flag: flag.flag }, flag.flag);
   if (text !== undefined) {
-    const variable = environmentName(setting.name);
-    return checked(setting, fromText(setting, text), { kind: "environment", variable }, `environment ${variable}`);
+    const variable = toEnvironmentName(setting.name);
+    return validateSetting(
+      setting,
+      parseSettingText(setting, text),
+      { kind: "environment", variable },
+      `environment ${variable}`,
+    );
   }
   if (fileValues.has(setting.name)) {
-    return checked(setting, fileValues.get(setting.name), { kind: "file", file }, `${file}: ${setting.name}`);
+    return validateSetting(setting, fileValues.get(setting.name), { kind: "file", file }, `${file}: ${setting.name}`);
   }
   return ok({ setting, value: setting.default, source: { kind: "default" } });
 }
 
-function checked(
+function validateSetting(
   setting: Setting,
   value: unknown,
   source: SettingSource,
@@ -324,14 +332,14 @@ function checked(
 ): Result<ResolvedSetting, string> {
   const parsed = setting.schema.safeParse(value);
   if (parsed.success) return ok({ setting, value: parsed.data, source });
-  const { path, message } = issueOf(parsed.error, value);
+  const { path, message } = toValueIssue(parsed.error, value);
   return err(`${where}${path === "" ? "" : path}: ${message}`);
 }
 
 /**
  * Parses the value of a flag or environment variable; lists use commas. Invalid text is left for the schema to refuse.
  */
-export function fromText(setting: Setting, text: string): unknown {
+export function parseSettingText(setting: Setting, text: string): unknown {
   const { default: example } = setting;
   if (typeof example === "number") return /^-?\d+$/.test(text) ? Number(text) : text;
   if (typeof example === "boolean") return text === "true" ? true : text === "false" ? false : text;
@@ -340,7 +348,7 @@ export function fromText(setting: Setting, text: string): unknown {
 }
 
 /** @param dir directory to which paths are relative */
-function configOf(values: ReadonlyMap<SettingName, SettingValue>, dir: string): Config {
+function buildConfig(values: ReadonlyMap<SettingName, SettingValue>, dir: string): Config {
   const text = (name: SettingName): string => values.get(name) as string;
   const path = (name: SettingName): string => resolve(dir, text(name));
   const count = (name: SettingName): number => values.get(name) as number;
@@ -381,7 +389,7 @@ function configOf(values: ReadonlyMap<SettingName, SettingValue>, dir: string): 
       quotaBytes: count("documents.quotaBytes"),
     },
     index: { enabled: values.get("index.enabled") as boolean },
-    ...trustedBlockOf(text("node.trustedBlock")),
+    ...parseTrustedBlock(text("node.trustedBlock")),
     ...(count("storage.keepBlocks") > 0 && { keepBlocks: count("storage.keepBlocks") }),
     ...(count("storage.keepDays") > 0 && { keepDays: count("storage.keepDays") }),
     ...(count("storage.snapshotSeconds") > 0 && { snapshotEveryMs: 1000 * count("storage.snapshotSeconds") }),
@@ -405,17 +413,17 @@ function configOf(values: ReadonlyMap<SettingName, SettingValue>, dir: string): 
   };
 }
 
-function trustedBlockOf(text: string): Pick<Config, "trustedBlock"> {
+function parseTrustedBlock(text: string): Pick<Config, "trustedBlock"> {
   const [, height, id] = BLOCK_REF.exec(text) ?? [];
   return height === undefined || id === undefined ? {} : { trustedBlock: { height: Number(height), id } };
 }
 
-function halvesIn(values: ReadonlyMap<SettingName, SettingValue>): string[] {
+function listUnpairedSettings(values: ReadonlyMap<SettingName, SettingValue>): string[] {
   if ((values.get("http.certificate") === "") === (values.get("http.certificateKey") === "")) return [];
   return ["http.certificate and http.certificateKey belong together: set both, or none"];
 }
 
-function contradictionsIn({ consensus, http }: Config): string[] {
+function listConflictingSettings({ consensus, http }: Config): string[] {
   const problems: string[] = [];
   if (!http.readWithoutToken && !hasToken(http)) {
     problems.push("http.readWithoutToken is false, and there is no token in http.tokens: nobody could read");
@@ -433,9 +441,9 @@ export function hasToken({ token, tokens }: Config["http"]): boolean {
 }
 
 /** Returns an error message if HTTP listens beyond loopback without a token, so that anybody could write. */
-function needsToken({ http }: Config, settings: readonly ResolvedSetting[]): string | undefined {
+function findMissingTokenError({ http }: Config, settings: readonly ResolvedSetting[]): string | undefined {
   if (hasToken(http) || LOOPBACK.test(http.host)) return undefined;
   const listen = settings.find(({ setting }) => setting.name === "http.listen");
-  const from = listen === undefined ? "" : ` (${sourceText(listen.source)})`;
+  const from = listen === undefined ? "" : ` (${describeSettingSource(listen.source)})`;
   return `http.listen is ${http.host}:${http.port}${from}, which others can reach, and there is no http.token: set one, or listen on 127.0.0.1`;
 }

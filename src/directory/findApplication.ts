@@ -7,13 +7,13 @@ import { join } from "node:path";
 import type { Application } from "../../chain/execution/application.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { APPLICATION_NAMES, applicationByName } from "../application/loading/applicationByName.ts";
-import { writeWhole } from "../system/wholeFile.ts";
-import { codesIn, fetchableCode, findCode } from "./codeFiles.ts";
+import { writeAtomically } from "../system/atomicFile.ts";
+import { listCodesByAge, findFetchableCode, findCode } from "./codeFiles.ts";
 import type { GenesisFile } from "./genesisFile.ts";
 import { CONFIG_FILE, loadConfig } from "./config.ts";
 import { loadApplication, type SourceKind } from "../application/loading/loadApplication.ts";
-import { InstalledCode, facadeOf } from "./installedCode.ts";
-import { listPacked, openNodeCode, readListed } from "./codeSources.ts";
+import { InstalledCode, loadFacade } from "./installedCode.ts";
+import { listPacked, openNodeCode, readListedFile } from "./codeSources.ts";
 
 /** File by which `cairn dev` tells all other commands that the source files of its node are isolated code. */
 const ISOLATED_SOURCE_FILE = "isolated-source.txt";
@@ -21,7 +21,7 @@ const ISOLATED_SOURCE_FILE = "isolated-source.txt";
 export function writeSourceKind(dir: string, kind: SourceKind): void {
   const file = join(dir, ISOLATED_SOURCE_FILE);
   if (kind === "trusted") rmSync(file, { force: true });
-  else writeWhole(file, "While this file exists, the source files of application.module run as isolated code.\n");
+  else writeAtomically(file, "While this file exists, the source files of application.module run as isolated code.\n");
 }
 
 function readSourceKind(dir: string): SourceKind {
@@ -34,10 +34,10 @@ function readSourceKind(dir: string): SourceKind {
  * @param dir the directory of one of its nodes or backups, if the command has one
  */
 export function chooseSourceKind(genesis: GenesisFile, dir?: string): SourceKind {
-  const code = fetchableCode(genesis);
+  const code = findFetchableCode(genesis);
   if (code === undefined) return dir === undefined ? "trusted" : readSourceKind(dir);
   const stored = dir === undefined ? undefined : findCode(dir, code);
-  const first = stored ?? readListed(listPacked(["."]), code)?.packed;
+  const first = stored ?? readListedFile(listPacked(["."]), code)?.packed;
   return first?.isIsolated === false ? "trusted" : "isolated";
 }
 
@@ -71,12 +71,12 @@ export function findApplication(
 }
 
 /** Finds the application by the settings and the installed code in a node's directory. */
-export function findApplicationOf(name: string, dir: string): Result<Application, string> {
+export function findNodeApplication(name: string, dir: string): Result<Application, string> {
   const loaded = loadConfig(dir, {});
   const module = loaded.ok ? loaded.value.config.applicationModule : undefined;
-  const installed = installedCodeOf(name, module, dir);
-  const hasFiles = installed.codes.length > 0 || codesIn(dir, "received").length > 0;
-  return hasFiles ? facadeOf(installed) : findApplication(name, module, dir);
+  const installed = openInstalledCode(name, module, dir);
+  const hasFiles = installed.codes.length > 0 || listCodesByAge(dir, "received").length > 0;
+  return hasFiles ? loadFacade(installed) : findApplication(name, module, dir);
 }
 
 export function isNodeDirectory(path: string): boolean {
@@ -95,11 +95,11 @@ export function findGivenApplication(
 ): Result<Application, string> {
   const { name } = genesis.application;
   return given !== undefined && isNodeDirectory(given)
-    ? findApplicationOf(name, given)
+    ? findNodeApplication(name, given)
     : findApplication(name, given, process.cwd(), chooseSourceKind(genesis, dir));
 }
 
 /** The code that the node of a directory may run. Nothing of it is evaluated yet. */
-export function installedCodeOf(name: string, module: string | undefined, dir: string): InstalledCode {
+export function openInstalledCode(name: string, module: string | undefined, dir: string): InstalledCode {
   return new InstalledCode(name, openNodeCode(dir, module), () => findApplication(name, module, dir));
 }

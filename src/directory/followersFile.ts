@@ -12,7 +12,7 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { isProducer } from "../../chain/producers/configuration.ts";
 import { isMember, type SetsFrom } from "../../chain/producers/producerSets.ts";
 import {
-  type Decision,
+  type FollowerDecision,
   DECISIONS_MAX,
   FOLLOWER_NAME_BYTES,
   type FollowerList,
@@ -20,13 +20,13 @@ import {
 } from "../../consensus/replica/membership/followerList.ts";
 import { gateFrameMessage } from "../../consensus/replica/membership/memberGate.ts";
 import { isPrintable } from "../../base/printable.ts";
-import { systemCode } from "../system/systemError.ts";
-import { readJsonValue, whyNoJson } from "../system/textFile.ts";
-import { jsonFileText, writeWhole } from "../system/wholeFile.ts";
-import { issueOf } from "./zodIssue.ts";
+import { getSystemErrorCode } from "../system/systemError.ts";
+import { readJsonValue, describeJsonFileError } from "../system/textFile.ts";
+import { formatJsonFile, writeAtomically } from "../system/atomicFile.ts";
+import { toValueIssue } from "./zodIssue.ts";
 
 export const FOLLOWERS_FILE = "followers.json";
-const LAST_FILE = "followers.last.json";
+const FOLLOWERS_COPY_FILE = "followers.last.json";
 export const ADMISSIONS_FILE = "admissions.json";
 
 /** Maximum size of a file of admissions. The largest lists of 200 producers and the longest proof are shorter. */
@@ -37,7 +37,7 @@ export function isFollowerName(name: string): boolean {
 }
 
 /** A decision in `followers.json`. */
-export interface OwnDecision extends Decision {
+export interface OwnDecision extends FollowerDecision {
   /** Height of the directory's chain at the time of the decision. */
   readonly height?: number | undefined;
 }
@@ -46,7 +46,10 @@ export interface OwnDecision extends Decision {
  * Turns an admission into a revocation if its follower has become a producer since. A newcomer is admitted so that it can
  * sync, and must not keep its links by that admission when it is removed, or when its key is replaced.
  */
-export function decisionsInForce(decisions: readonly OwnDecision[], history: readonly SetsFrom[]): Decision[] {
+export function computeEffectiveDecisions(
+  decisions: readonly OwnDecision[],
+  history: readonly SetsFrom[],
+): FollowerDecision[] {
   return decisions.map(({ key, name, at, admitted, height = 0 }) => {
     const hasJoined = ({ from, sets }: SetsFrom): boolean =>
       from > height + 1 && isMember(sets, key) && !isProducer(sets.current, key);
@@ -78,7 +81,7 @@ export function readDecisions(dir: string): Result<readonly OwnDecision[], strin
 
 /** Adds the decisions that were made in this directory, and that a restored `followers.json` lacks. */
 export function withLastDecisions(dir: string, inFile: readonly OwnDecision[]): OwnDecision[] {
-  const last = readJson(join(dir, LAST_FILE), followersSchema);
+  const last = readJson(join(dir, FOLLOWERS_COPY_FILE), followersSchema);
   return mergeDecisions(inFile, (last.ok && last.value?.followers) || []);
 }
 
@@ -92,10 +95,10 @@ export function writeDecisions(dir: string, decisions: readonly OwnDecision[]): 
     admitted,
     height,
   }));
-  const text = jsonFileText({ followers }, FILE_MAX_BYTES);
-  writeWhole(join(dir, FOLLOWERS_FILE), text);
+  const text = formatJsonFile({ followers }, FILE_MAX_BYTES);
+  writeAtomically(join(dir, FOLLOWERS_FILE), text);
   try {
-    writeWhole(join(dir, LAST_FILE), text);
+    writeAtomically(join(dir, FOLLOWERS_COPY_FILE), text);
   } catch {
     // The main file is written, so the decisions hold. Without the copy, a restore relies on the signed lists.
   }
@@ -109,7 +112,7 @@ export function readAdmissions(dir: string): Result<Uint8Array[], string> {
 
 /** Throws the system's error if nothing has changed. */
 export function writeAdmissions(dir: string, frames: readonly Uint8Array[]): void {
-  writeWhole(join(dir, ADMISSIONS_FILE), jsonFileText({ frames: frames.map(toBase64Url) }, FILE_MAX_BYTES));
+  writeAtomically(join(dir, ADMISSIONS_FILE), formatJsonFile({ frames: frames.map(toBase64Url) }, FILE_MAX_BYTES));
 }
 
 /** Reads the stored follower lists of the present or the former producers. */
@@ -121,7 +124,9 @@ export function readFollowerLists(dir: string, kind: "list" | "formerList" = "li
 }
 
 /** The admissions of some lists, the oldest of each list first. */
-export function admissionsIn(lists: readonly { readonly producer: string; readonly decisions: readonly Decision[] }[]) {
+export function listAdmissions(
+  lists: readonly { readonly producer: string; readonly decisions: readonly FollowerDecision[] }[],
+) {
   return lists.flatMap(({ producer, decisions }) =>
     decisions
       .flatMap(({ key, name, at, admitted }) => (admitted ? [{ key, name, producer, since: at }] : []))
@@ -134,11 +139,11 @@ function readJson<T>(file: string, schema: z.ZodType<T>): Result<T | undefined, 
   try {
     value = readJsonValue(file, FILE_MAX_BYTES);
   } catch (error) {
-    if (systemCode(error) === "ENOENT") return ok(undefined);
-    return err(whyNoJson(file, error));
+    if (getSystemErrorCode(error) === "ENOENT") return ok(undefined);
+    return err(describeJsonFileError(file, error));
   }
   const parsed = schema.safeParse(value);
   if (parsed.success) return ok(parsed.data);
-  const { path, message } = issueOf(parsed.error, value);
+  const { path, message } = toValueIssue(parsed.error, value);
   return err(`${file} is damaged: ${path === "" ? message : `${path}: ${message}`}`);
 }

@@ -10,11 +10,11 @@ import { loadPacked } from "../application/loading/loadApplication.ts";
 import type { Packed } from "../application/loading/packedFile.ts";
 import type { CodeSource } from "./codeSources.ts";
 
-type Found = Result<Application, string>;
-type Answer = Result<unknown, ApplicationRefusal>;
+type LoadResult = Result<Application, string>;
+type QueryResult = Result<unknown, ApplicationRefusal>;
 
 /** An installed file. Until it is checked against its hash, only its first line is known. */
-interface Listed extends Pick<Packed, "code" | "name" | "version"> {
+interface InstalledFile extends Pick<Packed, "code" | "name" | "version"> {
   readonly isChecked: boolean;
 }
 
@@ -26,16 +26,16 @@ export class InstalledCode {
    * A facade over all installed code. Blocks choose their code by `withCode`; anything else goes to {@link current}.
    */
   readonly application: Application;
-  /** Chooses the application that checks transactions and answers queries. Default: {@link newest}. */
-  current: () => Found = () => this.newest();
+  /** Chooses the application that checks transactions and answers queries. Default: {@link loadNewest}. */
+  current: () => LoadResult = () => this.loadNewest();
   readonly #name: string;
   readonly #source: CodeSource;
-  readonly #loadModule: () => Found;
-  #module: Found | undefined;
+  readonly #loadModule: () => LoadResult;
+  #module: LoadResult | undefined;
   /** Installed files by hash, the oldest first. A damaged file is here with its fault. */
-  readonly #files = new Map<string, Result<Listed, string>>();
+  readonly #files = new Map<string, Result<InstalledFile, string>>();
   /** Applications by hash, the one that was used last at the end. */
-  readonly #loaded = new Map<string, { readonly file: Packed; readonly found: Found }>();
+  readonly #loaded = new Map<string, { readonly file: Packed; readonly found: LoadResult }>();
   #lastUsed: string | undefined;
   /** Hashes of all files that were ever loaded. */
   readonly #evaluated = new Set<string>();
@@ -46,33 +46,33 @@ export class InstalledCode {
   /** Hashes that a block has named while their files could not run. */
   readonly #missed = new Set<string>();
   /** Hashes for which the folder was read once more, because the file might have been installed a moment ago. */
-  readonly #sought = new Set<string | undefined>();
+  readonly #rescannedFor = new Set<string | undefined>();
   readonly #listeners: ((application: Application) => void)[] = [];
 
   /**
    * @param name name of the chain's application
    * @param loadModule loads the application of the setting, for blocks for which the chain names no code
    */
-  constructor(name: string, source: CodeSource, loadModule = (): Found => err("the chain names no packed code")) {
+  constructor(name: string, source: CodeSource, loadModule = (): LoadResult => err("the chain names no packed code")) {
     this.#name = name;
     this.#source = source;
     this.#loadModule = loadModule;
-    this.application = this.#facade();
+    this.application = this.#createFacade();
     this.refresh();
   }
 
   /** Hashes of the files in which no damage was found, the oldest first. */
   get codes(): string[] {
-    return this.#packed().map(({ code }) => code);
+    return this.#listFiles().map(({ code }) => code);
   }
 
   /** The files that have been evaluated. */
   get evaluated(): Packed[] {
-    return this.codes.filter((code) => this.#evaluated.has(code)).flatMap((code) => this.file(code) ?? []);
+    return this.codes.filter((code) => this.#evaluated.has(code)).flatMap((code) => this.findFile(code) ?? []);
   }
 
   /** Finds an intact installed file by its hash. */
-  file(code: string): Packed | undefined {
+  findFile(code: string): Packed | undefined {
     if (this.#files.get(code)?.ok !== true) return undefined;
     return this.#loaded.get(code)?.file ?? this.#read(code);
   }
@@ -84,29 +84,29 @@ export class InstalledCode {
   }
 
   /** Checks the newest file that nothing has needed yet, so that damage is found before a backup needs the file. */
-  checkNext(): void {
-    const next = this.#packed().findLast(({ isChecked }) => !isChecked);
+  verifyNextFile(): void {
+    const next = this.#listFiles().findLast(({ isChecked }) => !isChecked);
     if (next !== undefined) this.#read(next.code);
   }
 
-  /** Whether there is a {@link runnable} file. */
-  mayRun(code: string): boolean {
-    return this.has(code) || this.runnable(code) !== undefined;
+  /** Whether there is a {@link findRunnable} file. */
+  canRun(code: string): boolean {
+    return this.has(code) || this.findRunnable(code) !== undefined;
   }
 
   /** The file that may run where this hash is named: an installed one, or an isolated one, which needs no consent. */
-  runnable(code: string): Packed | undefined {
-    const installed = this.file(code);
+  findRunnable(code: string): Packed | undefined {
+    const installed = this.findFile(code);
     if (installed !== undefined) return installed;
-    if (!this.#received.has(code)) this.#received.set(code, keepIsolated(this.#source.received?.(code)));
+    if (!this.#received.has(code)) this.#received.set(code, filterIsolated(this.#source.findReceived?.(code)));
     return this.#received.get(code) ?? this.#fetched.get(code);
   }
 
-  /** Like {@link runnable}, but downloads isolated code that is missing. */
+  /** Like {@link findRunnable}, but downloads isolated code that is missing. */
   async fetch(code: string, download: (code: string) => Promise<Packed | undefined>): Promise<Packed | undefined> {
-    const fetched = this.mayRun(code) ? undefined : keepIsolated(await download(code));
+    const fetched = this.canRun(code) ? undefined : filterIsolated(await download(code));
     if (fetched !== undefined) this.#fetched.set(fetched.code, fetched);
-    return this.runnable(code);
+    return this.findRunnable(code);
   }
 
   /**
@@ -114,7 +114,7 @@ export class InstalledCode {
    */
   withFallback(given: Application): Application {
     const withCode: Application["withCode"] = (code, version) =>
-      code !== undefined && this.mayRun(code) ? this.withCode(code, version) : ok(given);
+      code !== undefined && this.canRun(code) ? this.loadByHash(code, version) : ok(given);
     return { ...given, withCode };
   }
 
@@ -125,7 +125,7 @@ export class InstalledCode {
 
   /** Reads the folder again. Loaded code stays, so that a deleted file does not interrupt a block. */
   refresh(): void {
-    const codes = new Set(this.#source.codes());
+    const codes = new Set(this.#source.listCodes());
     this.#received.clear();
     for (const code of this.#files.keys()) if (!codes.has(code) && !this.#loaded.has(code)) this.#files.delete(code);
     for (const code of codes) {
@@ -145,43 +145,43 @@ export class InstalledCode {
   }
 
   /** Loads the code that a block names, or a later version that may replace it. */
-  withCode(code: string | undefined, version: number): Found {
-    if (code === undefined) return this.#unnamed(version);
+  loadByHash(code: string | undefined, version: number): LoadResult {
+    if (code === undefined) return this.#loadByVersion(version);
     const loaded = this.#loaded.get(code);
     if (loaded !== undefined) return this.#load(loaded.file);
-    if (!this.#sought.has(code)) this.refresh();
-    this.#sought.add(code);
-    const named = this.runnable(code);
+    if (!this.#rescannedFor.has(code)) this.refresh();
+    this.#rescannedFor.add(code);
+    const named = this.findRunnable(code);
     if (named === undefined) this.#missed.add(code);
-    const file = named ?? this.#readFirst(this.#standIns().filter((each) => each.version > version));
+    const file = named ?? this.#readFirst(this.#listSubstitutes().filter((each) => each.version > version));
     if (file !== undefined) return this.#load(file);
     const damaged = this.#files.get(code);
     const why = damaged?.ok === false ? damaged.error : "there is no such file here";
-    return err(`the chain names the application code ${code}, and ${why}. ${this.#source.advice(code)}`);
+    return err(`the chain names the application code ${code}, and ${why}. ${this.#source.formatAdvice(code)}`);
   }
 
   /** Loads the highest application version among the files that may replace earlier ones. */
-  newest(): Found {
-    const file = this.#readFirst(this.#standIns().reverse());
-    return file === undefined ? this.#unnamed(1) : this.#load(file);
+  loadNewest(): LoadResult {
+    const file = this.#readFirst(this.#listSubstitutes().reverse());
+    return file === undefined ? this.#loadByVersion(1) : this.#load(file);
   }
 
-  #unnamed(version: number): Found {
-    this.#module ??= this.#announced(this.#loadModule());
+  #loadByVersion(version: number): LoadResult {
+    this.#module ??= this.#notifyListeners(this.#loadModule());
     const file = this.#module.ok
       ? undefined
-      : this.#readFirst(this.#standIns().filter((each) => each.version >= version));
+      : this.#readFirst(this.#listSubstitutes().filter((each) => each.version >= version));
     return file === undefined ? this.#module : this.#load(file);
   }
 
   /** Lists the files that may run in place of a missing earlier one, the lowest version first. */
-  #standIns(): Listed[] {
-    return this.#packed()
-      .filter(({ code }) => this.#source.mayStandIn(code))
+  #listSubstitutes(): InstalledFile[] {
+    return this.#listFiles()
+      .filter(({ code }) => this.#source.canSubstitute(code))
       .sort((a, b) => a.version - b.version);
   }
 
-  #packed(): Listed[] {
+  #listFiles(): InstalledFile[] {
     return [...this.#files.values()].flatMap((each) => (each.ok && each.value.name === this.#name ? [each.value] : []));
   }
 
@@ -196,15 +196,15 @@ export class InstalledCode {
   }
 
   /** Reads the first intact one of these files. */
-  #readFirst(files: readonly Listed[]): Packed | undefined {
+  #readFirst(files: readonly InstalledFile[]): Packed | undefined {
     for (const { code } of files) {
-      const file = this.file(code);
+      const file = this.findFile(code);
       if (file !== undefined) return file;
     }
     return undefined;
   }
 
-  #load(file: Packed): Found {
+  #load(file: Packed): LoadResult {
     const loaded = this.#loaded.get(file.code) ?? { file, found: this.#evaluate(file) };
     // This runs several times per step, so the LRU order, whose update allocates, changes only for other code.
     if (this.#lastUsed !== file.code) this.#loaded.delete(file.code);
@@ -213,29 +213,31 @@ export class InstalledCode {
     return loaded.found;
   }
 
-  #evaluate(file: Packed): Found {
+  #evaluate(file: Packed): LoadResult {
     const isolated = [...this.#loaded.values()].filter((each) => each.file.isIsolated);
     for (const old of isolated.slice(0, 1 - LOADED_MAX)) this.#loaded.delete(old.file.code);
     this.#evaluated.add(file.code);
     const isForeign = file.name !== this.#name;
-    return this.#announced(isForeign ? err(`code ${file.code} has the application ${file.name}`) : loadPacked(file));
+    return this.#notifyListeners(
+      isForeign ? err(`code ${file.code} has the application ${file.name}`) : loadPacked(file),
+    );
   }
 
-  #announced(found: Found): Found {
+  #notifyListeners(found: LoadResult): LoadResult {
     if (found.ok) for (const listener of this.#listeners) listener(found.value);
     return found;
   }
 
   /** Adds a hint to an UNKNOWN_ error if a later version is installed. That version is not evaluated. */
-  #withHint(answer: Answer, { version }: Application): Answer {
+  #withHint(answer: QueryResult, { version }: Application): QueryResult {
     if (answer.ok || !answer.error.code.startsWith("UNKNOWN_")) return answer;
-    const newest = Math.max(...this.#packed().map((each) => each.version));
+    const newest = Math.max(...this.#listFiles().map((each) => each.version));
     if (newest <= version) return answer;
     const hint = `Version ${newest} is installed on this node, but is not in force yet: cairn producers shows its proposal`;
     return err({ ...answer.error, message: `${answer.error.message}. ${hint}` });
   }
 
-  #facade(): Application {
+  #createFacade(): Application {
     let last: Application | undefined;
     // A node that has halted for lack of code still answers queries.
     const now = (): Application => {
@@ -248,7 +250,7 @@ export class InstalledCode {
     const hinted = (name: "check" | "screen" | "ask") => ({
       get: () => {
         const application = now();
-        const method = application[name] as ((...given: unknown[]) => Answer) | undefined;
+        const method = application[name] as ((...given: unknown[]) => QueryResult) | undefined;
         return method && ((...given: unknown[]) => this.#withHint(method.apply(application, given), application));
       },
     });
@@ -260,7 +262,7 @@ export class InstalledCode {
     };
     const members: Omit<Application, "version" | "check"> = {
       name: this.#name,
-      withCode: (code, version) => this.withCode(code, version),
+      withCode: (code, version) => this.loadByHash(code, version),
       initialize: (...given) => now().initialize(...given),
       execute: (payload, state, context) => now().execute(payload, state, context),
     };
@@ -282,12 +284,12 @@ export class InstalledCode {
 }
 
 /** Code to which nobody has consented may run only if it is isolated. */
-function keepIsolated(file: Packed | undefined): Packed | undefined {
+function filterIsolated(file: Packed | undefined): Packed | undefined {
   return file?.isIsolated === true ? file : undefined;
 }
 
 /** Returns the facade over all installed code, or an error if the newest file cannot be loaded. */
-export function facadeOf(installed: InstalledCode): Found {
-  const newest = installed.newest();
+export function loadFacade(installed: InstalledCode): LoadResult {
+  const newest = installed.loadNewest();
   return newest.ok ? ok(installed.application) : newest;
 }

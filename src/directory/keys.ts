@@ -7,12 +7,12 @@ import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject 
 import { closeSync, constants, fstatSync, fsyncSync, openSync, rmSync, writeSync } from "node:fs";
 import { toHex } from "../../base/bytes.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { ed25519Library, pkcs8Of } from "../system/ed25519Libraries.ts";
-import { whyNotRead, whyNotWritten } from "../system/systemError.ts";
+import { getEd25519Library, encodePkcs8 } from "../system/ed25519Libraries.ts";
+import { describeReadError, describeWriteError } from "../system/systemError.ts";
 import { readText } from "../system/textFile.ts";
-import { encryptedPem, isEncryptedPem, statedPublicKey } from "./signing/encryptedPem.ts";
-import { listPassphraseForms, passphraseOfUser, type PassphraseSource } from "./signing/passphrase.ts";
-import { openNew } from "../system/wholeFile.ts";
+import { encodeEncryptedPem, isEncryptedPem, parseStatedPublicKey } from "./signing/encryptedPem.ts";
+import { listPassphraseForms, readUserPassphrase, type PassphraseSource } from "./signing/passphrase.ts";
+import { openExclusive } from "../system/atomicFile.ts";
 
 export interface NodeKey {
   /** Ed25519 public key, hex. Other nodes know this node by it. */
@@ -33,30 +33,30 @@ export interface KeyError {
 
 const SEED_BYTES = 32;
 export const KEY_FILE_MAX_BYTES = 16 * 1024;
-const OTHERS = 0o077;
+const NON_OWNER_BITS = 0o077;
 /** The permission bits of group and others, except the group's read bit. */
-const OTHERS_THAN_READING_GROUP = 0o037;
+const NON_OWNER_BUT_GROUP_READ_BITS = 0o037;
 
 /** Makes a new Ed25519 key for a node, in memory. */
 export function generateNodeKey(): NodeKey {
-  return nodeKeyOf(generateKeyPairSync("ed25519").privateKey);
+  return toNodeKey(generateKeyPairSync("ed25519").privateKey);
 }
 
 /** Generates a replacement for a node key, with the same passphrase. */
-export function successorOf({ passphrase }: NodeKey): NodeKey {
+export function generateSuccessorKey({ passphrase }: NodeKey): NodeKey {
   return { ...generateNodeKey(), ...(passphrase && { passphrase }) };
 }
 
 /** The key of a seed of 32 bytes, for tests and for networks from a seed. Throws RangeError for another length. */
 export function nodeKeyFromSeed(seed: Uint8Array): NodeKey {
   if (seed.length !== SEED_BYTES) throw new RangeError(`a seed has 32 bytes, not ${seed.length}`);
-  return nodeKeyOf(createPrivateKey({ key: pkcs8Of(seed), format: "der", type: "pkcs8" }));
+  return toNodeKey(createPrivateKey({ key: encodePkcs8(seed), format: "der", type: "pkcs8" }));
 }
 
 /** Encodes a key as PKCS #8 in PEM, encrypted if it has a passphrase. */
-export function nodeKeyPem(key: NodeKey): string {
-  const der = pkcs8Of(key.seed);
-  if (key.passphrase !== undefined) return encryptedPem(der, key.publicKey, key.passphrase);
+export function encodeNodeKeyPem(key: NodeKey): string {
+  const der = encodePkcs8(key.seed);
+  if (key.passphrase !== undefined) return encodeEncryptedPem(der, key.publicKey, key.passphrase);
   return `-----BEGIN PRIVATE KEY-----\n${der.toString("base64")}\n-----END PRIVATE KEY-----\n`;
 }
 
@@ -64,19 +64,19 @@ export function nodeKeyPem(key: NodeKey): string {
 export function writeNodeKey(file: string, key: NodeKey): Result<undefined, KeyError> {
   let descriptor: number;
   try {
-    descriptor = openNew(file, 0o600);
+    descriptor = openExclusive(file, 0o600);
   } catch (error) {
-    const message = whyNotWritten(file, error);
+    const message = describeWriteError(file, error);
     if ((error as { code?: unknown }).code !== "EEXIST") return err({ code: "KEY_UNWRITABLE", file, message });
     return err({ code: "KEY_EXISTS", file, message: `${message}; a key is never overwritten: move it away first` });
   }
   try {
-    writeSync(descriptor, nodeKeyPem(key));
+    writeSync(descriptor, encodeNodeKeyPem(key));
     fsyncSync(descriptor);
     return ok(undefined);
   } catch (error) {
     rmSync(file, { force: true }); // a part of a key is useless
-    return err({ code: "KEY_UNWRITABLE", file, message: whyNotWritten(file, error) });
+    return err({ code: "KEY_UNWRITABLE", file, message: describeWriteError(file, error) });
   } finally {
     closeSync(descriptor);
   }
@@ -88,19 +88,19 @@ export function writeNodeKey(file: string, key: NodeKey): Result<undefined, KeyE
  */
 export function readNodeKey(
   file: string,
-  passphraseOf: PassphraseSource = passphraseOfUser,
+  passphraseOf: PassphraseSource = readUserPassphrase,
 ): Result<NodeKey, KeyError> {
   const text = readKeyText(file);
   if (!text.ok) return text;
-  if (isEncryptedPem(text.value)) return decrypted(file, text.value, passphraseOf);
-  const key = keyOfPem(text.value);
-  return key === undefined ? err(invalid(file)) : ok(key);
+  if (isEncryptedPem(text.value)) return decryptKey(file, text.value, passphraseOf);
+  const key = parsePemKey(text.value);
+  return key === undefined ? err(createInvalidKeyError(file)) : ok(key);
 }
 
 /** Reads the public key of a key file. That needs a passphrase only if another program has encrypted the file. */
 export function readPublicKey(file: string, passphraseOf?: PassphraseSource): Result<string, KeyError> {
   const text = readKeyText(file);
-  const stated = text.ok ? statedPublicKey(text.value) : undefined;
+  const stated = text.ok ? parseStatedPublicKey(text.value) : undefined;
   if (stated !== undefined) return ok(stated);
   const key = readNodeKey(file, passphraseOf);
   return key.ok ? ok(key.value.publicKey) : key;
@@ -110,19 +110,19 @@ export function readPublicKey(file: string, passphraseOf?: PassphraseSource): Re
 const decryptedKeys = new Map<string, NodeKey>();
 const DECRYPTED_KEYS_MAX = 16;
 
-function decrypted(file: string, text: string, passphraseOf: PassphraseSource): Result<NodeKey, KeyError> {
+function decryptKey(file: string, text: string, passphraseOf: PassphraseSource): Result<NodeKey, KeyError> {
   const known = decryptedKeys.get(text);
   // A passphrase that the caller supplies is always verified, even for a cached key.
-  if (known !== undefined && passphraseOf === passphraseOfUser) return ok(known);
+  if (known !== undefined && passphraseOf === readUserPassphrase) return ok(known);
   const locked = (why: string) => err({ code: "KEY_LOCKED", file, message: `${file} is encrypted: ${why}` } as const);
   const passphrase = passphraseOf(file);
   if (!passphrase.ok) return locked(passphrase.error);
   const forms = listPassphraseForms(passphrase.value);
   if (known && forms.some((form) => known.passphrase && Buffer.compare(known.passphrase, form) === 0)) return ok(known);
   let key: NodeKey | undefined;
-  for (const form of forms) key ??= keyOfPem(text, form);
+  for (const form of forms) key ??= parsePemKey(text, form);
   if (key === undefined) return locked("the passphrase is wrong, or the file has no Ed25519 key");
-  if ((statedPublicKey(text) ?? key.publicKey) !== key.publicKey)
+  if ((parseStatedPublicKey(text) ?? key.publicKey) !== key.publicKey)
     return err({ code: "KEY_INVALID", file, message: `the first line of ${file} names another key than the file has` });
   if (decryptedKeys.size >= DECRYPTED_KEYS_MAX) decryptedKeys.clear();
   decryptedKeys.set(text, key);
@@ -136,23 +136,23 @@ function readKeyText(file: string): Result<string, KeyError> {
     try {
       const { mode, size, uid } = fstatSync(descriptor);
       const self = process.geteuid?.();
-      if (self !== undefined && !isSecret(mode, uid, self)) return err(permissionError(file, mode));
-      if (size > KEY_FILE_MAX_BYTES) return err(invalid(file));
+      if (self !== undefined && !hasPrivateMode(mode, uid, self)) return err(createPermissionError(file, mode));
+      if (size > KEY_FILE_MAX_BYTES) return err(createInvalidKeyError(file));
       return ok(readText(descriptor, KEY_FILE_MAX_BYTES));
     } finally {
       closeSync(descriptor);
     }
   } catch (error) {
-    return err({ code: "KEY_UNREADABLE", file, message: whyNotRead(file, error) });
+    return err({ code: "KEY_UNREADABLE", file, message: describeReadError(file, error) });
   }
 }
 
-function keyOfPem(text: string, passphrase?: Uint8Array): NodeKey | undefined {
+function parsePemKey(text: string, passphrase?: Uint8Array): NodeKey | undefined {
   try {
-    const key = withLineBreaks(text.slice(Math.max(0, text.indexOf("-----BEGIN"))));
+    const key = restoreLineBreaks(text.slice(Math.max(0, text.indexOf("-----BEGIN"))));
     const privateKey = createPrivateKey({ key, ...(passphrase && { passphrase: Buffer.from(passphrase) }) });
     return privateKey.asymmetricKeyType === "ed25519"
-      ? { ...nodeKeyOf(privateKey), ...(passphrase && { passphrase }) }
+      ? { ...toNodeKey(privateKey), ...(passphrase && { passphrase }) }
       : undefined;
   } catch {
     return undefined; // OpenSSL's message does not help, and may quote the key
@@ -160,7 +160,7 @@ function keyOfPem(text: string, passphrase?: Uint8Array): NodeKey | undefined {
 }
 
 /** A key that went through an environment variable has blanks, or the two characters `\n`, for its line breaks. */
-function withLineBreaks(pem: string): string {
+function restoreLineBreaks(pem: string): string {
   const [, begin, content, end] =
     /^(-----BEGIN [A-Z ]+-----)([^-]+)(-----END [A-Z ]+-----)(?:\\[rn]|\s)*$/.exec(pem.trim()) ?? [];
   return content === undefined ? pem : [begin, content.replaceAll(/\\[rn]|\s/g, ""), end, ""].join("\n");
@@ -171,12 +171,12 @@ function withLineBreaks(pem: string): string {
  * @param owner user id of the file
  * @param self user id of the node
  */
-export function isSecret(mode: number, owner: number, self: number): boolean {
+export function hasPrivateMode(mode: number, owner: number, self: number): boolean {
   const isHandedOver = owner === 0 && self !== 0;
-  return (mode & (isHandedOver ? OTHERS_THAN_READING_GROUP : OTHERS)) === 0;
+  return (mode & (isHandedOver ? NON_OWNER_BUT_GROUP_READ_BITS : NON_OWNER_BITS)) === 0;
 }
 
-function nodeKeyOf(privateKey: KeyObject): NodeKey {
+function toNodeKey(privateKey: KeyObject): NodeKey {
   const spki = createPublicKey(privateKey).export({ format: "der", type: "spki" });
   const pkcs8 = privateKey.export({ format: "der", type: "pkcs8" });
   const seed = Uint8Array.from(pkcs8.subarray(-SEED_BYTES));
@@ -184,11 +184,11 @@ function nodeKeyOf(privateKey: KeyObject): NodeKey {
   return {
     publicKey: toHex(spki.subarray(-SEED_BYTES)),
     seed,
-    sign: (digest) => (sign ??= ed25519Library().signerOf(seed))(digest),
+    sign: (digest) => (sign ??= getEd25519Library().createSigner(seed))(digest),
   };
 }
 
-function permissionError(file: string, mode: number): KeyError {
+function createPermissionError(file: string, mode: number): KeyError {
   const bits = (mode & 0o777).toString(8).padStart(4, "0");
   // Kubernetes gives this mode to the files of a volume.
   const hint =
@@ -197,7 +197,7 @@ function permissionError(file: string, mode: number): KeyError {
   return { code: "KEY_PERMISSIONS", file, message };
 }
 
-function invalid(file: string): KeyError {
+function createInvalidKeyError(file: string): KeyError {
   return {
     code: "KEY_INVALID",
     file,

@@ -1,6 +1,6 @@
 /** Limits of the HTTP interface, each with its unit and reason. docs/reference/limits.md leaves out internal ones. */
 import { HARD_LIMITS } from "../../chain/constants.ts";
-import { scaledToMemory } from "../system/processLimits.ts";
+import { scaleToMemory } from "../system/processLimits.ts";
 
 const MIB = 1024 * 1024;
 
@@ -14,7 +14,7 @@ export const SINGLE_BODY_BYTES = Math.ceil((HARD_LIMITS.transactionBytes * 4) / 
  */
 export const QUERY_BODY_BYTES = 256 * 1024;
 /** Most queries in one request to /v1/queries. */
-export const QUERIES_A_BATCH = 100;
+export const QUERIES_PER_BATCH = 100;
 /** Maximum body with a batch of transactions. */
 export const BATCH_BODY_BYTES = 16 * MIB;
 /** Maximum body with a proposal, enough for 200 producers with all signatures. */
@@ -23,7 +23,7 @@ export const PROPOSAL_BODY_BYTES = 256 * 1024;
  * Total of all bodies that have not reached the mempool yet. A request that exceeds it has to be retried.
  * Bodies of up to 256 KiB may exceed it by an eighth.
  */
-export const BODIES_TOTAL_BYTES = Math.max(2 * BATCH_BODY_BYTES, scaledToMemory(64 * MIB));
+export const BODIES_TOTAL_BYTES = Math.max(2 * BATCH_BODY_BYTES, scaleToMemory(64 * MIB));
 /**
  * Bodies up to this size do not count in the total, so that large requests cannot lock out small ones. Small bodies
  * take at most 64 MiB together.
@@ -58,7 +58,7 @@ export const STREAMED_TRANSACTIONS_WAITING = 10_000;
  */
 export const STREAM_SLICE = 250;
 /** Number of undecodable transactions after which the node ends a stream. */
-export const STREAMED_UNDECODABLE = 100;
+export const STREAMED_UNDECODABLE_MAX = 100;
 
 // Connections and requests.
 
@@ -91,7 +91,7 @@ export const BACKLOG = 1_024;
 /** Requests in progress, including pipelined requests. Further requests have to be retried. */
 export const REQUESTS_MAX = 4_000;
 /** Submissions of one author in progress, once seven eighths of the requests, or of a client's share, are in use. */
-export const AUTHOR_REQUESTS = 16;
+export const REQUESTS_PER_AUTHOR = 16;
 /** A client that reads less than SLOW_READER_BYTES of a response in this time is disconnected: 2 kB/s. */
 export const SLOW_READER_MS = 30_000;
 /** Minimum that a client has to read in SLOW_READER_MS. */
@@ -114,11 +114,11 @@ export const SEARCH_LIMIT = 100;
 /** Size at which a list ends before its `limit`. The response says where the next page begins. */
 export const LIST_BYTES = 8 * MIB;
 /** Most threads for long queries and dry runs of isolated code. A node uses one fewer than its cores, and at least one. */
-export const READER_THREADS = scaledToMemory(8);
+export const READER_THREADS = scaleToMemory(8);
 /** Total memory of the answers that a node keeps, so that it need not run their queries again. */
-export const REUSED_ANSWERS_BYTES = scaledToMemory(16 * MIB);
+export const ANSWER_CACHE_BYTES = scaleToMemory(16 * MIB);
 /** Total memory of responses that clients have not read yet. */
-export const ANSWERS_TOTAL_BYTES = scaledToMemory(128 * MIB);
+export const ANSWERS_TOTAL_BYTES = scaleToMemory(128 * MIB);
 /** Responses up to this size do not count in the total, because they fit into a socket's buffer. @internal */
 export const SMALL_ANSWER_BYTES = 64 * 1024;
 /**
@@ -129,7 +129,7 @@ export const ANSWER_TEXT_BYTES = 32 * MIB;
 /** Memory for the result of a submitted transaction, without its receipt or error. @internal */
 export const RESULT_BYTES = 256;
 /** Maximum length of an error message, in characters. A message can quote a request of several megabytes. */
-export const MESSAGE_LENGTH = 2_000;
+export const ERROR_MESSAGE_LENGTH = 2_000;
 /** Entries of the state that are read at a time; a value has up to 1 MiB. @internal */
 export const KV_PAGE = 16;
 /** Concurrent requests for changes of the state. Each request delays writes of the state to the disk by a few ms. */
@@ -150,9 +150,9 @@ export const STREAMS_MAX = 200;
 /** Further streams, and further live queries, for clients that have a token. */
 export const STREAMS_RESERVED = 200;
 /** Total JSON that streams are sending, about 60 MiB of blocks. Above it the slowest streams are disconnected. */
-export const STREAM_TEXT_BYTES = scaledToMemory(256 * MIB);
+export const STREAM_TEXT_BYTES = scaleToMemory(256 * MIB);
 /** JSON of recent blocks that stays cached although no stream is sending it: a few seconds of most chains. @internal */
-export const STREAM_KEPT_BYTES = 8 * MIB;
+export const STREAM_CACHE_BYTES = 8 * MIB;
 /**
  * Pause between two rounds of sending new blocks, per open stream. A write takes 0.03 ms, so streams use at most a
  * sixth of a CPU at any block rate.
@@ -163,7 +163,7 @@ export const STREAM_PAUSE_MS = 0.2;
  * Chunks that streams write or send in one turn of the event loop: 1 to 2 ms, so that they delay no heartbeat.
  * @internal
  */
-export const STREAM_PIECES_A_TURN = 16;
+export const STREAM_CHUNKS_PER_TURN = 16;
 /** Time after which an idle stream sends a comment, so that proxies keep it open. */
 export const STREAM_KEEP_ALIVE_MS = 15_000;
 /** Number of blocks without a match for a stream's topic after which the stream reports its height. */
@@ -182,9 +182,9 @@ export const STREAM_RETRY_MS = 1_000;
 /** Default of `http.liveQueries`. */
 export const LIVE_QUERIES = 4_000;
 /** Queries of one stream. */
-export const LIVE_QUERIES_A_STREAM = 100;
+export const LIVE_QUERIES_PER_STREAM = 100;
 /** Total memory of the inputs, answers and read sets of live queries. The clients of a query that exceeds it poll. */
-export const LIVE_BYTES = scaledToMemory(64 * MIB);
+export const LIVE_BYTES = scaleToMemory(64 * MIB);
 /** Shortest pause between two rounds of running live queries and sending their answers. */
 export const LIVE_PAUSE_MS = 50;
 /** Default time after which a live query that reads the present time runs again. */

@@ -8,16 +8,16 @@ import { dirname, join } from "node:path";
 import { z } from "zod";
 import { ok, type Result } from "../../base/result.ts";
 import { readJson, readJsonValue } from "../system/textFile.ts";
-import { writeWhole } from "../system/wholeFile.ts";
-import { checkFree, type DirectoryError, NODE_FILES, UNUSED_KEY_FILE, writeFiles } from "./directory.ts";
+import { writeAtomically } from "../system/atomicFile.ts";
+import { checkDirectoryEmpty, type DirectoryError, NODE_FILES, UNUSED_KEY_FILE, writeFiles } from "./directory.ts";
 import { type GenesisProducer } from "./genesisFile.ts";
-import { type NodeKey, nodeKeyPem } from "./keys.ts";
-import { configTemplate, type SettingName, type SettingValue } from "./settings.ts";
+import { type NodeKey, encodeNodeKeyPem } from "./keys.ts";
+import { formatConfigTemplate, type SettingName, type SettingValue } from "./settings.ts";
 import { type Member, memberSchema } from "./memberFile.ts";
 
 const unusedKeySchema = z.object({ member: memberSchema, keyFile: z.string() });
 
-export function memberFileName(member: GenesisProducer): string {
+export function getMemberFileName(member: GenesisProducer): string {
   return `${member.name.replaceAll(/[^\p{L}\w-]/gu, "-").replace(/^-/, "_")}.member.json`;
 }
 
@@ -28,14 +28,14 @@ export function createMemberDirectory(
   key: NodeKey,
   settings: Partial<Record<SettingName, SettingValue>>,
 ): Result<string, DirectoryError> {
-  const isFree = checkFree(dir);
+  const isFree = checkDirectoryEmpty(dir);
   if (!isFree.ok) return isFree;
-  const memberFile = memberFileName(member);
+  const memberFile = getMemberFileName(member);
   const written = writeFiles(dir, false, (write) => {
-    write(NODE_FILES.key, nodeKeyPem(key), 0o600);
-    write(NODE_FILES.config, configTemplate(settings), 0o600);
+    write(NODE_FILES.key, encodeNodeKeyPem(key), 0o600);
+    write(NODE_FILES.config, formatConfigTemplate(settings), 0o600);
     write(memberFile, `${JSON.stringify(member, null, 2)}\n`, 0o644);
-    write(UNUSED_KEY_FILE, `${JSON.stringify({ member, keyFile: keyFileIdentity(dir) })}\n`, 0o644);
+    write(UNUSED_KEY_FILE, `${JSON.stringify({ member, keyFile: readKeyFileIdentity(dir) })}\n`, 0o644);
   });
   return written.ok ? ok(join(dir, memberFile)) : written;
 }
@@ -51,23 +51,23 @@ export interface UnusedKey {
 export function readUnusedKey(dir: string, { publicKey }: NodeKey): UnusedKey | undefined {
   try {
     const { member, keyFile } = unusedKeySchema.parse(readJsonValue(join(dir, UNUSED_KEY_FILE)));
-    return member.key === publicKey ? { member, isOriginal: keyFile === keyFileIdentity(dir) } : undefined;
+    return member.key === publicKey ? { member, isOriginal: keyFile === readKeyFileIdentity(dir) } : undefined;
   } catch {
     return undefined; // the operator is asked then
   }
 }
 
 /** Runs `rewrite`, which replaces a key file, and transfers a valid marker of an unused key to the new file. */
-export function keepingUnusedKey(keyFile: string, key: NodeKey, rewrite: () => void): void {
+export function preserveUnusedKeyMarker(keyFile: string, key: NodeKey, rewrite: () => void): void {
   const dir = dirname(keyFile);
   const unused = readUnusedKey(dir, key);
   rewrite();
   if (unused?.isOriginal !== true) return;
   const note = join(dir, UNUSED_KEY_FILE);
-  writeWhole(note, `${JSON.stringify({ ...(readJson(note) as object), keyFile: keyFileIdentity(dir) })}\n`);
+  writeAtomically(note, `${JSON.stringify({ ...(readJson(note) as object), keyFile: readKeyFileIdentity(dir) })}\n`);
 }
 
-function keyFileIdentity(dir: string): string {
+function readKeyFileIdentity(dir: string): string {
   const { ino, birthtimeNs } = statSync(join(dir, NODE_FILES.key), { bigint: true });
   return `${ino}:${birthtimeNs}`;
 }

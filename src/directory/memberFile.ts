@@ -5,10 +5,10 @@
 import { z } from "zod";
 import { isPrintable } from "../../base/printable.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { readJsonValue, whyNoJson } from "../system/textFile.ts";
+import { readJsonValue, describeJsonFileError } from "../system/textFile.ts";
 import { type GenesisProducer, producerSchema } from "./genesisFile.ts";
-import { isPublicKey, NOT_PUBLIC } from "./signing/publicKey.ts";
-import { issueOf } from "./zodIssue.ts";
+import { isPublicKey, NOT_PUBLIC_KEY_MESSAGE } from "./signing/publicKey.ts";
+import { toValueIssue } from "./zodIssue.ts";
 
 const MEMBER_MAX_BYTES = 16 * 1024;
 
@@ -26,14 +26,14 @@ export type Organisation = z.output<typeof organisationSchema>;
 export const memberSchema = producerSchema.extend({ organisation: organisationSchema.optional() });
 export type Member = GenesisProducer & { readonly organisation?: Organisation | undefined };
 
-export function producerOf({ organisation: _, ...producer }: Member): GenesisProducer {
+export function toGenesisProducer({ organisation: _, ...producer }: Member): GenesisProducer {
   return producer;
 }
 
 /** Reads the producer of a member file. The error is a sentence that names the file. */
 export function readMemberFile(file: string): Result<GenesisProducer, string> {
   const member = readMember(file);
-  return member.ok ? ok(producerOf(member.value)) : member;
+  return member.ok ? ok(toGenesisProducer(member.value)) : member;
 }
 
 /** Reads a member file, including its organisation. */
@@ -42,14 +42,14 @@ export function readMember(file: string): Result<Member, string> {
   try {
     value = readJsonValue(file, MEMBER_MAX_BYTES);
   } catch (error) {
-    return err(whyNoJson(file, error));
+    return err(describeJsonFileError(file, error));
   }
   const parsed = memberSchema.safeParse(value);
   if (parsed.success) {
     const { key, governanceKey = key } = parsed.data;
     const [wrong] = Object.entries({ key, governanceKey }).find(([, each]) => !isPublicKey(each)) ?? [];
-    return wrong === undefined ? ok(parsed.data) : err(`${file}: ${wrong} ${NOT_PUBLIC}`);
+    return wrong === undefined ? ok(parsed.data) : err(`${file}: ${wrong} ${NOT_PUBLIC_KEY_MESSAGE}`);
   }
-  const { path, message } = issueOf(parsed.error, value, memberSchema);
+  const { path, message } = toValueIssue(parsed.error, value, memberSchema);
   return err(`${file} is not a member file: ${path === "" ? message : `${path}: ${message}`}`);
 }

@@ -2,7 +2,7 @@
 import { err, type Result } from "../../base/result.ts";
 import type { EngineName, StateFile } from "../../chain/genesis.ts";
 import { DEEP_LOADING_RULES, ISOLATION_RULES } from "../../chain/versions.ts";
-import { type ChosenApplication, genesisApplication } from "./chosenApplication.ts";
+import { type ChosenApplication, toGenesisApplication } from "./chosenApplication.ts";
 import {
   DEFAULT_LIMITS,
   type GenesisError,
@@ -31,7 +31,7 @@ export interface ChainPlan {
 }
 
 /** Creates a genesis that names all limits, so that other defaults of a later release do not change the chain. */
-export function newGenesis(plan: ChainPlan): Result<GenesisFile, GenesisError> {
+export function createGenesisFile(plan: ChainPlan): Result<GenesisFile, GenesisError> {
   const { name, time, engine, producers, stateFile, rules } = plan;
   const needed = plan.application?.packed?.loadsDeeply ? DEEP_LOADING_RULES : ISOLATION_RULES;
   if (plan.application?.packed?.isIsolated === true && (rules ?? 1) < needed) {
@@ -39,7 +39,7 @@ export function newGenesis(plan: ChainPlan): Result<GenesisFile, GenesisError> {
     const message = `${why}; leave --rules out, or pack the application with: cairn pack --trusted`;
     return err({ code: "GENESIS_INVALID", path: "rules", message });
   }
-  const { initialState: usual, ...application } = genesisApplication(plan.application);
+  const { initialState: usual, ...application } = toGenesisApplication(plan.application);
   const { initialState = usual } = plan;
   return parseGenesis({
     name,

@@ -6,11 +6,11 @@
 import { join } from "node:path";
 import { z } from "zod";
 import { REJECTED_BLOCKS_MAX } from "../../chain/constants.ts";
-import { OFF_PEERS_MAX } from "../../net/link/limits.ts";
+import { BANNED_PEERS_MAX } from "../../net/link/limits.ts";
 import { StorageError } from "../storage/types.ts";
-import { messageOf, systemCode, whyNotWritten } from "../system/systemError.ts";
+import { getErrorMessage, getSystemErrorCode, describeWriteError } from "../system/systemError.ts";
 import { readJsonValue } from "../system/textFile.ts";
-import { writeWhole } from "../system/wholeFile.ts";
+import { writeAtomically } from "../system/atomicFile.ts";
 
 /** A kind of list. Its file has an object whose only field is an array of ids or keys. */
 export interface ListKind {
@@ -29,10 +29,10 @@ export const REJECTED_BLOCKS: ListKind = {
   what: "rejected blocks",
   none: "to reject none",
 };
-export const OFF_PEERS: ListKind = {
+export const BANNED_PEERS: ListKind = {
   file: "off-peers.json",
   field: "off",
-  max: OFF_PEERS_MAX,
+  max: BANNED_PEERS_MAX,
   what: "peers switched off",
   none: "to switch none off",
 };
@@ -61,8 +61,8 @@ export class OperatorList {
       const value = z.strictObject({ [kind.field]: list }).parse(readJsonValue(file));
       return new OperatorList(kind, dir, new Set(value[kind.field]));
     } catch (error) {
-      if (systemCode(error) === "ENOENT") return new OperatorList(kind, dir, new Set());
-      const why = `${file} is not a list of ${kind.what} (${messageOf(error)}); fix it, or delete it ${kind.none}`;
+      if (getSystemErrorCode(error) === "ENOENT") return new OperatorList(kind, dir, new Set());
+      const why = `${file} is not a list of ${kind.what} (${getErrorMessage(error)}); fix it, or delete it ${kind.none}`;
       throw new StorageError("DAMAGED", file, why);
     }
   }
@@ -89,9 +89,9 @@ export class OperatorList {
   #write(ids: ReadonlySet<string>): void {
     const file = join(this.#dir, this.#kind.file);
     try {
-      writeWhole(file, `${JSON.stringify({ [this.#kind.field]: [...ids] }, null, 2)}\n`);
+      writeAtomically(file, `${JSON.stringify({ [this.#kind.field]: [...ids] }, null, 2)}\n`);
     } catch (error) {
-      throw new NotKeptError(`${whyNotWritten(file, error)}; nothing has changed`, { cause: error });
+      throw new NotKeptError(`${describeWriteError(file, error)}; nothing has changed`, { cause: error });
     }
     this.#ids = ids;
   }

@@ -7,14 +7,14 @@ import { join } from "node:path";
 import { ok, type Result } from "../../base/result.ts";
 import { acquireLock } from "../storage/lock.ts";
 import { syncDirectory } from "../system/diskSync.ts";
-import { keepAtEnd, removeAtEnd, removeNow } from "../system/removeAtEnd.ts";
-import { writeWhole } from "../system/wholeFile.ts";
-import { checkFree, createNodeDirectory, type DirectoryError, type NewNode } from "./directory.ts";
+import { cancelRemoveOnExit, removeOnExit, removeNow } from "../system/removeOnExit.ts";
+import { writeAtomically } from "../system/atomicFile.ts";
+import { checkDirectoryEmpty, createNodeDirectory, type DirectoryError, type NewNode } from "./directory.ts";
 import { readText } from "../system/textFile.ts";
-import { handOverNewFiles, makeDirectory } from "../system/ownership.ts";
+import { chownNewFiles, makeDirectory } from "../system/ownership.ts";
 
 /** Folder within the new directory in which the node is made. The directory itself may be a mounted volume. */
-const UNFINISHED = ".unfinished";
+const STAGING_FOLDER = ".unfinished";
 /** File with the public key for which the first vote record was made. */
 const RESTORED_KEY_FILE = "restored-key.txt";
 
@@ -28,26 +28,26 @@ export async function makeRestoredNode<T>(
   node: NewNode,
   fill: (unfinished: string) => Promise<T>,
 ): Promise<Result<T, DirectoryError>> {
-  const work = join(dir, UNFINISHED);
+  const work = join(dir, STAGING_FOLDER);
   if (existsSync(work)) {
     // A command that was killed has left the folder, unless a running command holds its lock.
     acquireLock(work).release();
     rmSync(work, { recursive: true, force: true });
   }
-  const free = checkFree(dir);
+  const free = checkDirectoryEmpty(dir);
   if (!free.ok) return free;
   const outer = makeDirectory(dir, node.genesis.terms.private);
   const inner = makeDirectory(work);
   // New parent folders stay after a failure, because others can put files there during a long restore.
   const made = outer === undefined ? (inner ?? work) : dir;
   const lock = acquireLock(work);
-  removeAtEnd(made);
+  removeOnExit(made);
   let leftover = made;
   try {
     const unfinished = join(work, "node");
     const created = createNodeDirectory(unfinished, { ...node, home: dir });
     if (!created.ok) return created;
-    writeWhole(join(unfinished, RESTORED_KEY_FILE), `${node.key.publicKey}\n`);
+    writeAtomically(join(unfinished, RESTORED_KEY_FILE), `${node.key.publicKey}\n`);
     const filled = await fill(unfinished);
     // chain.db is moved last, so a directory without it was never a node.
     for (const name of readdirSync(unfinished))
@@ -55,8 +55,8 @@ export async function makeRestoredNode<T>(
     syncDirectory(dir);
     renameSync(join(unfinished, "chain.db"), join(dir, "chain.db"));
     syncDirectory(dir);
-    handOverNewFiles(dir);
-    keepAtEnd(made);
+    chownNewFiles(dir);
+    cancelRemoveOnExit(made);
     leftover = work;
     return ok(filled);
   } finally {
@@ -75,6 +75,6 @@ export function hasForeignKey(dir: string, publicKey: string): boolean {
 }
 
 /** Ends the check of {@link hasForeignKey}: the vote record was dropped, or the node has got a key that is new. */
-export function forgetRestoredKey(dir: string): void {
+export function removeRestoredKeyFile(dir: string): void {
   rmSync(join(dir, RESTORED_KEY_FILE), { force: true });
 }

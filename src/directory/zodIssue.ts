@@ -1,6 +1,6 @@
 /** Explains the first fault that zod found to the person who wrote the value. */
 import { z } from "zod";
-import { nearestName } from "./nearestName.ts";
+import { findNearestName } from "./nearestName.ts";
 
 export interface ValueIssue {
   /** Place such as `producers[1].key`; empty for the whole value. */
@@ -12,20 +12,23 @@ export interface ValueIssue {
  * The first fault in `value`. An unknown name comes first, because a misspelt field is also a missing field.
  * @param schema if given, the message for an unknown name suggests one of its fields
  */
-export function issueOf(error: z.ZodError, value: unknown, schema?: z.ZodType): ValueIssue {
+export function toValueIssue(error: z.ZodError, value: unknown, schema?: z.ZodType): ValueIssue {
   const unknown = schema && error.issues.find(({ code }) => code === "unrecognized_keys");
   const issue = unknown ?? error.issues[0];
   if (issue === undefined) return { path: "", message: "is not valid" };
   if (issue.code === "unrecognized_keys") {
     const name = issue.keys[0] ?? "";
-    const hint = schema === undefined ? "" : hintFor(name, issue.path, fieldsOf(schema));
-    return { path: pathText([...issue.path, name]), message: `unknown name${hint}` };
+    const hint = schema === undefined ? "" : formatFieldHint(name, issue.path, listSchemaFields(schema));
+    return { path: formatFieldPath([...issue.path, name]), message: `unknown name${hint}` };
   }
-  return { path: pathText(issue.path), message: isMissing(value, issue.path) ? "is missing" : sentence(issue.message) };
+  return {
+    path: formatFieldPath(issue.path),
+    message: isMissing(value, issue.path) ? "is missing" : stripMessagePrefix(issue.message),
+  };
 }
 
 /** Writes `["producers", 1, "key"]` as `producers[1].key`. */
-export function pathText(path: readonly PropertyKey[]): string {
+export function formatFieldPath(path: readonly PropertyKey[]): string {
   let text = "";
   for (const part of path) {
     if (typeof part === "number") text += `[${part}]`;
@@ -45,27 +48,29 @@ function isMissing(value: unknown, path: readonly PropertyKey[]): boolean {
 }
 
 /** Removes the beginning of messages such as "Too big: expected number to be <=5". */
-function sentence(message: string): string {
+function stripMessagePrefix(message: string): string {
   return message.replace(/^(?:Invalid input|Too big|Too small|Invalid option|Invalid string): /, "");
 }
 
 /** Paths of all fields of a schema, such as `limits` and `producers[].key`. */
-export function fieldsOf(schema: z.core.$ZodType, path = ""): string[] {
-  if (schema instanceof z.ZodOptional || schema instanceof z.ZodPrefault) return fieldsOf(schema.unwrap(), path);
-  if (schema instanceof z.ZodArray) return fieldsOf(schema.element, `${path}[]`);
+export function listSchemaFields(schema: z.core.$ZodType, path = ""): string[] {
+  if (schema instanceof z.ZodOptional || schema instanceof z.ZodPrefault)
+    return listSchemaFields(schema.unwrap(), path);
+  if (schema instanceof z.ZodArray) return listSchemaFields(schema.element, `${path}[]`);
   if (!(schema instanceof z.ZodObject)) return [];
   return Object.entries(schema.shape).flatMap(([name, inner]) => {
     const field = path === "" ? name : `${path}.${name}`;
-    return [field, ...fieldsOf(inner, field)];
+    return [field, ...listSchemaFields(inner, field)];
   });
 }
 
 /** Names the field that was probably meant: a similar name in the same place, or the same name in another place. */
-function hintFor(name: string, place: readonly PropertyKey[], fields: readonly string[]): string {
-  const prefix = place.length === 0 ? "" : `${pathText(place).replaceAll(/\d+/g, "")}.`;
+function formatFieldHint(name: string, place: readonly PropertyKey[], fields: readonly string[]): string {
+  const prefix = place.length === 0 ? "" : `${formatFieldPath(place).replaceAll(/\d+/g, "")}.`;
   const here = fields.filter((field) => field.startsWith(prefix)).map((field) => field.slice(prefix.length));
   const siblings = here.filter((field) => !field.includes("."));
-  const meant = nearestName(name.slice(0, 64), siblings) ?? fields.find((field) => field.split(".").at(-1) === name);
+  const meant =
+    findNearestName(name.slice(0, 64), siblings) ?? fields.find((field) => field.split(".").at(-1) === name);
   return meant === undefined
     ? `; the names here are ${siblings.join(", ")}`
     : `; did you mean ${JSON.stringify(meant)}?`;

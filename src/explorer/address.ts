@@ -6,7 +6,7 @@ import { toBase64Url } from "../../base/base64url.ts";
 import { utf8 } from "../../base/bytes.ts";
 import type { QueryAt } from "../api/paths.ts";
 
-export interface Address {
+export interface PageAddress {
   /** Name of the view; empty for the overview. */
   readonly view: string;
   readonly target: string;
@@ -14,42 +14,46 @@ export interface Address {
 }
 
 /** @throws URIError for invalid percent-encoding */
-export function readAddress(hash: string): Address {
+export function parsePageAddress(hash: string): PageAddress {
   const [path, query] = splitAt(hash.replace(/^#?\/?/, ""), "?");
   const [view, target] = splitAt(path, "/");
   return { view, target: decodeURIComponent(target), query: Object.fromEntries(new URLSearchParams(query)) };
 }
 
 /** @param query parameters; undefined and empty ones are left out */
-export function addressOf(view: string, target = "", query: Readonly<Record<string, string | undefined>> = {}): string {
+export function buildPageAddress(
+  view: string,
+  target = "",
+  query: Readonly<Record<string, string | undefined>> = {},
+): string {
   const given = Object.entries(query).filter((entry): entry is [string, string] => Boolean(entry[1]));
-  return `#/${view}${target === "" ? "" : `/${encodeURIComponent(target)}`}${queryOf(given)}`;
+  return `#/${view}${target === "" ? "" : `/${encodeURIComponent(target)}`}${formatQueryString(given)}`;
 }
 
 /**
  * Builds a request such as `/v1/kv?prefix=a`, without undefined or empty parameters. The result keeps the type of its
  * path.
  */
-export function requestOf<Path extends string>(path: Path, query: QueryAt<Path>): Path {
+export function buildRequestPath<Path extends string>(path: Path, query: QueryAt<Path>): Path {
   const given = Object.entries(query as object).filter(([, value]) => value !== undefined && value !== "");
-  return `${path}${queryOf(given.map(([name, value]) => [name, String(value)]))}` as Path;
+  return `${path}${formatQueryString(given.map(([name, value]) => [name, String(value)]))}` as Path;
 }
 
 /** Makes the request for a key's value. Browsers take `.` and `..` for steps in the path, so these are sent as bytes. */
 export function makeKeyRequest(key: string, encoding: string | undefined): `/v1/kv/${string}` {
   if (key === "." || key === "..") return makeKeyRequest(toBase64Url(utf8(key)), "base64url");
-  return requestOf(`/v1/kv/${encodeURIComponent(key)}`, { encoding });
+  return buildRequestPath(`/v1/kv/${encodeURIComponent(key)}`, { encoding });
 }
 
 /**
  * Address of a request, relative to the page. It leads to the node also behind a proxy that serves the node under a
  * path, such as `/cairn/`.
  */
-export function urlOf(request: string): string {
+export function toRequestUrl(request: string): string {
   return `.${request}`;
 }
 
-function queryOf(entries: [string, string][]): string {
+function formatQueryString(entries: [string, string][]): string {
   return entries.length === 0 ? "" : `?${new URLSearchParams(entries).toString()}`;
 }
 

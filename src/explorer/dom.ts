@@ -1,69 +1,73 @@
 /** Elements of the page. Data of a node becomes text or the value of a named attribute, never markup. */
 import { indentJson } from "../../base/indentedJson.ts";
-import { addressOf, urlOf } from "./address.ts";
+import { buildPageAddress, toRequestUrl } from "./address.ts";
 
 export type Child = Node | string;
 
 /** Matches bidirectional controls and invisible characters, except line breaks and tabs. */
-const UNSEEN = /(?![\n\r\t])[\p{Bidi_Control}\p{Cc}\p{Zl}\p{Zp}\u200b\u2060\ufeff]/gu;
+const INVISIBLE_CHARACTERS = /(?![\n\r\t])[\p{Bidi_Control}\p{Cc}\p{Zl}\p{Zp}\u200b\u2060\ufeff]/gu;
 
 /** Replaces invisible and bidirectional control characters by their code points, so that text cannot be disguised. */
-export function visible(text: string): string {
+export function escapeInvisible(text: string): string {
   return text.replace(
-    UNSEEN,
+    INVISIBLE_CHARACTERS,
     (mark) => `\u27e8U+${mark.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")}\u27e9`,
   );
 }
 
-function visibleChildren(children: readonly Child[]): Child[] {
-  return children.map((child) => (typeof child === "string" ? visible(child) : child));
+function escapeChildren(children: readonly Child[]): Child[] {
+  return children.map((child) => (typeof child === "string" ? escapeInvisible(child) : child));
 }
 
 /** @param classes separated by blanks; none if empty */
-export function element<K extends keyof HTMLElementTagNameMap>(
+export function createElement<K extends keyof HTMLElementTagNameMap>(
   name: K,
   classes: string,
   ...children: readonly Child[]
 ): HTMLElementTagNameMap[K] {
   const made = document.createElement(name);
   if (classes !== "") made.className = classes;
-  made.append(...visibleChildren(children));
+  made.append(...escapeChildren(children));
   return made;
 }
 
-const SVG = "http://www.w3.org/2000/svg";
+const SVG_NAMESPACE = "http://www.w3.org/2000/svg";
 
-export function svgElement<K extends keyof SVGElementTagNameMap>(
+export function createSvgElement<K extends keyof SVGElementTagNameMap>(
   name: K,
   attributes: Readonly<Record<string, string | number>>,
   ...children: readonly Child[]
 ): SVGElementTagNameMap[K] {
-  const made = document.createElementNS(SVG, name);
+  const made = document.createElementNS(SVG_NAMESPACE, name);
   for (const [attribute, value] of Object.entries(attributes)) made.setAttribute(attribute, String(value));
-  made.append(...visibleChildren(children));
+  made.append(...escapeChildren(children));
   return made;
 }
 
-export function link(address: string, ...children: readonly Child[]): HTMLAnchorElement {
-  const made = element("a", "", ...children);
+export function renderLink(address: string, ...children: readonly Child[]): HTMLAnchorElement {
+  const made = createElement("a", "", ...children);
   made.href = address;
   return made;
 }
 
-export function blockLink(ref: string | number, ...children: readonly Child[]): HTMLAnchorElement {
-  return link(addressOf("block", String(ref)), ...(children.length === 0 ? [String(ref)] : children));
+export function renderBlockLink(ref: string | number, ...children: readonly Child[]): HTMLAnchorElement {
+  return renderLink(buildPageAddress("block", String(ref)), ...(children.length === 0 ? [String(ref)] : children));
 }
 
 /** Shows the first digits of an id or key, and all of them on hover. */
-export function shortId(id: string): HTMLElement {
-  const made = element("code", "", id.slice(0, 12));
+export function renderShortId(id: string): HTMLElement {
+  const made = createElement("code", "", id.slice(0, 12));
   made.title = id;
   return made;
 }
 
 /** Shows an id or a key in full, with a button that copies it. @param what such as "block id", for screen readers */
-export function copyable(text: string, what: string, shown: HTMLElement = element("code", "", text)): HTMLElement {
-  const button = element("button", "quiet copy", "Copy");
+export function renderCopyable(
+  text: string,
+  what: string,
+  shown: HTMLElement = createElement("code", "", text),
+): HTMLElement {
+  const button = createElement("button", "quiet copy", "Copy");
   button.type = "button";
   button.setAttribute("aria-label", `Copy ${what}`);
   const copy = async (): Promise<boolean> => {
@@ -80,21 +84,21 @@ export function copyable(text: string, what: string, shown: HTMLElement = elemen
         setTimeout(() => (button.textContent = "Copy"), 2_000);
       });
   });
-  return element("span", "", shown, " ", button);
+  return createElement("span", "", shown, " ", button);
 }
 
 /** Renders user text, truncated to a length, and isolates its writing direction from the surrounding text. */
-export function userText(text: string, length = Number.POSITIVE_INFINITY): HTMLElement {
-  return element("bdi", "text", cutText(text, length));
+export function renderUserText(text: string, length = Number.POSITIVE_INFINITY): HTMLElement {
+  return createElement("bdi", "text", truncateText(text, length));
 }
 
-export function cutText(text: string, length: number): string {
+export function truncateText(text: string, length: number): string {
   return text.length > length ? `${text.slice(0, length)}…` : text;
 }
 
 /** Shows a name that a node or a producer gave itself. */
-export function nameText(name: string): HTMLElement {
-  return element("bdi", "", name);
+export function renderName(name: string): HTMLElement {
+  return createElement("bdi", "", name);
 }
 
 interface Cell {
@@ -104,66 +108,75 @@ interface Cell {
   readonly isNumber?: boolean;
 }
 
-export function row(...cells: readonly (Child | Cell)[]): HTMLTableRowElement {
-  const made = element("tr", "");
+export function renderRow(...cells: readonly (Child | Cell)[]): HTMLTableRowElement {
+  const made = createElement("tr", "");
   for (const cell of cells) {
-    if (typeof cell === "string" || cell instanceof Node) made.append(element("td", "", cell));
-    else if (cell.number !== undefined) made.append(element("td", "number", cell.number));
-    else made.append(element("td", cell.isNumber === true ? "number wide" : "wide", cell.wide ?? ""));
+    if (typeof cell === "string" || cell instanceof Node) made.append(createElement("td", "", cell));
+    else if (cell.number !== undefined) made.append(createElement("td", "number", cell.number));
+    else made.append(createElement("td", cell.isNumber === true ? "number wide" : "wide", cell.wide ?? ""));
   }
   return made;
 }
 
 /** @param names of the columns. `#` in front marks a column of numbers, and `~` one that narrow screens leave out. */
-export function table(names: readonly string[], rows: readonly Node[]): HTMLTableElement {
+export function renderTable(names: readonly string[], rows: readonly Node[]): HTMLTableElement {
   const heads = names.map((name) => {
     const kinds = [name.includes("#") ? "number" : "", name.includes("~") ? "wide" : ""];
-    return element("th", kinds.join(" ").trim(), name.replace(/^[#~]+/, ""));
+    return createElement("th", kinds.join(" ").trim(), name.replace(/^[#~]+/, ""));
   });
-  return element("table", "", element("thead", "", element("tr", "", ...heads)), element("tbody", "", ...rows));
+  return createElement(
+    "table",
+    "",
+    createElement("thead", "", createElement("tr", "", ...heads)),
+    createElement("tbody", "", ...rows),
+  );
 }
 
 /** Body of a table, for rows that are added later. */
-export function bodyOf({ tBodies }: HTMLTableElement): HTMLTableSectionElement {
+export function getTableBody({ tBodies }: HTMLTableElement): HTMLTableSectionElement {
   return tBodies[0] as HTMLTableSectionElement;
 }
 
-export function definitionList(entries: readonly (readonly [name: string, value: Child])[]): HTMLDListElement {
-  return element("dl", "", ...entries.flatMap(([name, value]) => [element("dt", "", name), element("dd", "", value)]));
+export function renderDefinitionList(entries: readonly (readonly [name: string, value: Child])[]): HTMLDListElement {
+  return createElement(
+    "dl",
+    "",
+    ...entries.flatMap(([name, value]) => [createElement("dt", "", name), createElement("dd", "", value)]),
+  );
 }
 
 /** Renders links to the API requests behind a view. */
-export function jsonLinks(...requests: readonly string[]): HTMLElement {
-  const links = requests.map((request) => link(urlOf(request), element("code", "", request)));
-  return element("p", "source faint", "As JSON: ", ...links);
+export function renderJsonLinks(...requests: readonly string[]): HTMLElement {
+  const links = requests.map((request) => renderLink(toRequestUrl(request), createElement("code", "", request)));
+  return createElement("p", "source faint", "As JSON: ", ...links);
 }
 
 /** Makes an input. The label is its placeholder, and its name for screen readers. */
-export function textInput(name: string, value: string, label: string): HTMLInputElement {
-  const made = element("input", "");
+export function renderTextInput(name: string, value: string, label: string): HTMLInputElement {
+  const made = createElement("input", "");
   Object.assign(made, { name, value, placeholder: label, spellcheck: false, autocomplete: "off" });
   made.setAttribute("aria-label", label);
   return made;
 }
 
 /** Finds an element of index.html. */
-export function pageElement(id: string): HTMLElement {
+export function getPageElement(id: string): HTMLElement {
   const found = document.getElementById(id);
   if (found === null) throw new Error(`index.html has no #${id}`);
   return found;
 }
 
 /** Shows a time of the chain in full, with the reader's time zone. */
-export function fullTime(timeMs: number): HTMLElement {
+export function renderFullTime(timeMs: number): HTMLElement {
   const time = new Date(timeMs);
-  if (Number.isNaN(time.getTime())) return element("span", "", String(timeMs));
-  const made = element("time", "", time.toLocaleString(undefined, { dateStyle: "full", timeStyle: "long" }));
+  if (Number.isNaN(time.getTime())) return createElement("span", "", String(timeMs));
+  const made = createElement("time", "", time.toLocaleString(undefined, { dateStyle: "full", timeStyle: "long" }));
   made.dateTime = time.toISOString();
   return made;
 }
 
 /** The month is a word, because 03/01 is another day in another country. */
-const DAY_AND_TIME = new Intl.DateTimeFormat(undefined, {
+const DATE_TIME_FORMAT = new Intl.DateTimeFormat(undefined, {
   weekday: "short",
   day: "numeric",
   month: "short",
@@ -174,34 +187,34 @@ const DAY_AND_TIME = new Intl.DateTimeFormat(undefined, {
 });
 
 /** Formats a time of the chain in the reader's language and time zone. */
-export function timeText(timeMs: number): string {
+export function formatDateTime(timeMs: number): string {
   const time = new Date(timeMs);
-  return Number.isNaN(time.getTime()) ? String(timeMs) : DAY_AND_TIME.format(time);
+  return Number.isNaN(time.getTime()) ? String(timeMs) : DATE_TIME_FORMAT.format(time);
 }
 
 /** Formats a time of the chain without its day. */
-export function clockText(timeMs: number): string {
+export function formatTimeOfDay(timeMs: number): string {
   const time = new Date(timeMs);
   return Number.isNaN(time.getTime()) ? String(timeMs) : time.toLocaleTimeString();
 }
 
-export function countText(count: number, one: string, many = `${one}s`): string {
+export function formatCount(count: number, one: string, many = `${one}s`): string {
   return `${count.toLocaleString()} ${count === 1 ? one : many}`;
 }
 
 /** Renders a collapsed `details` element. */
-export function details(summary: string, ...children: readonly Child[]): HTMLDetailsElement {
-  return element("details", "", element("summary", "", summary), ...children);
+export function renderDetails(summary: string, ...children: readonly Child[]): HTMLDetailsElement {
+  return createElement("details", "", createElement("summary", "", summary), ...children);
 }
 
 /** Has the browser save a JSON file. */
-export function saveFile(name: string, content: unknown): void {
+export function saveJsonFile(name: string, content: unknown): void {
   saveText(name, indentJson(content, 1), "application/json");
 }
 
 export function saveText(name: string, text: string, type: string): void {
   const url = URL.createObjectURL(new Blob([text], { type }));
-  const saved = link(url);
+  const saved = renderLink(url);
   saved.download = name;
   saved.click();
   setTimeout(() => URL.revokeObjectURL(url), 60_000);
@@ -232,27 +245,27 @@ export function isContinued(): boolean {
  * Converts a key's version to the height of the block that wrote it, or 0 for the genesis. Versions keep counting
  * across a recovery.
  */
-export function blockOfVersion(version: number): number {
+export function versionToHeight(version: number): number {
   return Math.max(0, version - continuedAt);
 }
 
 /** Names of producers by their keys, as the node gave them last. */
-let names: ReadonlyMap<string, string> = new Map();
+let producerNames: ReadonlyMap<string, string> = new Map();
 
-export function rememberNames(producers: readonly { readonly key: string; readonly name: string }[]): void {
-  names = new Map([
-    ...names,
+export function cacheProducerNames(producers: readonly { readonly key: string; readonly name: string }[]): void {
+  producerNames = new Map([
+    ...producerNames,
     ...producers.filter(({ name }) => name !== "").map(({ key, name }) => [key, name] as const),
   ]);
 }
 
 /** Returns a producer's name, or the first digits of its key. */
-export function producerText(key: string): string {
-  return names.get(key) ?? key.slice(0, 12);
+export function formatProducerName(key: string): string {
+  return producerNames.get(key) ?? key.slice(0, 12);
 }
 
-export function producerName(key: string): Node | string {
+export function renderProducerName(key: string): Node | string {
   // The genesis block has no producer.
-  const name = names.get(key);
-  return name === undefined ? (/^0*$/.test(key) ? "genesis" : shortId(key)) : nameText(name);
+  const name = producerNames.get(key);
+  return name === undefined ? (/^0*$/.test(key) ? "genesis" : renderShortId(key)) : renderName(name);
 }

@@ -1,6 +1,6 @@
 /** Evidence against a Byzantine producer: two messages that it signed, side by side, with the differences marked. */
 import type { ProducerEvidence } from "../client/light/index.ts";
-import { type Child, element, nameText, row, shortId, table } from "./dom.ts";
+import { type Child, createElement, renderName, renderRow, renderShortId, renderTable } from "./dom.ts";
 
 export type Evidence = ProducerEvidence;
 
@@ -11,49 +11,49 @@ const KINDS: Readonly<Record<Evidence["kind"], string>> = {
 };
 
 /** Fields that identify a signed message's type, view and height. */
-const PLACE = ["what", "view", "height"];
+const SLOT_FIELDS = ["what", "view", "height"];
 
 /** Content of a signed message, by field name. */
-type Said = Readonly<Record<string, unknown>>;
+type MessageFields = Readonly<Record<string, unknown>>;
 
 /**
  * @param headers the two headers, if the producer signed two blocks
  * @param name of the accused
  */
-export function evidencePiece(
+export function renderEvidence(
   piece: Evidence,
   headers: readonly [object, object] | undefined,
   name?: string,
 ): HTMLElement {
   const { kind, producer, view, height, first, second } = piece;
-  const [a, b] = [first, second].map((statement, i): Said => {
+  const [a, b] = [first, second].map((statement, i): MessageFields => {
     const { digest: _, ...said } = statement;
     return { ...said, ...headers?.[i] };
-  }) as [Said, Said];
+  }) as [MessageFields, MessageFields];
   const fields = [...new Set([...Object.keys(a), ...Object.keys(b)])];
   const differs = (field: string): boolean => JSON.stringify(a[field]) !== JSON.stringify(b[field]);
-  const rowOf = (field: string): HTMLElement =>
-    row(wordsOf(field), ...[a, b].map((said) => valueOf(field, said[field], differs(field))));
+  const renderFieldRow = (field: string): HTMLElement =>
+    renderRow(formatFieldName(field), ...[a, b].map((said) => renderFieldValue(field, said[field], differs(field))));
   // The common fields come first, because they make the difference a contradiction.
-  const shown = [...PLACE.filter((field) => !differs(field)), ...fields.filter(differs)];
-  const same = fields.filter((field) => !shown.includes(field)).map(wordsOf);
-  return element(
+  const shown = [...SLOT_FIELDS.filter((field) => !differs(field)), ...fields.filter(differs)];
+  const same = fields.filter((field) => !shown.includes(field)).map(formatFieldName);
+  return createElement(
     "div",
     "piece",
-    element(
+    createElement(
       "p",
       "bad",
-      name === undefined ? shortId(producer) : nameText(name),
+      name === undefined ? renderShortId(producer) : renderName(name),
       ` ${KINDS[kind]}, in view ${view} at height ${height}`,
     ),
-    table(["", "First message", "Second message"], shown.map(rowOf)),
+    renderTable(["", "First message", "Second message"], shown.map(renderFieldRow)),
     ...(same.length === 0
       ? []
-      : [element("p", "faint", `These fields are equal in both messages: ${same.join(", ")}.`)]),
+      : [createElement("p", "faint", `These fields are equal in both messages: ${same.join(", ")}.`)]),
   );
 }
 
-function valueOf(field: string, value: unknown, differs: boolean): Child {
+function renderFieldValue(field: string, value: unknown, differs: boolean): Child {
   const shown =
     value === undefined
       ? "–"
@@ -62,12 +62,12 @@ function valueOf(field: string, value: unknown, differs: boolean): Child {
         : typeof value !== "string"
           ? JSON.stringify(value)
           : value.length > 12
-            ? shortId(value)
+            ? renderShortId(value)
             : value;
-  return differs ? element("mark", "", shown) : shown;
+  return differs ? createElement("mark", "", shown) : shown;
 }
 
 /** Writes `transactionRoot` as "transaction root". */
-function wordsOf(field: string): string {
+function formatFieldName(field: string): string {
   return field.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
 }

@@ -2,22 +2,32 @@
  * Describes transactions in words. Key-value operations become sentences, and other operations are shown by name with
  * their first input fields.
  */
-import { changeText } from "../application/producerChangeJson.ts";
+import { describeProducerChange } from "../application/producerChangeJson.ts";
 import {
   describeMissedApprovals,
   describeSigners,
   type RequestStep,
   requestStepsOf,
-  stepText,
+  describeRequestStep,
 } from "../application/requestSteps.ts";
-import { describeBytes } from "../application/shownJson.ts";
-import { hadEffect, isObject } from "../client/shape.ts";
+import { describeBytes } from "../application/displayJson.ts";
+import { isSuccessReceipt, isObject } from "../client/shape.ts";
 import { isBytesJson } from "../client/stream/watch.ts";
 import type { BytesJson } from "../kv/kvJson.ts";
-import { addressOf } from "./address.ts";
-import type { ShownContent } from "./answers.ts";
-import { shortValue } from "./application/values.ts";
-import { blockLink, blockOfVersion, type Child, element, link, nameText, shortId, userText, cutText } from "./dom.ts";
+import { buildPageAddress } from "./address.ts";
+import type { TransactionBody } from "./nodeApi.ts";
+import { renderShortValue } from "./application/values.ts";
+import {
+  renderBlockLink,
+  versionToHeight,
+  type Child,
+  createElement,
+  renderLink,
+  renderName,
+  renderShortId,
+  renderUserText,
+  truncateText,
+} from "./dom.ts";
 
 interface KeyOperation {
   readonly kind: "put" | "delete" | "compareAndSet";
@@ -27,100 +37,106 @@ interface KeyOperation {
 }
 
 /** Length of a text, and number of operations and of fields, that are shown. */
-const TEXT_SHOWN = 200;
+const TEXT_MAX_LENGTH = 200;
 const OPERATIONS_SHOWN = 3;
 const FIELDS_SHOWN = 4;
 
-export type Content = Pick<ShownContent, "payload"> &
-  Partial<Pick<ShownContent, "producerChange" | "undecoded">> & { readonly operations?: readonly unknown[] };
+export type OperationContent = Pick<TransactionBody, "payload"> &
+  Partial<Pick<TransactionBody, "producerChange" | "undecoded">> & { readonly operations?: readonly unknown[] };
 
 /** The present status of requests, by their ids. */
-export type Statuses = ReadonlyMap<string, RequestStep["status"]>;
+export type RequestStatuses = ReadonlyMap<string, RequestStep["status"]>;
 
 /**
  * Renders the headline of a transaction. It is green only for a successful, irreversible change.
  * @param who names the author
  * @param statuses of the requests that the transaction has left waiting
  */
-export function headline(
-  content: Content,
+export function renderHeadline(
+  content: OperationContent,
   receipt: unknown,
   isFinal: boolean,
   who?: Child,
-  statuses?: Statuses,
+  statuses?: RequestStatuses,
 ): HTMLElement[] {
-  const effect = hadEffect(receipt);
+  const effect = isSuccessReceipt(receipt);
   if (effect === false)
     return [
-      element(
+      createElement(
         "h2",
         "outcome",
         ...(who === undefined ? ["The transaction"] : ["The transaction of ", who]),
         " changed nothing: ",
-        ...reasonOf(content, receipt),
+        ...renderFailureReason(content, receipt),
       ),
     ];
   if (receipt === undefined && isFinal) {
     const why = "This node has no receipts for the block. Use a node that has all blocks. The transaction requested:";
     return [
-      element("h2", "outcome", "The result is not available on this node"),
-      element("p", "", why),
-      ...operationLines(content),
+      createElement("h2", "outcome", "The result is not available on this node"),
+      createElement("p", "", why),
+      ...renderOperationLines(content),
     ];
   }
   const steps = requestStepsOf(receipt);
   const missed = describeMissedApprovals(receipt);
   if (missed.length > 0)
     return [
-      element("h2", "outcome bad", `${missed.length} of the approvals changed nothing`),
-      element("p", "", ...shortened(missed, (line) => [userText(line)])),
-      element("p", "", ...shortened(steps, stepInList)),
+      createElement("h2", "outcome bad", `${missed.length} of the approvals changed nothing`),
+      createElement("p", "", ...renderTruncatedList(missed, (line) => [renderUserText(line)])),
+      createElement("p", "", ...renderTruncatedList(steps, renderListedStep)),
     ];
-  if (steps.length > 0) return requestHeadline(content, steps, isFinal, who, statuses);
-  const [first, ...others] = effectSentences(content, who);
+  if (steps.length > 0) return renderRequestHeadline(content, steps, isFinal, who, statuses);
+  const [first, ...others] = renderEffects(content, who);
   const kind = effect === true && isFinal ? "outcome good" : "outcome";
-  return [element("h2", kind, ...(first?.childNodes ?? [])), ...others.map((other) => element("p", kind, other))];
+  return [
+    createElement("h2", kind, ...(first?.childNodes ?? [])),
+    ...others.map((other) => createElement("p", kind, other)),
+  ];
 }
 
 /**
  * Renders the headline of a transaction that opened, approved or ended approval requests, whose operations may not have
  * run.
  */
-function requestHeadline(
-  content: Content,
+function renderRequestHeadline(
+  content: OperationContent,
   steps: readonly RequestStep[],
   isFinal: boolean,
   who?: Child,
-  statuses?: Statuses,
+  statuses?: RequestStatuses,
 ): HTMLElement[] {
-  const ordered = [...steps].sort((a, b) => RANKS.indexOf(b.status) - RANKS.indexOf(a.status));
+  const ordered = [...steps].sort((a, b) => STATUS_PRIORITY.indexOf(b.status) - STATUS_PRIORITY.indexOf(a.status));
   const [{ status, request }] = ordered as [RequestStep];
-  const sent = element(
+  const sent = createElement(
     "p",
     "",
     ...(who === undefined ? ["Submitted:"] : [who, " submitted:"]),
-    ...operationLines(content),
+    ...renderOperationLines(content),
   );
-  const sentences = shortened(ordered, (step) => {
+  const sentences = renderTruncatedList(ordered, (step) => {
     const since = statuses?.get(step.request) ?? "waiting";
-    if (step.status !== "waiting" || since === "waiting") return stepSentence(step);
-    return [element("strong", "", step.operation), ` was only requested here${SINCE_TEXTS[since]}`];
+    if (step.status !== "waiting" || since === "waiting") return renderStepSentence(step);
+    return [createElement("strong", "", step.operation), ` was only requested here${STATUS_SUFFIXES[since]}`];
   });
   // A transaction that changes an account succeeds even if it voids requests as a side effect.
   const isInPassing = status === "void" || status === "expired";
-  const [first, ...others] = isInPassing ? [...effectSentences(content, who), ...sentences] : sentences;
+  const [first, ...others] = isInPassing ? [...renderEffects(content, who), ...sentences] : sentences;
   const willNotRun = isDropped(statuses?.get(request) ?? status);
   const kind =
     isFinal && (isInPassing || status === "executed") ? "outcome good" : willNotRun ? "outcome bad" : "outcome";
-  const lines = [element("h2", kind, ...(first?.childNodes ?? [])), ...others.map((other) => element("p", "", other))];
+  const lines = [
+    createElement("h2", kind, ...(first?.childNodes ?? [])),
+    ...others.map((other) => createElement("p", "", other)),
+  ];
   return isInPassing ? lines : [...lines, sent];
 }
 
 /** Request statuses in ascending priority for the headline. */
-const RANKS: readonly RequestStep["status"][] = ["withdrawn", "declined", "executed", "waiting"];
+const STATUS_PRIORITY: readonly RequestStep["status"][] = ["withdrawn", "declined", "executed", "waiting"];
 
 /** Suffix that describes the current status of a request which a transaction left waiting. */
-export const SINCE_TEXTS: Readonly<Record<RequestStep["status"], string>> = {
+export const STATUS_SUFFIXES: Readonly<Record<RequestStep["status"], string>> = {
   waiting: ", and still waits for approval",
   executed: ", and was executed later",
   declined: ", and was declined later",
@@ -135,67 +151,78 @@ export function isDropped(status: unknown): boolean {
 }
 
 /**
- * Renders a request's step in a list. A waiting request may have ended since, so `tellSinceThen` fills in its current
+ * Renders a request's step in a list. A waiting request may have ended since, so `addCurrentStatuses` fills in its current
  * status.
  */
-function stepInList(step: RequestStep): Child[] {
-  if (step.status !== "waiting") return [...stepSentence(step), ...listSigners(step)];
-  const since = element("span", "");
+function renderListedStep(step: RequestStep): Child[] {
+  if (step.status !== "waiting") return [...renderStepSentence(step), ...renderRequestSigners(step)];
+  const since = createElement("span", "");
   since.dataset["request"] = step.request;
-  return [element("strong", "", step.operation), " was only requested here", since];
+  return [createElement("strong", "", step.operation), " was only requested here", since];
 }
 
 /** Names the accounts that have approved and declined a request, or the operation behind a version. */
-export function listSigners(record: unknown): HTMLElement[] {
-  return describeSigners(record).map((line) => element("div", "faint", nameText(line)));
+export function renderRequestSigners(record: unknown): HTMLElement[] {
+  return describeSigners(record).map((line) => createElement("div", "faint", renderName(line)));
 }
 
-function stepSentence(step: RequestStep): Child[] {
+function renderStepSentence(step: RequestStep): Child[] {
   const input = step.status === "waiting" ? undefined : step.input;
-  const [name, , ...fields] = namedValue({ [step.operation]: input }, "");
-  return [step.status === "waiting" ? "Waiting: " : "", name as Child, " ", nameText(stepText(step)), ...fields];
+  const [name, , ...fields] = renderNamedValue({ [step.operation]: input }, "");
+  return [
+    step.status === "waiting" ? "Waiting: " : "",
+    name as Child,
+    " ",
+    renderName(describeRequestStep(step)),
+    ...fields,
+  ];
 }
 
 /** Renders a transaction's effects as sentences: "`invoice/2026-117` was set to `paid`". */
-function effectSentences({ operations, producerChange, payload, undecoded }: Content, who?: Child): HTMLElement[] {
+function renderEffects(
+  { operations, producerChange, payload, undecoded }: OperationContent,
+  who?: Child,
+): HTMLElement[] {
   if (producerChange !== undefined)
-    return [element("span", "", "A committed change sets ", nameText(changeText(producerChange)))];
+    return [createElement("span", "", "A committed change sets ", renderName(describeProducerChange(producerChange)))];
   if (!Array.isArray(operations))
-    return [element("span", "", userText(describeBytes(payload, undecoded), TEXT_SHOWN), " was recorded")];
-  return shortened(operations, (operation) => {
-    const kv = keyOperationOf(operation);
-    if (kv === undefined && who === undefined) return namedValue(operation, " was executed");
+    return [
+      createElement("span", "", renderUserText(describeBytes(payload, undecoded), TEXT_MAX_LENGTH), " was recorded"),
+    ];
+  return renderTruncatedList(operations, (operation) => {
+    const kv = parseKeyOperation(operation);
+    if (kv === undefined && who === undefined) return renderNamedValue(operation, " was executed");
     if (kv === undefined)
-      return [who instanceof Node ? who.cloneNode(true) : (who ?? ""), " ran ", ...namedValue(operation, "")];
-    if (kv.kind === "delete") return [keyLink(kv.key), " was deleted"];
-    return [keyLink(kv.key), " was set to ", userText(textOf(kv.value ?? ""), TEXT_SHOWN)];
+      return [who instanceof Node ? who.cloneNode(true) : (who ?? ""), " ran ", ...renderNamedValue(operation, "")];
+    if (kv.kind === "delete") return [renderKeyLink(kv.key), " was deleted"];
+    return [renderKeyLink(kv.key), " was set to ", renderUserText(toDisplayText(kv.value ?? ""), TEXT_MAX_LENGTH)];
   });
 }
 
 /** Says why a transaction changed nothing: "`invoice/2026-117` had been written since, in block 12". */
-function reasonOf({ operations }: Content, receipt: unknown): Child[] {
-  const { code, message, applicationCode, failedOperation, version } = receipt as Failure;
+function renderFailureReason({ operations }: OperationContent, receipt: unknown): Child[] {
+  const { code, message, applicationCode, failedOperation, version } = receipt as FailureReceipt;
   if (message !== undefined)
-    return [userText(applicationCode === undefined ? message : message.slice(applicationCode.length + 2))];
-  const failed = Array.isArray(operations) ? keyOperationOf(operations[failedOperation ?? 0]) : undefined;
+    return [renderUserText(applicationCode === undefined ? message : message.slice(applicationCode.length + 2))];
+  const failed = Array.isArray(operations) ? parseKeyOperation(operations[failedOperation ?? 0]) : undefined;
   if (failed === undefined) return [code === undefined ? "its condition did not hold" : `it was refused (${code})`];
-  const key = keyLink(failed.key);
+  const key = renderKeyLink(failed.key);
   if (failed.expectedVersion === 0) return [key, " already existed"];
   if (version === 0) return [key, " no longer existed"];
-  const block = blockOfVersion(version ?? 0);
+  const block = versionToHeight(version ?? 0);
   if (block === 0) return [key, " had been written since"];
-  return [key, " had been written since, in ", blockLink(block, `block ${block}`)];
+  return [key, " had been written since, in ", renderBlockLink(block, `block ${block}`)];
 }
 
 /** The key that a transaction wrote or deleted. Undefined if it has several operations, or is of another application. */
-export function onlyKey({ operations }: Content): Pick<KeyOperation, "kind" | "key"> | undefined {
-  return Array.isArray(operations) && operations.length === 1 ? keyOperationOf(operations[0]) : undefined;
+export function findSingleKey({ operations }: OperationContent): Pick<KeyOperation, "kind" | "key"> | undefined {
+  return Array.isArray(operations) && operations.length === 1 ? parseKeyOperation(operations[0]) : undefined;
 }
 
 /** Renders the events in the receipt of an application: "opened: id `a`". */
-export function eventLines(receipt: unknown): HTMLElement[] {
+export function renderEvents(receipt: unknown): HTMLElement[] {
   const events = isObject(receipt) ? receipt["events"] : undefined;
-  return Array.isArray(events) ? shortened(events, (event) => namedValue(event, "")) : [];
+  return Array.isArray(events) ? renderTruncatedList(events, (event) => renderNamedValue(event, "")) : [];
 }
 
 /**
@@ -203,93 +230,108 @@ export function eventLines(receipt: unknown): HTMLElement[] {
  * @param receipt of the transaction
  * @param key limits the description to operations on this key, and leaves out its name
  */
-export function operationsText(content: ShownContent, receipt: unknown, key?: string): HTMLElement {
+export function renderOperationsCell(content: TransactionBody, receipt: unknown, key?: string): HTMLElement {
   const failure =
-    hadEffect(receipt) === false ? [element("div", "bad", "no effect: ", ...reasonOf(content, receipt))] : [];
-  const missed = shortened(describeMissedApprovals(receipt), (line) => [element("span", "bad", userText(line))]);
-  const steps = shortened(requestStepsOf(receipt), stepInList);
-  return element("div", "does", ...operationLines(content, key), ...failure, ...missed, ...steps);
+    isSuccessReceipt(receipt) === false
+      ? [createElement("div", "bad", "no effect: ", ...renderFailureReason(content, receipt))]
+      : [];
+  const missed = renderTruncatedList(describeMissedApprovals(receipt), (line) => [
+    createElement("span", "bad", renderUserText(line)),
+  ]);
+  const steps = renderTruncatedList(requestStepsOf(receipt), renderListedStep);
+  return createElement("div", "does", ...renderOperationLines(content, key), ...failure, ...missed, ...steps);
 }
 
 /** Operations in short: "`invoice/2026-117` = `paid`". */
-export function operationLines(
-  { operations, producerChange, payload, undecoded }: Content,
+export function renderOperationLines(
+  { operations, producerChange, payload, undecoded }: OperationContent,
   key?: string,
 ): HTMLElement[] {
-  if (producerChange !== undefined) return [element("span", "", "sets ", nameText(changeText(producerChange)))];
-  if (!Array.isArray(operations)) return [userText(describeBytes(payload, undecoded), TEXT_SHOWN)];
+  if (producerChange !== undefined)
+    return [createElement("span", "", "sets ", renderName(describeProducerChange(producerChange)))];
+  if (!Array.isArray(operations)) return [renderUserText(describeBytes(payload, undecoded), TEXT_MAX_LENGTH)];
   const wanted =
-    key === undefined ? operations : operations.filter((each) => textOf(keyOperationOf(each)?.key ?? "") === key);
-  return shortened(wanted, (operation) => {
-    const kv = keyOperationOf(operation);
-    return kv === undefined ? namedValue(operation, "") : keyOperationText(kv, key !== undefined);
+    key === undefined
+      ? operations
+      : operations.filter((each) => toDisplayText(parseKeyOperation(each)?.key ?? "") === key);
+  return renderTruncatedList(wanted, (operation) => {
+    const kv = parseKeyOperation(operation);
+    return kv === undefined ? renderNamedValue(operation, "") : renderKeyOperation(kv, key !== undefined);
   });
 }
 
 /** Shows the first elements of a list, each on a line of its own, and how many more there are. */
-function shortened<T>(all: readonly T[], tell: (each: T) => readonly Child[]): HTMLElement[] {
-  const lines = all.slice(0, OPERATIONS_SHOWN).map((each) => element("div", "", ...tell(each)));
+function renderTruncatedList<T>(all: readonly T[], tell: (each: T) => readonly Child[]): HTMLElement[] {
+  const lines = all.slice(0, OPERATIONS_SHOWN).map((each) => createElement("div", "", ...tell(each)));
   const more = all.length - lines.length;
-  return more > 0 ? [...lines, element("div", "faint", `and ${more} more`)] : lines;
+  return more > 0 ? [...lines, createElement("div", "faint", `and ${more} more`)] : lines;
 }
 
-function keyOperationText({ kind, key, value, expectedVersion }: KeyOperation, isWithoutKey: boolean): Child[] {
-  const name = isWithoutKey ? [] : [keyLink(key)];
-  if (kind === "delete") return [...name, element("span", "faint", isWithoutKey ? "deleted" : " deleted")];
+function renderKeyOperation({ kind, key, value, expectedVersion }: KeyOperation, isWithoutKey: boolean): Child[] {
+  const name = isWithoutKey ? [] : [renderKeyLink(key)];
+  if (kind === "delete") return [...name, createElement("span", "faint", isWithoutKey ? "deleted" : " deleted")];
   const condition =
     kind === "put" ? "" : ` if ${expectedVersion === 0 ? "it was absent" : `its version was ${expectedVersion}`}`;
   return [
     ...name,
-    ...(isWithoutKey ? [] : [element("span", "faint", " = ")]),
-    userText(textOf(value ?? ""), TEXT_SHOWN),
-    element("span", "faint", condition),
+    ...(isWithoutKey ? [] : [createElement("span", "faint", " = ")]),
+    renderUserText(toDisplayText(value ?? ""), TEXT_MAX_LENGTH),
+    createElement("span", "faint", condition),
   ];
 }
 
 /** Renders `{"open": {"id": "a", "size": 3}}` as "open: id a, size 3". */
-function namedValue(operation: unknown, verb: string): Child[] {
+function renderNamedValue(operation: unknown, verb: string): Child[] {
   const [[name, value] = ["", undefined]] = isObject(operation) ? Object.entries(operation) : [];
   const fields = isObject(value) ? Object.entries(value) : value === undefined ? [] : [["", value] as const];
   const told = fields
     .slice(0, FIELDS_SHOWN)
     .flatMap(([field, of], index): Child[] => [
-      element("span", "faint", `${index === 0 ? ": " : ", "}${cutText(field, TEXT_SHOWN)}${field === "" ? "" : " "}`),
-      fieldText(of, field),
+      createElement(
+        "span",
+        "faint",
+        `${index === 0 ? ": " : ", "}${truncateText(field, TEXT_MAX_LENGTH)}${field === "" ? "" : " "}`,
+      ),
+      renderField(of, field),
     ]);
-  const more = fields.length > FIELDS_SHOWN ? [element("span", "faint", ", …")] : [];
-  return [element("strong", "", cutText(name, TEXT_SHOWN)), verb, ...told, ...more];
+  const more = fields.length > FIELDS_SHOWN ? [createElement("span", "faint", ", …")] : [];
+  return [createElement("strong", "", truncateText(name, TEXT_MAX_LENGTH)), verb, ...told, ...more];
 }
 
-function fieldText(value: unknown, field: string): HTMLElement {
-  if (typeof value !== "string") return shortValue(value, field);
-  return field === "request" && /^[0-9a-f]{64}$/.test(value) ? shortId(value) : userText(value, TEXT_SHOWN);
+function renderField(value: unknown, field: string): HTMLElement {
+  if (typeof value !== "string") return renderShortValue(value, field);
+  return field === "request" && /^[0-9a-f]{64}$/.test(value)
+    ? renderShortId(value)
+    : renderUserText(value, TEXT_MAX_LENGTH);
 }
 
-function keyOperationOf(operation: unknown): KeyOperation | undefined {
+function parseKeyOperation(operation: unknown): KeyOperation | undefined {
   const [[kind, value] = []] = isObject(operation) ? Object.entries(operation) : [];
   if ((kind !== "put" && kind !== "delete" && kind !== "compareAndSet") || !isObject(value)) return undefined;
   // Another application can have operations of these names, with any input.
   const { key, value: content = "", expectedVersion = 0 } = value;
   const isVersion = typeof expectedVersion === "number" || expectedVersion === "genesis";
-  if (!isBytesJson(key) || !textOf(key).isWellFormed() || !isBytesJson(content) || !isVersion) return undefined;
+  if (!isBytesJson(key) || !toDisplayText(key).isWellFormed() || !isBytesJson(content) || !isVersion) return undefined;
   return { ...value, kind, key };
 }
 
-function keyLink(key: BytesJson): HTMLElement {
-  return link(keyAddress(key), userText(textOf(key), TEXT_SHOWN));
+function renderKeyLink(key: BytesJson): HTMLElement {
+  return renderLink(buildKeyAddress(key), renderUserText(toDisplayText(key), TEXT_MAX_LENGTH));
 }
 
 /** Returns a key or value as text, or as base64url if it is binary. */
-export function textOf(bytes: BytesJson): string {
+export function toDisplayText(bytes: BytesJson): string {
   return typeof bytes === "string" ? bytes : bytes.base64url;
 }
 
-export function keyAddress(key: BytesJson): string {
-  return typeof key === "string" ? addressOf("key", key) : addressOf("key", key.base64url, { encoding: "base64url" });
+export function buildKeyAddress(key: BytesJson): string {
+  return typeof key === "string"
+    ? buildPageAddress("key", key)
+    : buildPageAddress("key", key.base64url, { encoding: "base64url" });
 }
 
 /** Fields of the receipts of transactions that changed nothing. */
-interface Failure {
+interface FailureReceipt {
   readonly code?: string;
   readonly message?: string;
   readonly applicationCode?: string;

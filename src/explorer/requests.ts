@@ -1,23 +1,23 @@
 /** Links the transactions that belong to one approval request. */
-import { readSigners, type RequestStep, requestsIn, requestStepsOf } from "../application/requestSteps.ts";
-import { requestHistory } from "../client/requestHistory.ts";
-import { addressOf, requestOf } from "./address.ts";
-import { ask, messageOf, NodeError } from "./answers.ts";
-import { type Child, element, link, nameText, shortId } from "./dom.ts";
-import { fieldOf } from "./application/values.ts";
-import { isDropped, operationLines, SINCE_TEXTS, type Statuses } from "./operations.ts";
+import { readSigners, type RequestStep, listRequestIds, requestStepsOf } from "../application/requestSteps.ts";
+import { fetchRequestHistory } from "../client/requestHistory.ts";
+import { buildPageAddress, buildRequestPath } from "./address.ts";
+import { fetchJson, getErrorMessage, NodeError } from "./nodeApi.ts";
+import { type Child, createElement, renderLink, renderName, renderShortId } from "./dom.ts";
+import { getField } from "./application/values.ts";
+import { isDropped, renderOperationLines, STATUS_SUFFIXES, type RequestStatuses } from "./operations.ts";
 
 /** Most requests of one transaction that the page follows. */
 const REQUESTS_SHOWN = 3;
 
 /** Facts about the requests in the receipt of the transaction `id`, as they stand at present. */
-export async function requestFacts(
+export async function fetchRequestFields(
   id: string,
   receipt: unknown,
-): Promise<{ readonly facts: [string, Child][]; readonly statuses: Statuses }> {
-  const requests = requestsIn(receipt).slice(0, REQUESTS_SHOWN);
+): Promise<{ readonly facts: [string, Child][]; readonly statuses: RequestStatuses }> {
+  const requests = listRequestIds(receipt).slice(0, REQUESTS_SHOWN);
   const statuses = new Map<string, RequestStep["status"]>();
-  const facts = await Promise.all(requests.map((request) => factsOf(request, id, receipt, statuses)));
+  const facts = await Promise.all(requests.map((request) => fetchHistoryFields(request, id, receipt, statuses)));
   return { facts: facts.flat(), statuses };
 }
 
@@ -25,13 +25,15 @@ export async function requestFacts(
  * Adds the current status of each approval request to the rows of a list. Stops at the first error, for instance if the
  * application lacks the query `requestStatus`.
  */
-export async function tellSinceThen(list: HTMLElement): Promise<void> {
+export async function addCurrentStatuses(list: HTMLElement): Promise<void> {
   for (const place of list.querySelectorAll<HTMLElement>("[data-request]")) {
     const input = JSON.stringify({ request: place.dataset["request"] });
-    const answer = await ask(requestOf(`/v1/query/${"requestStatus" as string}`, { input })).catch(() => undefined);
+    const answer = await fetchJson(buildRequestPath(`/v1/query/${"requestStatus" as string}`, { input })).catch(
+      () => undefined,
+    );
     if (answer === undefined) return;
-    const status = fieldOf(answer.result, "status");
-    const text = fieldOf(SINCE_TEXTS, String(status));
+    const status = getField(answer.result, "status");
+    const text = getField(STATUS_SUFFIXES, String(status));
     place.textContent = typeof text === "string" ? text : "";
     place.className = isDropped(status) ? "bad" : status === "waiting" ? "warn" : "good";
     if (status !== "waiting") delete place.dataset["request"];
@@ -39,32 +41,39 @@ export async function tellSinceThen(list: HTMLElement): Promise<void> {
 }
 
 /** Fetches the history of an approval request for display, and records its current status in `statuses`. */
-async function factsOf(
+async function fetchHistoryFields(
   request: string,
   shown: string,
   receipt: unknown,
   statuses: Map<string, RequestStep["status"]>,
 ): Promise<[string, Child][]> {
-  const facts: [string, Child][] = [["request", link(addressOf("transactions", "", { request }), shortId(request))]];
-  const linkTo = (id: string): HTMLElement => link(addressOf("tx", id), "transaction ", shortId(id));
+  const facts: [string, Child][] = [
+    ["request", renderLink(buildPageAddress("transactions", "", { request }), renderShortId(request))],
+  ];
+  const linkTo = (id: string): HTMLElement => renderLink(buildPageAddress("tx", id), "transaction ", renderShortId(id));
   try {
     const isRefusal = (error: unknown): boolean => error instanceof NodeError && (error.status ?? 500) < 500;
-    const { status, requestedIn, endedIn, operation, ...record } = await requestHistory(request, ask, isRefusal);
-    if (Object.hasOwn(SINCE_TEXTS, status) && endedIn !== shown) statuses.set(request, status as RequestStep["status"]);
+    const { status, requestedIn, endedIn, operation, ...record } = await fetchRequestHistory(
+      request,
+      fetchJson,
+      isRefusal,
+    );
+    if (Object.hasOwn(STATUS_SUFFIXES, status) && endedIn !== shown)
+      statuses.set(request, status as RequestStep["status"]);
     if (requestedIn !== undefined && requestedIn !== shown) {
-      const what = operation === undefined ? [] : operationLines({ operations: [operation], payload: "" });
-      facts.push(["requested in", element("div", "", linkTo(requestedIn), ...what)]);
+      const what = operation === undefined ? [] : renderOperationLines({ operations: [operation], payload: "" });
+      facts.push(["requested in", createElement("div", "", linkTo(requestedIn), ...what)]);
     }
     const step = requestStepsOf(receipt).findLast((each) => each.request === request);
     const { approvedBy = [], declinedBy = [] } = { ...readSigners(step), ...record };
-    if (approvedBy.length > 0) facts.push(["approved by", nameText(approvedBy.join(", "))]);
-    if (declinedBy.length > 0) facts.push(["declined by", nameText(declinedBy.join(", "))]);
+    if (approvedBy.length > 0) facts.push(["approved by", renderName(approvedBy.join(", "))]);
+    if (declinedBy.length > 0) facts.push(["declined by", renderName(declinedBy.join(", "))]);
     const now = status === "unknown" ? "no execution found" : status;
     const where = endedIn === undefined ? [] : [" in ", linkTo(endedIn)];
     if (endedIn !== shown)
-      facts.push(["since then", element("strong", "", now === "waiting" ? "still waiting" : now, ...where)]);
+      facts.push(["since then", createElement("strong", "", now === "waiting" ? "still waiting" : now, ...where)]);
   } catch (error) {
-    facts.push(["since then", element("span", "bad", `not known: ${messageOf(error)}`)]);
+    facts.push(["since then", createElement("span", "bad", `not known: ${getErrorMessage(error)}`)]);
   }
   return facts;
 }

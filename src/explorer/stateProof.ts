@@ -1,20 +1,20 @@
 /** Buttons that verify a part of the state in the browser, and that save its proof. */
-import { messageOf } from "./answers.ts";
-import { element } from "./dom.ts";
-import { saveButton } from "./proofFile.ts";
+import { getErrorMessage } from "./nodeApi.ts";
+import { createElement } from "./dom.ts";
+import { renderSaveButton } from "./proofFile.ts";
 import type { StateOutcome } from "./verify.ts";
 
 /**
  * @param name of what is proven, for the name of the file
  * @param proof asks the node for an object with the field `proof`
  */
-export function stateProof(
+export function renderProofButtons(
   name: string,
   verify: (url: string) => Promise<StateOutcome>,
   proof: () => Promise<object>,
 ): HTMLElement {
-  const button = element("button", "quiet", "Verify in this browser");
-  const result = element("span", "");
+  const button = createElement("button", "quiet", "Verify in this browser");
+  const result = createElement("span", "");
   result.id = "result";
   result.setAttribute("role", "status");
   const tell = (kind: string, text: string): void => {
@@ -25,8 +25,8 @@ export function stateProof(
     button.disabled = true;
     void verify(new URL(".", location.href).href.slice(0, -1))
       .then(({ holds, text }) => tell(holds ? "good" : "bad", text))
-      .catch((error: unknown) => tell("bad", `cannot be verified in this browser: ${messageOf(error)}`))
+      .catch((error: unknown) => tell("bad", `cannot be verified in this browser: ${getErrorMessage(error)}`))
       .finally(() => (button.disabled = false));
   });
-  return element("span", "actions", button, saveButton(name, proof, result), result);
+  return createElement("span", "actions", button, renderSaveButton(name, proof, result), result);
 }

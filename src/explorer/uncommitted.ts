@@ -1,7 +1,7 @@
 /** Views of blocks and transactions, which change until they are irreversible. */
 import type { AnswerAt } from "../api/paths.ts";
-import { ask } from "./answers.ts";
-import { element, jsonLinks, type View } from "./dom.ts";
+import { fetchJson } from "./nodeApi.ts";
+import { createElement, renderJsonLinks, type View } from "./dom.ts";
 
 /**
  * Renders a block or transaction, and polls it until it is irreversible.
@@ -12,18 +12,18 @@ export async function followUntilCommitted<Request extends string>(
   request: Request,
   show: (found: AnswerAt<Request>) => readonly Node[] | Promise<readonly Node[]>,
 ): Promise<{ readonly first: AnswerAt<Request>; readonly view: Omit<View, "title"> }> {
-  const content = element("div", "");
+  const content = createElement("div", "");
   let status: string | undefined;
   const take = async (found: AnswerAt<Request>): Promise<void> => {
     const { status: newest } = found as { readonly status: string };
     if (newest === status) return;
-    content.replaceChildren(...(await show(found)), jsonLinks(request));
+    content.replaceChildren(...(await show(found)), renderJsonLinks(request));
     status = newest;
   };
-  const first = await ask(request);
+  const first = await fetchJson(request);
   await take(first);
   const refresh = async (): Promise<void> => {
-    if (status !== "irreversible") await take(await ask(request));
+    if (status !== "irreversible") await take(await fetchJson(request));
   };
   return { first, view: { content: [content], refresh } };
 }

@@ -3,24 +3,24 @@
  * whose hash is the chain id. This file reports which of its checks passed.
  */
 import { toBase64Url } from "../../base/base64url.ts";
-import { committedText } from "../client/light/condition.ts";
+import { describeCommitment } from "../client/light/trustAssumption.ts";
 import type { LightClient, LightError, ProvenAt } from "../client/light/index.ts";
 import { provenContent, provenReceipt } from "../client/light/provenJson.ts";
 import { compareFields } from "../client/light/readableFields.ts";
-import { applicationOf } from "../client/light/trustedGenesis.ts";
+import { readApplicationName } from "../client/light/trustedGenesis.ts";
 
 export const CHECKS = ["genesis", "certificates", "inclusion", "receipt"] as const;
 export type Check = (typeof CHECKS)[number];
 
-export interface Step {
+export interface VerifyStep {
   readonly check: Check;
   readonly state: "waits" | "holds" | "fails";
   readonly text: string;
 }
 
-export interface Outcome {
+export interface VerifyOutcome {
   readonly holds: boolean;
-  readonly steps: readonly Step[];
+  readonly steps: readonly VerifyStep[];
   /** Duration of the verification, and size of all answers. */
   readonly ms: number;
   readonly bytes: number;
@@ -36,7 +36,7 @@ class CheckFailed extends Error {
 }
 
 /** A transaction as the page shows it: the node's answer, with the `time` of its block. */
-interface Shown {
+interface DisplayedTransaction {
   readonly id: string;
 }
 
@@ -47,10 +47,10 @@ interface Shown {
  */
 export async function verifyTransaction(
   url: string,
-  shown: Shown,
+  shown: DisplayedTransaction,
   chainId: string,
-  tell: (steps: readonly Step[]) => void,
-): Promise<Outcome> {
+  tell: (steps: readonly VerifyStep[]) => void,
+): Promise<VerifyOutcome> {
   const began = performance.now();
   let bytes = 0;
   const counted = async (url: string, init: RequestInit): Promise<Response> => {
@@ -59,8 +59,8 @@ export async function verifyTransaction(
     bytes += body.byteLength;
     return new Response(body, { status: response.status, headers: response.headers });
   };
-  let steps: readonly Step[] = CHECKS.map((check) => ({ check, state: "waits", text: "not checked" }));
-  const done = (check: Check, state: Step["state"], text: string): void => {
+  let steps: readonly VerifyStep[] = CHECKS.map((check) => ({ check, state: "waits", text: "not checked" }));
+  const done = (check: Check, state: VerifyStep["state"], text: string): void => {
     steps = steps.map((step) => (step.check === check ? { check, state, text } : step));
     tell(steps);
   };
@@ -143,18 +143,18 @@ async function verifyState(
   read: (light: LightClient) => Promise<{ readonly found: ProvenAt; readonly isSame: boolean; readonly what: string }>,
 ): Promise<StateOutcome> {
   try {
-    const light = await opened(await (await fetch(`${url}/v1/genesis`)).json(), url, (asked, init) =>
+    const light = await openLightClient(await (await fetch(`${url}/v1/genesis`)).json(), url, (asked, init) =>
       fetch(asked, init),
     );
     await light.sync();
     const { found, isSame, what } = await read(light);
     const { height } = found;
-    const committed = `The block was committed ${committedText(found, light.genesis)}`;
+    const committed = `The block was committed ${describeCommitment(found, light.genesis)}`;
     if (isSame)
       return { holds: true, text: `${what} after block ${height} of chain ${light.genesis.chainId}. ${committed}` };
     return { holds: false, text: `after block ${height} the proven state differs from this page: reload the page` };
   } catch (error) {
-    const failure = failureOf(error, "inclusion");
+    const failure = toCheckFailure(error, "inclusion");
     if (!(failure instanceof CheckFailed)) throw error;
     return { holds: false, text: `not proven: ${failure.message}` };
   }
@@ -164,13 +164,13 @@ type Fetch = (url: string, init: RequestInit) => Promise<Response>;
 
 async function verify(
   url: string,
-  shown: Shown,
+  shown: DisplayedTransaction,
   chainId: string,
   counted: Fetch,
   holds: (check: Check, text: string) => void,
 ): Promise<void> {
   const genesis: unknown = await (await counted(`${url}/v1/genesis`, {})).json().catch(() => undefined);
-  const light = await opened(genesis, url, counted);
+  const light = await openLightClient(genesis, url, counted);
   const { chainId: found } = light.genesis;
   if (chainId !== "" && chainId !== found)
     throw new CheckFailed("genesis", `the node's genesis belongs to chain ${found}, not ${chainId}`);
@@ -179,22 +179,22 @@ async function verify(
   holds("genesis", `its SHA-256 is the chain id ${found}: ${known}`);
 
   await light.sync().catch((error: unknown) => {
-    throw failureOf(error, "certificates");
+    throw toCheckFailure(error, "certificates");
   });
   const { height: newest = 0 } = light.head ?? {};
   const proven = await light.transaction(shown.id).catch((error: unknown) => {
-    throw failureOf(error, "inclusion");
+    throw toCheckFailure(error, "inclusion");
   });
   const signers = new Set(proven.claims.map(({ key }) => key)).size;
   holds(
     "certificates",
-    `a quorum of ${signers} producers signed block ${proven.certifiedHeight}; the newest proven block is ${newest}. The transaction was committed ${committedText(proven, light.genesis)}`,
+    `a quorum of ${signers} producers signed block ${proven.certifiedHeight}; the newest proven block is ${newest}. The transaction was committed ${describeCommitment(proven, light.genesis)}`,
   );
   const { height, index, blockId } = proven;
   const { operations, payload } = provenContent(proven.transaction);
-  const [wrong] = compareFields(shown, { kind: "transaction", proven }, applicationOf(genesis)).wrong;
+  const [wrong] = compareFields(shown, { kind: "transaction", proven }, readApplicationName(genesis)).wrong;
   if (wrong !== undefined)
-    throw new CheckFailed(CHECK_OF[wrong] ?? "inclusion", `the ${wrong} on this page differs from the proof`);
+    throw new CheckFailed(CHECK_BY_FIELD[wrong] ?? "inclusion", `the ${wrong} on this page differs from the proof`);
   holds(
     "inclusion",
     `block ${height}, whose id is ${blockId}, has this transaction at index ${index}: ${JSON.stringify(operations ?? payload)}`,
@@ -202,19 +202,19 @@ async function verify(
   holds("receipt", `in the same block: ${JSON.stringify(provenReceipt(proven))}`);
 }
 
-async function opened(genesis: unknown, url: string, fetching: Fetch): Promise<LightClient> {
+async function openLightClient(genesis: unknown, url: string, fetching: Fetch): Promise<LightClient> {
   // Most readers never verify anything, so the light client is loaded here.
   const light = await import("../client/light/index.ts");
   try {
     // The page has its own warning for a stale node.
     return await light.LightClient.open(genesis, [url], { onStale: () => undefined, platform: { fetch: fetching } });
   } catch (error) {
-    throw failureOf(error, "genesis");
+    throw toCheckFailure(error, "genesis");
   }
 }
 
 /** Fields of a proof, and the check that they belong to. A fault in any other field counts for the step under way. */
-const CHECK_OF: Readonly<Record<string, Check>> = {
+const CHECK_BY_FIELD: Readonly<Record<string, Check>> = {
   chainId: "genesis",
   certificate: "certificates",
   receipt: "receipt",
@@ -222,8 +222,8 @@ const CHECK_OF: Readonly<Record<string, Check>> = {
   countPeaks: "receipt",
 };
 
-function failureOf(error: unknown, otherwise: Check): unknown {
+function toCheckFailure(error: unknown, otherwise: Check): unknown {
   if (!(error instanceof Error) || error.name !== "LightError") return error;
   const [why = error.message] = Object.values((error as LightError).details.nodes ?? {});
-  return new CheckFailed(CHECK_OF[/^\w+/.exec(why)?.[0] ?? ""] ?? otherwise, why);
+  return new CheckFailed(CHECK_BY_FIELD[/^\w+/.exec(why)?.[0] ?? ""] ?? otherwise, why);
 }

@@ -31,7 +31,7 @@ export class BlockWriter {
   }
 
   /** Adds keys of the genesis. They are written together with the first block. */
-  begin(keys: Iterable<KeyRow>): void {
+  addGenesisKeys(keys: Iterable<KeyRow>): void {
     for (const row of keys) this.#next.putKey(row);
   }
 
@@ -44,7 +44,7 @@ export class BlockWriter {
     this.#moreComes = moreComes;
     this.#writeNext();
     if (this.#next.isFull) await this.#writing;
-    this.#throwFailure();
+    this.#throwIfFailed();
   }
 
   /** Resolves when everything is written. Throws the error of the database. */
@@ -52,7 +52,7 @@ export class BlockWriter {
     this.#moreComes = false;
     this.#writeNext();
     while (this.#writing !== undefined) await this.#writing;
-    this.#throwFailure();
+    this.#throwIfFailed();
   }
 
   #writeNext(): void {
@@ -75,7 +75,7 @@ export class BlockWriter {
     this.#writeNext();
   }
 
-  #throwFailure(): void {
+  #throwIfFailed(): void {
     if (this.#failure !== undefined) throw this.#failure.error;
   }
 }

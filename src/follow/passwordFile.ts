@@ -1,9 +1,9 @@
 /** PostgreSQL's password file, `~/.pgpass` (libpq, "The Password File"). The library's own reader cannot be told a path. */
 import { statSync } from "node:fs";
-import { whyNotRead } from "../system/systemError.ts";
+import { describeReadError } from "../system/systemError.ts";
 import { readText } from "../system/textFile.ts";
 
-const FIELD = /((?:[^:\\]|\\.)*)(?::|$)/guy;
+const FIELD_PATTERN = /((?:[^:\\]|\\.)*)(?::|$)/guy;
 
 export class NoPassword extends Error {}
 
@@ -12,17 +12,17 @@ export class NoPassword extends Error {}
  * @param hosts names of the host
  * @param wanted port, database and user
  */
-export function passwordIn(file: string, hosts: readonly string[], wanted: readonly string[]): string {
+export function findPassword(file: string, hosts: readonly string[], wanted: readonly string[]): string {
   const stats = statSync(file, { throwIfNoEntry: false });
   if (stats !== undefined && process.platform !== "win32" && (stats.mode & 0o077) !== 0)
     throw new NoPassword(`the server asks for a password, but other users can read ${file}; run chmod 600 on it`);
   const lines = stats?.isFile() ? readLines(file) : [];
   const accepted = [hosts, ...wanted.map((each) => [each])];
   for (const line of lines) {
-    const fields = Array.from(line.matchAll(FIELD), ([, field = ""]) => field);
+    const fields = Array.from(line.matchAll(FIELD_PATTERN), ([, field = ""]) => field);
     const matches = (names: readonly string[], at: number): boolean =>
-      fields[at] === "*" || names.includes(unescaped(fields[at] ?? ""));
-    if (!line.startsWith("#") && fields[4] && accepted.every(matches)) return unescaped(fields[4]);
+      fields[at] === "*" || names.includes(unescapeField(fields[at] ?? ""));
+    if (!line.startsWith("#") && fields[4] && accepted.every(matches)) return unescapeField(fields[4]);
   }
   throw new NoPassword(`the server asks for a password; set PGPASSWORD, or add a line for this database to ${file}`);
 }
@@ -31,10 +31,10 @@ function readLines(file: string): string[] {
   try {
     return readText(file).split(/\r?\n/);
   } catch (error) {
-    throw new NoPassword(`the server asks for a password, but ${whyNotRead(file, error)}`);
+    throw new NoPassword(`the server asks for a password, but ${describeReadError(file, error)}`);
   }
 }
 
-function unescaped(field: string): string {
+function unescapeField(field: string): string {
   return field.replaceAll(/\\(.)/gu, "$1");
 }

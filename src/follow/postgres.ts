@@ -1,23 +1,23 @@
 /** The PostgreSQL target of `cairn follow`. */
 import { type Client, Client as PostgresClient } from "pg";
 import { NoPassword } from "./passwordFile.ts";
-import { byteas, texts } from "./postgresArrays.ts";
+import { encodeByteaArray, encodeTextArray } from "./postgresArrays.ts";
 import { openCollections, type Query } from "./postgresCollections.ts";
 import type { PostgresDatabase } from "./postgresUrl.ts";
 import {
   type Batch,
-  type Content,
+  type TextOrBytes,
   type Position,
   TargetError,
-  checkFormat,
-  FORMAT,
-  NEW_DATABASE,
-  movedError,
+  checkSchemaVersion,
+  SCHEMA_VERSION,
+  NEW_DATABASE_HINT,
+  createWriteConflictError,
   type Target,
 } from "./tables.ts";
 
 /** Texts are compared byte by byte (COLLATE "C"), so that an index serves `LIKE 'user/%'`. */
-const TABLES = `
+const CREATE_TABLES_SQL = `
 BEGIN;
 CREATE TABLE blocks (
   height bigint PRIMARY KEY,
@@ -55,14 +55,14 @@ CREATE TABLE cairn_position (
 );`;
 
 /** Creates the table of scheduled calls. A role without that privilege can work until a block has such a call. */
-const CALLS = `
+const CREATE_CALLS_SQL = `
 DO $$ BEGIN IF to_regclass('cairn_calls') IS NULL THEN
   CREATE TABLE cairn_calls (id text COLLATE "C" PRIMARY KEY, scheduled_for timestamptz NOT NULL);
 END IF;
 EXCEPTION WHEN insufficient_privilege THEN NULL; END $$`;
 
 /** The view reads the events of accounts, as `requestSteps.ts` does. */
-const OUTCOMES = `
+const OUTCOMES_VIEW_SQL = `
 DO $$ BEGIN IF coalesce(pg_get_viewdef(to_regclass('cairn_outcomes')), '') NOT LIKE '%approveEach%' THEN
   CREATE OR REPLACE VIEW cairn_outcomes AS
   SELECT height, transaction_index, id,
@@ -91,7 +91,7 @@ EXCEPTION WHEN insufficient_privilege THEN NULL; END $$`;
  * Writes a batch in one statement: one transaction and one round trip. It writes nothing unless the tables end where
  * the batch begins.
  */
-const WRITE = `
+const WRITE_BATCH_SQL = `
 WITH moved AS (
   UPDATE cairn_position SET height = $1, block_id = $2 WHERE height = $3 AND block_id = $4 RETURNING height
 ), new_blocks AS (
@@ -119,21 +119,21 @@ WITH moved AS (
   ON CONFLICT (key_bytes)
   DO UPDATE SET value = excluded.value, value_bytes = excluded.value_bytes, version = excluded.version
 )`;
-const WRITE_CALLS = `, new_calls AS (
+const WRITE_CALLS_SQL = `, new_calls AS (
   INSERT INTO cairn_calls (id, scheduled_for)
   SELECT id, to_timestamp(time / 1000.0) FROM unnest($27::text[], $28::bigint[]) AS row (id, time)
   WHERE EXISTS (SELECT FROM moved)
 )`;
 
 /** The lock keeps another run from moving the position until the keys are deleted. */
-const CLEAR_KEYS = "DELETE FROM keys WHERE EXISTS (SELECT FROM cairn_position WHERE block_id = $1 FOR UPDATE)";
+const CLEAR_KEYS_SQL = "DELETE FROM keys WHERE EXISTS (SELECT FROM cairn_position WHERE block_id = $1 FOR UPDATE)";
 
 /** The error of the library for a server without TLS. It has no code. */
-const NO_TLS = /does not support SSL/;
+const NO_TLS_PATTERN = /does not support SSL/;
 
-const CONNECT_MS = 10_000;
+const CONNECT_TIMEOUT_MS = 10_000;
 /** Idle time before TCP keep-alive probes begin. */
-const PROBE_AFTER_MS = 30_000;
+const KEEP_ALIVE_DELAY_MS = 30_000;
 
 /** Tries each combination of host and TLS mode in order. If all fail, throws their errors as one. */
 export async function openPostgres({ ways }: PostgresDatabase, chainId: string, cutOff?: AbortSignal): Promise<Target> {
@@ -141,9 +141,9 @@ export async function openPostgres({ ways }: PostgresDatabase, chainId: string, 
   for (const [index, way] of ways.entries()) {
     const client = new PostgresClient({
       application_name: "cairn follow",
-      connectionTimeoutMillis: CONNECT_MS,
+      connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
       keepAlive: true,
-      keepAliveInitialDelayMillis: PROBE_AFTER_MS,
+      keepAliveInitialDelayMillis: KEEP_ALIVE_DELAY_MS,
       ...way,
     });
     // A connection may end between two statements. The next one fails then.
@@ -168,24 +168,24 @@ export async function openPostgres({ ways }: PostgresDatabase, chainId: string, 
     }
     try {
       const stored = await readPosition(client, chainId);
-      await client.query(CALLS);
-      await client.query(OUTCOMES);
-      const query: Query = (text, values) => client.query(text, values).then(({ rows }) => rows, refuse);
+      await client.query(CREATE_CALLS_SQL);
+      await client.query(OUTCOMES_VIEW_SQL);
+      const query: Query = (text, values) => client.query(text, values).then(({ rows }) => rows, throwTargetError);
       return {
         ...stored,
-        write: (batch) => write(client, batch).catch(refuse),
-        clearKeys: async ({ id }) => void (await query(CLEAR_KEYS, [id])),
-        collections: () => openCollections(query),
+        write: (batch) => writeBatch(client, batch).catch(throwTargetError),
+        clearKeys: async ({ id }) => void (await query(CLEAR_KEYS_SQL, [id])),
+        openCollections: () => openCollections(query),
         close,
       };
     } catch (error) {
       await close();
-      return refuse(error);
+      return throwTargetError(error);
     }
   }
   // The error "no TLS" is dropped if another attempt has a more useful one.
-  const telling = errors.filter((error) => !NO_TLS.test(String(error)));
-  const refusals = (telling.length > 0 ? telling : errors).map(refusalOf);
+  const telling = errors.filter((error) => !NO_TLS_PATTERN.test(String(error)));
+  const refusals = (telling.length > 0 ? telling : errors).map(toTargetError);
   const messages = new Set(refusals.map(({ message }) => message));
   throw new TargetError(
     [...messages].join("; "),
@@ -199,12 +199,12 @@ async function isStandby(client: Client): Promise<boolean> {
   return rows[0]?.standby === true;
 }
 
-interface Stored {
+interface StoredPosition {
   readonly chainId: string;
   readonly position: Position;
 }
 
-async function readPosition(client: Client, chainId: string): Promise<Stored> {
+async function readPosition(client: Client, chainId: string): Promise<StoredPosition> {
   const [found] = (
     await client.query<{ encoding: string; made: boolean }>(
       "SELECT current_setting('server_encoding') AS encoding, to_regclass('cairn_position') IS NOT NULL AS made",
@@ -216,12 +216,12 @@ async function readPosition(client: Client, chainId: string): Promise<Stored> {
       "SELECT chain_id, format, height, block_id FROM cairn_position",
     )
   ).rows;
-  if (row === undefined) throw new TargetError(`its table cairn_position is empty; ${NEW_DATABASE}`, false);
-  checkFormat(row.format);
+  if (row === undefined) throw new TargetError(`its table cairn_position is empty; ${NEW_DATABASE_HINT}`, false);
+  checkSchemaVersion(row.format);
   return { chainId: row.chain_id, position: { height: Number(row.height), id: row.block_id } };
 }
 
-async function makeTables(client: Client, chainId: string, encoding: string | undefined): Promise<Stored> {
+async function makeTables(client: Client, chainId: string, encoding: string | undefined): Promise<StoredPosition> {
   if (encoding !== "UTF8") {
     throw new TargetError(
       `its encoding is ${encoding}, not UTF8; make another: createdb -E UTF8 -T template0 NAME`,
@@ -229,83 +229,87 @@ async function makeTables(client: Client, chainId: string, encoding: string | un
     );
   }
   const position = { height: -1, id: chainId };
-  await client.query(TABLES);
-  await client.query("INSERT INTO cairn_position VALUES ($1, $2, $3, $1)", [chainId, FORMAT, position.height]);
+  await client.query(CREATE_TABLES_SQL);
+  await client.query("INSERT INTO cairn_position VALUES ($1, $2, $3, $1)", [chainId, SCHEMA_VERSION, position.height]);
   await client.query("COMMIT");
   return { chainId, position };
 }
 
-async function write(client: Client, { after, last, blocks, transactions, keys }: Batch): Promise<void> {
+async function writeBatch(client: Client, { after, last, blocks, transactions, keys }: Batch): Promise<void> {
   const deleted = keys.filter(({ value }) => value === undefined);
   const put = keys.filter(({ value }) => value !== undefined);
   const calls = transactions.filter(({ scheduledFor }) => scheduledFor !== undefined);
-  const statement = `${WRITE}${calls.length > 0 ? WRITE_CALLS : ""} SELECT height FROM moved`;
+  const statement = `${WRITE_BATCH_SQL}${calls.length > 0 ? WRITE_CALLS_SQL : ""} SELECT height FROM moved`;
   const { rows } = await client.query(statement, [
     last.height,
     last.id,
     after.height,
     after.id,
     blocks.map(({ height }) => height),
-    texts(blocks.map(({ id }) => id)),
-    texts(blocks.map(({ parent }) => parent)),
+    encodeTextArray(blocks.map(({ id }) => id)),
+    encodeTextArray(blocks.map(({ parent }) => parent)),
     blocks.map(({ time }) => time),
-    texts(blocks.map(({ producer }) => producer)),
+    encodeTextArray(blocks.map(({ producer }) => producer)),
     blocks.map(({ view }) => view),
     blocks.map(({ transactionCount }) => transactionCount),
     transactions.map(({ height }) => height),
     transactions.map(({ index }) => index),
-    texts(transactions.map(({ id }) => id)),
+    encodeTextArray(transactions.map(({ id }) => id)),
     transactions.map(({ ok }) => ok),
-    texts(transactions.map(({ receipt }) => receipt)),
-    texts(transactions.map(({ operations }) => operations)),
-    byteas(transactions.map(({ payload }) => payload)),
-    texts(transactions.map(({ author }) => author)),
-    texts(deleted.map(({ key }) => textOf(key))),
-    byteas(deleted.map(({ key }) => bytesOf(key))),
-    texts(put.map(({ key }) => textOf(key))),
-    byteas(put.map(({ key }) => bytesOf(key))),
-    texts(put.map(({ value }) => textOf(value))),
-    byteas(put.map(({ value }) => bytesOf(value))),
+    encodeTextArray(transactions.map(({ receipt }) => receipt)),
+    encodeTextArray(transactions.map(({ operations }) => operations)),
+    encodeByteaArray(transactions.map(({ payload }) => payload)),
+    encodeTextArray(transactions.map(({ author }) => author)),
+    encodeTextArray(deleted.map(({ key }) => toTextColumn(key))),
+    encodeByteaArray(deleted.map(({ key }) => toBytesColumn(key))),
+    encodeTextArray(put.map(({ key }) => toTextColumn(key))),
+    encodeByteaArray(put.map(({ key }) => toBytesColumn(key))),
+    encodeTextArray(put.map(({ value }) => toTextColumn(value))),
+    encodeByteaArray(put.map(({ value }) => toBytesColumn(value))),
     put.map(({ version }) => version),
-    ...(calls.length > 0 ? [texts(calls.map(({ id }) => id)), calls.map(({ scheduledFor }) => scheduledFor)] : []),
+    ...(calls.length > 0
+      ? [encodeTextArray(calls.map(({ id }) => id)), calls.map(({ scheduledFor }) => scheduledFor)]
+      : []),
   ]);
-  if (rows.length !== 1) throw movedError();
+  if (rows.length !== 1) throw createWriteConflictError();
 }
 
 /** Returns null for binary content. The server derives the bytes of a text, so that it is sent only once. */
-const textOf = (content: Content | undefined): string | null => (typeof content === "string" ? content : null);
-const bytesOf = (content: Content | undefined): Uint8Array | null => (typeof content === "object" ? content : null);
+const toTextColumn = (content: TextOrBytes | undefined): string | null =>
+  typeof content === "string" ? content : null;
+const toBytesColumn = (content: TextOrBytes | undefined): Uint8Array | null =>
+  typeof content === "object" ? content : null;
 
 /**
  * SQLSTATEs of transient failures: connection loss, read-only after a failover, rollback, lack of resources, lock
  * timeout, operator intervention and system errors.
  */
-const PASSING = /^(?:08|25006|40|53|55P03|57|58)/;
+const TRANSIENT_SQLSTATES = /^(?:08|25006|40|53|55P03|57|58)/;
 
-const A_SCHEMA = "a schema of its own: postgres://...?options=-csearch_path%3DSCHEMA";
+const SCHEMA_HINT = "a schema of its own: postgres://...?options=-csearch_path%3DSCHEMA";
 /** Advice by SQLSTATE. */
 const HINTS: Readonly<Record<string, string>> = {
   "0A000": "drop the view, start this command again, and make the view again",
-  "23505": `rows were added by hand; ${NEW_DATABASE}`,
+  "23505": `rows were added by hand; ${NEW_DATABASE_HINT}`,
   "28000": "check the user's name, and pg_hba.conf of the server",
   "28P01": "check the password in PGPASSWORD or ~/.pgpass",
   "3D000": "make it: createdb -O USER NAME",
-  "42501": `the user must own the database, or ${A_SCHEMA}`,
-  "42703": `a column was dropped or renamed; undo that, or ${NEW_DATABASE}`,
-  "42P01": `a table was dropped or renamed, or this user may not create it; undo that, run the command once as the database's owner, or ${NEW_DATABASE}`,
-  "42P07": `cairn did not make it; use another database, or ${A_SCHEMA}`,
+  "42501": `the user must own the database, or ${SCHEMA_HINT}`,
+  "42703": `a column was dropped or renamed; undo that, or ${NEW_DATABASE_HINT}`,
+  "42P01": `a table was dropped or renamed, or this user may not create it; undo that, run the command once as the database's owner, or ${NEW_DATABASE_HINT}`,
+  "42P07": `cairn did not make it; use another database, or ${SCHEMA_HINT}`,
 };
 
-function refuse(error: unknown): never {
-  throw refusalOf(error);
+function throwTargetError(error: unknown): never {
+  throw toTargetError(error);
 }
 
 /** Converts an error of the driver into a TargetError with advice. */
-function refusalOf(error: unknown): TargetError {
+function toTargetError(error: unknown): TargetError {
   if (error instanceof TargetError) return error;
   if (!(error instanceof Error)) throw error;
   if (error instanceof NoPassword) return new TargetError(error.message, false);
-  if (NO_TLS.test(error.message))
+  if (NO_TLS_PATTERN.test(error.message))
     return new TargetError("the server has no TLS; switch it on there, or connect with sslmode=prefer", false);
   const { code = "", severity, detail } = error as Partial<Record<"code" | "severity" | "detail", string>>;
   // A name with several addresses fails with an AggregateError. Its first error is shown.
@@ -313,5 +317,5 @@ function refusalOf(error: unknown): TargetError {
   if (severity === undefined) return new TargetError(message, true); // an error of the connection
   const hint = HINTS[code];
   const words = [detail === undefined ? message : `${message} (${detail})`, ...(hint === undefined ? [] : [hint])];
-  return new TargetError(words.join("; "), PASSING.test(code), code);
+  return new TargetError(words.join("; "), TRANSIENT_SQLSTATES.test(code), code);
 }

@@ -1,20 +1,20 @@
 /** Arrays as parameters of PostgreSQL, in the binary form. */
 
-export const texts = (elements: readonly (string | null)[]): Buffer => arrayOf(TEXT_TYPE, elements);
-export const byteas = (elements: readonly (Uint8Array | null)[]): Buffer => arrayOf(BYTEA_TYPE, elements);
+export const encodeTextArray = (elements: readonly (string | null)[]): Buffer => encodeArray(TEXT_OID, elements);
+export const encodeByteaArray = (elements: readonly (Uint8Array | null)[]): Buffer => encodeArray(BYTEA_OID, elements);
 
 /** Numbers of types in the server's table pg_type. */
-const TEXT_TYPE = 25;
-const BYTEA_TYPE = 17;
-const ABSENT = -1;
+const TEXT_OID = 25;
+const BYTEA_OID = 17;
+const NULL_LENGTH = -1;
 
 /**
  * Encodes an array in the binary form that the server reads (array_recv): number of dimensions, whether there are nulls,
  * type, length and first index of the dimension, then each element behind its length. The library would write it as text, in
  * which JSON needs many escapes.
  */
-function arrayOf(type: number, elements: readonly (string | Uint8Array | null)[]): Buffer {
-  const lengths = elements.map((element) => (element === null ? ABSENT : Buffer.byteLength(element)));
+function encodeArray(type: number, elements: readonly (string | Uint8Array | null)[]): Buffer {
+  const lengths = elements.map((element) => (element === null ? NULL_LENGTH : Buffer.byteLength(element)));
   const array = Buffer.allocUnsafe(lengths.reduce((sum, length) => sum + 4 + Math.max(0, length), 20));
   let at = 0;
   for (const word of [1, 1, type, elements.length, 1]) at = array.writeInt32BE(word, at);

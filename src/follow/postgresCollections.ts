@@ -9,16 +9,16 @@ import {
   type CollectionTables,
   type Column,
   type ColumnType,
-  columnsFor,
-  tableFor,
+  computeColumns,
+  defineTable,
 } from "./collectionTables.ts";
-import { byteas, texts } from "./postgresArrays.ts";
-import { movedError, TargetError } from "./tables.ts";
+import { encodeByteaArray, encodeTextArray } from "./postgresArrays.ts";
+import { createWriteConflictError, TargetError } from "./tables.ts";
 
 /** Runs a statement. Throws TargetError. */
 export type Query = (text: string, values?: unknown[]) => Promise<readonly object[]>;
 
-const TABLES = `
+const CREATE_TABLES_SQL = `
 CREATE TABLE IF NOT EXISTS cairn_collections (
   collection text PRIMARY KEY,
   table_name text NOT NULL,
@@ -27,7 +27,7 @@ CREATE TABLE IF NOT EXISTS cairn_collections (
 ALTER TABLE cairn_position ADD COLUMN IF NOT EXISTS state_height bigint;`;
 
 /** Longest time for which new readers queue behind a change of a table that waits for an earlier reader. */
-const LOCK_MS = 100;
+const LOCK_TIMEOUT_MS = 100;
 const LOCK_PAUSE_MS = 400;
 const LOCK_TRIES = 10;
 const LOCK_NOT_AVAILABLE = "55P03";
@@ -36,22 +36,24 @@ export async function openCollections(query: Query): Promise<CollectionTables> {
   const [made] = (await query("SELECT to_regclass('cairn_collections') IS NOT NULL AS made")) as { made: boolean }[];
   if (made?.made !== true) {
     await query("BEGIN");
-    await lock(query, ["cairn_position"]);
-    await query(`${TABLES} COMMIT`);
+    await lockTables(query, ["cairn_position"]);
+    await query(`${CREATE_TABLES_SQL} COMMIT`);
   }
   const [position] = (await query("SELECT state_height AS height FROM cairn_position")) as Position[];
   const rows = (await query(
     "SELECT collection, table_name AS name, columns FROM cairn_collections",
   )) as CollectionTable[];
-  return new PostgresCollections(query, heightOf(position), rows);
+  return new PostgresCollections(query, parseHeight(position), rows);
 }
 
 /** Locks all tables or none, within a transaction. Throws a transient TargetError if readers hold one for seconds. */
-async function lock(query: Query, tables: readonly string[]): Promise<void> {
+async function lockTables(query: Query, tables: readonly string[]): Promise<void> {
   const names = tables.map((name) => `"${name}"`).join(", ");
   for (let tries = 0; tries < LOCK_TRIES; tries++) {
     try {
-      await query(`SAVEPOINT locking; SET LOCAL lock_timeout = ${LOCK_MS}; LOCK TABLE ${names}; RELEASE locking`);
+      await query(
+        `SAVEPOINT locking; SET LOCAL lock_timeout = ${LOCK_TIMEOUT_MS}; LOCK TABLE ${names}; RELEASE locking`,
+      );
       return;
     } catch (error) {
       if (!(error instanceof TargetError) || error.code !== LOCK_NOT_AVAILABLE) throw error;
@@ -67,7 +69,7 @@ interface Position {
   readonly height: string | null;
 }
 
-function heightOf(position: Position | undefined): number | undefined {
+function parseHeight(position: Position | undefined): number | undefined {
   return typeof position?.height === "string" ? Number(position.height) : undefined;
 }
 
@@ -75,7 +77,7 @@ class PostgresCollections implements CollectionTables {
   readonly #query: Query;
   readonly #tables: Map<string, CollectionTable>;
   /** The new definitions of the tables that are altered at the next commit. */
-  readonly #wanted = new Map<string, CollectionTable>();
+  readonly #pendingDefinitions = new Map<string, CollectionTable>();
   /** Columns of key parts that this transaction has widened, as "TABLE COLUMN". */
   readonly #widenedKeys = new Set<string>();
   height: number | undefined;
@@ -91,7 +93,7 @@ class PostgresCollections implements CollectionTables {
     const [position] = (await this.#query(
       "SELECT state_height AS height FROM cairn_position FOR UPDATE",
     )) as Position[];
-    if (heightOf(position) !== this.height) throw movedError();
+    if (parseHeight(position) !== this.height) throw createWriteConflictError();
   }
 
   async clear(): Promise<void> {
@@ -102,33 +104,35 @@ class PostgresCollections implements CollectionTables {
     for (const change of changes) {
       // A collection with only deletions needs no new table.
       if (change.put.length === 0 && !this.#tables.has(change.collection)) continue;
-      const { name, columns } = await this.#fit(change);
+      const { name, columns } = await this.#ensureTable(change);
       if (change.deleted.length > 0) {
-        await this.#query(`DELETE FROM "${name}" WHERE key_bytes = ANY($1::bytea[])`, [byteas(change.deleted)]);
+        await this.#query(`DELETE FROM "${name}" WHERE key_bytes = ANY($1::bytea[])`, [
+          encodeByteaArray(change.deleted),
+        ]);
       }
       if (change.put.length === 0) continue;
-      await this.#query(insertInto(name, columns), [
-        byteas(change.put.map(({ keyBytes }) => keyBytes)),
-        texts(change.put.map(({ key }) => key)),
-        texts(change.put.map(({ value }) => value)),
+      await this.#query(buildUpsertSql(name, columns), [
+        encodeByteaArray(change.put.map(({ keyBytes }) => keyBytes)),
+        encodeTextArray(change.put.map(({ key }) => key)),
+        encodeTextArray(change.put.map(({ value }) => value)),
       ]);
     }
   }
 
   async commit(height: number): Promise<void> {
-    const plans: Plan[] = [];
-    for (const table of this.#wanted.values()) plans.push(await this.#plan(table));
+    const plans: AlterationPlan[] = [];
+    for (const table of this.#pendingDefinitions.values()) plans.push(await this.#planAlteration(table));
     const changing = plans.filter(({ statements }) => statements.length > 0);
     if (changing.length > 0)
-      await lock(
+      await lockTables(
         this.#query,
         changing.map(({ table }) => table.name),
       );
     for (const { table, statements } of changing) {
       for (const statement of statements) await this.#query(statement);
-      await this.#remember(table);
+      await this.#saveDefinition(table);
     }
-    this.#wanted.clear();
+    this.#pendingDefinitions.clear();
     this.#widenedKeys.clear();
     await this.#query("UPDATE cairn_position SET state_height = $1", [height]);
     await this.#query("COMMIT");
@@ -136,47 +140,47 @@ class PostgresCollections implements CollectionTables {
   }
 
   /** Makes the table of a collection, or notes the columns that a change needs. @returns the columns that can be written now */
-  async #fit(change: CollectionChange): Promise<CollectionTable> {
+  async #ensureTable(change: CollectionChange): Promise<CollectionTable> {
     const { collection } = change;
     const known = this.#tables.get(collection);
     if (known === undefined) {
-      const table = tableFor(collection, this.#tables.values());
-      const columns = columnsFor(table, change);
+      const table = defineTable(collection, this.#tables.values());
+      const columns = computeColumns(table, change);
       const definitions = columns.map(({ name, type }) => `"${name}" ${type}, `);
       await this.#query(
         `CREATE TABLE "${table.name}" (${definitions.join("")}value jsonb NOT NULL, key_bytes bytea PRIMARY KEY)`,
       );
-      return this.#remember({ ...table, columns });
+      return this.#saveDefinition({ ...table, columns });
     }
-    const columns = columnsFor(this.#wanted.get(collection) ?? known, change);
-    if (columns.every((column) => fits(known, column))) return known;
-    this.#wanted.set(collection, { ...known, columns });
-    const table = await this.#fitKey(known, columns);
+    const columns = computeColumns(this.#pendingDefinitions.get(collection) ?? known, change);
+    if (columns.every((column) => hasColumn(known, column))) return known;
+    this.#pendingDefinitions.set(collection, { ...known, columns });
+    const table = await this.#alterKeyColumns(known, columns);
     // A column of text takes every value.
-    const isWritten = (column: Column): boolean => column.type === "text" || fits({ columns }, column);
+    const isWritten = (column: Column): boolean => column.type === "text" || hasColumn({ columns }, column);
     return { ...table, columns: table.columns.filter(isWritten) };
   }
 
   /** Alters key columns at once, because they cannot be filled from the column `value` later. */
-  async #fitKey(table: CollectionTable, wanted: readonly Column[]): Promise<CollectionTable> {
-    const unfit = wanted.filter((column) => typeof column.of === "number" && !fits(table, column));
+  async #alterKeyColumns(table: CollectionTable, wanted: readonly Column[]): Promise<CollectionTable> {
+    const unfit = wanted.filter((column) => typeof column.of === "number" && !hasColumn(table, column));
     if (unfit.length === 0) return table;
     const changes = unfit.map(({ name, type }) => {
       if (!table.columns.some((column) => column.name === name)) return `ADD COLUMN "${name}" ${type}`;
       this.#widenedKeys.add(`${table.name} ${name}`);
       return `ALTER COLUMN "${name}" TYPE jsonb USING to_jsonb("${name}")`;
     });
-    await lock(this.#query, [table.name]);
+    await lockTables(this.#query, [table.name]);
     await this.#query(`ALTER TABLE "${table.name}" ${changes.join(", ")}`);
     const others = table.columns.filter(({ of }) => !unfit.some((column) => column.of === of));
-    return this.#remember({ ...table, columns: [...others, ...unfit] });
+    return this.#saveDefinition({ ...table, columns: [...others, ...unfit] });
   }
 
   /**
    * Plans the change of a table's columns. A column gets the narrowest type that all its values have. So a new version of the
    * application can change the type of a field, when its migration changes all entries.
    */
-  async #plan(wanted: CollectionTable): Promise<Plan> {
+  async #planAlteration(wanted: CollectionTable): Promise<AlterationPlan> {
     const table = this.#tables.get(wanted.collection) as CollectionTable;
     const alter = `ALTER TABLE "${table.name}"`;
     const columns: Column[] = [];
@@ -191,7 +195,7 @@ class PostgresCollections implements CollectionTables {
         columns.push(before);
         continue;
       }
-      const type = (await this.#typeIn(table.name, json)) ?? before?.type ?? column.type;
+      const type = (await this.#queryColumnType(table.name, json)) ?? before?.type ?? column.type;
       const value = type === "jsonb" ? json : `(${json} #>> '{}')::${type}`;
       columns.push({ ...column, type });
       if (before === undefined) statements.push(`${alter} ADD COLUMN "${name}" ${type}`);
@@ -212,15 +216,15 @@ class PostgresCollections implements CollectionTables {
   }
 
   /** The type of all values of a JSON expression; undefined if all are null. */
-  async #typeIn(table: string, json: string): Promise<ColumnType | undefined> {
+  async #queryColumnType(table: string, json: string): Promise<ColumnType | undefined> {
     const types = (await this.#query(
       `SELECT DISTINCT jsonb_typeof(${json}) AS type FROM "${table}" WHERE ${json} IS NOT NULL`,
     )) as { readonly type: string }[];
     if (types.length === 0) return undefined;
-    return (types.length === 1 && TYPES[types[0]?.type as string]) || "jsonb";
+    return (types.length === 1 && COLUMN_TYPE_BY_JSON_TYPE[types[0]?.type as string]) || "jsonb";
   }
 
-  async #remember(table: CollectionTable): Promise<CollectionTable> {
+  async #saveDefinition(table: CollectionTable): Promise<CollectionTable> {
     await this.#query(
       `INSERT INTO cairn_collections VALUES ($1, $2, $3) ON CONFLICT (collection) DO UPDATE SET columns = excluded.columns`,
       [table.collection, table.name, JSON.stringify(table.columns)],
@@ -231,32 +235,36 @@ class PostgresCollections implements CollectionTables {
 }
 
 /** A table's new definition, and the statements that migrate the table to it. */
-interface Plan {
+interface AlterationPlan {
   readonly table: CollectionTable;
   readonly statements: readonly string[];
 }
 
 /** Whether a table has a column with this name and type. */
-function fits({ columns }: Pick<CollectionTable, "columns">, { name, type }: Column): boolean {
+function hasColumn({ columns }: Pick<CollectionTable, "columns">, { name, type }: Column): boolean {
   return columns.some((column) => column.name === name && column.type === type);
 }
 
 /** Types of columns by those of `jsonb_typeof`. */
-const TYPES: Readonly<Record<string, ColumnType>> = { string: "text", number: "numeric", boolean: "boolean" };
+const COLUMN_TYPE_BY_JSON_TYPE: Readonly<Record<string, ColumnType>> = {
+  string: "text",
+  number: "numeric",
+  boolean: "boolean",
+};
 
-function insertInto(table: string, columns: readonly Column[]): string {
+function buildUpsertSql(table: string, columns: readonly Column[]): string {
   const names = [...columns.map(({ name }) => `"${name}"`), "value"];
   const changes = names.map((name) => `${name} = excluded.${name}`);
   return `
 INSERT INTO "${table}" (key_bytes, ${names.join(", ")})
-SELECT key_bytes, ${[...columns.map(valueOf), "v"].join(", ")}
+SELECT key_bytes, ${[...columns.map(buildColumnExpression), "v"].join(", ")}
 FROM (SELECT key_bytes, key::jsonb AS k, value::jsonb AS v
       FROM unnest($1::bytea[], $2::text[], $3::text[]) AS row (key_bytes, key, value)) AS entries
 ON CONFLICT (key_bytes) DO UPDATE SET ${changes.join(", ")}`;
 }
 
 /** The expression for a column, from the key `k` and the value `v`. */
-function valueOf({ of, type }: Column): string {
+function buildColumnExpression({ of, type }: Column): string {
   const [json, place] = typeof of === "number" ? ["k", `${of}`] : ["v", `'${of}'`];
   return type === "jsonb" ? `nullif(${json} -> ${place}, 'null')` : `(${json} ->> ${place})::${type}`;
 }

@@ -6,7 +6,7 @@ import { existsSync } from "node:fs";
 import { homedir, userInfo } from "node:os";
 import { join } from "node:path";
 import type { ClientConfig } from "pg";
-import { passwordIn } from "./passwordFile.ts";
+import { findPassword } from "./passwordFile.ts";
 import { readText } from "../system/textFile.ts";
 
 export interface PostgresDatabase {
@@ -20,41 +20,41 @@ type Parameters = Readonly<Record<string, string>>;
 type Environment = Readonly<Record<string, string | undefined>>;
 type Encryption = NonNullable<ClientConfig["ssl"]>;
 
-const URL_FORM = /^postgres(?:ql)?:\/\/(?:([^/?]*)@)?([^/?@]*)(?:\/([^?]*))?(?:\?(.*))?$/is;
-const KEYWORDS =
+const URL_PATTERN = /^postgres(?:ql)?:\/\/(?:([^/?]*)@)?([^/?@]*)(?:\/([^?]*))?(?:\?(.*))?$/is;
+const KEYWORD_STRING_PATTERN =
   /^\s*(?:\w+\s*=.*\s)?(?:host|hostaddr|port|dbname|user|password|passfile|service|sslmode|options)\s*=/s;
-const KEYWORD = /\s*(\w+)\s*=\s*(?:'((?:[^'\\]|\\.)*)'|((?:[^\s'\\]|\\.)*))(?:\s+|$)/suy;
+const KEYWORD_PAIR_PATTERN = /\s*(\w+)\s*=\s*(?:'((?:[^'\\]|\\.)*)'|((?:[^\s'\\]|\\.)*))(?:\s+|$)/suy;
 /** Folders in which servers put their socket by default: that of Debian and Fedora, that of PostgreSQL itself. */
 const SOCKET_FOLDERS = ["/var/run/postgresql", "/tmp"];
 const DEFAULT_PORT = "5432";
 
 export function isPostgres(text: string): boolean {
-  return /^postgres(?:ql)?:/i.test(text) || KEYWORDS.test(text);
+  return /^postgres(?:ql)?:/i.test(text) || KEYWORD_STRING_PATTERN.test(text);
 }
 
 /** Throws an Error that says what is wrong, without any password. */
 export function readPostgresUrl(text: string, env: Environment = process.env): PostgresDatabase {
-  const given = KEYWORDS.test(text) ? keywordsOf(text) : partsOf(text);
+  const given = KEYWORD_STRING_PATTERN.test(text) ? parseKeywords(text) : parseUrlParameters(text);
   if (given["service"] !== undefined || env["PGSERVICE"])
     throw new Error("cairn does not read pg_service.conf; give host, port, dbname and user themselves");
   refuseUnsupported(given, env);
-  const user = given["user"] || env["PGUSER"] || systemUser();
+  const user = given["user"] || env["PGUSER"] || getSystemUser();
   const database = given["dbname"] || env["PGDATABASE"] || user;
-  const places = placesOf(given, env);
+  const places = listEndpoints(given, env);
   const password = given["password"] || env["PGPASSWORD"];
   const seconds = Number(given["connect_timeout"] || env["PGCONNECT_TIMEOUT"]);
   const common: ClientConfig = {
-    ...others(given),
+    ...pickForwardedParameters(given),
     ...(user !== undefined && { user }),
     ...(database !== undefined && { database }),
     ...(seconds > 0 && { connectionTimeoutMillis: seconds * 1000 }),
   };
-  const passfile = given["passfile"] || env["PGPASSFILE"] || standardPassfile(env);
-  const encryptions = encryptionsOf(given, env);
+  const passfile = given["passfile"] || env["PGPASSFILE"] || getDefaultPassfile(env);
+  const encryptions = listTlsSettings(given, env);
   const ways = places.flatMap(({ host, port }) => {
     const isSocket = host.startsWith("/");
     const hosts = isSocket ? [host, "localhost"] : [host];
-    const fromFile = (): string => passwordIn(passfile, hosts, [`${port}`, database ?? "", user ?? ""]);
+    const fromFile = (): string => findPassword(passfile, hosts, [`${port}`, database ?? "", user ?? ""]);
     return (isSocket ? [false] : encryptions).map((ssl) => ({
       ...common,
       host,
@@ -67,10 +67,10 @@ export function readPostgresUrl(text: string, env: Environment = process.env): P
   return { name: `postgres://${given["user"] ? `${given["user"]}@` : ""}${shown}/${database ?? ""}`, ways };
 }
 
-function keywordsOf(text: string): Parameters {
+function parseKeywords(text: string): Parameters {
   const found: Record<string, string> = {};
-  for (KEYWORD.lastIndex = 0; KEYWORD.lastIndex < text.trimEnd().length;) {
-    const match = KEYWORD.exec(text);
+  for (KEYWORD_PAIR_PATTERN.lastIndex = 0; KEYWORD_PAIR_PATTERN.lastIndex < text.trimEnd().length;) {
+    const match = KEYWORD_PAIR_PATTERN.exec(text);
     if (match === null)
       throw new Error("must be as host=HOST dbname=NAME user=NAME, with values that have blanks in '...'");
     found[match[1] as string] = (match[2] ?? match[3] ?? "").replaceAll(/\\(.)/gsu, "$1");
@@ -78,25 +78,29 @@ function keywordsOf(text: string): Parameters {
   return found;
 }
 
-function partsOf(text: string): Parameters {
-  const [, account = "", authority = "", path = "", query = ""] = URL_FORM.exec(text) ?? refuseUrl();
+function parseUrlParameters(text: string): Parameters {
+  const [, account = "", authority = "", path = "", query = ""] = URL_PATTERN.exec(text) ?? refuseUrl();
   const [user = "", ...password] = account.split(":");
   const places = authority.split(",").map((place) => /^(\[[^\]]*\]|[^:]*)(?::(\d*))?$/.exec(place) ?? refuseUrl());
   if (path.includes("@")) refuseUrl();
   const parameters = query.split("&").map((each) => /^([^=]*)(?:=|$)(.*)/s.exec(each) as RegExpExecArray);
   return {
-    ...namedParts({
-      user: decoded(user),
-      password: decoded(password.join(":")),
-      host: places.map(([, host = ""]) => decoded(host.replace(/^\[(.*)\]$/, "$1"))).join(","),
+    ...dropEmptyParameters({
+      user: decodePercentEscapes(user),
+      password: decodePercentEscapes(password.join(":")),
+      host: places.map(([, host = ""]) => decodePercentEscapes(host.replace(/^\[(.*)\]$/, "$1"))).join(","),
       port: places.some(([, , port]) => port) ? places.map(([, , port]) => port || DEFAULT_PORT).join(",") : "",
-      dbname: decoded(path),
+      dbname: decodePercentEscapes(path),
     }),
-    ...namedParts(Object.fromEntries(parameters.map(([, name = "", value = ""]) => [decoded(name), decoded(value)]))),
+    ...dropEmptyParameters(
+      Object.fromEntries(
+        parameters.map(([, name = "", value = ""]) => [decodePercentEscapes(name), decodePercentEscapes(value)]),
+      ),
+    ),
   };
 }
 
-const namedParts = (parts: Parameters): Parameters =>
+const dropEmptyParameters = (parts: Parameters): Parameters =>
   Object.fromEntries(Object.entries(parts).filter(([name, value]) => name !== "" && value !== ""));
 
 function refuseUrl(): never {
@@ -106,16 +110,16 @@ function refuseUrl(): never {
 }
 
 /** Decodes percent escapes, and keeps a `%` that does not begin one. */
-function decoded(text: string): string {
+function decodePercentEscapes(text: string): string {
   return text.replaceAll(/(?:%[\da-f]{2})+/gi, (bytes) => Buffer.from(bytes.replaceAll("%", ""), "hex").toString());
 }
 
-function standardPassfile(env: Environment): string {
+function getDefaultPassfile(env: Environment): string {
   if (process.platform === "win32") return join(env["APPDATA"] ?? "", "postgresql", "pgpass.conf");
   return join(homedir(), ".pgpass");
 }
 
-function systemUser(): string | undefined {
+function getSystemUser(): string | undefined {
   try {
     return userInfo().username;
   } catch {
@@ -123,24 +127,27 @@ function systemUser(): string | undefined {
   }
 }
 
-function placesOf(given: Parameters, env: Environment): readonly { readonly host: string; readonly port: number }[] {
+function listEndpoints(
+  given: Parameters,
+  env: Environment,
+): readonly { readonly host: string; readonly port: number }[] {
   const ports = (given["port"] || env["PGPORT"] || DEFAULT_PORT).split(",");
-  const portOf = (index: number): number => Number(ports[index] || ports[0]);
+  const getPort = (index: number): number => Number(ports[index] || ports[0]);
   const hosts = given["hostaddr"] || given["host"] || env["PGHOST"];
-  if (hosts !== undefined) return hosts.split(",").map((host, index) => ({ host, port: portOf(index) }));
-  const sockets = SOCKET_FOLDERS.filter((folder) => existsSync(join(folder, `.s.PGSQL.${portOf(0)}`)));
-  return [...sockets, "localhost"].map((host) => ({ host, port: portOf(0) }));
+  if (hosts !== undefined) return hosts.split(",").map((host, index) => ({ host, port: getPort(index) }));
+  const sockets = SOCKET_FOLDERS.filter((folder) => existsSync(join(folder, `.s.PGSQL.${getPort(0)}`)));
+  return [...sockets, "localhost"].map((host) => ({ host, port: getPort(0) }));
 }
 
 /** Lists the TLS settings to try, in order. Only the modes `verify-ca` and `verify-full` prove who the server is. */
-function encryptionsOf(given: Parameters, env: Environment): readonly Encryption[] {
+function listTlsSettings(given: Parameters, env: Environment): readonly Encryption[] {
   const file = (name: string, standard: string): string | undefined => {
     const path = given[name] || env[`PG${name.toUpperCase()}`] || join(homedir(), ".postgresql", standard);
     const isNamed = Boolean(given[name] || env[`PG${name.toUpperCase()}`]);
     return path !== "system" && (isNamed || existsSync(path)) ? readText(path) : undefined;
   };
   const usesSystem = (given["sslrootcert"] || env["PGSSLROOTCERT"]) === "system";
-  const mode = given["sslmode"] || env["PGSSLMODE"] || (usesSystem ? "verify-full" : modeOfFlag(given["ssl"]));
+  const mode = given["sslmode"] || env["PGSSLMODE"] || (usesSystem ? "verify-full" : toSslMode(given["ssl"]));
   if (usesSystem && mode !== "verify-full") throw new Error("sslrootcert=system needs sslmode=verify-full");
   if (mode === "disable") return [false];
   const [ca, cert, key] = [
@@ -169,22 +176,22 @@ function encryptionsOf(given: Parameters, env: Environment): readonly Encryption
   }
 }
 
-function modeOfFlag(ssl: string | undefined): string {
+function toSslMode(ssl: string | undefined): string {
   if (ssl === undefined) return "prefer";
   return ssl === "0" || ssl === "false" ? "disable" : "verify-full";
 }
 
-const READ_HERE =
+const HANDLED_PARAMETERS =
   /^(?:host|hostaddr|port|dbname|user|password|passfile|ssl|sslmode|sslrootcert|sslcert|sslkey|connect_timeout)$/;
 /** Parameters that go to the server or the library as they are. */
-const PASSED_ON =
+const FORWARDED_PARAMETERS =
   /^(?:options|(?:fallback_)?application_name|client_encoding|sslnegotiation|(?:statement|lock|query|idle_in_transaction_session)_timeout)$/;
 /** Parameters of libpq that tune a connection and protect nothing, so they can be left out. */
-const HARMLESS =
+const IGNORED_PARAMETERS =
   /^(?:keepalives\w*|tcp_user_timeout|target_session_attrs|load_balance_hosts|sslcompression|krbsrvname|gsslib)$/;
 
 /** Parameters of libpq that protect a connection: their environment variable, and the values that are supported. */
-const PROTECTING: Readonly<Record<string, readonly [variable: string, ...met: string[]]>> = {
+const SECURITY_PARAMETERS: Readonly<Record<string, readonly [variable: string, ...met: string[]]>> = {
   channel_binding: ["PGCHANNELBINDING", "disable", "prefer"],
   gssencmode: ["PGGSSENCMODE", "disable", "prefer"],
   require_auth: ["PGREQUIREAUTH"],
@@ -204,14 +211,15 @@ const PROTECTING: Readonly<Record<string, readonly [variable: string, ...met: st
  * ask.
  */
 function refuseUnsupported(given: Parameters, env: Environment): void {
-  for (const [name, [variable, ...met]] of Object.entries(PROTECTING)) {
+  for (const [name, [variable, ...met]] of Object.entries(SECURITY_PARAMETERS)) {
     const value = given[name] || env[variable];
     if (!value || met.includes(value)) continue;
     const remedy = "leave it out, and let sslmode=verify-full prove who the server is";
     throw new Error(`cairn does not support this ${given[name] ? name : variable}; ${remedy}`);
   }
   const isKnown = (name: string): boolean =>
-    Object.hasOwn(PROTECTING, name) || [READ_HERE, PASSED_ON, HARMLESS].some((names) => names.test(name));
+    Object.hasOwn(SECURITY_PARAMETERS, name) ||
+    [HANDLED_PARAMETERS, FORWARDED_PARAMETERS, IGNORED_PARAMETERS].some((names) => names.test(name));
   const unknown = Object.keys(given).find((name) => !isKnown(name));
   if (unknown !== undefined)
     throw new Error(
@@ -219,5 +227,5 @@ function refuseUnsupported(given: Parameters, env: Environment): void {
     );
 }
 
-const others = (given: Parameters): ClientConfig =>
-  Object.fromEntries(Object.entries(given).filter(([name]) => PASSED_ON.test(name)));
+const pickForwardedParameters = (given: Parameters): ClientConfig =>
+  Object.fromEntries(Object.entries(given).filter(([name]) => FORWARDED_PARAMETERS.test(name)));

@@ -1,20 +1,20 @@
 /** The SQLite target of `cairn follow`. */
 import { setImmediate as eventLoop } from "node:timers/promises";
 import Database from "better-sqlite3";
-import { timeText } from "../system/shownText.ts";
+import { formatUtcTime } from "../system/displayText.ts";
 import { openCollections } from "./sqliteCollections.ts";
 import {
   type Batch,
-  type Content,
+  type TextOrBytes,
   TargetError,
-  checkFormat,
-  FORMAT,
-  NEW_DATABASE,
-  movedError,
+  checkSchemaVersion,
+  SCHEMA_VERSION,
+  NEW_DATABASE_HINT,
+  createWriteConflictError,
   type Target,
 } from "./tables.ts";
 
-const TABLES = `
+const CREATE_TABLES_SQL = `
 CREATE TABLE blocks (
   height INTEGER PRIMARY KEY,
   id TEXT NOT NULL,
@@ -51,16 +51,16 @@ CREATE TABLE cairn_position (
 ) STRICT;`;
 
 /** Scheduled calls have their own table, since a new column in `transactions` would break the inserts of 0.3.0. */
-const CALLS = `
+const CREATE_CALLS_SQL = `
 CREATE TABLE IF NOT EXISTS cairn_calls (
   id TEXT PRIMARY KEY NOT NULL,
   scheduled_for TEXT NOT NULL
 ) STRICT`;
 
-const IS_LIST = "receipt IS NOT NULL AND operations -> '$[0].approveEach.requests' IS NOT NULL";
+const IS_LIST_SQL = "receipt IS NOT NULL AND operations -> '$[0].approveEach.requests' IS NOT NULL";
 
 /** The view reads the events of accounts, as `requestSteps.ts` does. */
-const OUTCOMES = `CREATE VIEW cairn_outcomes AS
+const OUTCOMES_VIEW_SQL = `CREATE VIEW cairn_outcomes AS
 SELECT height, transaction_index, transactions.id,
   CASE WHEN NOT ok THEN 'failed' WHEN event.value IS NULL THEN 'done'
     WHEN event.value ->> '$.requestEnded.status' = 'void' THEN 'void'
@@ -72,58 +72,63 @@ FROM transactions LEFT JOIN json_each(receipt, '$.events') AS event
   OR event.value ->> '$.requestEnded.status' = 'executed' AND event.value -> '$.requestEnded.declinedBy' IS NOT NULL
   OR event.value ->> '$.requestEnded.status' = 'void'
     AND event.value ->> '$.requestEnded.request' = operations ->> '$[0].approve.request'
-WHERE NOT ok OR event.value IS NOT NULL OR NOT (${IS_LIST})
+WHERE NOT ok OR event.value IS NOT NULL OR NOT (${IS_LIST_SQL})
 UNION ALL
 SELECT height, transaction_index, transactions.id, part.value ->> 'status', part.value ->> 'request', NULL
 FROM transactions, json_each(receipt, iif(json_type(receipt, '$.result[0]') = 'array', '$.result[0]', '$.result')) AS part
-WHERE ${IS_LIST} AND CASE part.type WHEN 'object' THEN part.value ->> 'status' IN ('failed', 'skipped', 'void') END`;
+WHERE ${IS_LIST_SQL} AND CASE part.type WHEN 'object' THEN part.value ->> 'status' IN ('failed', 'skipped', 'void') END`;
 
 /** Creates the view, or replaces that of another release. */
-function createOutcomes(connection: Database.Database): void {
-  if (connection.prepare("SELECT sql FROM sqlite_schema WHERE name = 'cairn_outcomes'").pluck().get() !== OUTCOMES)
-    connection.transaction(() => connection.exec("DROP VIEW IF EXISTS cairn_outcomes").exec(OUTCOMES)).immediate();
+function createOutcomesView(connection: Database.Database): void {
+  if (
+    connection.prepare("SELECT sql FROM sqlite_schema WHERE name = 'cairn_outcomes'").pluck().get() !==
+    OUTCOMES_VIEW_SQL
+  )
+    connection
+      .transaction(() => connection.exec("DROP VIEW IF EXISTS cairn_outcomes").exec(OUTCOMES_VIEW_SQL))
+      .immediate();
 }
 
-const CLEAR_KEYS = "DELETE FROM keys WHERE EXISTS (SELECT 1 FROM cairn_position WHERE block_id = ?)";
+const CLEAR_KEYS_SQL = "DELETE FROM keys WHERE EXISTS (SELECT 1 FROM cairn_position WHERE block_id = ?)";
 
 /** Longest wait for other programs that write into the file. */
-const BUSY_MS = 5_000;
+const BUSY_TIMEOUT_MS = 5_000;
 /** Size of the page cache. It is large, because ids and keys come in any order and touch all pages of their indexes. */
 const CACHE_KIB = 128 * 1024;
 
 export async function openSqlite(file: string, chainId: string): Promise<Target> {
   try {
-    const connection = new Database(file, { timeout: BUSY_MS });
+    const connection = new Database(file, { timeout: BUSY_TIMEOUT_MS });
     try {
-      refuseForeign(connection);
+      refuseForeignDatabase(connection);
       // With WAL readers do not wait for the writer. A power loss may cost the last batches together with the position.
       connection.pragma("journal_mode = WAL");
       connection.pragma("synchronous = NORMAL");
       connection.pragma(`cache_size = -${CACHE_KIB}`);
       const stored = connection.transaction(() => readPosition(connection, chainId)).immediate();
-      createOutcomes(connection.exec(CALLS));
-      const write = writerOf(connection);
+      createOutcomesView(connection.exec(CREATE_CALLS_SQL));
+      const write = createBatchWriter(connection);
       return {
         ...stored,
         write: async (batch) => {
           // Lets more blocks arrive for the next batch, since the write blocks this thread.
           await eventLoop();
-          attempt(() => write.immediate(batch));
+          withTargetErrors(() => write.immediate(batch));
         },
-        clearKeys: async ({ id }) => void attempt(() => connection.prepare(CLEAR_KEYS).run(id)),
-        collections: async () => {
-          const tables = attempt(() => openCollections(connection));
+        clearKeys: async ({ id }) => void withTargetErrors(() => connection.prepare(CLEAR_KEYS_SQL).run(id)),
+        openCollections: async () => {
+          const tables = withTargetErrors(() => openCollections(connection));
           return {
             get height() {
               return tables.height;
             },
-            begin: async () => attempt(() => tables.begin()),
-            clear: async () => attempt(() => tables.clear()),
+            begin: async () => withTargetErrors(() => tables.begin()),
+            clear: async () => withTargetErrors(() => tables.clear()),
             put: async (changes) => {
               await eventLoop();
-              attempt(() => tables.put(changes));
+              withTargetErrors(() => tables.put(changes));
             },
-            commit: async (height) => attempt(() => tables.commit(height)),
+            commit: async (height) => withTargetErrors(() => tables.commit(height)),
           };
         },
         close: async () => void connection.close(),
@@ -133,12 +138,12 @@ export async function openSqlite(file: string, chainId: string): Promise<Target>
       throw error;
     }
   } catch (error) {
-    return refuse(error);
+    return throwTargetError(error);
   }
 }
 
 /** Refuses a database of another program, such as that of a node. */
-function refuseForeign(connection: Database.Database): void {
+function refuseForeignDatabase(connection: Database.Database): void {
   const names = connection.prepare<[], string>("SELECT name FROM sqlite_schema").pluck().all();
   if (names.length === 0 || names.includes("cairn_position")) return;
   throw new TargetError("it holds tables that cairn follow did not make; give it a file of its own", false);
@@ -148,18 +153,20 @@ function readPosition(connection: Database.Database, chainId: string): Pick<Targ
   const isMade = connection.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'cairn_position'").get() !== undefined;
   if (!isMade) {
     const position = { height: -1, id: chainId };
-    connection.exec(TABLES);
-    connection.prepare("INSERT INTO cairn_position VALUES (?, ?, ?, ?)").run(chainId, FORMAT, position.height, chainId);
+    connection.exec(CREATE_TABLES_SQL);
+    connection
+      .prepare("INSERT INTO cairn_position VALUES (?, ?, ?, ?)")
+      .run(chainId, SCHEMA_VERSION, position.height, chainId);
     return { chainId, position };
   }
   const row = connection.prepare("SELECT chain_id, format, height, block_id FROM cairn_position").get();
-  if (row === undefined) throw new TargetError(`its table cairn_position is empty; ${NEW_DATABASE}`, false);
+  if (row === undefined) throw new TargetError(`its table cairn_position is empty; ${NEW_DATABASE_HINT}`, false);
   const stored = row as { chain_id: string; format: number; height: number; block_id: string };
-  checkFormat(stored.format);
+  checkSchemaVersion(stored.format);
   return { chainId: stored.chain_id, position: { height: stored.height, id: stored.block_id } };
 }
 
-function writerOf(connection: Database.Database): Database.Transaction<(batch: Batch) => void> {
+function createBatchWriter(connection: Database.Database): Database.Transaction<(batch: Batch) => void> {
   const move = connection.prepare(
     "UPDATE cairn_position SET height = ?, block_id = ? WHERE height = ? AND block_id = ?",
   );
@@ -172,34 +179,35 @@ function writerOf(connection: Database.Database): Database.Transaction<(batch: B
   );
   const deleteKey = connection.prepare("DELETE FROM keys WHERE key_bytes = ?");
   return connection.transaction(({ after, last, blocks, transactions, keys }: Batch) => {
-    if (move.run(last.height, last.id, after.height, after.id).changes !== 1) throw movedError();
+    if (move.run(last.height, last.id, after.height, after.id).changes !== 1) throw createWriteConflictError();
     for (const { height, id, parent, time, producer, view, transactionCount } of blocks) {
-      addBlock.run(height, id, parent, timeText(time), producer, view, transactionCount);
+      addBlock.run(height, id, parent, formatUtcTime(time), producer, view, transactionCount);
     }
     for (const { height, index, id, ok, receipt, operations, payload, author, scheduledFor } of transactions) {
       addTransaction.run(height, index, id, ok ? 1 : 0, receipt, operations, payload, author);
-      if (scheduledFor !== undefined) addCall.run(id, timeText(scheduledFor));
+      if (scheduledFor !== undefined) addCall.run(id, formatUtcTime(scheduledFor));
     }
     for (const { key, value, version } of keys) {
-      if (value === undefined) deleteKey.run(bytesOf(key));
-      else putKey.run(textOf(key), textOf(value), version, bytesOf(key), bytesOf(value));
+      if (value === undefined) deleteKey.run(toBytesColumn(key));
+      else putKey.run(toTextColumn(key), toTextColumn(value), version, toBytesColumn(key), toBytesColumn(value));
     }
   });
 }
 
-const textOf = (content: Content): string | null => (typeof content === "string" ? content : null);
-const bytesOf = (content: Content): Uint8Array => (typeof content === "string" ? Buffer.from(content) : content);
+const toTextColumn = (content: TextOrBytes): string | null => (typeof content === "string" ? content : null);
+const toBytesColumn = (content: TextOrBytes): Uint8Array =>
+  typeof content === "string" ? Buffer.from(content) : content;
 
-function attempt<T>(work: () => T): T {
+function withTargetErrors<T>(work: () => T): T {
   try {
     return work();
   } catch (error) {
-    return refuse(error);
+    return throwTargetError(error);
   }
 }
 
 /** Codes of transient failures: another writer, a full disk, a failing disk. */
-const PASSING = /^SQLITE_(?:BUSY|LOCKED|FULL|IOERR)/;
+const TRANSIENT_CODES = /^SQLITE_(?:BUSY|LOCKED|FULL|IOERR)/;
 
 /** Advice for the user, by SQLite's error code. */
 const HINTS: readonly (readonly [RegExp, string])[] = [
@@ -207,12 +215,12 @@ const HINTS: readonly (readonly [RegExp, string])[] = [
   [/^SQLITE_FULL/, "free some space on its disk"],
   [/^SQLITE_(?:READONLY|CANTOPEN|PERM)/, "this user must be able to write the file and its folder"],
   [/^SQLITE_NOTADB/, "give a file that does not exist yet"],
-  [/^SQLITE_(?:ERROR|CORRUPT|CONSTRAINT)/, `if its tables were changed or damaged, ${NEW_DATABASE}`],
+  [/^SQLITE_(?:ERROR|CORRUPT|CONSTRAINT)/, `if its tables were changed or damaged, ${NEW_DATABASE_HINT}`],
 ];
 
-function refuse(error: unknown): never {
+function throwTargetError(error: unknown): never {
   if (error instanceof TargetError || !(error instanceof Error)) throw error;
   const { code = "" } = error as { readonly code?: string };
   const [, hint] = HINTS.find(([codes]) => codes.test(code)) ?? [];
-  throw new TargetError(hint === undefined ? error.message : `${error.message}; ${hint}`, PASSING.test(code));
+  throw new TargetError(hint === undefined ? error.message : `${error.message}; ${hint}`, TRANSIENT_CODES.test(code));
 }

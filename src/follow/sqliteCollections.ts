@@ -5,12 +5,12 @@ import {
   type CollectionTable,
   type CollectionTables,
   type Column,
-  columnsFor,
-  tableFor,
+  computeColumns,
+  defineTable,
 } from "./collectionTables.ts";
-import { movedError } from "./tables.ts";
+import { createWriteConflictError } from "./tables.ts";
 
-const TABLES = `
+const CREATE_TABLES_SQL = `
 CREATE TABLE cairn_collections (
   collection TEXT PRIMARY KEY NOT NULL,
   table_name TEXT NOT NULL,
@@ -19,17 +19,17 @@ CREATE TABLE cairn_collections (
 ALTER TABLE cairn_position ADD COLUMN state_height INTEGER;`;
 
 /** Turns the asynchronous methods of an interface into synchronous ones. */
-type Done<T> = {
+type Synchronous<T> = {
   readonly [N in keyof T]: T[N] extends (...args: infer A) => Promise<void> ? (...args: A) => void : T[N];
 };
 
-export function openCollections(connection: Database.Database): Done<CollectionTables> {
+export function openCollections(connection: Database.Database): Synchronous<CollectionTables> {
   const isMade = connection.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'cairn_collections'").get() !== undefined;
-  if (!isMade) connection.transaction(() => connection.exec(TABLES)).immediate();
+  if (!isMade) connection.transaction(() => connection.exec(CREATE_TABLES_SQL)).immediate();
   return new SqliteCollections(connection);
 }
 
-class SqliteCollections implements Done<CollectionTables> {
+class SqliteCollections implements Synchronous<CollectionTables> {
   readonly #connection: Database.Database;
   readonly #tables = new Map<string, CollectionTable>();
   height: number | undefined;
@@ -47,7 +47,7 @@ class SqliteCollections implements Done<CollectionTables> {
 
   begin(): void {
     this.#connection.exec("BEGIN IMMEDIATE");
-    if (this.#readHeight() !== this.height) throw movedError();
+    if (this.#readHeight() !== this.height) throw createWriteConflictError();
   }
 
   clear(): void {
@@ -58,10 +58,10 @@ class SqliteCollections implements Done<CollectionTables> {
     for (const change of changes) {
       // A collection with only deletions needs no new table.
       if (change.put.length === 0 && !this.#tables.has(change.collection)) continue;
-      const { name, columns } = this.#fit(change);
+      const { name, columns } = this.#ensureTable(change);
       const remove = this.#connection.prepare(`DELETE FROM "${name}" WHERE key_bytes = ?`);
       for (const key of change.deleted) remove.run(key);
-      const put = this.#connection.prepare(insertInto(name, columns));
+      const put = this.#connection.prepare(buildUpsertSql(name, columns));
       for (const { keyBytes, key, value } of change.put) put.run({ keyBytes, key, value });
     }
   }
@@ -77,12 +77,12 @@ class SqliteCollections implements Done<CollectionTables> {
     return height ?? undefined;
   }
 
-  #fit(change: CollectionChange): CollectionTable {
+  #ensureTable(change: CollectionChange): CollectionTable {
     const known = this.#tables.get(change.collection);
-    const table = known ?? tableFor(change.collection, this.#tables.values());
-    const columns = columnsFor(table, change, "jsonb");
+    const table = known ?? defineTable(change.collection, this.#tables.values());
+    const columns = computeColumns(table, change, "jsonb");
     if (known === undefined) {
-      const definitions = columns.map((column) => `${definitionOf(column)}, `);
+      const definitions = columns.map((column) => `${buildColumnDefinition(column)}, `);
       this.#connection.exec(
         `CREATE TABLE "${table.name}" (${definitions.join("")}value TEXT NOT NULL, key_bytes BLOB PRIMARY KEY NOT NULL)`,
       );
@@ -90,7 +90,7 @@ class SqliteCollections implements Done<CollectionTables> {
       const added = columns.slice(table.columns.length);
       if (added.length === 0) return table;
       for (const column of added) {
-        this.#connection.exec(`ALTER TABLE "${table.name}" ADD COLUMN ${definitionOf(column)}`);
+        this.#connection.exec(`ALTER TABLE "${table.name}" ADD COLUMN ${buildColumnDefinition(column)}`);
       }
     }
     const fitting = { ...table, columns };
@@ -103,11 +103,11 @@ class SqliteCollections implements Done<CollectionTables> {
 }
 
 /** Returns a column's SQL definition. Fields of the value become virtual generated columns. */
-function definitionOf({ name, of }: Column): string {
+function buildColumnDefinition({ name, of }: Column): string {
   return typeof of === "number" ? `"${name}"` : `"${name}" GENERATED ALWAYS AS (value ->> '$."${of}"') VIRTUAL`;
 }
 
-function insertInto(table: string, columns: readonly Column[]): string {
+function buildUpsertSql(table: string, columns: readonly Column[]): string {
   const parts = columns.filter(({ of }) => typeof of === "number");
   const names = [...parts.map(({ name }) => `"${name}"`), "value", "key_bytes"];
   const values = [...parts.map(({ of }) => `@key ->> ${of}`), "@value", "@keyBytes"];

@@ -3,28 +3,28 @@ import type { EngineName } from "../../chain/genesis.ts";
 import type { ProducerEntry, ProducerProposal } from "../../chain/producers/producerChange.ts";
 import { ENGINE_RULES, NEWCOMER_RULES } from "../../chain/versions.ts";
 import type { ProxyOptions } from "../../net/link/types.ts";
-import type { NodeStatus, Producers } from "../client/answers.ts";
+import type { NodeStatus, Producers } from "../client/responseGuards.ts";
 import type { CairnClient } from "../client/index.ts";
 import { nodesRoute } from "../api/node.ts";
-import { call } from "../client/call.ts";
-import { answersOf } from "./answering.ts";
-import { cutOffNodes } from "./closing.ts";
-import { codeConcerns, type Signer } from "./code.ts";
+import { callRoute } from "../client/call.ts";
+import { queryAllNodes } from "./queryNodes.ts";
+import { findUnadmittedNodes } from "./privateChainChecks.ts";
+import { findCodeConcerns, type SigningProducer } from "./codeChecks.ts";
 import type { Concern, LackingVersion } from "./concern.ts";
-import { engineConcerns, engineOf } from "./engine.ts";
+import { findEngineConcerns, getProposedEngine } from "./faultTolerance.ts";
 import {
-  absentProducers,
-  hiddenProducers,
+  listAbsentProducers,
+  findUndialableProducers,
   type NetworkView,
-  quorumFaults,
-  runningSet,
-  toBeDialed,
-  unfitProducers,
+  findQuorumFaults,
+  computeRunningSet,
+  listProducersToDial,
+  listUnfitProducers,
 } from "./readiness.ts";
-import { type NamedClient, trialConcerns } from "./trials.ts";
+import { type NamedClient, findTrialConcerns } from "./trials.ts";
 
 /** A node's client, with the status and the producers that the node has reported. */
-export interface Asked {
+export interface NodeContext {
   readonly client: CairnClient;
   readonly status: NodeStatus;
   readonly now: Producers;
@@ -35,7 +35,7 @@ export interface CheckOptions {
   readonly nodes: readonly NamedClient[];
   /** Nodes that run a trial of a proposed upgrade. */
   readonly triers: readonly NamedClient[];
-  readonly signers: readonly Signer[];
+  readonly signers: readonly SigningProducer[];
   /** An engine to check the set under, if the proposal brings none. */
   readonly engine?: EngineName | undefined;
   /** The proxy through which this machine dials nodes. */
@@ -48,35 +48,35 @@ export interface CheckOptions {
  * Yields the concerns of a proposal. Any approval may be the last one, so every signer runs these checks. Later checks run code
  * and dial nodes, so callers stop at the first concern that `forbids` the proposal. Rejects with a ClientError.
  */
-export async function* concernsOf(
+export async function* findConcerns(
   proposal: ProducerProposal,
-  { client, status, now }: Asked,
+  { client, status, now }: NodeContext,
   options: CheckOptions,
 ): AsyncGenerator<Concern> {
   const { node, consensus, head, migration } = status;
   const clients = options.nodes.map((each) => each.client);
-  const engine = engineOf(proposal);
+  const engine = getProposedEngine(proposal);
   const { rules } = now.versions;
   if (engine !== undefined && rules < ENGINE_RULES) yield { code: "ENGINE_NEEDS_RULES", rules };
   const named = engine ?? options.engine;
-  if (named !== undefined) yield* engineConcerns(client, proposal.producers, named);
+  if (named !== undefined) yield* findEngineConcerns(client, proposal.producers, named);
   const peers = await client.peers();
-  const lacking = lackingVersions(proposal, [node, ...peers.peers]);
+  const lacking = findLackingVersions(proposal, [node, ...peers.peers]);
   if (lacking.length > 0) yield { code: "VERSIONS_LACKING", lacking };
-  yield* codeConcerns(proposal, options.signers, { client, engine: engine ?? consensus.engine, now });
+  yield* findCodeConcerns(proposal, options.signers, { client, engine: engine ?? consensus.engine, now });
   const bringsCode = (proposal.code ?? proposal.applicationVersion) !== undefined;
   if (bringsCode && migration !== undefined && migration.version !== now.skippedVersion)
     yield { code: "MIGRATION_UNFINISHED", migration };
-  yield* trialConcerns(proposal, options.triers);
+  yield* findTrialConcerns(proposal, options.triers);
 
-  const statuses = await answersOf(clients, (each, limit) => each.status(limit));
+  const statuses = await queryAllNodes(clients, (each, limit) => each.status(limit));
   const ownStatuses = new Map(statuses.map((each) => [each.node.key, each.consensus.status]));
   const view = { engine: consensus.engine, producers: now, peers, head: head.height, ownStatuses };
-  const running = runningSet(proposal, now);
-  const faults = quorumFaults(running, view, engine);
+  const running = computeRunningSet(proposal, now);
+  const faults = findQuorumFaults(running, view, engine);
   if (faults.length > 0) yield { code: "NO_QUORUM", faults };
   if (options.force !== true) {
-    const { absent, hidden } = await findAbsent(running, view, status, options.proxy);
+    const { absent, hidden } = await findAbsentProducers(running, view, status, options.proxy);
     if (hidden.length > 0) yield { code: "PRODUCERS_HIDDEN", producers: hidden };
     // Two sites that only dial out never see each other. Waiting for a newcomer's confirmation harms nobody [N1].
     const isShielded =
@@ -84,13 +84,13 @@ export async function* concernsOf(
     const mayBeUnseen = isShielded && rules >= NEWCOMER_RULES && proposal.force !== true;
     if (absent.length > 0) yield { code: mayBeUnseen ? "PRODUCERS_UNSEEN" : "PRODUCERS_ABSENT", faults: absent };
     // Under earlier rules, a producer that cannot vote would count towards the quorum at once.
-    const unfit = unfitProducers(running, await problemsOf(client, statuses));
+    const unfit = listUnfitProducers(running, await fetchNodeProblems(client, statuses));
     if (unfit.length > 0) yield { code: "PRODUCERS_UNFIT", faults: unfit };
   }
-  if (proposal.private === true) yield { code: "CUT_OFF", nodes: await cutOffNodes(clients) };
+  if (proposal.private === true) yield { code: "CUT_OFF", nodes: await findUnadmittedNodes(clients) };
 }
 
-function lackingVersions(
+function findLackingVersions(
   { rulesVersion = 1, applicationVersion = 1, code }: ProducerProposal,
   nodes: readonly Pick<NodeStatus["node"], "name" | "understands">[],
 ): LackingVersion[] {
@@ -106,27 +106,30 @@ function lackingVersions(
 }
 
 /** Finds the new producers that run nowhere, and those that run and cannot be dialed: a typo is enough for either. */
-async function findAbsent(
+async function findAbsentProducers(
   next: readonly ProducerEntry[],
   view: NetworkView,
   { chainId, node }: NodeStatus,
   proxy: ProxyOptions | undefined,
 ): Promise<{ readonly absent: readonly string[]; readonly hidden: readonly ProducerEntry[] }> {
-  const dialed = toBeDialed(next, view).filter(({ key }) => key !== node.key);
+  const dialed = listProducersToDial(next, view).filter(({ key }) => key !== node.key);
   const { understands } = node;
   const found =
     dialed.length === 0
       ? new Set<string>()
-      : await (await import("../diagnosis/whoAnswers.ts")).findNodes(dialed, { chainId, understands }, proxy);
-  return { absent: absentProducers(next, view, dialed, found), hidden: hiddenProducers(view, dialed, found) };
+      : await (await import("../diagnosis/probePeers.ts")).findReachableNodes(dialed, { chainId, understands }, proxy);
+  return {
+    absent: listAbsentProducers(next, view, dialed, found),
+    hidden: findUndialableProducers(view, dialed, found),
+  };
 }
 
 /** Codes of the problems that nodes report of themselves, by key: to their neighbours, or in these statuses. */
-async function problemsOf(
+async function fetchNodeProblems(
   client: CairnClient,
   statuses: readonly NodeStatus[],
 ): Promise<ReadonlyMap<string, readonly string[]>> {
-  const answers = await answersOf([client], (each, limit) => call(each, nodesRoute, limit));
+  const answers = await queryAllNodes([client], (each, limit) => callRoute(each, nodesRoute, limit));
   return new Map([
     ...answers.flatMap(({ nodes }) => nodes).map(({ key, problems = [] }) => [key, problems] as const),
     ...statuses.map(({ node, problems }) => [node.key, problems.map(({ code }) => code)] as const),

@@ -5,9 +5,9 @@ import type { ProducerDifference } from "../../chain/producers/producerDifferenc
 import { loadPacked } from "../application/loading/loadApplication.ts";
 import type { Packed } from "../application/loading/packedFile.ts";
 import { loadConfig } from "../directory/config.ts";
-import { installedCodeOf } from "../directory/findApplication.ts";
+import { openInstalledCode } from "../directory/findApplication.ts";
 import { Failure } from "../system/failure.ts";
-import { printable } from "../system/shownText.ts";
+import { toPrintable } from "../system/displayText.ts";
 
 export const NAME_KINDS = ["operations", "queries", "collections"] as const;
 type NameKind = (typeof NAME_KINDS)[number];
@@ -32,20 +32,27 @@ export type CodeChange = {
  * Compares proposed code with the code in force in a directory. Throws a Failure for code that cannot work there.
  * @param proposed is evaluated, so trusted code must have the operator's consent
  */
-export function codeChangeOf(dir: string, proposed: Packed, difference: ProducerDifference | undefined): CodeChange {
+export function computeCodeChange(
+  dir: string,
+  proposed: Packed,
+  difference: ProducerDifference | undefined,
+): CodeChange {
   const { isIsolated: isolated, changesProducers, version } = proposed;
   const loaded = loadPacked(proposed);
   const unfit = loaded.ok ? loaded.value.unfit : loaded.error;
   if (isolated && unfit !== undefined)
-    throw new Failure("refused", `${printable(unfit)}\nNo node could run the proposed code. Fix it, and pack it again`);
+    throw new Failure(
+      "refused",
+      `${toPrintable(unfit)}\nNo node could run the proposed code. Fix it, and pack it again`,
+    );
   const described = (asked: number) => (loaded.ok ? loaded.value.describe?.(asked) : undefined);
   const after = described(version);
-  const before = after && difference && describedBefore(dir, proposed, difference);
+  const before = after && difference && describeCurrentCode(dir, proposed, difference);
   if (after === undefined || before === undefined) return { isolated, changesProducers };
   const inForce = difference?.application?.from ?? version;
-  if (isolated || inForce !== version) requireFilled(before, described(inForce) ?? after, inForce);
+  if (isolated || inForce !== version) requireNoUnfilledIndexes(before, described(inForce) ?? after, inForce);
   const changes = NAME_KINDS.map((kind) => {
-    const [old, next] = [namesIn(before, kind), namesIn(after, kind)];
+    const [old, next] = [collectNames(before, kind), collectNames(after, kind)];
     const changed = [...old.intersection(next)].filter(
       (name) => kind !== "collections" && !isDeepStrictEqual(before[kind][name], after[kind][name]),
     );
@@ -61,23 +68,27 @@ export function codeChangeOf(dir: string, proposed: Packed, difference: Producer
  * Refuses code that adds indexes or changes histories of the version in force, which no migration would fill.
  * @param after that version as the proposed code has it
  */
-function requireFilled(before: ApplicationDescription, after: ApplicationDescription, version: number): void {
+function requireNoUnfilledIndexes(
+  before: ApplicationDescription,
+  after: ApplicationDescription,
+  version: number,
+): void {
   const remedy = `Declare the collections of version ${version} as they are on the chain`;
   const histories = new Set(before.versioned).symmetricDifference(new Set(after.versioned));
   if (histories.size > 0) {
-    const gaps = `the history of ${printable([...histories].join(", "))} would have gaps`;
+    const gaps = `the history of ${toPrintable([...histories].join(", "))} would have gaps`;
     throw new Failure("refused", `${gaps}. ${remedy}. Add versioned() with nextVersion, and never remove it`);
   }
   const unfilled = (after.indexes ?? []).filter(
     (name) => before.indexes?.includes(name) === false && before.collections?.includes(name.split(".")[0] ?? ""),
   );
   if (unfilled.length === 0) return;
-  const lacking = `${printable(unfilled.join(", "))} would lack the stored entries`;
+  const lacking = `${toPrintable(unfilled.join(", "))} would lack the stored entries`;
   throw new Failure("refused", `${lacking}. ${remedy}. Add indexes and counted() with nextVersion`);
 }
 
 /** Describes the code in force; undefined unless the directory's node may run it. */
-function describedBefore(
+function describeCurrentCode(
   dir: string,
   proposed: Packed,
   { code, application }: ProducerDifference,
@@ -85,12 +96,12 @@ function describedBefore(
   const config = loadConfig(dir, {});
   if (code === undefined || !config.ok) return undefined;
   const [hash, version] = [code.from ?? undefined, application?.from ?? proposed.version];
-  const installed = installedCodeOf(proposed.name, config.value.config.applicationModule, dir);
-  if (hash !== undefined && installed.runnable(hash) === undefined) return undefined;
-  const found = installed.withCode(hash, version);
+  const installed = openInstalledCode(proposed.name, config.value.config.applicationModule, dir);
+  if (hash !== undefined && installed.findRunnable(hash) === undefined) return undefined;
+  const found = installed.loadByHash(hash, version);
   return found.ok ? found.value.describe?.(version) : undefined;
 }
 
-function namesIn(description: ApplicationDescription, kind: NameKind): Set<string> {
+function collectNames(description: ApplicationDescription, kind: NameKind): Set<string> {
   return new Set(kind === "collections" ? description.collections : Object.keys(description[kind]));
 }

@@ -3,7 +3,7 @@ import type { EngineName } from "../../chain/genesis.ts";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import type { Versions } from "../../chain/versions.ts";
 import type { CheckedCalls, UpgradeTrial } from "../api/upgrade.ts";
-import type { NodeStatus, Peers } from "../client/answers.ts";
+import type { NodeStatus, Peers } from "../client/responseGuards.ts";
 
 export type Migration = NonNullable<NodeStatus["migration"]>;
 
@@ -23,11 +23,11 @@ export type Concern =
   | { readonly code: "CODE_LACKS_QUORUM"; readonly needed: number; readonly have: number }
   | { readonly code: "MIGRATION_UNFINISHED"; readonly migration: Migration }
   | { readonly code: "NOT_TRIED"; readonly node: string; readonly why: string }
-  | { readonly code: "TRIAL_FAILED"; readonly trials: readonly Tried[] }
+  | { readonly code: "TRIAL_FAILED"; readonly trials: readonly NodeTrialResult[] }
   | { readonly code: "MIGRATION_BLOCKS"; readonly node: string; readonly stepMs: number }
-  | { readonly code: "CALLS_REFUSED"; readonly calls: CheckedCalls; readonly trials: readonly Tried[] }
+  | { readonly code: "CALLS_REFUSED"; readonly calls: CheckedCalls; readonly trials: readonly NodeTrialResult[] }
   | { readonly code: "RETRIES_REFUSED"; readonly calls: CheckedCalls }
-  | { readonly code: "TRIED"; readonly trials: readonly Tried[] }
+  | { readonly code: "TRIED"; readonly trials: readonly NodeTrialResult[] }
   | { readonly code: "NO_QUORUM"; readonly faults: readonly string[] }
   | { readonly code: "PRODUCERS_ABSENT"; readonly faults: readonly string[] }
   /** New producers were not found, but the check ran at a site that cannot reach every node. */
@@ -37,7 +37,7 @@ export type Concern =
   | { readonly code: "PRODUCERS_UNFIT"; readonly faults: readonly string[] }
   /** `outdated` are the nodes that lack the rules of private chains. */
   | { readonly code: "PRIVATE_NEEDS_RULES"; readonly rules: number; readonly outdated: Peers["peers"] }
-  | { readonly code: "CUT_OFF"; readonly nodes: readonly CutOff[] };
+  | { readonly code: "CUT_OFF"; readonly nodes: readonly UnadmittedNode[] };
 
 /** `fatal`: the change cannot work. `unsafe`: it can harm the chain, so an operator has to insist. `notice`: neither. */
 const SEVERITIES: Readonly<Record<Concern["code"], "fatal" | "unsafe" | "notice">> = {
@@ -68,7 +68,7 @@ const SEVERITIES: Readonly<Record<Concern["code"], "fatal" | "unsafe" | "notice"
 };
 
 /** Whether a concern forbids signing the proposal. @param force whether the operator insists */
-export function forbids({ code }: Concern, force: boolean): boolean {
+export function forbidsSigning({ code }: Concern, force: boolean): boolean {
   return SEVERITIES[code] === "fatal" || (SEVERITIES[code] === "unsafe" && !force);
 }
 
@@ -80,14 +80,14 @@ export interface LackingVersion {
 }
 
 /** The result of an upgrade trial at one node. `untried` says why no trial ran. */
-export interface Tried {
+export interface NodeTrialResult {
   readonly node: string;
   readonly trial?: UpgradeTrial;
   readonly untried?: string;
 }
 
 /** A node that has a link and is not admitted. */
-export interface CutOff {
+export interface UnadmittedNode {
   readonly key: string;
   readonly name: string;
 }

@@ -2,21 +2,29 @@
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import type { ProducerDifference } from "../../chain/producers/producerDifference.ts";
 import { APPLICATION_NAMES } from "../application/loading/applicationByName.ts";
-import { isPackedFile, type Packed, packedAs, readPacked } from "../application/loading/packedFile.ts";
-import { codeFile, findCode, listedIn, moveCode, readCode, writeCode, writeList } from "../directory/codeFiles.ts";
-import { signerOf } from "../../consensus/replica/gossip/proposalBoard.ts";
+import { isPackedFile, type Packed, matchPackedHash, readPacked } from "../application/loading/packedFile.ts";
+import {
+  getCodePath,
+  findCode,
+  readCodeList,
+  moveCode,
+  readCode,
+  writeCode,
+  writeCodeList,
+} from "../directory/codeFiles.ts";
+import { getGovernanceKey } from "../../consensus/replica/gossip/proposalBoard.ts";
 import { isLive } from "../../consensus/replica/gossip/signedProposal.ts";
-import { Failure, orFail } from "../system/failure.ts";
-import { whyNotWritten } from "../system/systemError.ts";
-import { onceArrived } from "./arrival.ts";
-import type { Asked } from "./checks.ts";
-import { type CodeChange, codeChangeOf } from "./codeChange.ts";
-import { proposalsAt } from "./published.ts";
-import { genesisIn } from "./signer.ts";
+import { Failure, unwrapOrFail } from "../system/failure.ts";
+import { describeWriteError } from "../system/systemError.ts";
+import { pollForCode } from "./pollForCode.ts";
+import type { NodeContext } from "./checks.ts";
+import { type CodeChange, computeCodeChange } from "./codeChange.ts";
+import { fetchProposals } from "./publishedProposals.ts";
+import { readDirectoryGenesis } from "./signer.ts";
 
 /** Reads the packed file of `--application`. Throws a Failure. */
 export function readPackedFile(file: string): Packed {
-  if (isPackedFile(file)) return orFail(readPacked(file), "invalid");
+  if (isPackedFile(file)) return unwrapOrFail(readPacked(file), "invalid");
   throw new Failure("invalid", `--application ${file} is not a packed application; cairn pack makes such a file`);
 }
 
@@ -55,55 +63,59 @@ export async function withConsent<T extends object>(
     await confirm(undefined);
     return told;
   }
-  const packed = await proposedFile(code, dirs, application);
-  requireFitting(packed, proposal, dirs);
+  const packed = await loadProposedCode(code, dirs, application);
+  requireCompatibleCode(packed, proposal, dirs);
   const added = dirs.filter((dir) => !readCode(dir, "installed", code).ok);
   const [first] = added;
   const shown = (): CodeChange => {
-    const change = codeChangeOf(dirs[0] as string, packed, difference);
+    const change = computeCodeChange(dirs[0] as string, packed, difference);
     show(change);
     return change;
   };
   const isolated = packed.isIsolated ? shown() : undefined;
   const isNew = first !== undefined && !packed.isIsolated;
-  await confirm(isNew ? { dirs: added, file: application ?? codeFile(first, "received", code) } : undefined);
+  await confirm(isNew ? { dirs: added, file: application ?? getCodePath(first, "received", code) } : undefined);
   try {
     for (const dir of dirs) installCode(dir, packed);
     return { codeChange: isolated ?? shown(), ...(await check()) };
   } catch (error) {
-    for (const dir of added) takeConsentBack(dir, code);
+    for (const dir of added) uninstallCode(dir, code);
     throw error;
   }
 }
 
 /** Moves an installed file back to `code/received`, unless the genesis names it. */
-function takeConsentBack(dir: string, code: string): void {
-  if (genesisIn(dir).terms.code !== code) moveCode(dir, "received", code);
+function uninstallCode(dir: string, code: string): void {
+  if (readDirectoryGenesis(dir).terms.code !== code) moveCode(dir, "received", code);
 }
 
-async function proposedFile(code: string, dirs: readonly string[], application: string | undefined): Promise<Packed> {
+async function loadProposedCode(
+  code: string,
+  dirs: readonly string[],
+  application: string | undefined,
+): Promise<Packed> {
   if (application !== undefined) {
     const given = readPackedFile(application);
-    const named = packedAs(given, code);
+    const named = matchPackedHash(given, code);
     if (named !== undefined) return named;
     throw new Failure(
       "refused",
       `--application ${application} has the hash ${given.code}, and the proposal names ${code}`,
     );
   }
-  const found = await onceArrived(() => dirs.flatMap((dir) => findCode(dir, code) ?? [])[0]);
+  const found = await pollForCode(() => dirs.flatMap((dir) => findCode(dir, code) ?? [])[0]);
   if (found !== undefined) return found;
   const remedy = `Wait, or get it from another node (cairn code fetch ${code} --url URL) and name it with --application`;
   throw new Failure("refused", `${dirs.join(", ")} has not received the proposed code\n${remedy}`);
 }
 
 /** Throws a Failure if no node could execute blocks with the file. */
-function requireFitting(
+function requireCompatibleCode(
   { name, version }: Packed,
   { applicationVersion = version }: ProducerProposal,
   dirs: readonly string[],
 ): void {
-  const own = genesisIn(dirs[0] as string).application.name;
+  const own = readDirectoryGenesis(dirs[0] as string).application.name;
   if (name !== own || APPLICATION_NAMES.includes(own))
     throw new Failure("refused", `the proposed code has the application ${name}, and this chain keeps ${own}`);
   if (version !== applicationVersion)
@@ -117,32 +129,39 @@ function requireFitting(
  * Takes the consent to the code of a withdrawn proposal back, unless the chain has decided on that code, or this key has
  * approved it in another proposal that can still take effect.
  */
-export async function withdrawConsent(dir: string, key: string, code: string, { client, now }: Asked): Promise<void> {
+export async function withdrawConsent(
+  dir: string,
+  key: string,
+  code: string,
+  { client, now }: NodeContext,
+): Promise<void> {
   if ([now, now.waiting, now.change].some((each) => each?.terms.code === code)) return;
-  const { proposals } = await proposalsAt(client);
+  const { proposals } = await fetchProposals(client);
   const isNeeded = proposals.some(
     (view) =>
-      isLive(view) && view.difference.code?.to === code && view.approvedBy.some((each) => signerOf(each) === key),
+      isLive(view) &&
+      view.difference.code?.to === code &&
+      view.approvedBy.some((each) => getGovernanceKey(each) === key),
   );
-  if (!isNeeded) takeConsentBack(dir, code);
+  if (!isNeeded) uninstallCode(dir, code);
 }
 
 /** Gives the operator's consent to a packed application. Throws a Failure. */
 export function installCode(dir: string, packed: Packed): void {
-  const { name } = genesisIn(dir).application;
+  const { name } = readDirectoryGenesis(dir).application;
   if (packed.name !== name)
     throw new Failure("invalid", `the file has the application ${packed.name}, and the chain of ${dir} has ${name}`);
   try {
     // The end of an earlier proposal of this file must not end the new consent.
-    const proposed = listedIn(dir, "proposed") ?? [];
+    const proposed = readCodeList(dir, "proposed") ?? [];
     if (proposed.includes(packed.code))
-      writeList(
+      writeCodeList(
         dir,
         "proposed",
         proposed.filter((code) => code !== packed.code),
       );
     writeCode(dir, "installed", packed);
   } catch (error) {
-    throw new Failure("unavailable", whyNotWritten(codeFile(dir, "installed", packed.code), error));
+    throw new Failure("unavailable", describeWriteError(getCodePath(dir, "installed", packed.code), error));
   }
 }

@@ -1,20 +1,20 @@
 /** Finds the followers, open proposals and approval requests that end when a proposal takes effect. */
 import { z } from "zod";
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
-import { differenceSummary, type ProducerDifference } from "../../chain/producers/producerDifference.ts";
-import { encodedProposal, isLive } from "../../consensus/replica/gossip/signedProposal.ts";
+import { summarizeDifference, type ProducerDifference } from "../../chain/producers/producerDifference.ts";
+import { encodeProposalText, isLive } from "../../consensus/replica/gossip/signedProposal.ts";
 import { type Admission, followersRoute } from "../api/node.ts";
-import { call } from "../client/call.ts";
+import { callRoute } from "../client/call.ts";
 import { type CairnClient, ClientError } from "../client/index.ts";
-import { admissionsIn, readFollowerLists } from "../directory/followersFile.ts";
-import { proposalsAt } from "./published.ts";
+import { listAdmissions, readFollowerLists } from "../directory/followersFile.ts";
+import { fetchProposals } from "./publishedProposals.ts";
 
 /** Number of pages of approval requests that are read. */
 const PAGES_MAX = 10;
 /** Length of a full page under version 1 of accounts. */
-const PAGE = 100;
+const V1_PAGE_SIZE = 100;
 
-export interface LosingFollower {
+export interface AffectedFollower {
   readonly key: string;
   readonly name: string;
   /** Name or key of the leaving producer that admits it; absent if the proposal bars the follower. */
@@ -24,29 +24,31 @@ export interface LosingFollower {
 }
 
 export interface Dependents {
-  readonly followers: readonly LosingFollower[];
+  readonly followers: readonly AffectedFollower[];
   readonly proposals: readonly { readonly id: string; readonly summary: string }[];
   readonly requests: readonly { readonly id: string; readonly operation: string; readonly requester: string }[];
   /** The lists that may be incomplete, because no source had them or they are too long. */
   readonly incomplete: readonly ("followers" | "proposals" | "requests")[];
 }
 
-export interface Sources {
+export interface DependentSources {
   readonly client: CairnClient | undefined;
   /** A node's directory, from which the followers are read if no node answers. */
   readonly dir: string | undefined;
 }
 
-export async function dependentsOf(
+export async function findDependents(
   proposal: ProducerProposal,
   difference: ProducerDifference,
-  { client, dir }: Sources,
+  { client, dir }: DependentSources,
 ): Promise<Dependents> {
   const [followers, proposals, requests] = await Promise.all([
-    losingFollowers(proposal, difference, { client, dir }),
-    client && orUnknown(otherProposals(proposal, client)),
+    findAffectedFollowers(proposal, difference, { client, dir }),
+    client && ignoreClientError(fetchOtherProposals(proposal, client)),
     // A request ends with the next version of the application, unless that keeps it. Only the trial knows which.
-    difference.application === undefined ? { list: [], isAll: true } : client && orUnknown(pendingRequests(client)),
+    difference.application === undefined
+      ? { list: [], isAll: true }
+      : client && ignoreClientError(fetchPendingRequests(client)),
   ]);
   const incomplete = [
     ...(followers === undefined ? (["followers"] as const) : []),
@@ -56,17 +58,17 @@ export async function dependentsOf(
   return { followers: followers ?? [], proposals: proposals ?? [], requests: requests?.list ?? [], incomplete };
 }
 
-async function losingFollowers(
+async function findAffectedFollowers(
   { producers }: ProducerProposal,
   { leaves, newKeys, barred = [] }: ProducerDifference,
-  sources: Sources,
-): Promise<LosingFollower[] | undefined> {
+  sources: DependentSources,
+): Promise<AffectedFollower[] | undefined> {
   const leaving = [...leaves, ...newKeys.map(({ from }) => from)];
   if (leaving.length + barred.length === 0) return [];
-  const admissions = await admissionsAt(sources);
+  const admissions = await fetchAdmissions(sources);
   const stays = (key: string): boolean => producers.some((each) => each.key === key);
   const staying = new Set(admissions?.filter(({ producer }) => stays(producer)).map(({ key }) => key));
-  const losing = admissions?.flatMap(({ key, name, producer }): LosingFollower[] => {
+  const losing = admissions?.flatMap(({ key, name, producer }): AffectedFollower[] => {
     if (stays(key) || leaving.some((each) => each.key === key && !leaves.includes(each))) return [];
     if (barred.includes(key)) return [{ key, name, hasNewKey: false }];
     const by = leaving.find((each) => each.key === producer);
@@ -76,19 +78,19 @@ async function losingFollowers(
   return losing && [...new Map(losing.map((each) => [each.key, each])).values()];
 }
 
-async function admissionsAt({ client, dir }: Sources): Promise<readonly Admission[] | undefined> {
-  const answer = client && (await orUnknown(call(client, followersRoute, {})));
+async function fetchAdmissions({ client, dir }: DependentSources): Promise<readonly Admission[] | undefined> {
+  const answer = client && (await ignoreClientError(callRoute(client, followersRoute, {})));
   if (answer !== undefined || dir === undefined) return answer?.followers;
   const lists = readFollowerLists(dir);
-  return lists.ok ? admissionsIn(lists.value) : undefined;
+  return lists.ok ? listAdmissions(lists.value) : undefined;
 }
 
 /** Fetches the other open proposals, which become void when this one replaces the producer set. */
-async function otherProposals(proposal: ProducerProposal, client: CairnClient): Promise<Dependents["proposals"]> {
-  const own = encodedProposal(proposal);
-  return (await proposalsAt(client)).proposals
+async function fetchOtherProposals(proposal: ProducerProposal, client: CairnClient): Promise<Dependents["proposals"]> {
+  const own = encodeProposalText(proposal);
+  return (await fetchProposals(client)).proposals
     .filter((each) => isLive(each) && each.signed.proposal !== own)
-    .map(({ id, difference }) => ({ id, summary: differenceSummary(difference) }));
+    .map(({ id, difference }) => ({ id, summary: summarizeDifference(difference) }));
 }
 
 const requestsSchema = z.array(
@@ -103,11 +105,11 @@ const requestsSchema = z.array(
 /** Version 1 of accounts answers with a plain list. */
 const pageSchema = z.union([
   z.object({ requests: requestsSchema, next: z.string().optional() }),
-  requestsSchema.transform((requests) => ({ requests, next: requests[PAGE - 1]?.request })),
+  requestsSchema.transform((requests) => ({ requests, next: requests[V1_PAGE_SIZE - 1]?.request })),
 ]);
 
 /** Fetches the waiting approval requests. An application without accounts has none. */
-async function pendingRequests(client: CairnClient): Promise<{ list: Dependents["requests"]; isAll: boolean }> {
+async function fetchPendingRequests(client: CairnClient): Promise<{ list: Dependents["requests"]; isAll: boolean }> {
   const list: Dependents["requests"][number][] = [];
   let after: string | undefined;
   for (let pages = 0; pages < PAGES_MAX; pages++) {
@@ -124,7 +126,7 @@ async function pendingRequests(client: CairnClient): Promise<{ list: Dependents[
   return { list, isAll: after === undefined };
 }
 
-async function orUnknown<T>(answer: Promise<T>): Promise<T | undefined> {
+async function ignoreClientError<T>(answer: Promise<T>): Promise<T | undefined> {
   try {
     return await answer;
   } catch (error) {

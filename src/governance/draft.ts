@@ -1,7 +1,7 @@
 /** Drafts the proposal for a change that an operator wants. */
 import { type ChainLimits, ENGINE_NAMES, type EngineName } from "../../chain/genesis.ts";
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
-import { termsOf } from "../../chain/producers/terms.ts";
+import { getTermsInForce } from "../../chain/producers/terms.ts";
 import {
   DEEP_LOADING_RULES,
   EXPIRY_RULES,
@@ -9,16 +9,16 @@ import {
   NEWCOMER_RULES,
   TERMS_RULES,
 } from "../../chain/versions.ts";
-import { nextAttempt } from "../application/faultMessages.ts";
-import type { NodeStatus, Producers } from "../client/answers.ts";
+import { describeUpgradeRetry } from "../application/faultMessages.ts";
+import type { NodeStatus, Producers } from "../client/responseGuards.ts";
 import { Failure } from "../system/failure.ts";
-import { printable } from "../system/shownText.ts";
-import type { Asked } from "./checks.ts";
+import { toPrintable } from "../system/displayText.ts";
+import type { NodeContext } from "./checks.ts";
 import { readPackedFile } from "./consent.ts";
-import { type ClauseChanges, proposedClauses } from "./proposedClauses.ts";
-import { proposedSet, type SetChanges } from "./proposedSet.ts";
+import { type ClauseChanges, buildProposedClauses } from "./proposedClauses.ts";
+import { buildProposedSet, type SetChanges } from "./proposedSet.ts";
 
-export interface Wanted extends SetChanges, ClauseChanges {
+export interface RequestedChanges extends SetChanges, ClauseChanges {
   /** Path of the packed application to propose. */
   readonly application?: string;
   readonly upgrade?: boolean;
@@ -28,14 +28,17 @@ export interface Wanted extends SetChanges, ClauseChanges {
 }
 
 /** The fields by which a proposal changes something other than the producers. */
-type Decisions = Pick<ProducerProposal, "rulesVersion" | "applicationVersion" | "engine" | "private" | "code">;
+type NonMembershipFields = Pick<
+  ProducerProposal,
+  "rulesVersion" | "applicationVersion" | "engine" | "private" | "code"
+>;
 
 /** Whether the flags request any change. If not, the change must come from a proposal file. */
-export function namesChange(wanted: Wanted): boolean {
-  return wanted.upgrade === true || wanted.cancelWaiting === true || namesMoreThanUpgrade(wanted);
+export function requestsChange(wanted: RequestedChanges): boolean {
+  return wanted.upgrade === true || wanted.cancelWaiting === true || requestsMoreThanUpgrade(wanted);
 }
 
-function namesMoreThanUpgrade(wanted: Wanted): boolean {
+function requestsMoreThanUpgrade(wanted: RequestedChanges): boolean {
   const { add, remove, replace, rename, move, limit, governanceKey, bar, unbar, capRate, capBytes, engine } = wanted;
   return (
     [add, remove, replace, rename, move, limit, governanceKey, bar, unbar, capRate, capBytes].some(
@@ -49,21 +52,22 @@ function namesMoreThanUpgrade(wanted: Wanted): boolean {
  * @param expiresAt ms since the epoch, by the node's clock
  * @param first limits of the genesis, if it is at hand
  */
-export function draftOf(
-  { now, status }: Asked,
-  wanted: Wanted,
+export function draftProposal(
+  { now, status }: NodeContext,
+  wanted: RequestedChanges,
   expiresAt: number,
   first?: ChainLimits,
 ): ProducerProposal {
   const { engine, upgrade = false } = wanted;
-  if (wanted.cancelWaiting === true && (upgrade || namesMoreThanUpgrade(wanted))) {
+  if (wanted.cancelWaiting === true && (upgrade || requestsMoreThanUpgrade(wanted))) {
     const why = "leave it out to propose another change, which replaces the waiting change";
     throw new Failure("invalid", `--cancel-waiting: ${why}`);
   }
-  const newer = upgrade ? newerVersions(now, status.node) : {};
-  if (upgrade && !namesMoreThanUpgrade(wanted) && Object.keys(newer).length === 0) throw nothingNewer(now, status.node);
+  const newer = upgrade ? findNewerVersions(now, status.node) : {};
+  if (upgrade && !requestsMoreThanUpgrade(wanted) && Object.keys(newer).length === 0)
+    throw createNoUpgradeError(now, status.node);
   const current = now.producers.map(({ key, name, address }) => ({ key, name, address }));
-  const set = proposedSet(current, wanted);
+  const set = buildProposedSet(current, wanted);
   const producers = set.map(({ key, name, address }) => ({ key, name, address }));
   const isOtherEngine = engine !== undefined && engine !== now.engine;
   const hasNewcomers = producers.some(({ key }) => !current.some((each) => each.key === key));
@@ -73,33 +77,33 @@ export function draftOf(
     changesBefore: now.changes,
     producers,
     ...newer,
-    ...codeFields(now, wanted),
+    ...buildCodeFields(now, wanted),
     ...(newer.rulesVersion !== undefined && { rulesVersion: newer.rulesVersion }),
     ...(isOtherEngine && { engine: ENGINE_NAMES.indexOf(engine) }),
-    ...accessOf(now, wanted),
+    ...buildPrivateField(now, wanted),
     ...(wanted.force === true && hasNewcomers && rules >= NEWCOMER_RULES && { force: true }),
     ...(rules >= EXPIRY_RULES && { expiresAt }),
-    ...proposedClauses(now, set, wanted, first),
+    ...buildProposedClauses(now, set, wanted, first),
   };
 }
 
 /** Returns the field `private` of a proposal, if the requested value differs from the chain's. */
-function accessOf({ terms }: Producers, wanted: Wanted): Pick<Decisions, "private"> {
+function buildPrivateField({ terms }: Producers, wanted: RequestedChanges): Pick<NonMembershipFields, "private"> {
   const isPrivate = wanted.private ?? (wanted.open === true ? false : undefined);
-  return isPrivate === undefined || isPrivate === termsOf(terms).private ? {} : { private: isPrivate };
+  return isPrivate === undefined || isPrivate === getTermsInForce(terms).private ? {} : { private: isPrivate };
 }
 
-function nothingNewer({ skippedVersion, versions, terms }: Producers, node: NodeStatus["node"]): Failure {
-  const why = `--upgrade: the chain has the newest versions that ${printable(node.name)} has`;
+function createNoUpgradeError({ skippedVersion, versions, terms }: Producers, node: NodeStatus["node"]): Failure {
+  const why = `--upgrade: the chain has the newest versions that ${toPrintable(node.name)} has`;
   if (terms.code !== undefined)
     return new Failure("refused", `${why}\nTo upgrade its code: cairn producers propose DIR --application FILE`);
   if (skippedVersion === undefined || skippedVersion < node.understands.application) return new Failure("refused", why);
-  const remedy = nextAttempt(skippedVersion, versions.application);
-  return new Failure("refused", `${why}, and skips ${skippedText(skippedVersion)}\n${remedy}`);
+  const remedy = describeUpgradeRetry(skippedVersion, versions.application);
+  return new Failure("refused", `${why}, and skips ${describeSkippedVersion(skippedVersion)}\n${remedy}`);
 }
 
 /** Versions that a node has, and the chain does not use yet. */
-function newerVersions(
+function findNewerVersions(
   { versions, skippedVersion = 0, terms }: Producers,
   { understands }: NodeStatus["node"],
 ): Pick<ProducerProposal, "rulesVersion" | "applicationVersion"> {
@@ -113,7 +117,7 @@ function newerVersions(
 }
 
 /** Throws a Failure if nothing changes: the chain refuses that, after all approvals were collected. */
-export function requireChange(proposal: ProducerProposal, now: Producers, wanted: Wanted): void {
+export function requireChange(proposal: ProducerProposal, now: Producers, wanted: RequestedChanges): void {
   const { producers, rulesVersion, applicationVersion, engine, code } = proposal;
   const keys = new Set(now.producers.map(({ key }) => key));
   const isSame = producers.length === keys.size && producers.every(({ key }) => keys.has(key));
@@ -122,7 +126,7 @@ export function requireChange(proposal: ProducerProposal, now: Producers, wanted
     (rulesVersion ?? applicationVersion ?? engine ?? proposal.private ?? code ?? proposal.clauses) !== undefined
   )
     return;
-  if (now.waiting !== undefined && (wanted.cancelWaiting === true || !namesChange(wanted))) return;
+  if (now.waiting !== undefined && (wanted.cancelWaiting === true || !requestsChange(wanted))) return;
   if (wanted.cancelWaiting === true) {
     const remedy = "To withdraw a proposal that still needs approvals: cairn producers withdraw ID DIR";
     throw new Failure("refused", `--cancel-waiting: no change waits for new producers\n${remedy}`);
@@ -134,9 +138,9 @@ export function requireChange(proposal: ProducerProposal, now: Producers, wanted
 }
 
 /** The fields of a proposal that bring the code of `--application` into force. Throws a Failure. */
-function codeFields(
+function buildCodeFields(
   now: Producers,
-  wanted: Wanted,
+  wanted: RequestedChanges,
 ): Pick<ProducerProposal, "code" | "applicationVersion" | "rulesVersion"> {
   if (wanted.application === undefined) return {};
   const { code, version, isIsolated, loadsDeeply } = readPackedFile(wanted.application);
@@ -158,7 +162,7 @@ function codeFields(
   const fields = { code, ...(isIsolated && rules < ISOLATION_RULES && { rulesVersion: ISOLATION_RULES }) };
   if (version > Math.max(application, skippedVersion)) return { ...fields, applicationVersion: version };
   if (skippedVersion > application)
-    refuse(`the chain has skipped version ${skippedVersion}`, nextAttempt(skippedVersion, application));
+    refuse(`the chain has skipped version ${skippedVersion}`, describeUpgradeRetry(skippedVersion, application));
   if (terms.code !== undefined && !isIsolated && wanted.force !== true)
     refuse(
       `it is different code with the same version ${version}, so new nodes would need both files`,
@@ -167,6 +171,6 @@ function codeFields(
   return fields;
 }
 
-export function skippedText(version: number): string {
+export function describeSkippedVersion(version: number): string {
   return `version ${version} of the application, permanently: its migration threw`;
 }

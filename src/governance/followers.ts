@@ -1,12 +1,12 @@
 /** Lists the admitted followers, and changes `followers.json` of a producer, which its node signs. */
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { CLAUSE, clausesUnder, subjectsOf } from "../../chain/producers/clauses.ts";
+import { CLAUSE, getClausesInForce, listClausesByPrefix } from "../../chain/producers/clauses.ts";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
-import { configurationsOf, type SetsFrom } from "../../chain/producers/producerSets.ts";
-import { termsOf } from "../../chain/producers/terms.ts";
+import { listConfigurations, type SetsFrom } from "../../chain/producers/producerSets.ts";
+import { getTermsInForce } from "../../chain/producers/terms.ts";
 import {
-  type Decision,
+  type FollowerDecision,
   DECISIONS_MAX,
   FOLLOWER_NAME_BYTES,
   type FollowerList,
@@ -15,14 +15,14 @@ import {
 } from "../../consensus/replica/membership/followerList.ts";
 import {
   CLOCK_AHEAD_MS,
-  predecessorsOf,
-  replacedBy,
+  listPredecessors,
+  listReplacedKeys,
   type SetHistory,
   withRevocations,
-} from "../../consensus/replica/membership/succession.ts";
+} from "../../consensus/replica/membership/inheritedRevocations.ts";
 import {
-  admissionsIn,
-  decisionsInForce,
+  listAdmissions,
+  computeEffectiveDecisions,
   FOLLOWERS_FILE,
   isFollowerName,
   type OwnDecision,
@@ -36,16 +36,16 @@ import { readPublicKey } from "../directory/keys.ts";
 import { ChainDirectory } from "../inspect/chainDirectory.ts";
 import { acquireLock } from "../storage/lock.ts";
 import { StorageError } from "../storage/types.ts";
-import { Failure, orFail } from "../system/failure.ts";
-import { nameOrKey, printable } from "../system/shownText.ts";
-import { whyNotWritten } from "../system/systemError.ts";
+import { Failure, unwrapOrFail } from "../system/failure.ts";
+import { formatNameOrKey, toPrintable } from "../system/displayText.ts";
+import { describeWriteError } from "../system/systemError.ts";
 
 /** Longest wait for a running node, which reads the file every second. */
-const SIGNED_WITHIN_MS = 15_000;
-const LOOK_EVERY_MS = 50;
+const SIGNING_TIMEOUT_MS = 15_000;
+const POLL_INTERVAL_MS = 50;
 
 /** The producers and follower admissions, as read from a node's directory. */
-export interface Known {
+export interface AdmissionState {
   readonly dir: string;
   readonly self: string;
   readonly isPrivate: boolean;
@@ -89,8 +89,8 @@ export interface AccessChange {
 
 /** The admissions of all producers, as a node's directory knows them. Throws a Failure. */
 export function listFollowers(dir: string): { readonly private: boolean; readonly followers: readonly Follower[] } {
-  const known = knownIn(dir);
-  return { private: known.isPrivate, followers: followersOf(known) };
+  const known = readAdmissionState(dir);
+  return { private: known.isPrivate, followers: collectFollowers(known) };
 }
 
 /** Admits a follower. Without a name it keeps the one that it had. Rejects with a Failure. */
@@ -98,12 +98,12 @@ export async function admitFollower(
   dir: string,
   given: { readonly key: string; readonly name?: string | undefined },
 ): Promise<AccessChange> {
-  const known = knownIn(dir);
+  const known = readAdmissionState(dir);
   if (!isProducer(known)) {
-    const remedy = `run this command in the directory of one of them: ${known.producers.map(nameOrKey).join(", ")}`;
+    const remedy = `run this command in the directory of one of them: ${known.producers.map(formatNameOrKey).join(", ")}`;
     throw new Failure("refused", `only producers admit followers, and ${dir} is not a producer's directory; ${remedy}`);
   }
-  const own = ownDecisions(known);
+  const own = listOwnDecisions(known);
   const { key } = given;
   if (known.barred.includes(key)) {
     const remedy = `they can undo that with: cairn producers propose DIR --unbar ${key}`;
@@ -118,9 +118,9 @@ export async function admitFollower(
   const namesake = others.find((each) => name !== "" && each.name === name);
   if (namesake !== undefined) {
     const remedy = "revoke that follower first, or give this one another --name";
-    throw new Failure("refused", `${printable(name)} is admitted with the key ${namesake.key}; ${remedy}`);
+    throw new Failure("refused", `${toPrintable(name)} is admitted with the key ${namesake.key}; ${remedy}`);
   }
-  return await decide(known, { key, name, admitted: true });
+  return await applyDecision(known, { key, name, admitted: true });
 }
 
 /**
@@ -129,18 +129,18 @@ export async function admitFollower(
  * @param node how messages call the follower
  */
 export async function revokeFollower(dir: string, text: string, node = text): Promise<AccessChange> {
-  const known = knownIn(dir);
-  const isMeant = ({ key, name }: Pick<Decision, "key" | "name">): boolean =>
+  const known = readAdmissionState(dir);
+  const isMeant = ({ key, name }: Pick<FollowerDecision, "key" | "name">): boolean =>
     (name !== "" && name === text) || (text.length >= 8 && key.startsWith(text.toLowerCase()));
-  const meant = ownDecisions(known).filter(isMeant);
+  const meant = listOwnDecisions(known).filter(isMeant);
   const admitted = meant.filter((each) => each.admitted);
   const [found, second] = admitted.length > 0 ? admitted : meant;
   if (second !== undefined) throw new Failure("invalid", `${node} matches several followers; give the whole key`);
-  if (found !== undefined) return await decide(known, { key: found.key, name: found.name, admitted: false });
-  const foreign = followersOf(known).find(isMeant);
+  if (found !== undefined) return await applyDecision(known, { key: found.key, name: found.name, admitted: false });
+  const foreign = collectFollowers(known).find(isMeant);
   const why =
     foreign !== undefined
-      ? `is admitted by ${nameOrKey(foreign.producer)}, and only that producer can revoke it`
+      ? `is admitted by ${formatNameOrKey(foreign.producer)}, and only that producer can revoke it`
       : known.producers.some(isMeant)
         ? "is a producer; the producers remove it with: cairn producers propose --remove"
         : `is not a follower of this producer; cairn followers ${dir} lists them`;
@@ -148,12 +148,12 @@ export async function revokeFollower(dir: string, text: string, node = text): Pr
 }
 
 /** Stores an admission or a revocation, and waits until a running producer has signed it. */
-async function decide(known: Known, content: Omit<Decision, "at">): Promise<AccessChange> {
+async function applyDecision(known: AdmissionState, content: Omit<FollowerDecision, "at">): Promise<AccessChange> {
   const { key, name, admitted } = content;
-  const decision: OwnDecision = { ...content, at: nextTime(known, [key]), height: known.height };
-  const { current, inForce } = await record(known, [decision]);
-  if (hasEnded(current, decision)) return decide(current, content);
-  const alsoAdmittedBy = followersOf(known)
+  const decision: OwnDecision = { ...content, at: computeDecisionTime(known, [key]), height: known.height };
+  const { current, inForce } = await storeDecisions(known, [decision]);
+  if (hasAdmissionEnded(current, decision)) return applyDecision(current, content);
+  const alsoAdmittedBy = collectFollowers(known)
     .filter((each) => each.key === key && each.producer.key !== known.self)
     .map(({ producer }) => producer);
   const isMember = current.producers.some((each) => each.key === key);
@@ -161,26 +161,26 @@ async function decide(known: Known, content: Omit<Decision, "at">): Promise<Acce
 }
 
 /** Returns a timestamp after all earlier decisions about these keys, even if the clock was set back. */
-export function nextTime(known: Known, keys: readonly string[]): number {
+export function computeDecisionTime(known: AdmissionState, keys: readonly string[]): number {
   const now = Date.now();
   // A decision that is older than all the others would find no room in a full list.
-  const before = ownDecisions(known).filter(({ key, at }) => keys.includes(key) || at <= now + CLOCK_AHEAD_MS);
+  const before = listOwnDecisions(known).filter(({ key, at }) => keys.includes(key) || at <= now + CLOCK_AHEAD_MS);
   return Math.min(Number.MAX_SAFE_INTEGER, Math.max(now, ...before.map(({ at }) => at + 1)));
 }
 
 /** Stores admissions and revocations, and waits until a running producer has signed them. Rejects with a Failure. */
-export async function record(
-  known: Known,
+export async function storeDecisions(
+  known: AdmissionState,
   decisions: readonly OwnDecision[],
-): Promise<{ readonly current: Known; readonly inForce: boolean }> {
+): Promise<{ readonly current: AdmissionState; readonly inForce: boolean }> {
   const { dir, inFile } = known;
-  const own = ownDecisions(known);
+  const own = listOwnDecisions(known);
   // A full list evicts its oldest decision, so admissions get a new timestamp.
-  const isStillAdmitted = (each: Decision): boolean =>
+  const isStillAdmitted = (each: FollowerDecision): boolean =>
     each.admitted &&
     decisions.every(({ key }) => key !== each.key) &&
     own.some((newest) => newest.key === each.key && newest.admitted);
-  const at = nextTime(known, []);
+  const at = computeDecisionTime(known, []);
   const isFull = own.length + decisions.length > DECISIONS_MAX;
   const made = isFull ? decisions.map((each) => ({ ...each, at: Math.max(at, each.at) })) : decisions;
   const renewed = isFull ? inFile.filter(isStillAdmitted).map((each) => ({ ...each, at })) : [];
@@ -191,7 +191,7 @@ export async function record(
   try {
     writeDecisions(dir, mergeDecisions([...made, ...renewed, ...revoked.filter((each) => each.at <= at)], inFile));
   } catch (error) {
-    throw new Failure("unavailable", `${whyNotWritten(join(dir, FOLLOWERS_FILE), error)}; nothing has changed`);
+    throw new Failure("unavailable", `${describeWriteError(join(dir, FOLLOWERS_FILE), error)}; nothing has changed`);
   }
   const inForce = isProducer(known) && isRunning(dir);
   let current = known;
@@ -203,27 +203,27 @@ export async function record(
  * Whether the follower became a producer above the height of its admission. `chain.db` lags behind a running node, so a
  * command right after that change records too low a height.
  */
-function hasEnded({ history }: Known, decision: OwnDecision): boolean {
-  return decision.admitted && decisionsInForce([decision], history).some(({ admitted }) => !admitted);
+function hasAdmissionEnded({ history }: AdmissionState, decision: OwnDecision): boolean {
+  return decision.admitted && computeEffectiveDecisions([decision], history).some(({ admitted }) => !admitted);
 }
 
 /** Waits until the node has signed a decision, or has ended it. @returns the directory as it is then */
-async function awaitSigned({ dir, self }: Known, decision: OwnDecision): Promise<Known> {
-  const isAnswer = ({ key, at }: Decision): boolean => key === decision.key && at >= decision.at;
-  for (const end = performance.now() + SIGNED_WITHIN_MS; performance.now() < end; await sleep(LOOK_EVERY_MS)) {
+async function awaitSigned({ dir, self }: AdmissionState, decision: OwnDecision): Promise<AdmissionState> {
+  const isAnswer = ({ key, at }: FollowerDecision): boolean => key === decision.key && at >= decision.at;
+  for (const end = performance.now() + SIGNING_TIMEOUT_MS; performance.now() < end; await sleep(POLL_INTERVAL_MS)) {
     const lists = readFollowerLists(dir);
     const signed = lists.ok
       ? lists.value.find(({ producer }) => producer === self)?.decisions.find(isAnswer)
       : undefined;
     if (signed === undefined) continue;
-    const current = knownIn(dir);
-    if (signed.admitted === decision.admitted || hasEnded(current, decision)) return current;
+    const current = readAdmissionState(dir);
+    if (signed.admitted === decision.admitted || hasAdmissionEnded(current, decision)) return current;
   }
   const why = `${join(dir, FOLLOWERS_FILE)} is written, but the node has not signed the decision`;
   throw new Failure("refused", `${why}; see cairn status`);
 }
 
-export function knownIn(dir: string): Known {
+export function readAdmissionState(dir: string): AdmissionState {
   let chain: ChainDirectory | undefined;
   try {
     chain = ChainDirectory.open(dir);
@@ -231,15 +231,17 @@ export function knownIn(dir: string): Known {
     if (!lists.ok) throw new Failure("unavailable", `${lists.error}; delete it, and start the node again`);
     return {
       dir,
-      self: orFail(readPublicKey(join(dir, NODE_FILES.key))),
-      isPrivate: termsOf(chain.nextSets().current, chain.genesis.terms).private,
-      barred: subjectsOf(clausesUnder(chain.nextSets().current, chain.genesis), CLAUSE.barred).map(([key]) => key),
-      producers: chain.producers(),
-      inFile: withLastDecisions(dir, orFail(readDecisions(dir))),
+      self: unwrapOrFail(readPublicKey(join(dir, NODE_FILES.key))),
+      isPrivate: getTermsInForce(chain.getNextSets().current, chain.genesis.terms).private,
+      barred: listClausesByPrefix(getClausesInForce(chain.getNextSets().current, chain.genesis), CLAUSE.barred).map(
+        ([key]) => key,
+      ),
+      producers: chain.listProducers(),
+      inFile: withLastDecisions(dir, unwrapOrFail(readDecisions(dir))),
       history: chain.producerSets(),
-      height: chain.tree().head.block.height,
+      height: chain.readForkTree().head.block.height,
       lists: lists.value,
-      formerLists: orFail(readFollowerLists(dir, "formerList")),
+      formerLists: unwrapOrFail(readFollowerLists(dir, "formerList")),
     };
   } catch (error) {
     throw error instanceof StorageError ? new Failure("unavailable", error.message) : error;
@@ -249,37 +251,40 @@ export function knownIn(dir: string): Known {
 }
 
 /** The newest decisions of this node's operator, whether the node has signed them or not. */
-export function ownDecisions(known: Known): Decision[] {
+export function listOwnDecisions(known: AdmissionState): FollowerDecision[] {
   const { self, inFile, history } = known;
-  const earlier = predecessorsOf(setHistory(known), self).map((key) => listOf(known, key));
-  return mergeDecisions(listOf(known, self), withRevocations(decisionsInForce(inFile, history), earlier, Date.now()));
+  const earlier = listPredecessors(toSetHistory(known), self).map((key) => getSignedDecisions(known, key));
+  return mergeDecisions(
+    getSignedDecisions(known, self),
+    withRevocations(computeEffectiveDecisions(inFile, history), earlier, Date.now()),
+  );
 }
 
 /** The decisions that the key of a present or former producer has signed. */
-export function listOf({ lists, formerLists }: Known, key: string): readonly Decision[] {
+export function getSignedDecisions({ lists, formerLists }: AdmissionState, key: string): readonly FollowerDecision[] {
   return [...lists, ...formerLists].find(({ producer }) => producer === key)?.decisions ?? [];
 }
 
 /** The keys that this directory's key has replaced among the producers. */
-export function replacedKeys(known: Known): string[] {
-  return replacedBy(setHistory(known), known.self);
+export function replacedKeys(known: AdmissionState): string[] {
+  return listReplacedKeys(toSetHistory(known), known.self);
 }
 
-function setHistory({ history }: Known): SetHistory {
-  return history.flatMap(({ sets }) => configurationsOf(sets)).map(({ producers }) => producers);
+function toSetHistory({ history }: AdmissionState): SetHistory {
+  return history.flatMap(({ sets }) => listConfigurations(sets)).map(({ producers }) => producers);
 }
 
-function followersOf(known: Known): Follower[] {
+function collectFollowers(known: AdmissionState): Follower[] {
   const { self, producers, lists } = known;
-  const own = isProducer(known) ? [{ producer: self, decisions: ownDecisions(known) }] : [];
-  return admissionsIn([...own, ...lists.filter(({ producer }) => producer !== self)]).map((each) => ({
+  const own = isProducer(known) ? [{ producer: self, decisions: listOwnDecisions(known) }] : [];
+  return listAdmissions([...own, ...lists.filter(({ producer }) => producer !== self)]).map((each) => ({
     ...each,
     producer: { key: each.producer, name: producers.find(({ key }) => key === each.producer)?.name ?? "" },
     ...(known.barred.includes(each.key) && { barred: true }),
   }));
 }
 
-function isProducer({ self, producers }: Known): boolean {
+function isProducer({ self, producers }: AdmissionState): boolean {
   return producers.some(({ key }) => key === self);
 }
 

@@ -1,60 +1,73 @@
 /** The followers of a key that is replaced. A thief may have admitted them, so the operator keeps or drops them. */
 import { isMember } from "../../chain/producers/producerSets.ts";
 import {
-  type Decision,
+  type FollowerDecision,
   FOLLOWERS_MAX,
   mergeDecisions,
   ROTATED_KEY_AT,
 } from "../../consensus/replica/membership/followerList.ts";
 import { Failure } from "../system/failure.ts";
-import { nameOrKey, printable, shortId } from "../system/shownText.ts";
-import { type Known, knownIn, listOf, nextTime, ownDecisions, record, replacedKeys } from "./followers.ts";
+import { formatNameOrKey, toPrintable, shortenId } from "../system/displayText.ts";
+import {
+  type AdmissionState,
+  readAdmissionState,
+  getSignedDecisions,
+  computeDecisionTime,
+  listOwnDecisions,
+  storeDecisions,
+  replacedKeys,
+} from "./followers.ts";
 
-export interface Handover {
+export interface FollowerHandover {
   readonly followers: readonly { readonly key: string; readonly name: string; readonly since: number }[];
   /** Resolves with whether the node has signed the decisions. Rejects with a Failure. */
-  readonly carryOut: () => Promise<boolean>;
+  readonly apply: () => Promise<boolean>;
 }
 
 /**
  * Finds the followers to keep or to drop. Throws a Failure.
  * @param producer a name, or the beginning of a key; default: the key that the directory's key has replaced
  */
-export function planHandover(dir: string, producer: string | undefined, choice: "keep" | "drop"): Handover {
-  const known = knownIn(dir);
-  const former = producer === undefined ? replacedKey(known, choice) : namedKey(known, producer);
-  const signed = former === undefined ? [] : listOf(known, former);
+export function planHandover(dir: string, producer: string | undefined, choice: "keep" | "drop"): FollowerHandover {
+  const known = readAdmissionState(dir);
+  const former = producer === undefined ? findReplacedKey(known, choice) : resolveProducerKey(known, producer);
+  const signed = former === undefined ? [] : getSignedDecisions(known, former);
   const chosen =
     choice === "keep"
-      ? toKeep(known, signed)
-      : toDrop(known, producer === undefined ? mergeDecisions(signed, broughtAlong(known)) : signed);
+      ? selectAdmissionsToKeep(known, signed)
+      : selectAdmissionsToDrop(
+          known,
+          producer === undefined ? mergeDecisions(signed, listInheritedDecisions(known)) : signed,
+        );
   const { height } = known;
   const keys = chosen.map(({ key }) => key);
-  const at = nextTime(known, keys);
+  const at = computeDecisionTime(known, keys);
   // An admission keeps its time, so that a later revocation by the former key still wins.
   const decisions = chosen.map(({ key, name, ...old }) =>
     choice === "keep"
-      ? { key, name, admitted: true, at: Math.min(old.at, nextTime(known, [])), height }
+      ? { key, name, admitted: true, at: Math.min(old.at, computeDecisionTime(known, [])), height }
       : { key, name, admitted: false, at, height },
   );
   return {
     followers: chosen.map(({ key, name, at: since }) => ({ key, name, since })),
-    carryOut: async () => (await record(known, decisions)).inForce,
+    apply: async () => (await storeDecisions(known, decisions)).inForce,
   };
 }
 
 /** The followers that a directory's key admits, and that its next key would not. Throws a Failure. */
-export function unlistedFollowers(dir: string): Decision[] {
-  const known = knownIn(dir);
-  return toKeep(known, []).filter(({ key }) => !known.inFile.some((each) => each.key === key && each.admitted));
+export function findUnlistedFollowers(dir: string): FollowerDecision[] {
+  const known = readAdmissionState(dir);
+  return selectAdmissionsToKeep(known, []).filter(
+    ({ key }) => !known.inFile.some((each) => each.key === key && each.admitted),
+  );
 }
 
 /**
  * Selects the admissions to keep. It includes those that the own key has signed, which `followers.json` may have lost.
  */
-function toKeep(known: Known, former: readonly Decision[]): Decision[] {
+function selectAdmissionsToKeep(known: AdmissionState, former: readonly FollowerDecision[]): FollowerDecision[] {
   const admitted = mergeDecisions(
-    ownDecisions(known),
+    listOwnDecisions(known),
     former.filter(({ admitted: is }) => is),
   ).filter(({ key, admitted: is }) => is && !needsNoAdmission(known, key));
   if (admitted.length <= FOLLOWERS_MAX) return admitted;
@@ -66,8 +79,8 @@ function toKeep(known: Known, former: readonly Decision[]): Decision[] {
 }
 
 /** Selects the former key's admissions to revoke, except followers that the present key has admitted again. */
-function toDrop(known: Known, former: readonly Decision[]): Decision[] {
-  const own = ownDecisions(known);
+function selectAdmissionsToDrop(known: AdmissionState, former: readonly FollowerDecision[]): FollowerDecision[] {
+  const own = listOwnDecisions(known);
   return former.filter(
     ({ key, admitted, at }) =>
       admitted && !needsNoAdmission(known, key) && !own.some((each) => each.key === key && each.at > at),
@@ -75,14 +88,14 @@ function toDrop(known: Known, former: readonly Decision[]): Decision[] {
 }
 
 /** The decisions in `followers.json` from before the directory's key became a producer. */
-function broughtAlong({ self, history, inFile }: Known): Decision[] {
+function listInheritedDecisions({ self, history, inFile }: AdmissionState): FollowerDecision[] {
   const joined = history.find(({ sets }) => isMember(sets, self))?.from ?? 0;
   return inFile.filter(({ height = 0 }) => height + 1 < joined);
 }
 
 /** Whether a key is this node's, a producer's, or a rotated one, whose admission must end with its rotation. */
-function needsNoAdmission({ self, producers, lists, formerLists }: Known, key: string): boolean {
-  const isSigned = ({ key: about, at }: Decision): boolean => about === key && at === ROTATED_KEY_AT;
+function needsNoAdmission({ self, producers, lists, formerLists }: AdmissionState, key: string): boolean {
+  const isSigned = ({ key: about, at }: FollowerDecision): boolean => about === key && at === ROTATED_KEY_AT;
   return (
     key === self ||
     producers.some((each) => each.key === key) ||
@@ -90,17 +103,17 @@ function needsNoAdmission({ self, producers, lists, formerLists }: Known, key: s
   );
 }
 
-function replacedKey(known: Known, choice: "keep" | "drop"): string | undefined {
+function findReplacedKey(known: AdmissionState, choice: "keep" | "drop"): string | undefined {
   const replaced = replacedKeys(known);
   const isProducer = known.producers.some(({ key }) => key === known.self);
   const isFounder = known.history[0]?.sets.current.producers.includes(known.self) === true;
   const hasNoFormer = isFounder || known.formerLists.length === 0;
   if (replaced.length === 1 || (choice === "keep" && isProducer && hasNoFormer)) return replaced[0];
   const why = `the key of ${known.dir} has replaced ${replaced.length === 0 ? "no key" : "several keys"}`;
-  throw new Failure("invalid", `${why}; name the producer whose followers you mean${choices(known)}`);
+  throw new Failure("invalid", `${why}; name the producer whose followers you mean${formatProducerChoices(known)}`);
 }
 
-function namedKey(known: Known, text: string): string {
+function resolveProducerKey(known: AdmissionState, text: string): string {
   const { producers, formerLists } = known;
   const isMeant = (key: string): boolean => text.length >= 8 && key.startsWith(text.toLowerCase());
   const [found, second] = new Set([
@@ -109,16 +122,16 @@ function namedKey(known: Known, text: string): string {
   ]);
   if (found !== undefined && second === undefined) return found;
   const why = found === undefined ? "is no producer that this node knows" : "matches several producers";
-  throw new Failure("invalid", `${printable(text)} ${why}${choices(known)}`);
+  throw new Failure("invalid", `${toPrintable(text)} ${why}${formatProducerChoices(known)}`);
 }
 
 /** Formats one line for each present or former producer that has followers. */
-function choices({ producers, lists, formerLists }: Known): string {
+function formatProducerChoices({ producers, lists, formerLists }: AdmissionState): string {
   return [...formerLists, ...lists]
     .map(({ producer, decisions }) => {
-      const who = printable(producers.find(({ key }) => key === producer)?.name ?? "a former producer");
-      const names = decisions.filter(({ admitted }) => admitted).map(nameOrKey);
-      return names.length === 0 ? "" : `\n  ${shortId(producer)} (${who}): ${names.join(", ")}`;
+      const who = toPrintable(producers.find(({ key }) => key === producer)?.name ?? "a former producer");
+      const names = decisions.filter(({ admitted }) => admitted).map(formatNameOrKey);
+      return names.length === 0 ? "" : `\n  ${shortenId(producer)} (${who}): ${names.join(", ")}`;
     })
     .join("");
 }

@@ -6,22 +6,28 @@
 import { linkSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
-import { isMember, quorumSize } from "../../chain/producers/producerSets.ts";
+import { isMember, computeQuorumSize } from "../../chain/producers/producerSets.ts";
 import { NEWCOMER_RULES } from "../../chain/versions.ts";
-import type { Producers } from "../client/answers.ts";
+import type { Producers } from "../client/responseGuards.ts";
 import { NODE_FILES } from "../directory/directory.ts";
-import { successorOf, writeNodeKey } from "../directory/keys.ts";
-import { formerKeyFile, makeNextKey, readOtherKey, retireKey, type StoredOtherKey } from "../directory/otherKey.ts";
-import { forgetRestoredKey } from "../directory/restoredNode.ts";
+import { generateSuccessorKey, writeNodeKey } from "../directory/keys.ts";
+import {
+  getFormerKeyPath,
+  makeNextKey,
+  readRotationKey,
+  retireKey,
+  type StoredRotationKey,
+} from "../directory/rotationKey.ts";
+import { removeRestoredKeyFile } from "../directory/restoredNode.ts";
 import { ChainDirectory } from "../inspect/chainDirectory.ts";
 import { acquireLock, type Lock } from "../storage/lock.ts";
 import { StorageError } from "../storage/types.ts";
-import { Failure, orFail } from "../system/failure.ts";
-import { whyNotWritten } from "../system/systemError.ts";
-import { keyIn } from "./signer.ts";
-import { UNFINISHED_SUFFIX } from "../system/wholeFile.ts";
+import { Failure, unwrapOrFail } from "../system/failure.ts";
+import { describeWriteError } from "../system/systemError.ts";
+import { readDirectoryKey } from "./signer.ts";
+import { TEMPORARY_SUFFIX } from "../system/atomicFile.ts";
 
-const STOP_IT = "To give the node a new key at once, stop it and run this command again";
+const STOP_NODE_HINT = "To give the node a new key at once, stop it and run this command again";
 
 export interface ReplacedKey {
   readonly key: string;
@@ -38,24 +44,24 @@ export interface ReplacedKey {
  * @returns undefined if the node runs. Then nothing has changed
  */
 export function replaceKeyIfStopped(dir: string, isForced: boolean): ReplacedKey | undefined {
-  const own = keyIn(dir);
+  const own = readDirectoryKey(dir);
   const lock = lockUnlessRunning(dir);
   if (lock === undefined) return undefined;
   try {
-    const other = orFail(readOtherKey(dir, own));
-    const producer = producerOf(dir, own.publicKey, other, isForced);
-    const [file, formerFile] = [join(dir, NODE_FILES.key), formerKeyFile(dir, own)];
-    const next = successorOf(own);
-    const unfinished = file + UNFINISHED_SUFFIX;
+    const other = unwrapOrFail(readRotationKey(dir, own));
+    const producer = findReplaceableProducer(dir, own.publicKey, other, isForced);
+    const [file, formerFile] = [join(dir, NODE_FILES.key), getFormerKeyPath(dir, own)];
+    const next = generateSuccessorKey(own);
+    const unfinished = file + TEMPORARY_SUFFIX;
     rmSync(unfinished, { force: true });
-    orFail(writeNodeKey(unfinished, next));
+    unwrapOrFail(writeNodeKey(unfinished, next));
     try {
       if (other !== undefined) retireKey(dir, other); // a thief may have it, too
       linkSync(file, formerFile); // both keys are there at every moment
       renameSync(unfinished, file);
-      forgetRestoredKey(dir);
+      removeRestoredKeyFile(dir);
     } catch (error) {
-      throw new Failure("unavailable", whyNotWritten(formerFile, error));
+      throw new Failure("unavailable", describeWriteError(formerFile, error));
     }
     return { key: next.publicKey, former: own.publicKey, formerFile, producer };
   } finally {
@@ -68,22 +74,22 @@ export function replaceKeyIfStopped(dir: string, isForced: boolean): ReplacedKey
  * @returns the entry that a proposal has to put in the place of the present key
  */
 export function prepareNextKey(dir: string, now: Producers): ProducerEntry {
-  const own = keyIn(dir);
+  const own = readDirectoryKey(dir);
   const entry = now.producers.find(({ key }) => key === own.publicKey);
-  if (entry === undefined) throw new Failure("unavailable", `${dir} is in use by a follower. ${STOP_IT}`);
+  if (entry === undefined) throw new Failure("unavailable", `${dir} is in use by a follower. ${STOP_NODE_HINT}`);
   if (now.versions.rules < NEWCOMER_RULES) {
     const why = `a running producer can rotate its key from version ${NEWCOMER_RULES} of the rules on`;
     throw new Failure(
       "refused",
-      `${why}. Upgrade the chain first: cairn producers propose ${dir} --upgrade\n${STOP_IT}`,
+      `${why}. Upgrade the chain first: cairn producers propose ${dir} --upgrade\n${STOP_NODE_HINT}`,
     );
   }
-  const other = orFail(readOtherKey(dir, own));
+  const other = unwrapOrFail(readRotationKey(dir, own));
   const isApproved = now.waiting?.producers.some(({ key }) => key === other?.key.publicKey) === true;
   if (other?.role === "former" || isApproved)
     throw new Failure("refused", "an approved rotation of this key has not ended yet; see cairn producers");
   // The key of a proposal that was withdrawn or has expired is used again.
-  const next = other?.key ?? orFail(makeNextKey(dir, own));
+  const next = other?.key ?? unwrapOrFail(makeNextKey(dir, own));
   return { key: next.publicKey, name: entry.name, address: entry.address };
 }
 
@@ -98,23 +104,23 @@ function lockUnlessRunning(dir: string): Lock | undefined {
 }
 
 /** Finds the producer with a key; undefined for a follower. Throws a Failure if the others are no quorum without it. */
-function producerOf(
+function findReplaceableProducer(
   dir: string,
   key: string,
-  other: StoredOtherKey | undefined,
+  other: StoredRotationKey | undefined,
   isForced: boolean,
 ): ProducerEntry | undefined {
   const directory = ChainDirectory.open(dir);
   try {
-    const found = directory.producers().find((each) => each.key === key);
-    const sets = directory.nextSets();
+    const found = directory.listProducers().find((each) => each.key === key);
+    const sets = directory.getNextSets();
     const { current } = sets;
     if (other?.role === "next" && isMember(sets, other.key.publicKey) && !isForced)
       throw new Failure(
         "refused",
         "a rotation of this key is in progress: start the node to complete it; or override with --force",
       );
-    const needed = quorumSize(directory.genesis.engine, current);
+    const needed = computeQuorumSize(directory.genesis.engine, current);
     const others = current.producers.filter((each) => each !== key).length;
     if (found === undefined || isForced || others >= needed) return found;
     const why = `the other ${others} producers are not a quorum without this producer, ${needed} are needed`;

@@ -11,20 +11,20 @@ import { CLAUSES_MAX_BYTES } from "../../chain/producers/configuration.ts";
 import { ENGINE_NAMES } from "../../chain/genesis.ts";
 import {
   type Approval,
-  approvalDigest,
+  computeApprovalDigest,
   encodeProducerChange,
   type ProducerProposal,
   producerProposalMessage,
 } from "../../chain/producers/producerChange.ts";
 import { VERSION_MAX } from "../../chain/versions.ts";
-import { signerOf } from "../../consensus/replica/gossip/proposalBoard.ts";
+import { getGovernanceKey } from "../../consensus/replica/gossip/proposalBoard.ts";
 import type { Signer } from "../../consensus/replica/gossip/signedProposal.ts";
-import { issueOf } from "../directory/zodIssue.ts";
+import { toValueIssue } from "../directory/zodIssue.ts";
 import { Failure } from "../system/failure.ts";
 import { verifySignature } from "../system/signatures.ts";
-import { whyNotRead, whyNotWritten } from "../system/systemError.ts";
-import { jsonFault, readText } from "../system/textFile.ts";
-import { jsonFileText, writeWhole } from "../system/wholeFile.ts";
+import { describeReadError, describeWriteError } from "../system/systemError.ts";
+import { describeJsonSyntaxError, readText } from "../system/textFile.ts";
+import { formatJsonFile, writeAtomically } from "../system/atomicFile.ts";
 import { parseJsonText } from "../../base/jsonText.ts";
 import { existsSync, statSync } from "node:fs";
 
@@ -50,44 +50,44 @@ export interface Tally<P> {
 }
 
 /** Counts the approvals of a proposal by the producers of a set. */
-export function tally<P extends Parameters<typeof signerOf>[0]>(
+export function tallyApprovals<P extends Parameters<typeof getGovernanceKey>[0]>(
   { approvals }: Pick<ProposalFile, "approvals">,
   set: readonly P[],
 ): Tally<P> {
   const given = new Set(approvals.map(({ producer }) => producer));
-  const open = set.filter((each) => !given.has(signerOf(each)));
-  const members = new Set(set.map(signerOf));
+  const open = set.filter((each) => !given.has(getGovernanceKey(each)));
+  const members = new Set(set.map(getGovernanceKey));
   return { have: set.length - open.length, open, foreign: [...given].filter((key) => !members.has(key)) };
 }
 
-const hex = z.string().regex(/^[0-9a-f]{64}$/, "must be 64 lower-case hex digits");
-const plain = (maxBytes: number) =>
+const hexSchema = z.string().regex(/^[0-9a-f]{64}$/, "must be 64 lower-case hex digits");
+const plainTextSchema = (maxBytes: number) =>
   z
     .string()
     .regex(/^\P{Cc}*$/u, "must have no control characters")
     .refine((text) => Buffer.byteLength(text) <= maxBytes, `must have at most ${maxBytes} bytes`);
-const version = z.number().int().min(1).max(VERSION_MAX);
+const versionSchema = z.number().int().min(1).max(VERSION_MAX);
 const producerSchema = z.strictObject({
-  key: hex.refine(isUsableKey, "is not a usable Ed25519 public key"),
-  name: plain(64),
-  address: plain(256),
+  key: hexSchema.refine(isUsableKey, "is not a usable Ed25519 public key"),
+  name: plainTextSchema(64),
+  address: plainTextSchema(256),
 });
 const approvalSchema = z.strictObject({
-  producer: hex,
+  producer: hexSchema,
   signature: z.string().regex(/^[\w-]{86}$/, "must be base64url of 64 bytes"),
 });
 
 const proposalSchema = z.strictObject({
   format: z.literal(PROPOSAL_FORMAT),
-  chainId: hex,
-  base: hex,
+  chainId: hexSchema,
+  base: hexSchema,
   changesBefore: z.number().int().min(0).max(Number.MAX_SAFE_INTEGER),
   producers: z.array(producerSchema).min(1).max(PRODUCERS_MAX),
-  rulesVersion: version.optional(),
-  applicationVersion: version.optional(),
+  rulesVersion: versionSchema.optional(),
+  applicationVersion: versionSchema.optional(),
   engine: z.enum(ENGINE_NAMES).optional(),
   private: z.boolean().optional(),
-  code: hex.optional(),
+  code: hexSchema.optional(),
   clauses: z
     .string()
     .max(CLAUSES_MAX_BYTES)
@@ -98,14 +98,14 @@ const proposalSchema = z.strictObject({
   approvals: z.array(approvalSchema).max(PRODUCERS_MAX),
 });
 
-export function proposalText({ chainId, proposal, approvals }: ProposalFile): string {
+export function formatProposalFile({ chainId, proposal, approvals }: ProposalFile): string {
   const signed = approvals.map(({ producer, signature }) => ({
     producer,
     signature: Buffer.from(signature).toString("base64url"),
   }));
   const engine = proposal.engine === undefined ? {} : { engine: ENGINE_NAMES[proposal.engine] };
   const value = { format: PROPOSAL_FORMAT, chainId, ...proposal, ...engine, approvals: signed };
-  return jsonFileText(value, PROPOSAL_MAX_BYTES);
+  return formatJsonFile(value, PROPOSAL_MAX_BYTES);
 }
 
 /** The proposal in the text of a file, or what is wrong with the text. */
@@ -114,16 +114,16 @@ export function parseProposal(text: string): Result<ProposalFile, string> {
   try {
     value = parseJsonText(text);
   } catch (error) {
-    return err(jsonFault(error));
+    return err(describeJsonSyntaxError(error));
   }
   const parsed = proposalSchema.safeParse(value);
   if (!parsed.success) {
-    const { path, message } = issueOf(parsed.error, value);
+    const { path, message } = toValueIssue(parsed.error, value);
     return err(path === "" ? message : `${path}: ${message}`);
   }
   const { format: _, chainId, approvals, engine, ...rest } = parsed.data;
   const proposal = { ...rest, ...(engine && { engine: ENGINE_NAMES.indexOf(engine) }) };
-  const digest = approvalDigest(chainId, proposal);
+  const digest = computeApprovalDigest(chainId, proposal);
   const byProducer = new Map<string, Approval>();
   for (const { producer, signature: encoded } of approvals) {
     const signature = Uint8Array.from(Buffer.from(encoded, "base64url"));
@@ -138,14 +138,14 @@ export function parseProposal(text: string): Result<ProposalFile, string> {
 }
 
 /** Signs a proposal, and adds that approval. */
-export function approved(file: ProposalFile, key: Signer): ProposalFile {
-  const signature = Uint8Array.from(key.sign(approvalDigest(file.chainId, file.proposal)));
+export function addApproval(file: ProposalFile, key: Signer): ProposalFile {
+  const signature = Uint8Array.from(key.sign(computeApprovalDigest(file.chainId, file.proposal)));
   const others = file.approvals.filter(({ producer }) => producer !== key.publicKey);
   return { ...file, approvals: [...others, { producer: key.publicKey, signature }] };
 }
 
 /** Puts the approvals of two files together. Undefined if they hold different proposals. */
-export function merged(one: ProposalFile, other: ProposalFile): ProposalFile | undefined {
+export function mergeApprovals(one: ProposalFile, other: ProposalFile): ProposalFile | undefined {
   const [ours, theirs] = [one, other].map(({ proposal }) => producerProposalMessage.encode(proposal));
   if (one.chainId !== other.chainId || !equalBytes(ours!, theirs!)) return undefined;
   const known = new Set(one.approvals.map(({ producer }) => producer));
@@ -153,7 +153,7 @@ export function merged(one: ProposalFile, other: ProposalFile): ProposalFile | u
 }
 
 /** Payload of the transaction that makes the change. */
-export function payloadOf({ proposal, approvals }: ProposalFile): Uint8Array {
+export function encodeProposalPayload({ proposal, approvals }: ProposalFile): Uint8Array {
   return encodeProducerChange({ proposal, approvals });
 }
 
@@ -163,7 +163,7 @@ export function readProposal(file: string): ProposalFile {
   try {
     text = readText(file, PROPOSAL_MAX_BYTES);
   } catch (error) {
-    throw new Failure("unavailable", whyNotRead(file, error));
+    throw new Failure("unavailable", describeReadError(file, error));
   }
   const parsed = parseProposal(text);
   if (parsed.ok) return parsed.value;
@@ -184,8 +184,8 @@ export function requireReplaceable(file: string): void {
 /** Writes the whole file or nothing: a full disk must not cost the approvals in it. */
 export function writeProposal(file: string, proposal: ProposalFile): void {
   try {
-    writeWhole(file, proposalText(proposal));
+    writeAtomically(file, formatProposalFile(proposal));
   } catch (error) {
-    throw new Failure("unavailable", whyNotWritten(file, error));
+    throw new Failure("unavailable", describeWriteError(file, error));
   }
 }

@@ -2,9 +2,9 @@
 import { PRODUCERS_MAX } from "../../chain/constants.ts";
 import { type Cap, CAP_MAX, readCaps } from "../../chain/producers/caps.ts";
 import { CAP_RULES } from "../../chain/versions.ts";
-import type { Producers } from "../client/answers.ts";
+import type { Producers } from "../client/responseGuards.ts";
 import { Failure } from "../system/failure.ts";
-import { assignmentIn, memberOf, type ProposedEntry } from "./proposedSet.ts";
+import { parseAssignment, resolveProducer, type ProposedEntry } from "./proposedSet.ts";
 
 export interface CapChanges {
   /** Caps to set, each as `PRODUCER=AMOUNT` or `PRODUCER=none`. */
@@ -14,12 +14,12 @@ export interface CapChanges {
   readonly open?: boolean;
 }
 
-const FLAGS = [
+const CAP_FLAGS = [
   { flag: "--cap-rate", field: "capRate", limit: "stepsPerSecond", what: "steps a second" },
   { flag: "--cap-bytes", field: "capBytes", limit: "bytesPerDay", what: "bytes a day" },
 ] as const;
 
-const FACTORS: Readonly<Record<string, number>> = { k: 1e3, M: 1e6, G: 1e9 };
+const UNIT_FACTORS: Readonly<Record<string, number>> = { k: 1e3, M: 1e6, G: 1e9 };
 
 /** The caps of a proposed set, by key. A key inherits the cap of the one that it replaces, and its use. Throws a Failure. */
 export function proposeCaps(now: Producers, set: readonly ProposedEntry[], changes: CapChanges): Map<string, Cap> {
@@ -32,10 +32,10 @@ export function proposeCaps(now: Producers, set: readonly ProposedEntry[], chang
     const cap = before.get(key) ?? before.get((replaces ?? leaver)?.key ?? key);
     if (cap !== undefined) caps.set(key, cap);
   }
-  for (const { flag, field, limit, what } of FLAGS) {
+  for (const { flag, field, limit, what } of CAP_FLAGS) {
     for (const text of changes[field] ?? []) {
-      const [producer, given] = assignmentIn(text, flag, "PRODUCER=AMOUNT or PRODUCER=none");
-      const { key } = memberOf(set, producer, flag);
+      const [producer, given] = parseAssignment(text, flag, "PRODUCER=AMOUNT or PRODUCER=none");
+      const { key } = resolveProducer(set, producer, flag);
       const amount = given === "none" ? null : parseAmount(given);
       if (amount !== null && !(amount <= CAP_MAX))
         throw new Failure(
@@ -51,16 +51,16 @@ export function proposeCaps(now: Producers, set: readonly ProposedEntry[], chang
     }
   }
   for (const [key, cap] of caps) if ((cap.stepsPerSecond ?? cap.bytesPerDay) === null) caps.delete(key);
-  if (caps.size > 0) assertCappable(now, changes);
+  if (caps.size > 0) assertCapsSupported(now, changes);
   return caps;
 }
 
 function parseAmount(text: string): number {
   const [, digits, prefix = ""] = /^(\d{1,16})([kMG]?)$/.exec(text) ?? [];
-  return Number(digits) * (FACTORS[prefix] ?? 1);
+  return Number(digits) * (UNIT_FACTORS[prefix] ?? 1);
 }
 
-function assertCappable({ versions, terms }: Producers, changes: CapChanges): void {
+function assertCapsSupported({ versions, terms }: Producers, changes: CapChanges): void {
   if (versions.rules < CAP_RULES) {
     const remedy = "When all nodes run this release, upgrade the chain first: cairn producers propose DIR --upgrade";
     throw new Failure("refused", `caps need version ${CAP_RULES} of the rules\n${remedy}`);

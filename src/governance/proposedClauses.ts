@@ -1,24 +1,24 @@
 /** The clauses that result from wanted changes of limits, caps, governance keys and barred nodes. */
 import { isUsableKey } from "../../chain/block/ed25519.ts";
 import { encodeCap } from "../../chain/producers/caps.ts";
-import { clausesFault } from "../../chain/producers/clauseRules.ts";
+import { findClausesError } from "../../chain/producers/clauseRules.ts";
 import {
   CLAUSE,
   type Clauses,
-  clausesIn,
-  clausesText,
-  governanceKeyOf,
-  subjectsOf,
+  parseClauses,
+  formatClauses,
+  getGovernanceKey,
+  listClausesByPrefix,
 } from "../../chain/producers/clauses.ts";
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import { CLAUSE_RULES } from "../../chain/versions.ts";
-import type { Producers } from "../client/answers.ts";
-import { publicKeyIn } from "../directory/signing/publicKey.ts";
+import type { Producers } from "../client/responseGuards.ts";
+import { resolvePublicKey } from "../directory/signing/publicKey.ts";
 import { parseDuration } from "../system/duration.ts";
 import { Failure } from "../system/failure.ts";
-import { asHex, printable } from "../system/shownText.ts";
+import { normalizeHex, toPrintable } from "../system/displayText.ts";
 import { type CapChanges, proposeCaps } from "./proposedCaps.ts";
-import { assignmentIn, memberOf, type ProposedEntry } from "./proposedSet.ts";
+import { parseAssignment, resolveProducer, type ProposedEntry } from "./proposedSet.ts";
 
 export interface ClauseChanges extends CapChanges {
   /** Chain limits to change, each as `NAME=VALUE`. */
@@ -35,50 +35,51 @@ export interface ClauseChanges extends CapChanges {
  * @param set the producers that the proposal brings
  * @param first limits of the genesis, to which a limit can always return
  */
-export function proposedClauses(
+export function buildProposedClauses(
   now: Producers,
   set: readonly ProposedEntry[],
   changes: ClauseChanges,
   first = now.limits,
 ): Pick<ProducerProposal, "clauses"> {
   const before = now.terms.clauses ?? "";
-  const clauses = new Map(clausesIn(before));
-  const governed = withGovernanceKeys(set, clausesIn(before), changes.governanceKey ?? []);
-  for (const [producer] of subjectsOf(clauses, CLAUSE.governanceKey)) clauses.delete(CLAUSE.governanceKey + producer);
+  const clauses = new Map(parseClauses(before));
+  const governed = withGovernanceKeys(set, parseClauses(before), changes.governanceKey ?? []);
+  for (const [producer] of listClausesByPrefix(clauses, CLAUSE.governanceKey))
+    clauses.delete(CLAUSE.governanceKey + producer);
   for (const { key, governanceKey } of governed)
     if (governanceKey !== undefined) clauses.set(CLAUSE.governanceKey + key, governanceKey);
-  for (const [producer] of subjectsOf(clauses, CLAUSE.cap)) clauses.delete(CLAUSE.cap + producer);
+  for (const [producer] of listClausesByPrefix(clauses, CLAUSE.cap)) clauses.delete(CLAUSE.cap + producer);
   for (const [producer, cap] of proposeCaps(now, set, changes)) clauses.set(CLAUSE.cap + producer, encodeCap(cap));
   for (const text of changes.limit ?? []) {
-    const [name, given] = assignmentIn(text, "--limit", "NAME=VALUE, such as signaturesRequired=true");
-    const value = limitValue(name, given);
+    const [name, given] = parseAssignment(text, "--limit", "NAME=VALUE, such as signaturesRequired=true");
+    const value = parseLimitValue(name, given);
     if (String(Reflect.get(now.limits, name)) === value)
       throw new Failure("refused", `--limit ${text}: the chain has this value already`);
     clauses.set(CLAUSE.limit + name, value);
   }
   for (const key of changes.unbar ?? [])
-    if (!clauses.delete(CLAUSE.barred + keyIn(key, "--unbar")))
+    if (!clauses.delete(CLAUSE.barred + parseKeyFlag(key, "--unbar")))
       throw new Failure("refused", `--unbar ${key}: this key is not barred`);
   for (const key of changes.bar ?? []) {
     if (now.terms.private !== true && changes.private !== true)
       throw new Failure("refused", "--bar: on an open chain a barred node returns with a new key; add --private");
-    clauses.set(CLAUSE.barred + keyIn(key, "--bar"), "");
+    clauses.set(CLAUSE.barred + parseKeyFlag(key, "--bar"), "");
   }
-  if (isOnlyEdited(now, set)) clauses.set(CLAUSE.revision, String(now.changes + 1));
-  const text = clausesText(clauses);
+  if (isOnlyRenameOrMove(now, set)) clauses.set(CLAUSE.revision, String(now.changes + 1));
+  const text = formatClauses(clauses);
   if (text !== before && now.versions.rules < CLAUSE_RULES) {
     const what = "limits, governance keys, barred nodes, names and addresses";
     const remedy = "When all nodes run this release, upgrade the chain first: cairn producers propose DIR --upgrade";
     throw new Failure("refused", `${what} can be changed from version ${CLAUSE_RULES} of the rules on\n${remedy}`);
   }
   const keys = set.map(({ key }) => key);
-  const fault = first && clausesFault(text, keys, first);
+  const fault = first && findClausesError(text, keys, first);
   if (fault !== undefined) throw new Failure("invalid", fault);
   return text === before ? {} : { clauses: text };
 }
 
 /** The value of `--limit NAME=VALUE` as the chain writes it: a duration such as `5m` becomes milliseconds. */
-export function limitValue(name: string, given: string): string {
+export function parseLimitValue(name: string, given: string): string {
   const ms = name.endsWith("Ms") ? parseDuration(given) : Number.NaN;
   return Number.isNaN(ms) ? given : String(ms);
 }
@@ -95,33 +96,36 @@ export function withGovernanceKeys(
 ): ProposedEntry[] {
   const named = new Map(
     given.map((text) => {
-      const [producer, key] = assignmentIn(text, "--governance-key", "PRODUCER=KEY or PRODUCER=none");
-      return [memberOf(set, producer, "--governance-key").key, key === "none" ? undefined : publicKeyIn(key)];
+      const [producer, key] = parseAssignment(text, "--governance-key", "PRODUCER=KEY or PRODUCER=none");
+      return [
+        resolveProducer(set, producer, "--governance-key").key,
+        key === "none" ? undefined : resolvePublicKey(key),
+      ];
     }),
   );
   return set.map((entry) => {
     const { key, name, governanceKey, replaces = entry } = entry;
     if (named.has(key)) return { ...entry, governanceKey: named.get(key) };
     if (governanceKey !== undefined) return entry;
-    const inherited = governanceKeyOf(before, replaces.key);
+    const inherited = getGovernanceKey(before, replaces.key);
     if (inherited === undefined || replaces.key === key || name === "" || name === replaces.name)
       return { ...entry, governanceKey: inherited };
     const why = `${name} replaces ${replaces.name}, whose governance key is ${inherited}`;
     const remedy = `Say who decides for ${name}: --governance-key ${name}=KEY, or ${name}=none`;
-    throw new Failure("invalid", `${printable(why)}\n${remedy}`);
+    throw new Failure("invalid", `${toPrintable(why)}\n${remedy}`);
   });
 }
 
 /** Whether the same keys stay in their order, and one of them gets another name or address. */
-function isOnlyEdited({ producers }: Producers, set: readonly ProposedEntry[]): boolean {
+function isOnlyRenameOrMove({ producers }: Producers, set: readonly ProposedEntry[]): boolean {
   if (set.length !== producers.length || set.some(({ key }, index) => key !== producers[index]?.key)) return false;
   return set.some(
     ({ name, address }, index) => name !== producers[index]?.name || address !== producers[index].address,
   );
 }
 
-function keyIn(text: string, flag: string): string {
-  const key = asHex(text);
+function parseKeyFlag(text: string, flag: string): string {
+  const key = normalizeHex(text);
   if (/^[0-9a-f]{64}$/.test(key) && isUsableKey(key)) return key;
   throw new Failure("invalid", `${flag} ${text}: a public key is 64 hex digits; cairn keys show prints it`);
 }

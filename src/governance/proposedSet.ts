@@ -5,10 +5,10 @@ import { PRODUCERS_MAX } from "../../chain/constants.ts";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import { isAddress } from "../../net/link/address.ts";
 import { readMemberFile } from "../directory/memberFile.ts";
-import { addressFault } from "../directory/publicAddress.ts";
-import { Failure, orFail } from "../system/failure.ts";
-import { asHex } from "../system/shownText.ts";
-import { isKeyText, isPublicKey, NOT_PUBLIC } from "../directory/signing/publicKey.ts";
+import { findAddressFault } from "../directory/publicAddress.ts";
+import { Failure, unwrapOrFail } from "../system/failure.ts";
+import { normalizeHex } from "../system/displayText.ts";
+import { isKeyText, isPublicKey, NOT_PUBLIC_KEY_MESSAGE } from "../directory/signing/publicKey.ts";
 
 export interface SetChanges {
   /** Producers to add, each as a member file, `KEY`, `KEY,NAME` or `KEY,NAME,ADDRESS`. */
@@ -31,23 +31,23 @@ export interface ProposedEntry extends ProducerEntry {
 }
 
 /** Splits the value of a flag at its first `=`. Throws a Failure. @param form what the value must look like */
-export function assignmentIn(text: string, flag: string, form: string): [name: string, value: string] {
+export function parseAssignment(text: string, flag: string, form: string): [name: string, value: string] {
   const at = text.indexOf("=");
   if (at < 1) throw new Failure("invalid", `${flag} ${text}: must be ${form}`);
   return [text.slice(0, at), text.slice(at + 1)];
 }
 
 /** Applies the requested changes to the current producer set. Throws a Failure. */
-export function proposedSet(current: readonly ProducerEntry[], changes: SetChanges): ProposedEntry[] {
+export function buildProposedSet(current: readonly ProducerEntry[], changes: SetChanges): ProposedEntry[] {
   let set: ProposedEntry[] = [...current];
   const edits = [
     ["--replace", "OLD=NEW", changes.replace, (old, text) => ({ ...readEntry(text, "--replace"), replaces: old })],
-    ["--rename", "PRODUCER=NAME", changes.rename, (old, name) => checkedEntry({ ...old, name }, name, "--rename")],
+    ["--rename", "PRODUCER=NAME", changes.rename, (old, name) => validateEntry({ ...old, name }, name, "--rename")],
     [
       "--move",
       "PRODUCER=ADDRESS",
       changes.move,
-      (old, address) => checkedEntry({ ...old, address }, address, "--move"),
+      (old, address) => validateEntry({ ...old, address }, address, "--move"),
     ],
   ] as const satisfies readonly (readonly [
     string,
@@ -57,13 +57,13 @@ export function proposedSet(current: readonly ProducerEntry[], changes: SetChang
   ])[];
   for (const [flag, form, given = [], edited] of edits) {
     for (const text of given) {
-      const [producer, value] = assignmentIn(text, flag, form);
-      const old = memberOf(set, producer, flag);
+      const [producer, value] = parseAssignment(text, flag, form);
+      const old = resolveProducer(set, producer, flag);
       set = set.map((each) => (each === old ? edited(each, value) : each));
     }
   }
   for (const text of changes.remove ?? []) {
-    const old = memberOf(set, text, "--remove");
+    const old = resolveProducer(set, text, "--remove");
     set = set.filter((each) => each.key !== old.key);
   }
   for (const text of changes.add ?? []) set.push(readEntry(text, "--add"));
@@ -75,7 +75,7 @@ export function proposedSet(current: readonly ProducerEntry[], changes: SetChang
   const freed = current.filter((entry) => !set.includes(entry)).map(({ address }) => address);
   const isKept = ({ address }: ProducerEntry): boolean =>
     freed.includes(address) && set.filter((each) => each.address === address).length === 1;
-  const fault = addressFault(set, (entry) => !current.includes(entry) && !isKept(entry));
+  const fault = findAddressFault(set, (entry) => !current.includes(entry) && !isKept(entry));
   if (fault !== undefined) throw new Failure("invalid", fault);
   return set;
 }
@@ -83,22 +83,22 @@ export function proposedSet(current: readonly ProducerEntry[], changes: SetChang
 /** The producer of a member file, or of `KEY`, `KEY,NAME` or `KEY,NAME,ADDRESS`. Throws a Failure. */
 export function readEntry(text: string, flag: string): ProposedEntry {
   const isFile = !/^[0-9a-f]{64}(?:,|$)/i.test(text) && (text.endsWith(".json") || existsSync(text));
-  if (!isFile) return entryIn(text, flag);
-  const { key, name, address, governanceKey } = orFail(readMemberFile(text), "invalid");
-  return checkedEntry({ key, name, address, ...(governanceKey !== undefined && { governanceKey }) }, text, flag);
+  if (!isFile) return parseProducerEntry(text, flag);
+  const { key, name, address, governanceKey } = unwrapOrFail(readMemberFile(text), "invalid");
+  return validateEntry({ key, name, address, ...(governanceKey !== undefined && { governanceKey }) }, text, flag);
 }
 
-function entryIn(text: string, flag: string): ProducerEntry {
+function parseProducerEntry(text: string, flag: string): ProducerEntry {
   const [given = "", name = "", ...rest] = text.split(",");
-  return checkedEntry({ key: asHex(given), name, address: rest.join(",") }, text, flag);
+  return validateEntry({ key: normalizeHex(given), name, address: rest.join(",") }, text, flag);
 }
 
-function checkedEntry(entry: ProposedEntry, text: string, flag: string): ProposedEntry {
+function validateEntry(entry: ProposedEntry, text: string, flag: string): ProposedEntry {
   const { key, name, address } = entry;
   const refuse = (what: string, why: string): never => {
     throw new Failure("invalid", `${flag} ${what}: ${why}`);
   };
-  if (isKeyText(key) && !isPublicKey(key)) refuse(`${key.slice(0, 4)}...`, `this ${NOT_PUBLIC}`);
+  if (isKeyText(key) && !isPublicKey(key)) refuse(`${key.slice(0, 4)}...`, `this ${NOT_PUBLIC_KEY_MESSAGE}`);
   if (!isPublicKey(key)) refuse(key, "a producer's key is 64 hex digits; cairn keys show DIR prints it");
   if (Buffer.byteLength(name) > 64 || !isPrintable(name)) refuse(text, "a name is printable text of at most 64 bytes");
   if (address !== "" && (Buffer.byteLength(address) > 256 || !isAddress(address)))
@@ -107,15 +107,15 @@ function checkedEntry(entry: ProposedEntry, text: string, flag: string): Propose
 }
 
 /** Finds a producer by its name, key or key prefix. Throws a Failure unless exactly one matches. */
-export function memberOf(set: readonly ProducerEntry[], text: string, flag: string): ProducerEntry {
-  const digits = asHex(text);
+export function resolveProducer(set: readonly ProducerEntry[], text: string, flag: string): ProducerEntry {
+  const digits = normalizeHex(text);
   const byKey = /^[0-9a-f]{8,64}$/.test(digits) ? set.filter(({ key }) => key.startsWith(digits)) : [];
   const found = byKey.length > 0 ? byKey : set.filter(({ name }) => name === text);
   if (found.length === 1) return found[0] as ProducerEntry;
   const why = found.length === 0 ? "is not a producer" : "matches several producers; give more digits of its key";
-  throw new Failure("invalid", `${flag} ${text}: ${why}. The set: ${namesOf(set)}`);
+  throw new Failure("invalid", `${flag} ${text}: ${why}. The set: ${formatProducerList(set)}`);
 }
 
-export function namesOf(set: readonly ProducerEntry[]): string {
+export function formatProducerList(set: readonly ProducerEntry[]): string {
   return set.map(({ key, name }) => `${name || "-"} (${key.slice(0, 8)})`).join(", ");
 }

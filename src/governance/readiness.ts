@@ -2,12 +2,12 @@
 import type { EngineName } from "../../chain/genesis.ts";
 import { makeConfiguration } from "../../chain/producers/configuration.ts";
 import type { ProducerEntry, ProducerProposal } from "../../chain/producers/producerChange.ts";
-import { quorumSize } from "../../chain/producers/producerSets.ts";
+import { computeQuorumSize } from "../../chain/producers/producerSets.ts";
 import { NEWCOMER_RULES } from "../../chain/versions.ts";
 import type { EngineStatus } from "../../consensus/engine.ts";
 import { isAddress, parseAddress } from "../../net/link/address.ts";
-import type { Peers, Producers } from "../client/answers.ts";
-import { printable } from "../system/shownText.ts";
+import type { Peers, Producers } from "../client/responseGuards.ts";
+import { toPrintable } from "../system/displayText.ts";
 
 /** The network as a node sees it. */
 export interface NetworkView {
@@ -21,13 +21,16 @@ export interface NetworkView {
 }
 
 /** Lag beyond which a new producer does not count as available for commits. */
-const BEHIND_BLOCKS = 1_000;
+const MAX_LAG_BLOCKS = 1_000;
 
 /**
  * The nodes that would run a proposed set. A running producer that rotates its key has the old key until the change ends, so its
  * old entry stands for the new one. If the new key is elsewhere after all, nobody confirms the change, and it does not begin [N1].
  */
-export function runningSet({ producers: next, force }: ProducerProposal, now: Producers): readonly ProducerEntry[] {
+export function computeRunningSet(
+  { producers: next, force }: ProducerProposal,
+  now: Producers,
+): readonly ProducerEntry[] {
   const { producers: current, versions } = now;
   const differing = next.flatMap((entry, index) =>
     entry.key === current[index]?.key ? [] : [{ entry, old: current[index] }],
@@ -44,31 +47,34 @@ export function runningSet({ producers: next, force }: ProducerProposal, now: Pr
  * Explains why a change would lack a live quorum. Both the old and the new set need one during the change.
  * @param engine engine of the new set
  */
-export function quorumFaults(
+export function findQuorumFaults(
   next: readonly ProducerEntry[],
   view: NetworkView,
   engine: EngineName = view.engine,
 ): string[] {
-  const present = faultOf("of the current set", view.producers.producers, view);
-  return [...present, ...faultOf("of the new set", next, { ...view, engine })];
+  const present = checkSetQuorum("of the current set", view.producers.producers, view);
+  return [...present, ...checkSetQuorum("of the new set", next, { ...view, engine })];
 }
 
 /** Lists the producers with a new key or address that the queried node has not dialed itself. */
-export function toBeDialed(next: readonly ProducerEntry[], { producers, peers }: NetworkView): ProducerEntry[] {
+export function listProducersToDial(
+  next: readonly ProducerEntry[],
+  { producers, peers }: NetworkView,
+): ProducerEntry[] {
   return next.filter(({ key, address }) => {
     const isAsBefore = producers.producers.some((each) => each.key === key && each.address === address);
     const isDialed = ({ direction, ...each }: Peers["peers"][number]): boolean =>
-      each.key === key && direction === "outbound" && sameAddress(each.address, address);
+      each.key === key && direction === "outbound" && isSameAddress(each.address, address);
     return address !== "" && !isAsBefore && !peers.peers.some(isDialed);
   });
 }
 
-function sameAddress(one: string, other: string): boolean {
+function isSameAddress(one: string, other: string): boolean {
   return one === other || (isAddress(one) && isAddress(other) && parseAddress(one).text === parseAddress(other).text);
 }
 
 /** Finds the producers that could not be dialed, although the queried node sees them running. */
-export function hiddenProducers(
+export function findUndialableProducers(
   { producers, peers }: NetworkView,
   dialed: readonly ProducerEntry[],
   found: ReadonlySet<string>,
@@ -80,18 +86,18 @@ export function hiddenProducers(
 }
 
 /** New producers that no node runs, as far as the asked node and a dial from this machine can tell. */
-export function absentProducers(
+export function listAbsentProducers(
   next: readonly ProducerEntry[],
   view: NetworkView,
   dialed: readonly ProducerEntry[],
   found: ReadonlySet<string>,
 ): string[] {
   const { producers, peers } = view;
-  const hidden = hiddenProducers(view, dialed, found);
+  const hidden = findUndialableProducers(view, dialed, found);
   return next.flatMap(({ key, name, address }) => {
     if (hidden.some((each) => each.key === key)) return [];
     const isNew = !producers.producers.some((each) => each.key === key);
-    const who = `${printable(name) || "the producer"} (${key.slice(0, 12)})`;
+    const who = `${toPrintable(name) || "the producer"} (${key.slice(0, 12)})`;
     if (dialed.some((each) => each.key === key) && !found.has(key))
       return [
         `${who} does not answer at ${address}, dialed from this machine, and has no link with the node that was asked`,
@@ -105,7 +111,7 @@ export function absentProducers(
  * Describes the proposed producers that report having no vote record.
  * @param problems codes of the problems that nodes report, by key
  */
-export function unfitProducers(
+export function listUnfitProducers(
   next: readonly ProducerEntry[],
   problems: ReadonlyMap<string, readonly string[]>,
 ): string[] {
@@ -113,22 +119,22 @@ export function unfitProducers(
     .filter(({ key }) => problems.get(key)?.includes("NO_VOTE_RECORD"))
     .map(
       ({ key, name }) =>
-        `${printable(name) || "the producer"} (${key.slice(0, 12)}) has no vote record, and could not vote`,
+        `${toPrintable(name) || "the producer"} (${key.slice(0, 12)}) has no vote record, and could not vote`,
     );
 }
 
-function faultOf(which: string, set: readonly ProducerEntry[], view: NetworkView): string[] {
-  const needed = quorumSize(view.engine, makeConfiguration(set.map(({ key }) => key)));
+function checkSetQuorum(which: string, set: readonly ProducerEntry[], view: NetworkView): string[] {
+  const needed = computeQuorumSize(view.engine, makeConfiguration(set.map(({ key }) => key)));
   const missing = set.flatMap(({ key, name }) => {
-    const why = whyNotUp(key, view);
-    return why === undefined ? [] : [`${printable(name || key.slice(0, 12))} ${why}`];
+    const why = findDownReason(key, view);
+    return why === undefined ? [] : [`${toPrintable(name || key.slice(0, 12))} ${why}`];
   });
   const up = set.length - missing.length;
   if (up >= needed) return [];
   return [`${up} of ${set.length} producers ${which} are up, ${needed} must be: ${missing.join("; ")}`];
 }
 
-function whyNotUp(key: string, { producers, peers, head, ownStatuses }: NetworkView): string | undefined {
+function findDownReason(key: string, { producers, peers, head, ownStatuses }: NetworkView): string | undefined {
   const own = ownStatuses.get(key);
   if (own === "recovering" || own === "halted") return `is ${own}, by its own report`;
   const state = producers.producers.find((each) => each.key === key)?.state;
@@ -136,5 +142,5 @@ function whyNotUp(key: string, { producers, peers, head, ownStatuses }: NetworkV
   const peer = peers.peers.find((each) => each.key === key);
   if (peer === undefined) return "is not a peer of this node";
   const behind = peer.height === undefined ? 0 : head - peer.height;
-  return behind > BEHIND_BLOCKS ? `is ${behind} blocks behind` : undefined;
+  return behind > MAX_LAG_BLOCKS ? `is ${behind} blocks behind` : undefined;
 }

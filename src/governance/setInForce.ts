@@ -4,21 +4,21 @@
  */
 import { limitsUnder } from "../../chain/producers/clauses.ts";
 import { type Configuration, makeConfiguration } from "../../chain/producers/configuration.ts";
-import { termsOf } from "../../chain/producers/terms.ts";
-import type { Producers } from "../client/answers.ts";
+import { getTermsInForce } from "../../chain/producers/terms.ts";
+import type { Producers } from "../client/responseGuards.ts";
 import { type GenesisFile, toGenesis } from "../directory/genesisFile.ts";
 import { Failure } from "../system/failure.ts";
-import { shortId } from "../system/shownText.ts";
+import { shortenId } from "../system/displayText.ts";
 
 /**
  * Verifies a node's report of keys, engine, versions, terms and limits against the set's hash. Names and addresses are
  * not covered. Nothing is verified during a change, when nobody approves. Throws a Failure.
  */
-export function checkedSet(now: Producers, genesis: GenesisFile): Producers {
+export function verifyReportedSet(now: Producers, genesis: GenesisFile): Producers {
   if (now.change !== null) return now;
-  const configuration = candidatesFor(now, genesis).find(({ hash }) => hash === now.config);
+  const configuration = listCandidateConfigs(now, genesis).find(({ hash }) => hash === now.config);
   if (configuration === undefined) {
-    const why = `the producers and terms that the node reports are not those of the set ${shortId(now.config)} that it names`;
+    const why = `the producers and terms that the node reports are not those of the set ${shortenId(now.config)} that it names`;
     throw new Failure(
       "refused",
       `${why}; nothing was signed\nIt may have been broken into: ask another node with --url`,
@@ -27,7 +27,7 @@ export function checkedSet(now: Producers, genesis: GenesisFile): Producers {
   return {
     ...now,
     engine: configuration.engine ?? genesis.engine,
-    terms: termsOf(configuration, genesis.terms),
+    terms: getTermsInForce(configuration, genesis.terms),
     limits: limitsUnder(configuration, genesis),
   };
 }
@@ -35,13 +35,13 @@ export function checkedSet(now: Producers, genesis: GenesisFile): Producers {
 /**
  * Lists the configurations that fit a node's report. A term that equals the genesis may be unset, or set explicitly.
  */
-function candidatesFor(now: Producers, genesis: GenesisFile): Configuration[] {
+function listCandidateConfigs(now: Producers, genesis: GenesisFile): Configuration[] {
   const keys = now.producers.map(({ key }) => key);
   if (keys.length === 0 || new Set(keys).size < keys.length) return [];
   const { versions: first, engine: firstEngine } = toGenesis(genesis);
   const { rules, application } = now.versions;
   const { engine, skippedVersion = 0 } = now;
-  const [terms, firstTerms] = [termsOf(now.terms), termsOf(genesis.terms)];
+  const [terms, firstTerms] = [getTermsInForce(now.terms), getTermsInForce(genesis.terms)];
   const decided = Math.max(application, skippedVersion);
   const versions = {
     ...(rules !== first.rules && { rules }),

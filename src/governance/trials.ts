@@ -1,19 +1,19 @@
 /** Trials of a new version of the application, at the nodes of the producers who approve it. */
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import { PIECE_RULES, SANDBOX_RULES } from "../../chain/versions.ts";
-import type { Sent } from "../api/route.ts";
+import type { ClientParams } from "../api/route.ts";
 import { tryUpgradeRoute } from "../api/upgrade.ts";
-import { call } from "../client/call.ts";
+import { callRoute } from "../client/call.ts";
 import { type CairnClient, ClientError } from "../client/index.ts";
-import { printable } from "../system/shownText.ts";
-import type { Concern, Tried } from "./concern.ts";
+import { toPrintable } from "../system/displayText.ts";
+import type { Concern, NodeTrialResult } from "./concern.ts";
 
 /** Timeout of a trial request, slightly above the longest trial. */
-const TRIAL_MS = 250_000;
+const TRIAL_TIMEOUT_MS = 250_000;
 /** Duration of a migration step that causes a warning: half of the default election timeout. */
-const STEP_MS = 300;
+const SLOW_STEP_MS = 300;
 
-type TrialQuery = Sent<typeof tryUpgradeRoute, "query">;
+type TrialQuery = ClientParams<typeof tryUpgradeRoute, "query">;
 
 /** A node's client, with the name to show until the node reports its own. */
 export interface NamedClient {
@@ -22,23 +22,23 @@ export interface NamedClient {
 }
 
 /** Lets each node try the application under the versions that a proposal brings. */
-export async function* trialConcerns(
+export async function* findTrialConcerns(
   { applicationVersion, code, rulesVersion = 1 }: ProducerProposal,
   nodes: readonly NamedClient[],
 ): AsyncGenerator<Concern> {
-  let trials: readonly Tried[] = [];
+  let trials: readonly NodeTrialResult[] = [];
   // Nodes with earlier rules do not know the parameter `rules`.
   const rules = rulesVersion >= PIECE_RULES && { rules: rulesVersion };
-  if (code !== undefined) trials = await tryAtEach(nodes, { code, ...rules });
+  if (code !== undefined) trials = await runTrials(nodes, { code, ...rules });
   else if (applicationVersion !== undefined)
-    trials = await tryAtEach(nodes, { application: applicationVersion, ...rules });
+    trials = await runTrials(nodes, { application: applicationVersion, ...rules });
   else if (rulesVersion >= SANDBOX_RULES)
-    trials = (await tryAtEach(nodes, { only: "rules" })).filter(({ trial }) => trial?.unfit);
+    trials = (await runTrials(nodes, { only: "rules" })).filter(({ trial }) => trial?.unfit);
   for (const { node, untried } of trials) if (untried !== undefined) yield { code: "NOT_TRIED", node, why: untried };
   if (trials.some(({ trial }) => trial?.works === false)) yield { code: "TRIAL_FAILED", trials };
   for (const { node, trial } of trials) {
     const stepMs = trial?.longestStepMs ?? 0;
-    if (stepMs > STEP_MS) yield { code: "MIGRATION_BLOCKS", node, stepMs };
+    if (stepMs > SLOW_STEP_MS) yield { code: "MIGRATION_BLOCKS", node, stepMs };
   }
   const [waiting, failed] = (["waitingCalls", "failedCalls"] as const).map((kind) =>
     trials.map(({ trial }) => trial?.[kind]).find((calls) => calls !== undefined && calls.refused > 0),
@@ -48,22 +48,22 @@ export async function* trialConcerns(
   if (trials.length > 0) yield { code: "TRIED", trials };
 }
 
-async function tryAtEach(nodes: readonly NamedClient[], query: TrialQuery): Promise<Tried[]> {
-  const asked = await Promise.all(nodes.map((node) => tryAt(node, query)));
+async function runTrials(nodes: readonly NamedClient[], query: TrialQuery): Promise<NodeTrialResult[]> {
+  const asked = await Promise.all(nodes.map((node) => runTrialAtNode(node, query)));
   // The same node may be named by its URL and by its directory.
   return [...new Map(asked.map((each) => [each.key, each.tried])).values()];
 }
 
-async function tryAt(
+async function runTrialAtNode(
   { name, client }: NamedClient,
   query: TrialQuery,
-): Promise<{ readonly key: string; readonly tried: Tried }> {
+): Promise<{ readonly key: string; readonly tried: NodeTrialResult }> {
   let [key, node] = [name, name];
   try {
     const status = await client.status();
     key = status.node.key;
-    node = printable(status.node.name);
-    const trial = await call(client, tryUpgradeRoute, { query, timeoutMs: TRIAL_MS });
+    node = toPrintable(status.node.name);
+    const trial = await callRoute(client, tryUpgradeRoute, { query, timeoutMs: TRIAL_TIMEOUT_MS });
     return { key, tried: { node, trial } };
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;

@@ -6,7 +6,7 @@ import { X509Certificate } from "node:crypto";
 import { createSecureContext, type Server } from "node:tls";
 import type { CertificateState } from "../node/api.ts";
 import type { Logger } from "../system/logging.ts";
-import { messageOf, whyNotRead } from "../system/systemError.ts";
+import { getErrorMessage, describeReadError } from "../system/systemError.ts";
 import { readPemInBackground } from "../system/textFile.ts";
 
 /** Paths of the TLS certificate and its private key, in PEM. */
@@ -29,34 +29,34 @@ export class CertificateError extends Error {
 /** Rejects with CertificateError if the files cannot be read, or are not a certificate and its key. */
 export async function readCertificate(files: CertificateFiles): Promise<Certificate> {
   const [cert, key] = await Promise.all([
-    read("http.certificate", files.certificate),
-    read("http.certificateKey", files.key),
+    readPemFile("http.certificate", files.certificate),
+    readPemFile("http.certificateKey", files.key),
   ]);
   try {
     createSecureContext({ cert, key });
     return { cert, key };
   } catch (error) {
     const what = `${files.certificate} (http.certificate) and ${files.key} (http.certificateKey)`;
-    throw new CertificateError(`${what} are not a certificate and its key in PEM: ${messageOf(error)}`);
+    throw new CertificateError(`${what} are not a certificate and its key in PEM: ${getErrorMessage(error)}`);
   }
 }
 
-async function read(setting: string, file: string): Promise<Buffer> {
+async function readPemFile(setting: string, file: string): Promise<Buffer> {
   try {
     return await readPemInBackground(file);
   } catch (error) {
-    throw new CertificateError(`${setting}: ${whyNotRead(file, error)}`);
+    throw new CertificateError(`${setting}: ${describeReadError(file, error)}`);
   }
 }
 
-export function validityOf(certificate: Buffer): Pick<CertificateState, "validFrom" | "validTo"> {
+export function getValidityPeriod(certificate: Buffer): Pick<CertificateState, "validFrom" | "validTo"> {
   const { validFromDate, validToDate } = new X509Certificate(certificate);
   return { validFrom: validFromDate.getTime(), validTo: validToDate.getTime() };
 }
 
 /** Why a certificate is refused by clients at this time; undefined: it is valid. */
-export function whyNotValid(certificate: Buffer, now: number): string | undefined {
-  const { validFrom, validTo } = validityOf(certificate);
+export function findValidityError(certificate: Buffer, now: number): string | undefined {
+  const { validFrom, validTo } = getValidityPeriod(certificate);
   if (now >= validTo) return `it expired at ${new Date(validTo).toISOString()}`;
   return now < validFrom ? `it is valid only from ${new Date(validFrom).toISOString()} on` : undefined;
 }
@@ -67,7 +67,7 @@ export interface RenewalHost {
   /** The time, ms since the epoch. */
   readonly now: () => number;
   /** Receives the certificate's state after each reload. */
-  readonly told: (state: CertificateState) => void;
+  readonly onState: (state: CertificateState) => void;
 }
 
 export class CertificateRenewal {
@@ -76,49 +76,49 @@ export class CertificateRenewal {
   readonly #timer: NodeJS.Timeout;
   #held: Certificate;
   /** The last error that was logged, so that it is not logged again at each reload. */
-  #trouble: string | undefined;
+  #lastError: string | undefined;
   /** True once the log has reported that the current certificate is not valid. */
-  #isInvalidTold = false;
+  #isInvalidLogged = false;
 
   constructor(files: CertificateFiles, held: Certificate, host: RenewalHost, everyMs: number) {
     this.#files = files;
     this.#held = held;
     this.#host = host;
-    this.#timer = setInterval(() => void this.look(), everyMs).unref();
-    this.#tell();
+    this.#timer = setInterval(() => void this.reload(), everyMs).unref();
+    this.#reportState();
   }
 
   /** Reads the files, and uses a new certificate for new connections. Never rejects. */
-  async look(): Promise<void> {
+  async reload(): Promise<void> {
     const { log, server, now } = this.#host;
     try {
       const found = await readCertificate(this.#files);
       if (!found.cert.equals(this.#held.cert) || !found.key.equals(this.#held.key)) {
-        const why = whyNotValid(found.cert, now());
-        if (why !== undefined && whyNotValid(this.#held.cert, now()) === undefined)
+        const why = findValidityError(found.cert, now());
+        if (why !== undefined && findValidityError(this.#held.cert, now()) === undefined)
           throw new CertificateError(`${this.#files.certificate} (http.certificate) is not valid: ${why}`);
         server.setSecureContext(found);
         this.#held = found;
-        this.#isInvalidTold = false;
-        const validTo = new Date(validityOf(found.cert).validTo).toISOString();
+        this.#isInvalidLogged = false;
+        const validTo = new Date(getValidityPeriod(found.cert).validTo).toISOString();
         log.write("info", "http", "has a new certificate", { validTo });
       }
-      this.#trouble = undefined;
+      this.#lastError = undefined;
     } catch (error) {
-      const trouble = messageOf(error);
-      if (trouble !== this.#trouble) log.write("error", "http", `the TLS certificate was not reloaded: ${trouble}`);
-      this.#trouble = trouble;
+      const trouble = getErrorMessage(error);
+      if (trouble !== this.#lastError) log.write("error", "http", `the TLS certificate was not reloaded: ${trouble}`);
+      this.#lastError = trouble;
     }
-    this.#tell();
+    this.#reportState();
   }
 
-  #tell(): void {
-    const { log, now, told } = this.#host;
-    const why = whyNotValid(this.#held.cert, now());
-    if (why !== undefined && !this.#isInvalidTold)
+  #reportState(): void {
+    const { log, now, onState: told } = this.#host;
+    const why = findValidityError(this.#held.cert, now());
+    if (why !== undefined && !this.#isInvalidLogged)
       log.write("error", "http", `clients refuse the certificate ${this.#files.certificate}: ${why}; renew it`);
-    this.#isInvalidTold = why !== undefined;
-    told({ ...validityOf(this.#held.cert), trouble: this.#trouble });
+    this.#isInvalidLogged = why !== undefined;
+    told({ ...getValidityPeriod(this.#held.cert), trouble: this.#lastError });
   }
 
   stop(): void {

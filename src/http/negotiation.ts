@@ -1,21 +1,21 @@
 /** Content types of requests and answers, and ETags. */
 import type { FastifyRequest, onRequestHookHandler } from "fastify";
 import { BYTES_TYPE } from "../api/schemas.ts";
-import { checking, httpError } from "./errors.ts";
+import { toRequestHook, createHttpError } from "./errors.ts";
 
 /** A hook for `onRequest` that refuses bodies of other content types before they are read. */
-export function takes(...types: readonly string[]): onRequestHookHandler {
-  return checking((request) => {
-    const type = mediaTypeOf(request);
+export function requireContentType(...types: readonly string[]): onRequestHookHandler {
+  return toRequestHook((request) => {
+    const type = getMediaType(request);
     if (type === undefined && !hasBody(request)) return;
     if (type !== undefined && types.includes(type)) return;
     const message = `this endpoint takes ${types.join(" or ")}, not ${JSON.stringify(type ?? "nothing")}`;
-    throw httpError("UNSUPPORTED_MEDIA_TYPE", message);
+    throw createHttpError("UNSUPPORTED_MEDIA_TYPE", message);
   });
 }
 
 /** Content type of the body in lower case, without parameters. */
-export function mediaTypeOf({ headers }: FastifyRequest): string | undefined {
+export function getMediaType({ headers }: FastifyRequest): string | undefined {
   const type = headers["content-type"]?.split(";", 1)[0]?.trim().toLowerCase();
   return type === "" ? undefined : type;
 }
@@ -26,16 +26,16 @@ export function hasBody({ headers }: FastifyRequest): boolean {
 
 /** Whether the client wants bytes: it names octet-stream, and does not name JSON with as much weight. */
 export function prefersBytes({ headers: { accept } }: FastifyRequest): boolean {
-  return weightOf(BYTES_TYPE, accept) > weightOf("application/json", accept);
+  return getQualityValue(BYTES_TYPE, accept) > getQualityValue("application/json", accept);
 }
 
 /** Whether the client takes answers that are compressed with gzip. */
-export function takesGzip({ headers }: FastifyRequest): boolean {
-  return weightOf("gzip", headers["accept-encoding"]) > 0;
+export function acceptsGzip({ headers }: FastifyRequest): boolean {
+  return getQualityValue("gzip", headers["accept-encoding"]) > 0;
 }
 
 /** Weight that a header such as Accept gives to a name (RFC 9110, 12.4.2); 0 if the name is not in it. */
-function weightOf(name: string, header: string | readonly string[] = ""): number {
+function getQualityValue(name: string, header: string | readonly string[] = ""): number {
   for (const element of String(header).toLowerCase().split(",")) {
     const [named, ...parameters] = element.split(";").map((part) => part.trim());
     if (named === name) return Number(parameters.find((each) => each.startsWith("q="))?.slice(2) ?? 1) || 0;
@@ -44,7 +44,7 @@ function weightOf(name: string, header: string | readonly string[] = ""): number
 }
 
 /** Whether the client has the version with this ETag, by `If-None-Match`. RFC 9110 demands the weak comparison. */
-export function isHeld({ headers }: FastifyRequest, etag: string): boolean {
+export function matchesEtag({ headers }: FastifyRequest, etag: string): boolean {
   const tags = headers["if-none-match"]?.split(",").map((tag) => tag.trim().replace(/^W\//, ""));
   return tags !== undefined && (tags.includes("*") || tags.includes(etag.replace(/^W\//, "")));
 }

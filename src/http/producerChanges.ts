@@ -20,13 +20,13 @@ export class ProducerChanges {
   }
 
   /** The field `producers` of an answer: all changes that this node can prove. */
-  async field(): Promise<{ readonly producers?: ProducersProof[] }> {
+  async buildProducersField(): Promise<{ readonly producers?: ProducersProof[] }> {
     while (this.#bytes <= CHANGES_MAX_BYTES) {
       const known = this.#proofs;
       const last = known.at(-1);
       // The last proof is made again when it grows, so that all others are full.
       const isFull = last === undefined || last.changes.length === CHANGES_MAX;
-      const newer = await this.#api.producersProof(last === undefined ? 0 : newestHeight(last));
+      const newer = await this.#api.producersProof(last === undefined ? 0 : getLastChangeHeight(last));
       if (!("proof" in newer) || newer.proof.changes.length === 0) break;
       const answer = isFull ? newer : await this.#api.producersProof(last.above);
       if (!("proof" in answer)) break;
@@ -40,7 +40,7 @@ export class ProducerChanges {
 }
 
 /** Height of the block that began the last change of a proof. */
-function newestHeight({ changes }: ProducersProof): number {
+function getLastChangeHeight({ changes }: ProducersProof): number {
   const header = headerMessage.decode(fromBase64Url(changes.at(-1)?.header ?? "") ?? new Uint8Array(0));
   if (!header.ok) throw new Error("the header of a change of the producers does not decode");
   return header.value.height;

@@ -2,9 +2,9 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest, RouteOptions } from "fastify";
 import { serializerCompiler, validatorCompiler } from "fastify-type-provider-zod";
 import type { z } from "zod";
-import type { Received, Route } from "../api/route.ts";
+import type { ParsedRequestPart, Route } from "../api/route.ts";
 import { noQuery } from "../api/schemas.ts";
-import { takes } from "./negotiation.ts";
+import { requireContentType } from "./negotiation.ts";
 
 declare module "fastify" {
   interface FastifyContextConfig {
@@ -14,16 +14,19 @@ declare module "fastify" {
 }
 
 type Request<R extends Route> = FastifyRequest<{
-  Params: Received<R, "params">;
-  Querystring: Received<R, "query">;
-  Headers: Received<R, "headers">;
+  Params: ParsedRequestPart<R, "params">;
+  Querystring: ParsedRequestPart<R, "query">;
+  Headers: ParsedRequestPart<R, "headers">;
 }>;
 
 /** A handler returns the declared answer, or the reply if it has sent the answer itself. */
-type Returned<R extends Route> = DeepReadonly<z.output<R["answer"]>> | FastifyReply;
+type HandlerResult<R extends Route> = DeepReadonly<z.output<R["answer"]>> | FastifyReply;
 type DeepReadonly<T> = T extends object ? { readonly [Key in keyof T]: DeepReadonly<T[Key]> } : T;
 
-type Handler<R extends Route> = (request: Request<R>, reply: FastifyReply) => Returned<R> | Promise<Returned<R>>;
+type Handler<R extends Route> = (
+  request: Request<R>,
+  reply: FastifyReply,
+) => HandlerResult<R> | Promise<HandlerResult<R>>;
 
 /** Validates paths, queries and headers with zod. Providing both compilers keeps Fastify from loading its own. */
 export const SCHEMA_COMPILERS = {
@@ -32,7 +35,7 @@ export const SCHEMA_COMPILERS = {
 };
 
 /** @param head answers HEAD, for a route whose handler does too much work for that */
-export function serve<R extends Route>(
+export function serveRoute<R extends Route>(
   app: FastifyInstance,
   declared: R,
   handler: NoInfer<Handler<R>>,
@@ -44,7 +47,7 @@ export function serve<R extends Route>(
     config: { declared },
     schema: { querystring: query, ...(params && { params }), ...(headers && { headers }) },
     ...(bodyBytes !== undefined && { bodyLimit: bodyBytes }),
-    ...(declared.checksContentType && { onRequest: takes(...Object.keys(bodies)) }),
+    ...(declared.checksContentType && { onRequest: requireContentType(...Object.keys(bodies)) }),
   };
   if (head !== undefined) app.route({ ...options, method: "HEAD", handler: head } as RouteOptions);
   app.route({ ...options, method, handler, exposeHeadRoute: head === undefined } as RouteOptions);

@@ -6,9 +6,9 @@ import { equalBytes } from "../../base/bytes.ts";
 import type { Block } from "../../chain/block/block.ts";
 import type { Application } from "../../chain/execution/application.ts";
 import type { Genesis } from "../../chain/genesis.ts";
-import { FaultFound, faultText } from "./report.ts";
+import { FaultFound, formatFault } from "./report.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { withBase } from "./replay/base.ts";
+import { withReplayBase } from "./replay/replayBase.ts";
 import { type Replay, replay } from "./replay/replay.ts";
 
 export interface EntryChange {
@@ -21,7 +21,7 @@ export interface EntryChange {
   readonly read: (key: string) => Uint8Array | undefined;
 }
 
-interface Chain {
+interface ReplayableChain {
   readonly genesis: Genesis;
   readonly application: Application;
   /** File with the first state, if the genesis names one. */
@@ -35,8 +35,8 @@ interface Chain {
  * @param key of the state, as a binary string
  * @returns an error if the application gives other results than the blocks have
  */
-export async function followEntry(
-  { blocks, ...chain }: Chain,
+export async function traceEntryChanges(
+  { blocks, ...chain }: ReplayableChain,
   key: string,
   changed: (change: EntryChange) => void,
 ): Promise<Result<undefined, string>> {
@@ -51,12 +51,12 @@ export async function followEntry(
     for await (const block of blocks) yield { block, certificate: undefined };
   };
   try {
-    await withBase(chain, (base) =>
+    await withReplayBase(chain, (base) =>
       replay(base, read, { ignoresSignatures: true, onStart: onTransaction, onTransaction }),
     );
     return ok(undefined);
   } catch (error) {
     if (!(error instanceof FaultFound)) throw error;
-    return err(faultText(error.fault));
+    return err(formatFault(error.fault));
   }
 }

@@ -3,20 +3,20 @@ import { ChainReader } from "../storage/chain/chainReader.ts";
 import { StorageError } from "../storage/types.ts";
 
 /** Height up to which all irreversible blocks of a directory can be read; undefined if not even the first can. */
-export function lastGoodBlock(dir: string): number | undefined {
+export function findLastGoodBlock(dir: string): number | undefined {
   let good: number | undefined;
-  salvage(dir, (chain) => {
-    for (let height = chain.firstHeight() ?? 1; chain.byHeight(height) !== undefined; height++) good = height;
+  readInSalvageMode(dir, (chain) => {
+    for (let height = chain.readFirstHeight() ?? 1; chain.readBlockAt(height) !== undefined; height++) good = height;
   });
   return good;
 }
 
 /** Reads the height of the first block; 1 if there is none, or it cannot be read. */
 export function readFirstHeight(dir: string): number {
-  return salvage(dir, (chain) => chain.firstHeight()) ?? 1;
+  return readInSalvageMode(dir, (chain) => chain.readFirstHeight()) ?? 1;
 }
 
-function salvage<T>(dir: string, read: (chain: ChainReader) => T): T | undefined {
+function readInSalvageMode<T>(dir: string, read: (chain: ChainReader) => T): T | undefined {
   let chain: ChainReader | undefined;
   try {
     return read((chain = ChainReader.open(dir, undefined, "salvage")));
@@ -29,9 +29,9 @@ function salvage<T>(dir: string, read: (chain: ChainReader) => T): T | undefined
 }
 
 /** Returns an error's message. For a damaged chain.db, it adds how to export the blocks that are still readable. */
-export function withLastGoodBlock({ code, file, message }: StorageError, dir: string): string {
+export function describeWithSalvageHint({ code, file, message }: StorageError, dir: string): string {
   const isDamage = (code === "DAMAGED" || code === "TRUNCATED") && file.endsWith("chain.db");
-  const good = isDamage ? lastGoodBlock(dir) : undefined;
+  const good = isDamage ? findLastGoodBlock(dir) : undefined;
   if (good === undefined) return message;
   const save = `cairn inspect ${dir} export --format protobuf --to ${good} --out FILE`;
   return `${message}\nThe last good block is ${good}. To save the blocks up to it: ${save}`;

@@ -4,10 +4,10 @@ import { closeSync, openSync, readSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { NODE_FILES } from "../directory/directory.ts";
 import { type GenesisFile, readGenesisFile } from "../directory/genesisFile.ts";
-import { nodeWithin } from "../directory/nodeWithin.ts";
+import { describeNestedNode } from "../directory/nestedNodeHint.ts";
 import { ChainReader } from "../storage/chain/chainReader.ts";
 import { replayJournalIfPossible } from "../storage/chain/journalReplay.ts";
-import { whatToDo } from "../storage/errors.ts";
+import { getRecoveryAdvice } from "../storage/errors.ts";
 import { HISTORY_FOLDER, listPageFiles } from "../storage/history/pageFile.ts";
 import { StorageError } from "../storage/types.ts";
 
@@ -16,12 +16,12 @@ export function readNodeGenesis(dir: string): GenesisFile {
   const file = join(dir, NODE_FILES.genesis);
   const genesis = readGenesisFile(file);
   if (genesis.ok) return genesis.value;
-  throw new StorageError("CANNOT_OPEN", file, genesis.error.message + (nodeWithin(dir) ?? ""));
+  throw new StorageError("CANNOT_OPEN", file, genesis.error.message + (describeNestedNode(dir) ?? ""));
 }
 
 /** Opens chain.db, after writing to it the journal that a crash has left. Throws as `ChainReader.open` does. */
 export function openChain(dir: string, chainId: string, mode?: "salvage"): ChainReader {
-  refuseForeignFile(join(dir, "chain.db"));
+  assertSqliteFile(join(dir, "chain.db"));
   replayJournalIfPossible(dir, chainId);
   return ChainReader.open(dir, chainId, mode);
 }
@@ -36,7 +36,7 @@ export function explainPageFiles(dir: string): string | undefined {
 const SQLITE_MAGIC = "SQLite format 3\0";
 
 /** Throws CANNOT_OPEN for a file that was never a database. Without this check it would count as a damaged one. */
-function refuseForeignFile(file: string): void {
+function assertSqliteFile(file: string): void {
   if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true) return; // the reader throws for a missing file
   let start: Buffer;
   try {
@@ -51,5 +51,5 @@ function refuseForeignFile(file: string): void {
     return; // the reader throws for a file that cannot be read
   }
   if (start.toString("latin1") === SQLITE_MAGIC) return;
-  throw new StorageError("CANNOT_OPEN", file, `${file} is not a SQLite database; ${whatToDo("chain", file)}`);
+  throw new StorageError("CANNOT_OPEN", file, `${file} is not a SQLite database; ${getRecoveryAdvice("chain", file)}`);
 }

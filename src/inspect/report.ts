@@ -1,6 +1,6 @@
 /** The report of a chain's verification: how much was checked, and the first thing that is wrong. */
 
-const SPOILED_REMEDY =
+const BAD_SIGNATURE_HINT =
   "A node replaces such a copy of an irreversible block by itself, while it runs and a peer has a good copy";
 
 /** The kind of stored data that has failed verification. */
@@ -34,7 +34,7 @@ export type FaultKind =
   | "index entry";
 
 /** Where a fault is, and the two values that differ. */
-export interface FaultPlace {
+export interface FaultLocation {
   readonly file?: string;
   readonly height?: number;
   /** Id of the block, hex. */
@@ -47,7 +47,7 @@ export interface FaultPlace {
   readonly found?: string;
 }
 
-export interface Fault extends FaultPlace {
+export interface Fault extends FaultLocation {
   readonly kind: FaultKind;
   /** The description of the fault, without its location. */
   readonly detail: string;
@@ -60,19 +60,19 @@ export class FaultFound extends Error {
   /** Height up to which the blocks are right, if the check knows it. A damaged block may claim any height. */
   lastGood: number | undefined;
   /** The report of the replay that this fault has ended. */
-  report: Report | undefined;
-  constructor(kind: FaultKind, detail: string, place: FaultPlace = {}) {
+  report: VerificationReport | undefined;
+  constructor(kind: FaultKind, detail: string, place: FaultLocation = {}) {
     super(detail);
     this.fault = { kind, detail, ...place };
   }
 }
 
 /** Describes a stored block whose producer's signature is invalid. */
-export function spoiledText(producer: string): string {
-  return `it is not one of producer ${producer} over this block. ${SPOILED_REMEDY}`;
+export function describeBadSignature(producer: string): string {
+  return `it is not one of producer ${producer} over this block. ${BAD_SIGNATURE_HINT}`;
 }
 
-export function faultText(fault: Fault): string {
+export function formatFault(fault: Fault): string {
   const { kind, detail, file, height, id, index, key, expected, found } = fault;
   const place = [
     height === undefined ? "" : `height ${height}`,
@@ -88,7 +88,7 @@ export function faultText(fault: Fault): string {
 }
 
 /** Numbers of verified blocks, transactions, signatures and certificates. */
-export interface Counts {
+export interface VerifiedCounts {
   readonly blocks: number;
   readonly transactions: number;
   readonly signatures: number;
@@ -118,7 +118,7 @@ export function listCheck(kind: Check["kind"], from: number, to: number): Check[
 }
 
 /** Formats each check as a labelled line of output. */
-export function checkLines(checks: readonly Check[]): [string, string][] {
+export function formatCheckLines(checks: readonly Check[]): [string, string][] {
   return checks.map(({ kind, from, to }) => [
     "checked",
     `${from === to ? `block ${from}` : `blocks ${from} to ${to}`}: ${CHECK_TEXTS[kind]}`,
@@ -126,7 +126,7 @@ export function checkLines(checks: readonly Check[]): [string, string][] {
 }
 
 /** The result of a verification. The fields after `signers` are set only for a directory. */
-export interface Report extends Counts {
+export interface VerificationReport extends VerifiedCounts {
   readonly ok: boolean;
   readonly checks: readonly Check[];
   /** The first fault that was found; absent if `ok`. */
@@ -153,7 +153,7 @@ export interface Report extends Counts {
   readonly evidence?: number;
 }
 
-export interface Progress extends Counts {
+export interface Progress extends VerifiedCounts {
   /** Height of the last block to check. */
   readonly target: number;
 }

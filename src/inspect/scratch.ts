@@ -5,15 +5,15 @@
 import { mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { removeAtEnd, removeNow } from "../system/removeAtEnd.ts";
+import { removeOnExit, removeNow } from "../system/removeOnExit.ts";
 
 /** Makes a directory below `TMPDIR`. Throws the system's error. */
-export function makeScratch(prefix: string): string {
+export function makeScratchDir(prefix: string): string {
   const dir = mkdtempSync(join(tmpdir(), prefix));
-  removeAtEnd(dir);
+  removeOnExit(dir);
   return dir;
 }
 
-export function removeScratch(dir: string): void {
+export function removeScratchDir(dir: string): void {
   removeNow(dir);
 }

@@ -7,28 +7,28 @@ import { addCount } from "../../base/counts.ts";
 import { readAuthor } from "../../chain/block/transaction.ts";
 
 /** Number of an author's transactions in flight to the replica at which its next submission waits. */
-export const PASSED_MAX = 500;
+export const IN_FLIGHT_MAX = 500;
 /** Cooldown for each refused submission, transaction, byte and signature, ms. It is many times their CPU time. */
-const REST_MS = { submission: 5, transaction: 0.1, byte: 0.000_05, signature: 0.5 };
+const COOLDOWN_MS = { submission: 5, transaction: 0.1, byte: 0.000_05, signature: 0.5 };
 /** Cooldown that is waived, so that occasional refusals delay nothing, and the shortest and longest cooldown, ms. */
-const FORGIVEN_MS = 100;
-const REST_MIN_MS = 20;
-const REST_MAX_MS = 500;
+const WAIVED_COOLDOWN_MS = 100;
+const COOLDOWN_MIN_MS = 20;
+const COOLDOWN_MAX_MS = 500;
 
-interface Waiting {
+interface QueuedSubmission {
   /** Number of transactions by author. */
   readonly counts: ReadonlyMap<string, number>;
-  readonly pass: (leave: () => void) => void;
+  readonly onAdmitted: (leave: () => void) => void;
 }
 
 export class AuthorGate {
   readonly #soon: (run: () => void) => void;
-  #waiting: Waiting[] = [];
+  #waiting: QueuedSubmission[] = [];
   readonly #waitingAuthors = new Set<string>();
   readonly #passed = new Map<string, number>();
   readonly #resting = new Set<string>();
   /** Time at which the accumulated cooldown ends, ms. All authors share it, so that using many keys gains nothing. */
-  #paidAt = 0;
+  #cooldownEndsAt = 0;
   #timer: NodeJS.Timeout | undefined;
   #isScheduled = false;
   #isStopped = false;
@@ -42,10 +42,10 @@ export class AuthorGate {
    * Calls `pass` at a submission's turn, which comes after earlier submissions of its authors. The budgets of the HTTP server
    * bound what waits. `leave` is to be called when the replica has answered; only its first call counts.
    */
-  enter(transactions: readonly Uint8Array[], pass: Waiting["pass"]): void {
+  enter(transactions: readonly Uint8Array[], pass: QueuedSubmission["onAdmitted"]): void {
     const counts = new Map<string, number>();
     for (const bytes of transactions) addCount(counts, readAuthor(bytes), 1);
-    this.#passOrQueue({ counts, pass });
+    this.#admitOrQueue({ counts, onAdmitted: pass });
   }
 
   /**
@@ -56,44 +56,48 @@ export class AuthorGate {
     const now = performance.now();
     const authors = transactions.map(readAuthor);
     const checks = wereChecked ? authors.filter((author) => author !== "").length : 0;
-    const ms = transactions.reduce((sum, { length }) => sum + REST_MS.transaction + length * REST_MS.byte, 0);
-    const paidAt = Math.max(this.#paidAt, now - FORGIVEN_MS) + REST_MS.submission + ms + checks * REST_MS.signature;
-    this.#paidAt = Math.min(paidAt, now + REST_MAX_MS);
-    if (this.#paidAt <= now || this.#isStopped) return;
+    const ms = transactions.reduce((sum, { length }) => sum + COOLDOWN_MS.transaction + length * COOLDOWN_MS.byte, 0);
+    const paidAt =
+      Math.max(this.#cooldownEndsAt, now - WAIVED_COOLDOWN_MS) +
+      COOLDOWN_MS.submission +
+      ms +
+      checks * COOLDOWN_MS.signature;
+    this.#cooldownEndsAt = Math.min(paidAt, now + COOLDOWN_MAX_MS);
+    if (this.#cooldownEndsAt <= now || this.#isStopped) return;
     for (const author of authors) this.#resting.add(author);
-    this.#timer ??= setTimeout(() => this.#endRest(), this.#paidAt - now + REST_MIN_MS);
+    this.#timer ??= setTimeout(() => this.#endCooldown(), this.#cooldownEndsAt - now + COOLDOWN_MIN_MS);
   }
 
   /** Releases all waiting submissions, and stops throttling. */
   stop(): void {
     this.#isStopped = true;
     clearTimeout(this.#timer);
-    this.#review();
+    this.#processQueue();
   }
 
-  #endRest(): void {
+  #endCooldown(): void {
     this.#timer = undefined;
     this.#resting.clear();
-    this.#review();
+    this.#processQueue();
   }
 
-  #passOrQueue(submission: Waiting): void {
-    const { counts, pass } = submission;
+  #admitOrQueue(submission: QueuedSubmission): void {
+    const { counts, onAdmitted: pass } = submission;
     if (!this.#isStopped && counts.keys().some((author) => this.#mustWait(author))) {
       for (const author of counts.keys()) this.#waitingAuthors.add(author);
       return void this.#waiting.push(submission);
     }
     for (const [author, count] of counts) addCount(this.#passed, author, count);
-    pass(this.#makeLeave(counts));
+    pass(this.#createRelease(counts));
   }
 
   #mustWait(author: string): boolean {
     return (
-      this.#waitingAuthors.has(author) || this.#resting.has(author) || (this.#passed.get(author) ?? 0) >= PASSED_MAX
+      this.#waitingAuthors.has(author) || this.#resting.has(author) || (this.#passed.get(author) ?? 0) >= IN_FLIGHT_MAX
     );
   }
 
-  #makeLeave(counts: Waiting["counts"]): () => void {
+  #createRelease(counts: QueuedSubmission["counts"]): () => void {
     let hasLeft = false;
     return () => {
       if (hasLeft) return;
@@ -101,15 +105,15 @@ export class AuthorGate {
       for (const [author, count] of counts) addCount(this.#passed, author, -count);
       if (this.#isScheduled || !counts.keys().some((author) => this.#waitingAuthors.has(author))) return;
       this.#isScheduled = true;
-      this.#soon(() => this.#review());
+      this.#soon(() => this.#processQueue());
     };
   }
 
-  #review(): void {
+  #processQueue(): void {
     const waiting = this.#waiting;
     this.#isScheduled = false;
     this.#waiting = [];
     this.#waitingAuthors.clear();
-    for (const submission of waiting) this.#passOrQueue(submission);
+    for (const submission of waiting) this.#admitOrQueue(submission);
   }
 }

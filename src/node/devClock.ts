@@ -7,7 +7,7 @@ import { z } from "zod";
 import type { Ledger } from "../../chain/ledger.ts";
 import type { GenesisFile } from "../directory/genesisFile.ts";
 import { readJsonValue } from "../system/textFile.ts";
-import { jsonFileText, writeWhole } from "../system/wholeFile.ts";
+import { formatJsonFile, writeAtomically } from "../system/atomicFile.ts";
 
 export const DEV_CHAIN_NAME = "dev";
 /**
@@ -17,7 +17,7 @@ export const DEV_CHAIN_NAME = "dev";
 export const CALL_BLOCKS_MAX = 2_000;
 
 const CLOCK_FILE = "dev-clock.json";
-const READ_EVERY_MS = 100;
+const POLL_INTERVAL_MS = 100;
 /** A call that is due within this time, such as the next piece of a job, runs before the clock goes on. */
 const DUE_WITHIN_MS = 5;
 
@@ -40,7 +40,7 @@ export function readClockFile(dir: string): ClockFile | undefined {
 }
 
 export function writeClockFile(dir: string, content: ClockFile): void {
-  writeWhole(join(dir, CLOCK_FILE), jsonFileText(content));
+  writeAtomically(join(dir, CLOCK_FILE), formatJsonFile(content));
 }
 
 /** Whether `cairn dev` has made the chain. No other chain may have such a clock, because its time never goes back. */
@@ -78,7 +78,7 @@ export class DevClock {
   #poll(): void {
     const wanted = readClockFile(this.#dir);
     const isMoving = wanted?.status === "moving";
-    this.#timer = setTimeout(() => this.#poll(), isMoving ? 1 : READ_EVERY_MS);
+    this.#timer = setTimeout(() => this.#poll(), isMoving ? 1 : POLL_INTERVAL_MS);
     if (!isMoving) return;
     this.#advance(wanted);
     // The replica reads the clock at most once a millisecond, so one call after a jump would not be enough.

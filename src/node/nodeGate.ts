@@ -5,17 +5,17 @@
 import { statSync } from "node:fs";
 import { join } from "node:path";
 import type { SetsFrom } from "../../chain/producers/producerSets.ts";
-import type { Decision } from "../../consensus/replica/membership/followerList.ts";
+import type { FollowerDecision } from "../../consensus/replica/membership/followerList.ts";
 import { MemberGate } from "../../consensus/replica/membership/memberGate.ts";
 import type { Replica } from "../../consensus/replica/replica.ts";
-import type { OtherKey } from "../../consensus/replica/start.ts";
+import type { SecondKey } from "../../consensus/replica/start.ts";
 import type { BlockLog } from "../../consensus/sync/bestChain.ts";
 import type { Gate, GateConnection, GateLink } from "../../net/gate.ts";
 import type { Admission } from "../api/node.ts";
 import {
   ADMISSIONS_FILE,
-  admissionsIn,
-  decisionsInForce,
+  listAdmissions,
+  computeEffectiveDecisions,
   FOLLOWERS_FILE,
   type OwnDecision,
   readAdmissions,
@@ -25,8 +25,8 @@ import {
 } from "../directory/followersFile.ts";
 import { toGenesis } from "../directory/genesisFile.ts";
 import { verifySignature } from "../system/signatures.ts";
-import { whyNotWritten } from "../system/systemError.ts";
-import { type AccessFacts, accessOf } from "./health/access.ts";
+import { describeWriteError } from "../system/systemError.ts";
+import { type AccessFacts, computeAccessFacts } from "./health/access.ts";
 import type { StartOptions } from "./startTypes.ts";
 
 export class NodeGate implements Gate {
@@ -35,19 +35,19 @@ export class NodeGate implements Gate {
   readonly #history: () => readonly SetsFrom[];
   #inFile: readonly OwnDecision[] = [];
   /** The decisions of `followers.json` that are in force, and the inputs from which they were computed. */
-  #decisions: readonly Decision[] = [];
+  #decisions: readonly FollowerDecision[] = [];
   #decidedFor: readonly [readonly OwnDecision[], readonly SetsFrom[]] | undefined;
   /** The version of `followers.json` that was read last, and why it could not be used. */
   #fileVersion: string | undefined;
   #fileFault: string | undefined;
   /** Admission frames whose write has failed and is retried. */
-  #unwritten: readonly Uint8Array[] | undefined;
+  #unwrittenFrames: readonly Uint8Array[] | undefined;
 
   constructor(
     options: StartOptions,
     replica: Replica,
-    blockLog: Pick<BlockLog, "changeProving">,
-    otherKey: () => OtherKey | undefined,
+    blockLog: Pick<BlockLog, "findChangeProof">,
+    otherKey: () => SecondKey | undefined,
     history: () => readonly SetsFrom[],
   ) {
     const { dir, genesis, key, log } = options;
@@ -60,15 +60,15 @@ export class NodeGate implements Gate {
       self: key.publicKey,
       sign: (digest) => key.sign(digest),
       verify: verifySignature,
-      time: Date.now,
-      otherKey,
+      getTime: Date.now,
+      getSecondKey: otherKey,
       replica,
-      changeProving: (height) => blockLog.changeProving(height),
+      findChangeProof: (height) => blockLog.findChangeProof(height),
       kept: kept.ok ? kept.value : [],
-      keep: (frames) => this.#keep(frames),
+      saveFrames: (frames) => this.#saveAdmissions(frames),
     });
     this.#readDecisions();
-    this.#decide();
+    this.#applyDecisions();
   }
 
   get isPrivate(): boolean {
@@ -83,9 +83,9 @@ export class NodeGate implements Gate {
    * Updates the admissions from the ledger. The node calls this after each step of the replica, before its messages are
    * sent.
    */
-  look(): void {
-    this.#decide();
-    this.#gate.look();
+  refresh(): void {
+    this.#applyDecisions();
+    this.#gate.refresh();
   }
 
   /** Whether a node gets links while the chain is private. */
@@ -97,19 +97,22 @@ export class NodeGate implements Gate {
     return this.#gate.members.findAdmitters(follower);
   }
 
-  admissions(): Admission[] {
-    return admissionsIn(this.#gate.members.lists);
+  listAdmissions(): Admission[] {
+    return listAdmissions(this.#gate.members.lists);
   }
 
-  access(): AccessFacts {
-    return { ...accessOf(this.#options.config, this.isPrivate), followersDiffer: this.#difference() };
+  getAccessFacts(): AccessFacts {
+    return {
+      ...computeAccessFacts(this.#options.config, this.isPrivate),
+      followersDiffer: this.#describeFileMismatch(),
+    };
   }
 
   /** Applies what `cairn followers` has written, and answers peers. To be called every second. */
   tick(): void {
-    if (this.#unwritten !== undefined) this.#keep(this.#unwritten);
+    if (this.#unwrittenFrames !== undefined) this.#saveAdmissions(this.#unwrittenFrames);
     this.#readDecisions();
-    this.#decide();
+    this.#applyDecisions();
     this.#gate.tick();
   }
 
@@ -117,7 +120,7 @@ export class NodeGate implements Gate {
    * Says how `followers.json` differs from the decisions that this node's key has signed; undefined if it does not. The
    * file is from before a lost disk then, or somebody else has the key.
    */
-  #difference(): string | undefined {
+  #describeFileMismatch(): string | undefined {
     if (this.#fileFault !== undefined) return this.#fileFault;
     const own = this.#gate.members.lists.find(({ producer }) => producer === this.#options.key.publicKey);
     const isInFile = (key: string): boolean => this.#decisions.some((each) => each.key === key && each.admitted);
@@ -129,17 +132,17 @@ export class NodeGate implements Gate {
     return `the key of this node has ${decision}, but ${FOLLOWERS_FILE} lacks this${more}`;
   }
 
-  #decide(): void {
+  #applyDecisions(): void {
     const [inFile, history] = [this.#inFile, this.#history()];
     if (this.#decidedFor?.[0] === inFile && this.#decidedFor[1] === history) return;
     this.#decidedFor = [inFile, history];
-    this.#decisions = decisionsInForce(inFile, history);
-    this.#gate.decide(decisionsInForce(withLastDecisions(this.#options.dir, inFile), history));
+    this.#decisions = computeEffectiveDecisions(inFile, history);
+    this.#gate.setDecisions(computeEffectiveDecisions(withLastDecisions(this.#options.dir, inFile), history));
   }
 
   #readDecisions(): void {
     const { dir, log } = this.#options;
-    const version = versionOf(join(dir, FOLLOWERS_FILE));
+    const version = readFileFingerprint(join(dir, FOLLOWERS_FILE));
     if (version === this.#fileVersion && this.#fileFault === undefined) return;
     this.#fileVersion = version;
     const read = readDecisions(dir);
@@ -150,20 +153,21 @@ export class NodeGate implements Gate {
     if (read.value.length > 0) log.write("info", "net", `reads ${FOLLOWERS_FILE}`, { admitted });
   }
 
-  #keep(frames: readonly Uint8Array[]): void {
+  #saveAdmissions(frames: readonly Uint8Array[]): void {
     const { dir, log } = this.#options;
     try {
       writeAdmissions(dir, frames);
-      this.#unwritten = undefined;
+      this.#unwrittenFrames = undefined;
     } catch (error) {
-      if (this.#unwritten === undefined) log.write("warn", "net", whyNotWritten(join(dir, ADMISSIONS_FILE), error));
-      this.#unwritten = frames;
+      if (this.#unwrittenFrames === undefined)
+        log.write("warn", "net", describeWriteError(join(dir, ADMISSIONS_FILE), error));
+      this.#unwrittenFrames = frames;
     }
   }
 }
 
 /** Returns a fingerprint that changes when a file is written; undefined if the file is missing or inaccessible. */
-function versionOf(file: string): string | undefined {
+function readFileFingerprint(file: string): string | undefined {
   try {
     const stats = statSync(file, { throwIfNoEntry: false });
     return stats && `${stats.ino} ${stats.size} ${stats.mtimeMs}`;

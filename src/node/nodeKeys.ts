@@ -1,23 +1,23 @@
 /** The second key of a running node that rotates its key: reads it for the replica, and retires it. */
-import type { OtherKey } from "../../consensus/replica/start.ts";
-import { readOtherKey, retireKey } from "../directory/otherKey.ts";
-import { messageOf } from "../system/systemError.ts";
+import type { SecondKey } from "../../consensus/replica/start.ts";
+import { readRotationKey, retireKey } from "../directory/rotationKey.ts";
+import { getErrorMessage } from "../system/systemError.ts";
 import { includesHonest, type NodeProducers } from "./nodeProducers.ts";
 import type { StartOptions } from "./startTypes.ts";
 
 export class NodeKeys {
   readonly #options: Pick<StartOptions, "dir" | "key" | "log">;
   /** Producers that have refused this node since their last link. */
-  readonly #refusing = new Set<string>();
+  readonly #refusingProducers = new Set<string>();
   #faultTold: string | undefined;
 
   constructor(options: Pick<StartOptions, "dir" | "key" | "log">) {
     this.#options = options;
   }
 
-  other(): OtherKey | undefined {
+  readOtherKey(): SecondKey | undefined {
     const { dir, key, log } = this.#options;
-    const read = readOtherKey(dir, key);
+    const read = readRotationKey(dir, key);
     if (read.ok) {
       const other = read.value;
       return other && { role: other.role, key: other.key.publicKey, sign: (digest) => other.key.sign(digest) };
@@ -32,26 +32,34 @@ export class NodeKeys {
    * its old key, so it never gets the blocks that would tell it to switch [K2].
    * @returns true if so many producers refuse the old key that one of them is honest
    */
-  isLockedOut(peer: string, isAdmitted: boolean, producers: Pick<NodeProducers, "roleOf" | "view" | "sets">): boolean {
-    if (isAdmitted) this.#refusing.delete(peer);
-    if (isAdmitted || producers.roleOf(peer) !== "producer") return false;
-    this.#refusing.add(peer);
-    const other = this.other();
+  isLockedOut(
+    peer: string,
+    isAdmitted: boolean,
+    producers: Pick<NodeProducers, "getRole" | "buildView" | "sets">,
+  ): boolean {
+    if (isAdmitted) this.#refusingProducers.delete(peer);
+    if (isAdmitted || producers.getRole(peer) !== "producer") return false;
+    this.#refusingProducers.add(peer);
+    const other = this.readOtherKey();
     if (other?.role !== "next") return false;
-    const { waiting } = producers.view();
+    const { waiting } = producers.buildView();
     const isNamed =
-      producers.roleOf(other.key) === "producer" || waiting?.producers.some(({ key }) => key === other.key);
-    return isNamed === true && includesHonest(this.#refusing, producers);
+      producers.getRole(other.key) === "producer" || waiting?.producers.some(({ key }) => key === other.key);
+    return isNamed === true && includesHonest(this.#refusingProducers, producers);
   }
 
   retire(): void {
     const { dir, key, log } = this.#options;
-    const read = readOtherKey(dir, key);
+    const read = readRotationKey(dir, key);
     if (!read.ok || read.value?.role !== "former") return;
     try {
       log.write("info", "node", "has rotated its key; the old key is retired", { file: retireKey(dir, read.value) });
     } catch (error) {
-      log.write("warn", "node", `cannot retire its old key, and tries again at the next start: ${messageOf(error)}`);
+      log.write(
+        "warn",
+        "node",
+        `cannot retire its old key, and tries again at the next start: ${getErrorMessage(error)}`,
+      );
     }
   }
 }

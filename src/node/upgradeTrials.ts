@@ -4,8 +4,8 @@
  */
 import { getHeapStatistics } from "node:v8";
 import { Worker } from "node:worker_threads";
-import { memoryRoomBytes } from "../system/processLimits.ts";
-import { messageOf, systemCode } from "../system/systemError.ts";
+import { getAvailableMemoryBytes } from "../system/processLimits.ts";
+import { getErrorMessage, getSystemErrorCode } from "../system/systemError.ts";
 import type { UpgradeReport, UpgradeTask } from "./upgradeWorker.ts";
 
 const WORKER = new URL(import.meta.url.endsWith(".ts") ? "./upgradeWorker.ts" : "./upgradeWorker.js", import.meta.url);
@@ -15,7 +15,7 @@ const TRIAL_MAX_MS = 240_000;
 /** Bounds of the thread's heap. */
 const HEAP_MIN_MB = 32;
 const HEAP_MAX_MB = 2_048;
-const MEMORY_LOOK_MS = 5;
+const MEMORY_POLL_MS = 5;
 const MB = 2 ** 20;
 
 interface TrialBounds {
@@ -23,7 +23,7 @@ interface TrialBounds {
   /** Size of the thread's heap. */
   readonly memoryMb?: number;
   /** Gives the memory by which the process can still grow. */
-  readonly roomBytes?: () => number;
+  readonly getFreeMemoryBytes?: () => number;
 }
 
 export class UpgradeTrials {
@@ -34,7 +34,11 @@ export class UpgradeTrials {
     { readonly application: string; readonly worker: Worker; readonly report: Promise<UpgradeReport> } | undefined;
 
   /** The default memory limit of a trial depends on the limit of the process. */
-  constructor({ maxMs = TRIAL_MAX_MS, memoryMb, roomBytes = memoryRoomBytes }: TrialBounds = {}) {
+  constructor({
+    maxMs = TRIAL_MAX_MS,
+    memoryMb,
+    getFreeMemoryBytes: roomBytes = getAvailableMemoryBytes,
+  }: TrialBounds = {}) {
     this.#roomBytes = roomBytes;
     this.#maxMs = maxMs;
     this.#memoryMb = memoryMb;
@@ -49,10 +53,10 @@ export class UpgradeTrials {
     if (this.#running === undefined) {
       // The node needs about twice the memory of the trial for the same migration, because it also writes the changes.
       const growthMb = Math.floor(this.#roomBytes() / 2 / MB);
-      const memoryMb = this.#memoryMb ?? heapForTrial(growthMb);
+      const memoryMb = this.#memoryMb ?? computeTrialHeapMb(growthMb);
       const resourceLimits = { maxOldGenerationSizeMb: memoryMb, maxYoungGenerationSizeMb: 8 };
       const worker = new Worker(WORKER, { workerData: task, execArgv: [], resourceLimits });
-      const report = this.#reportOf(worker, memoryMb, growthMb).finally(() => (this.#running = undefined));
+      const report = this.#awaitReport(worker, memoryMb, growthMb).finally(() => (this.#running = undefined));
       this.#running = { application, worker, report };
     }
     return this.#running.application === application ? this.#running.report : undefined;
@@ -62,7 +66,7 @@ export class UpgradeTrials {
     await this.#running?.worker.terminate();
   }
 
-  #reportOf(worker: Worker, memoryMb: number, growthMb: number): Promise<UpgradeReport> {
+  #awaitReport(worker: Worker, memoryMb: number, growthMb: number): Promise<UpgradeReport> {
     return new Promise((resolve) => {
       const fail = (because: string): void => resolve({ state: "fails", because });
       const timer = setTimeout(() => {
@@ -73,13 +77,13 @@ export class UpgradeTrials {
       const mostBytes = process.memoryUsage.rss() + growthMb * MB;
       const looking = setInterval(() => {
         if (process.memoryUsage.rss() <= mostBytes) return;
-        fail(tooLarge(growthMb));
+        fail(describeOutOfMemory(growthMb));
         void worker.terminate();
-      }, MEMORY_LOOK_MS);
+      }, MEMORY_POLL_MS);
       worker.on("message", resolve);
       worker.on("error", (error) => {
-        const isFull = systemCode(error) === "ERR_WORKER_OUT_OF_MEMORY";
-        fail(isFull ? tooLarge(memoryMb) : `the trial ended: ${messageOf(error)}`);
+        const isFull = getSystemErrorCode(error) === "ERR_WORKER_OUT_OF_MEMORY";
+        fail(isFull ? describeOutOfMemory(memoryMb) : `the trial ended: ${getErrorMessage(error)}`);
       });
       worker.on("exit", () => {
         clearTimeout(timer);
@@ -91,11 +95,11 @@ export class UpgradeTrials {
 }
 
 /** The node's own heap has to hold the migration later, so the trial gets no more than that has left. */
-function heapForTrial(growthMb: number): number {
+function computeTrialHeapMb(growthMb: number): number {
   const leftMb = Math.floor(getHeapStatistics().total_available_size / MB);
   return Math.max(HEAP_MIN_MB, Math.min(HEAP_MAX_MB, growthMb, leftMb));
 }
 
-function tooLarge(megabytes: number): string {
+function describeOutOfMemory(megabytes: number): string {
   return `its migration needs more than ${megabytes} MB of memory; give every node more memory, or convert fewer entries`;
 }

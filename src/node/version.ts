@@ -12,9 +12,9 @@ export const PROTOCOL_VERSION = { major: 2, minor: 0 } as const;
 const OLDEST_PEER = { release: "0.3.0", rules: 5, before: "0.2.0" } as const;
 
 /** Why a peer is too old for a link, and how to upgrade; undefined if it is not. The logs of both nodes show this text. */
-export function outdatedPeer({ name, features }: Pick<Init, "name" | "features">): string | undefined {
+export function describeOutdatedPeer({ name, features }: Pick<Init, "name" | "features">): string | undefined {
   const { release, rules, before } = OLDEST_PEER;
-  if (versionsOfFeatures(features).rules >= rules) return undefined;
+  if (parseVersionFeatures(features).rules >= rules) return undefined;
   return (
     `"${name}" runs release ${before}, and the other node links only with ${release} and later: install ${release} or ` +
     `later on "${name}" and restart it, which keeps its data (docs/reference/compatibility.md, "Upgrade from 0.2.0")`
@@ -22,12 +22,12 @@ export function outdatedPeer({ name, features }: Pick<Init, "name" | "features">
 }
 
 /** Versions as features of the Init, such as `rules/1` and `application/2`. */
-export function featuresOf({ rules, application }: Versions): readonly string[] {
+export function toVersionFeatures({ rules, application }: Versions): readonly string[] {
   return [`rules/${rules}`, `application/${application}`];
 }
 
 /** Parses the versions in a peer's features. A missing version counts as 1. */
-export function versionsOfFeatures(features: readonly string[]): Versions {
+export function parseVersionFeatures(features: readonly string[]): Versions {
   const newest = (what: string): number => {
     const told = features.map((feature) => new RegExp(`^${what}/([1-9]\\d{0,6})$`).exec(feature)?.[1]);
     return Math.min(VERSION_MAX, Math.max(1, ...told.map((version) => Number(version ?? 1))));

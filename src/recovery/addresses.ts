@@ -1,12 +1,12 @@
 /** The addresses of old producers in a new chain. A producer may have moved since the old chain named its address. */
-import { knownVersions } from "../../chain/versions.ts";
+import { getSupportedVersions } from "../../chain/versions.ts";
 import { isAddress, parseAddress } from "../../net/link/address.ts";
-import { findNodes } from "../diagnosis/whoAnswers.ts";
-import { addressFault, hostAndPort } from "../directory/publicAddress.ts";
+import { findReachableNodes } from "../diagnosis/probePeers.ts";
+import { findAddressFault, parseHostAndPort } from "../directory/publicAddress.ts";
 import type { NewProducer, Recovery } from "./newChain.ts";
-import type { FoundNode } from "./safety.ts";
+import type { SurveyedNode } from "./safety.ts";
 
-export interface Addressed {
+export interface UpdatedAddresses {
   readonly producers: readonly NewProducer[];
   /** A warning for each address that was replaced, or at which its producer does not answer. */
   readonly notes: readonly string[];
@@ -16,21 +16,22 @@ export interface Addressed {
  * Replaces the outdated addresses of producers by those at which they were reached. Rejects with a LinkError.
  * @param typed keys of the producers whose addresses the operator has given
  */
-export async function presentAddresses(
+export async function updateProducerAddresses(
   recovery: Recovery,
   typed: readonly string[],
-  nodes: readonly FoundNode[],
-): Promise<Addressed> {
+  nodes: readonly SurveyedNode[],
+): Promise<UpdatedAddresses> {
   const { node, application, lost } = recovery;
   const own = node.key.publicKey;
   const taken = recovery.producers.filter(({ key }) => !typed.includes(key) && !lost.includes(key));
   const reachedAt = (key: string): string | undefined => nodes.find((each) => each.key === key)?.reachedAt;
-  const doubted = taken.filter(({ key, address }) => key !== own && !isSame(address, reachedAt(key)));
-  const chain = { chainId: node.genesis.chainId, understands: knownVersions(application) };
-  const found = doubted.length === 0 ? new Set<string>() : await findNodes(doubted, chain, node.config.p2p.proxy);
+  const doubted = taken.filter(({ key, address }) => key !== own && !isSameAddress(address, reachedAt(key)));
+  const chain = { chainId: node.genesis.chainId, understands: getSupportedVersions(application) };
+  const found =
+    doubted.length === 0 ? new Set<string>() : await findReachableNodes(doubted, chain, node.config.p2p.proxy);
   const { announce, listen } = node.config.p2p;
   const isHere = (address: string): boolean =>
-    announce.length > 0 ? announce.some((each) => isSame(address, each)) : portOf(address) === portOf(listen);
+    announce.length > 0 ? announce.some((each) => isSameAddress(address, each)) : getPort(address) === getPort(listen);
 
   const producers = [...recovery.producers];
   const notes: string[] = [];
@@ -38,9 +39,9 @@ export async function presentAddresses(
     const { key, name, address } = entry;
     if (key === own ? isHere(address) : !doubted.includes(entry) || found.has(key)) continue;
     const present = key === own ? announce[0] : reachedAt(key);
-    const moved = { ...entry, address: present === undefined ? address : shortForm(present) };
+    const moved = { ...entry, address: present === undefined ? address : formatHostAndPort(present) };
     const at = producers.indexOf(entry);
-    const isUsable = present !== undefined && !addressFault(producers.with(at, moved), (each) => each === moved);
+    const isUsable = present !== undefined && !findAddressFault(producers.with(at, moved), (each) => each === moved);
     if (isUsable) producers[at] = moved;
     const what = `${name} ${key === own ? "is not set up for" : "does not answer at"} ${address}, its address in the old chain`;
     const remedy = `to choose another address: --producer ${key},${name},ADDRESS`;
@@ -49,15 +50,15 @@ export async function presentAddresses(
   return { producers, notes };
 }
 
-function isSame(one: string, other = ""): boolean {
+function isSameAddress(one: string, other = ""): boolean {
   return isAddress(one) && isAddress(other) && parseAddress(one).text === parseAddress(other).text;
 }
 
-function portOf(address: string): number | undefined {
-  return isAddress(address) ? hostAndPort(address).port : undefined;
+function getPort(address: string): number | undefined {
+  return isAddress(address) ? parseHostAndPort(address).port : undefined;
 }
 
-function shortForm(address: string): string {
-  const { host, port } = hostAndPort(address);
+function formatHostAndPort(address: string): string {
+  const { host, port } = parseHostAndPort(address);
   return `${host.includes(":") ? `[${host}]` : host}:${port}`;
 }

@@ -5,27 +5,27 @@
  * last block that is proven irreversible there, because later blocks may be irreversible, too, and users may rely on them.
  */
 import type { Application } from "../../chain/execution/application.ts";
-import { type BlockNode, branch } from "../../chain/forkDatabase.ts";
+import { type BlockNode, listBranch } from "../../chain/forkDatabase.ts";
 import { makeGenesisBlock } from "../../chain/genesisBlock.ts";
-import { type BlockRef, isGreater, refOf } from "../../chain/block/header.ts";
+import { type BlockRef, isRankGreater, toBlockRef } from "../../chain/block/header.ts";
 import { EXECUTION_DIFFERS, Ledger } from "../../chain/ledger.ts";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import type { ProducerLookup, ProducerSets } from "../../chain/producers/producerSets.ts";
 import type { StateChange } from "../../chain/state/state.ts";
 import type { Versions } from "../../chain/versions.ts";
-import { decodeRecord, eraAbove } from "../../consensus/engineChange.ts";
+import { decodeRecord, findEraAbove } from "../../consensus/engineChange.ts";
 import { isFarAhead } from "../../consensus/replica/blocks/blockQuota.ts";
-import { engineKit, firstEra } from "../../consensus/engines.ts";
-import { memoryOf } from "../../consensus/record/memory.ts";
+import { createEngineKit, getFirstEra } from "../../consensus/engines.ts";
+import { getRecordStatus } from "../../consensus/record/recordStatus.ts";
 import { RestoreError } from "../../consensus/replica/restore.ts";
 import type { NodeDirectory } from "../directory/directory.ts";
 import { toGenesis } from "../directory/genesisFile.ts";
 import { OperatorList, REJECTED_BLOCKS } from "../directory/operatorList.ts";
 import { ChainDirectory } from "../inspect/chainDirectory.ts";
 import { NodeDisk } from "../node/disk/disk.ts";
-import { rebuildState } from "../node/disk/firstState.ts";
-import { type Restored, restoreFromDisk } from "../node/disk/restoreFromDisk.ts";
-import { decodeStored } from "../storage/chain/storedBlocks.ts";
+import { rebuildState } from "../node/disk/rebuildState.ts";
+import { type RestoredState, restoreFromDisk } from "../node/disk/restoreFromDisk.ts";
+import { decodeStoredBlock } from "../storage/chain/storedBlocks.ts";
 import type { ChainReader } from "../storage/chain/chainReader.ts";
 import type { StorageError } from "../storage/types.ts";
 import { SILENT } from "../system/logging.ts";
@@ -52,7 +52,7 @@ export interface LastBlock {
 /** Undefined if the old chain has no block. Rejects with a StorageError or a RestoreError. */
 export async function readLastBlock(node: NodeDirectory, application: Application): Promise<LastBlock | undefined> {
   const directory = ChainDirectory.open(node.dir);
-  const [sets, producers] = [directory.nextSets(), directory.producers()];
+  const [sets, producers] = [directory.getNextSets(), directory.listProducers()];
   directory.close();
   return withLastState(node, application, ({ last, versions, uncommitted, leftOut, damaged }) => {
     const { height, view, id } = last;
@@ -98,7 +98,7 @@ export async function withLastState<T>(
   await rebuildState(dir, genesis, application, SILENT);
   let failure: StorageError | undefined;
   const failed = (error: StorageError): void => void (failure ??= error);
-  const disk = await NodeDisk.open({ dir, chainId: genesis.chainId, index: false }, { failed }, SILENT);
+  const disk = await NodeDisk.open({ dir, chainId: genesis.chainId, index: false }, { onFatalError: failed }, SILENT);
   try {
     const { chain, derived } = disk;
     const damaged: string[] = [];
@@ -109,40 +109,40 @@ export async function withLastState<T>(
     };
     const restored = await restoreFromDisk(genesis, application, disk, log, { checksWholeState: true });
     const { height } = restored.oldest.block.header;
-    if (derived.appliedHeight() !== height) throw failure ?? new Error(`the state is not that of block ${height}`);
+    if (derived.readAppliedHeight() !== height) throw failure ?? new Error(`the state is not that of block ${height}`);
     const lookup: ProducerLookup = {
       findProducerSets: (hash, at) => ledger.findProducerSets(hash, at),
       isProducer: (key) => ledger.isProducer(key),
-      inForce: () => ledger.setsInForce,
+      listSetsInForce: () => ledger.setsInForce,
     };
     const genesisId = makeGenesisBlock(genesis, application).block.id;
     const { producerSets } = restored.oldest;
     const refAt = (at: number): BlockRef | undefined => {
-      const stored = chain.reader.byHeight(at);
-      return stored && refOf({ ...decodeStored(chain.reader.file, stored).header, id: stored.id });
+      const stored = chain.reader.readBlockAt(at);
+      return stored && toBlockRef({ ...decodeStoredBlock(chain.reader.file, stored).header, id: stored.id });
     };
-    const kit = engineKit(
+    const kit = createEngineKit(
       genesis,
       genesisId,
       lookup,
-      eraAbove(height, firstEra(genesis, genesisId), producerSets, refAt),
+      findEraAbove(height, getFirstEra(genesis, genesisId), producerSets, refAt),
     );
     const rejected = OperatorList.open(REJECTED_BLOCKS, dir).ids;
     const ledger: Ledger = new Ledger(restored.execution, restored.oldest, kit.headerRule, rejected);
     for (const block of restored.blocks) ledger.add(block, isFarAhead);
-    const certified = kit.trustsProducers ? undefined : greatestCertified(ledger, restored);
-    if (certified !== undefined) ledger.choose(certified, true);
-    while (ledger.work(Number.POSITIVE_INFINITY).more);
+    const certified = kit.trustsProducers ? undefined : findGreatestCertified(ledger, restored);
+    if (certified !== undefined) ledger.restrictForkChoice(certified, true);
+    while (ledger.executeBlocks(Number.POSITIVE_INFINITY).more);
     const last = ledger.head;
-    refuseOtherResult(certified === undefined ? [...ledger.nodes()] : [certified], last);
-    const uncommitted = branch(ledger.oldest, last);
+    assertNoDivergentResult(certified === undefined ? [...ledger.listNodes()] : [certified], last);
+    const uncommitted = listBranch(ledger.oldest, last);
     const undos = uncommitted.flatMap(({ execution }) => execution?.undo ?? []);
     return use({
       last,
-      versions: ledger.versionsAt("head"),
+      versions: ledger.getVersionsAt("head"),
       uncommitted,
       leftOut: restored.blocks.length - uncommitted.length,
-      changes: restored.execution.state.netChanges(undos, [], last.height),
+      changes: restored.execution.state.computeNetChanges(undos, [], last.height),
       chain: chain.reader,
       damaged,
     });
@@ -155,9 +155,9 @@ export async function withLastState<T>(
  * Throws RestoreError if a block that is better than `last` has another result here. It may be irreversible, and then the
  * application of this node is the one that differs.
  */
-function refuseOtherResult(nodes: readonly BlockNode[], last: BlockNode): void {
+function assertNoDivergentResult(nodes: readonly BlockNode[], last: BlockNode): void {
   for (const node of nodes) {
-    if (node.invalid === undefined || !isGreater(node, last)) continue;
+    if (node.invalid === undefined || !isRankGreater(node, last)) continue;
     let first: BlockNode | undefined = node;
     while (first?.invalid?.code === "ANCESTOR_INVALID") first = first.parent;
     if (first?.invalid?.code !== EXECUTION_DIFFERS) continue;
@@ -171,11 +171,11 @@ function refuseOtherResult(nodes: readonly BlockNode[], last: BlockNode): void {
 }
 
 /** The greatest certified block that the node knows, which under BFT is on the branch of all irreversible blocks. */
-function greatestCertified(ledger: Ledger, { record }: Restored): BlockNode | undefined {
+function findGreatestCertified(ledger: Ledger, { record }: RestoredState): BlockNode | undefined {
   const decoded = record && decodeRecord(record);
   const content = decoded?.ok && decoded.value.engine === "bft" ? decoded.value.content : undefined;
   // A vote record that has replaced a lost one may lack the highest certificate, so the best block is used.
-  if (content === undefined || memoryOf(content) === "lost" || content.highQc.view < (content.unknownUpTo ?? 0))
+  if (content === undefined || getRecordStatus(content) === "lost" || content.highQc.view < (content.unknownUpTo ?? 0))
     return undefined;
   return ledger.get(content.highQc.id) ?? ledger.oldest;
 }

@@ -3,18 +3,18 @@
  * every view in which it may have promised anything (`consensus/record/lostRecord.ts`). Nothing else makes such a record.
  */
 import { mapOk, ok, type Result } from "../../base/result.ts";
-import { refOf } from "../../chain/block/header.ts";
+import { toBlockRef } from "../../chain/block/header.ts";
 import type { EngineName } from "../../chain/genesis.ts";
-import { type LossRefusal, recordAfterLoss } from "../../consensus/record/lostRecord.ts";
+import { type LossRefusal, buildRecordAfterLoss } from "../../consensus/record/lostRecord.ts";
 import { logDecision } from "../directory/directory.ts";
 import { toGenesis } from "../directory/genesisFile.ts";
 import { ChainDirectory } from "../inspect/chainDirectory.ts";
-import { finishTakeOver } from "../snapshot/takeOver.ts";
+import { finishDatabaseSwap } from "../snapshot/swapDatabases.ts";
 import { ChainStore } from "../storage/chain/chainStore.ts";
 import { replayJournal } from "../storage/chain/journalReplay.ts";
 import { acquireLock } from "../storage/lock.ts";
 
-export interface Loss {
+export interface VoteRecordLoss {
   readonly verdict: "missing" | "damaged" | "undecodable" | "old";
   readonly engine: EngineName;
   /** Highest view in which the producer may have promised something. */
@@ -31,12 +31,12 @@ export async function confirmLostRecord(
   isConfirmed: boolean,
   nowMs: number,
   isAlone = false,
-): Promise<Result<Loss, LossRefusal>> {
+): Promise<Result<VoteRecordLoss, LossRefusal>> {
   const lock = acquireLock(dir);
   try {
-    finishTakeOver(dir);
+    finishDatabaseSwap(dir);
     replayJournal(dir); // it may hold the last promise
-    const made = newRecord(dir, isAlone);
+    const made = buildReplacementRecord(dir, isAlone);
     if (!made.ok) return made;
     const { loss, chainId, record } = made.value;
     if (isConfirmed) {
@@ -49,25 +49,25 @@ export async function confirmLostRecord(
   }
 }
 
-function newRecord(
+function buildReplacementRecord(
   dir: string,
   isAlone: boolean,
-): Result<{ readonly loss: Loss; readonly chainId: string; readonly record: Uint8Array }, LossRefusal> {
+): Result<{ readonly loss: VoteRecordLoss; readonly chainId: string; readonly record: Uint8Array }, LossRefusal> {
   const directory = ChainDirectory.open(dir);
   try {
     const { engine: firstEngine, chainId } = toGenesis(directory.genesis);
-    const vote = directory.voteRecord();
-    const { head, byId } = directory.tree();
+    const vote = directory.readVoteRecord();
+    const { head, byId } = directory.readForkTree();
     const left = {
       firstEngine,
-      sets: directory.nextSets(),
+      sets: directory.getNextSets(),
       view: Math.max(...Array.from(byId.values(), ({ block }) => block.view)),
-      head: refOf(head.block),
+      head: toBlockRef(head.block),
       genesis: directory.genesisRef,
       old: vote.verdict === "ok" ? vote.record.content : undefined,
     };
     const verdict = vote.verdict === "ok" ? "old" : vote.verdict;
-    return mapOk(recordAfterLoss(left, isAlone), ({ record, ...loss }) => ({
+    return mapOk(buildRecordAfterLoss(left, isAlone), ({ record, ...loss }) => ({
       loss: { verdict, ...loss },
       chainId,
       record,

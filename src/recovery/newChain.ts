@@ -7,25 +7,31 @@ import { join } from "node:path";
 import { compareBytes, concatBytes, fromBinaryString } from "../../base/bytes.ts";
 import type { Application } from "../../chain/execution/application.ts";
 import { BLOCK_MAX_BYTES } from "../../chain/block/block.ts";
-import { decodeList, elementsOf } from "../../chain/block/byteList.ts";
+import { decodeList, listElements } from "../../chain/block/byteList.ts";
 import { HARD_LIMITS } from "../../chain/constants.ts";
 import type { ContinuedChain } from "../../chain/genesis.ts";
 import { FIRST_APPLICATION_KEY, type ProducerEntry } from "../../chain/producers/producerChange.ts";
-import { termsOf } from "../../chain/producers/terms.ts";
-import { type SnapshotEntry, snapshotParts, type SnapshotRoot } from "../../chain/snapshot.ts";
+import { getTermsInForce } from "../../chain/producers/terms.ts";
+import { type SnapshotEntry, encodeSnapshotParts, type SnapshotRoot } from "../../chain/snapshot.ts";
 import type { StateChange } from "../../chain/state/state.ts";
 import { logDecision, NODE_FILES, type NodeDirectory } from "../directory/directory.ts";
-import { type GenesisFile, genesisFileText, parseGenesis } from "../directory/genesisFile.ts";
+import { type GenesisFile, formatGenesisFile, parseGenesis } from "../directory/genesisFile.ts";
 import { EarlierCollector, EarlierTransactions } from "../node/reads/earlierTransactions.ts";
 import { FIRST_STATE_FILE } from "../directory/firstStateFile.ts";
-import { decodeStored } from "../storage/chain/storedBlocks.ts";
+import { decodeStoredBlock } from "../storage/chain/storedBlocks.ts";
 import { writeStoredSnapshot } from "../storage/storedSnapshot.ts";
 import { StateReader } from "../storage/derived/stateDatabase.ts";
-import { writeWhole } from "../system/wholeFile.ts";
+import { writeAtomically } from "../system/atomicFile.ts";
 import { findCode } from "../directory/codeFiles.ts";
 import { type LastBlock, type LastState, withLastState } from "./lastBlock.ts";
-import { handOverNewFiles, makeDirectory } from "../system/ownership.ts";
-import { CLAUSE, clausesUnder, keptLongerMs, limitsUnder, subjectsOf } from "../../chain/producers/clauses.ts";
+import { chownNewFiles, makeDirectory } from "../system/ownership.ts";
+import {
+  CLAUSE,
+  getClausesInForce,
+  getWindowExtensionMs,
+  limitsUnder,
+  listClausesByPrefix,
+} from "../../chain/producers/clauses.ts";
 
 export interface NewProducer extends ProducerEntry {
   readonly governanceKey?: string | undefined;
@@ -45,7 +51,7 @@ export interface Recovery {
 }
 
 /** The genesis of the new chain. Throws an Error for producers that a genesis cannot have. */
-export function newGenesis(
+export function buildRecoveryGenesis(
   { node: { genesis }, last, producers, nowMs }: Omit<Recovery, "out" | "application" | "lost">,
   state: ContinuedChain["state"],
 ): GenesisFile {
@@ -54,14 +60,14 @@ export function newGenesis(
   const { current } = last.sets;
   const named = (genesis.value as { readonly limits?: unknown }).limits;
   const limits = current.clauses === undefined ? named : limitsUnder(current, genesis);
-  const clauses = clausesUnder(current, genesis);
-  const barred = subjectsOf(clauses, CLAUSE.barred).map(([key]) => key);
+  const clauses = getClausesInForce(current, genesis);
+  const barred = listClausesByPrefix(clauses, CLAUSE.barred).map(([key]) => key);
   const { rules, application: version } = last.versions;
-  const terms = termsOf(last.sets.current, genesis.terms);
+  const terms = getTermsInForce(last.sets.current, genesis.terms);
   const made = parseGenesis({
     name,
     // All transactions of the old chain have expired by then. So none is executed twice, and nobody needs the old blocks.
-    time: Math.max(nowMs, last.time + genesis.limits.expiryAheadMs + keptLongerMs(current)),
+    time: Math.max(nowMs, last.time + genesis.limits.expiryAheadMs + getWindowExtensionMs(current)),
     engine,
     producers: producers.map(({ name, key, address, governanceKey }) => ({
       name,
@@ -89,12 +95,12 @@ export function newGenesis(
 /** Writes genesis.json, the state, and the packed application if the chain names one. The caller holds the lock of the directory. Throws StorageError or the system's error. */
 export async function recover(recovery: Recovery): Promise<GenesisFile> {
   const { node, application, last, lost, producers, out, nowMs } = recovery;
-  makeDirectory(out, termsOf(last.sets.current, node.genesis.terms).private);
+  makeDirectory(out, getTermsInForce(last.sets.current, node.genesis.terms).private);
   const stateFile = join(out, FIRST_STATE_FILE);
   const genesisFile = join(out, NODE_FILES.genesis);
   try {
     const state = await withLastState(node, application, (found) => writeState(node, found, stateFile));
-    const genesis = newGenesis(recovery, state);
+    const genesis = buildRecoveryGenesis(recovery, state);
     logDecision(node.dir, "recoveries", {
       time: new Date(nowMs).toISOString(),
       chainId: node.genesis.chainId,
@@ -105,9 +111,9 @@ export async function recover(recovery: Recovery): Promise<GenesisFile> {
       newChainId: genesis.chainId,
     });
     const packed = genesis.terms.code === undefined ? undefined : findCode(node.dir, genesis.terms.code);
-    if (packed !== undefined) writeWhole(join(out, "application.cairn"), packed.bytes);
-    writeWhole(genesisFile, genesisFileText(genesis));
-    handOverNewFiles(out);
+    if (packed !== undefined) writeAtomically(join(out, "application.cairn"), packed.bytes);
+    writeAtomically(genesisFile, formatGenesisFile(genesis));
+    chownNewFiles(out);
     return genesis;
   } catch (error) {
     rmSync(stateFile, { force: true });
@@ -120,32 +126,32 @@ function writeState({ dir, genesis }: NodeDirectory, found: LastState, file: str
   const { height, id } = last;
   const state = StateReader.open(dir, genesis.chainId);
   try {
-    state.hold();
+    state.beginRead();
     const firstHeight = height + 1;
     const place = { height, id, firstHeight, time: last.block.header.time };
     // The new chain needs neither blocks nor producers of the old one.
     const deleted = { frontier: last.frontier, genesisPath: [] };
     const anchor = { header: last.block.headerBytes, deleted, firstHeight, producerSets: [] };
-    const earlier = { key: new Uint8Array(0), value: earlierTransactions(dir, genesis, found, state) };
+    const earlier = { key: new Uint8Array(0), value: encodeEarlierOutcomes(dir, genesis, found, state) };
     const made = writeStoredSnapshot(
       file,
       place,
-      snapshotParts(anchor, entriesOf(earlier, state, changes)),
+      encodeSnapshotParts(anchor, mergeStateEntries(earlier, state, changes)),
       () => true,
     );
     const { parts, root } = made as SnapshotRoot;
     return { parts, root };
   } finally {
-    state.release();
+    state.endRead();
     state.close();
   }
 }
 
 /** Number of entries that are read together. It is small, because values may be large. */
-const ENTRIES = 64;
+const ENTRY_BATCH_SIZE = 64;
 
 /** Merges the entries in state.db and the changes since, in the order of their keys. */
-function* entriesOf(
+function* mergeStateEntries(
   first: SnapshotEntry,
   state: StateReader,
   changes: readonly StateChange[],
@@ -155,7 +161,7 @@ function* entriesOf(
     .filter(({ key }) => key >= FIRST_APPLICATION_KEY)
     .map(({ key, value }) => ({ key: fromBinaryString(key), value }));
   let at = 0;
-  function* changedBefore(key: Uint8Array | undefined): Generator<SnapshotEntry, void, undefined> {
+  function* emitChangesBefore(key: Uint8Array | undefined): Generator<SnapshotEntry, void, undefined> {
     for (; at < changed.length; at++) {
       const { key: next, value } = changed[at] as (typeof changed)[number];
       if (key !== undefined && compareBytes(next, key) >= 0) return;
@@ -163,9 +169,9 @@ function* entriesOf(
     }
   }
   for (let start = fromBinaryString(FIRST_APPLICATION_KEY); ;) {
-    const entries = state.range(start, undefined, ENTRIES);
+    const entries = state.range(start, undefined, ENTRY_BATCH_SIZE);
     for (const entry of entries) {
-      yield* changedBefore(entry.key);
+      yield* emitChangesBefore(entry.key);
       const next = changed[at];
       if (next === undefined || compareBytes(next.key, entry.key) !== 0) yield entry;
     }
@@ -173,14 +179,14 @@ function* entriesOf(
     if (last === undefined) break;
     start = concatBytes(last.key, Uint8Array.of(0));
   }
-  yield* changedBefore(undefined);
+  yield* emitChangesBefore(undefined);
 }
 
 /** Number of blocks that are searched for old transactions. All blocks of the last expiry window are searched, too. */
-const EARLIER_BLOCKS = 100_000;
+const SEARCHED_BLOCKS_MAX = 100_000;
 
 /** Encodes the outcomes of the newest transactions, as many as there is room for. */
-function earlierTransactions(
+function encodeEarlierOutcomes(
   dir: string,
   { chainId, continues, limits }: GenesisFile,
   { last, uncommitted, chain }: LastState,
@@ -190,18 +196,18 @@ function earlierTransactions(
   const receiptsIn = (list: Uint8Array | undefined): readonly Uint8Array[] | undefined => {
     const bounds = { maxCount: HARD_LIMITS.blockTransactions, maxElementBytes: BLOCK_MAX_BYTES };
     const decoded = list && decodeList(list, bounds);
-    return decoded?.ok ? elementsOf(decoded.value) : undefined;
+    return decoded?.ok ? listElements(decoded.value) : undefined;
   };
-  const horizon = last.block.header.time - limits.expiryAheadMs - keptLongerMs(last.setsAfter.current);
+  const horizon = last.block.header.time - limits.expiryAheadMs - getWindowExtensionMs(last.setsAfter.current);
   let since = last.block.header.time + 1;
   for (let { height } = last; height > 0; height--) {
     const node = uncommitted[uncommitted.length - 1 - (last.height - height)];
-    const stored = node === undefined ? chain.byHeight(height) : undefined;
-    const block = node?.block ?? (stored && decodeStored(chain.file, stored));
+    const stored = node === undefined ? chain.readBlockAt(height) : undefined;
+    const block = node?.block ?? (stored && decodeStoredBlock(chain.file, stored));
     if (block === undefined) return collector.encode(since); // it was deleted
     const { time } = block.header;
-    if (last.height - height >= EARLIER_BLOCKS && time < horizon) return collector.encode(since);
-    const receipts = node?.execution ? elementsOf(node.execution.receipts) : receiptsIn(state.receipts(height));
+    if (last.height - height >= SEARCHED_BLOCKS_MAX && time < horizon) return collector.encode(since);
+    const receipts = node?.execution ? listElements(node.execution.receipts) : receiptsIn(state.readReceipts(height));
     if (!collector.add(height, block.transactionIds, receipts)) return collector.encode(since);
     since = time;
   }

@@ -1,14 +1,14 @@
 /** The checks before a recovery. They keep the new chain from contradicting the old chain, or another recovery. */
 import { err, ok, type Result } from "../../base/result.ts";
-import { type BlockRank, isGreater } from "../../chain/block/header.ts";
+import { type BlockRank, isRankGreater } from "../../chain/block/header.ts";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
-import { quorumSize, reachesAll } from "../../chain/producers/producerSets.ts";
-import { lastRecovery, type NodeDirectory } from "../directory/directory.ts";
+import { computeQuorumSize, hasQuorumInEachSet } from "../../chain/producers/producerSets.ts";
+import { readLastRecovery, type NodeDirectory } from "../directory/directory.ts";
 import type { LastBlock } from "./lastBlock.ts";
-import { finishTakeOver } from "../snapshot/takeOver.ts";
+import { finishDatabaseSwap } from "../snapshot/swapDatabases.ts";
 import { replayJournal } from "../storage/chain/journalReplay.ts";
 import { acquireLock } from "../storage/lock.ts";
-import { type Answering, whoAnswers } from "../diagnosis/whoAnswers.ts";
+import { type ProbedPeer, probePeers } from "../diagnosis/probePeers.ts";
 import type { Recovery } from "./newChain.ts";
 
 /** Why a recovery must not be made. */
@@ -33,7 +33,7 @@ export async function withStoppedNode<T>(
 ): Promise<Result<T, RecoveryRefusal>> {
   const lock = acquireLock(dir);
   try {
-    finishTakeOver(dir);
+    finishDatabaseSwap(dir);
     const fault = replayJournal(dir, genesis.chainId, true);
     return fault === undefined ? ok(await work()) : err({ code: "JOURNAL_UNUSABLE", fault });
   } finally {
@@ -42,28 +42,32 @@ export async function withStoppedNode<T>(
 }
 
 /** Refuses unless the loss of these producers stops the chain. */
-export function checkLoss({ node, last, lost }: Pick<Recovery, "node" | "last" | "lost">): RecoveryRefusal | undefined {
+export function checkQuorumLost({
+  node,
+  last,
+  lost,
+}: Pick<Recovery, "node" | "last" | "lost">): RecoveryRefusal | undefined {
   if (lost.includes(node.key.publicKey)) return { code: "OWN_PRODUCER_LOST" };
   const isLeft = (key: string): boolean => !lost.includes(key);
-  if (!reachesAll(last.sets, (set) => quorumSize(node.genesis.engine, set), isLeft)) return undefined;
+  if (!hasQuorumInEachSet(last.sets, (set) => computeQuorumSize(node.genesis.engine, set), isLeft)) return undefined;
   const left = last.producers.filter(({ key }) => isLeft(key)).length;
   return { code: "QUORUM_LEFT", left, producers: last.producers.length };
 }
 
 /** Refuses a second chain from one directory: the two would contradict each other. */
 export function checkFirstRecovery(dir: string): RecoveryRefusal | undefined {
-  const earlier = lastRecovery(dir);
+  const earlier = readLastRecovery(dir);
   return earlier === undefined ? undefined : { code: "ALREADY_RECOVERED", earlier };
 }
 
-export interface Survey {
-  readonly nodes: readonly FoundNode[];
+export interface NodeSurvey {
+  readonly nodes: readonly SurveyedNode[];
   readonly refusal: RecoveryRefusal | undefined;
 }
 
 /** Asks the other nodes of the old chain for their last blocks. Rejects with a LinkError. */
-export async function surveyNodes({ node, application, last, lost }: Recovery): Promise<Survey> {
-  const answering = await whoAnswers({
+export async function surveyNodes({ node, application, last, lost }: Recovery): Promise<NodeSurvey> {
+  const answering = await probePeers({
     node,
     version: application.version,
     engine: last.sets.current.engine ?? node.genesis.engine,
@@ -71,18 +75,21 @@ export async function surveyNodes({ node, application, last, lost }: Recovery): 
     producers: last.producers,
     expected: last.producers.map(({ key }) => key).filter((key) => key !== node.key.publicKey && !lost.includes(key)),
   });
-  return { nodes: nodesOf(node, last, lost, answering), refusal: checkAnswers(node, last, lost, answering) };
+  return {
+    nodes: listSurveyedNodes(node, last, lost, answering),
+    refusal: checkProbeResults(node, last, lost, answering),
+  };
 }
 
 /** Refuses unless exactly the lost producers are silent, and no other node has a better block. */
-function checkAnswers(
+function checkProbeResults(
   { key }: NodeDirectory,
   last: LastBlock,
   lost: readonly string[],
-  answering: readonly Answering[],
+  answering: readonly ProbedPeer[],
 ): RecoveryRefusal | undefined {
   const { producers } = last;
-  const named = ({ key: of }: Answering): NamedNode =>
+  const named = ({ key: of }: ProbedPeer): NamedNode =>
     producers.find((each) => each.key === of) ?? { key: of, name: "" };
   const alive = answering.find((each) => lost.includes(each.key));
   if (alive !== undefined) return { code: "LOST_PRODUCER_ANSWERS", node: named(alive) };
@@ -92,13 +99,13 @@ function checkAnswers(
   let best: { readonly node: NamedNode; readonly theirs: BlockRank } | undefined;
   for (const each of answering) {
     if (each.last === undefined) return { code: "HEIGHT_UNKNOWN", node: named(each), why: each.why };
-    if (isGreater(each.last, best?.theirs ?? last)) best = { node: named(each), theirs: each.last };
+    if (isRankGreater(each.last, best?.theirs ?? last)) best = { node: named(each), theirs: each.last };
   }
   return best && { code: "BETTER_BLOCK", ...best, ours: last };
 }
 
 /** A node of the old chain. */
-export interface FoundNode {
+export interface SurveyedNode {
   readonly name: string;
   readonly key: string;
   readonly role: "producer" | "follower";
@@ -109,13 +116,13 @@ export interface FoundNode {
   readonly reachedAt?: string | undefined;
 }
 
-function nodesOf(
+function listSurveyedNodes(
   { key }: NodeDirectory,
   { height, producers }: LastBlock,
   lost: readonly string[],
-  answering: readonly Answering[],
-): FoundNode[] {
-  const found = ({ key: of, name }: ProducerEntry | Answering, role: FoundNode["role"]): FoundNode => {
+  answering: readonly ProbedPeer[],
+): SurveyedNode[] {
+  const found = ({ key: of, name }: ProducerEntry | ProbedPeer, role: SurveyedNode["role"]): SurveyedNode => {
     if (of === key.publicKey) return { name, key: of, role, state: "this directory", height };
     const answer = answering.find((each) => each.key === of);
     if (answer !== undefined)

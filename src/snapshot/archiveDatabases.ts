@@ -20,13 +20,13 @@ import type { HeightRange } from "../../chain/history/heightRanges.ts";
 import { CODE_FOLDER } from "../directory/codeFiles.ts";
 import { NODE_FILES } from "../directory/directory.ts";
 import { FIRST_STATE_FILE } from "../directory/firstStateFile.ts";
-import { segmentDir } from "../storage/archive.ts";
+import { getSegmentDir } from "../storage/archive.ts";
 import { ChainReader } from "../storage/chain/chainReader.ts";
-import { CHAIN_WRITER, chainFile } from "../storage/chain/chainSchema.ts";
+import { CHAIN_WRITER_SETTINGS, getChainDbPath } from "../storage/chain/chainSchema.ts";
 import { openWriter } from "../storage/connection.ts";
-import { indexFile } from "../storage/derived/indexSegments.ts";
-import { stateFile } from "../storage/derived/stateDatabase.ts";
-import { proofFile } from "../storage/storedSnapshot.ts";
+import { getIndexDbPath } from "../storage/derived/indexSegments.ts";
+import { getStateDbPath } from "../storage/derived/stateDatabase.ts";
+import { getProofPath } from "../storage/storedSnapshot.ts";
 import { syncDirectory, syncFile } from "../system/diskSync.ts";
 
 /**
@@ -35,15 +35,16 @@ import { syncDirectory, syncFile } from "../system/diskSync.ts";
  * @param hasOldState false if state.db is already that of the snapshot
  */
 export function archiveDatabases(dir: string, hasOldState: boolean): void {
-  const range = existsSync(chainFile(dir)) ? readRange(dir) : undefined;
+  const range = existsSync(getChainDbPath(dir)) ? readHeightRange(dir) : undefined;
   if (range === undefined) return;
-  const segment = segmentDir(dir, range);
+  const segment = getSegmentDir(dir, range);
   dropVoteRecord(dir);
   // With these files, commands read a segment like the directory of a node.
   for (const name of [NODE_FILES.genesis, FIRST_STATE_FILE, ...listCodeFiles(dir)])
     linkOrCopy(join(dir, name), join(segment, name));
-  linkOrCopy(proofFile(dir, range.to), proofFile(segment, range.to));
-  for (const locate of [indexFile, ...(hasOldState ? [stateFile] : []), chainFile]) linkDatabase(locate(dir), segment);
+  linkOrCopy(getProofPath(dir, range.to), getProofPath(segment, range.to));
+  for (const locate of [getIndexDbPath, ...(hasOldState ? [getStateDbPath] : []), getChainDbPath])
+    linkDatabase(locate(dir), segment);
   for (const folder of [segment, dirname(segment), dir]) syncDirectory(folder);
 }
 
@@ -53,10 +54,10 @@ function listCodeFiles(dir: string): string[] {
   return names.map((name) => join(CODE_FOLDER, name));
 }
 
-function readRange(dir: string): HeightRange | undefined {
+function readHeightRange(dir: string): HeightRange | undefined {
   const chain = ChainReader.open(dir);
   try {
-    const { firstHeight, irreversible } = chain.meta();
+    const { firstHeight, irreversible } = chain.readMeta();
     return firstHeight === undefined ? undefined : irreversible && { from: firstHeight, to: irreversible.height };
   } finally {
     chain.close();
@@ -65,7 +66,7 @@ function readRange(dir: string): HeightRange | undefined {
 
 /** A producer whose operator puts the old file back must not vote by an outdated record [S12]. */
 function dropVoteRecord(dir: string): void {
-  const connection = openWriter(chainFile(dir), CHAIN_WRITER);
+  const connection = openWriter(getChainDbPath(dir), CHAIN_WRITER_SETTINGS);
   try {
     connection.exec("INSERT OR REPLACE INTO meta (key, value) VALUES ('archived', 1); DELETE FROM record");
   } finally {

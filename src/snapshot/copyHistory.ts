@@ -3,11 +3,11 @@ import { existsSync } from "node:fs";
 import { Archive } from "../storage/archive.ts";
 import { ChainStore } from "../storage/chain/chainStore.ts";
 import { DerivedStore } from "../storage/derived/derivedStore.ts";
-import { indexFile } from "../storage/derived/indexSegments.ts";
+import { getIndexDbPath } from "../storage/derived/indexSegments.ts";
 import { StateReader } from "../storage/derived/stateDatabase.ts";
 import { LocalBackfill } from "../storage/history/localBackfill.ts";
 import { findFirstIndexed, StoredHistory } from "../storage/history/storedHistory.ts";
-import { finishTakeOver } from "./takeOver.ts";
+import { finishDatabaseSwap } from "./swapDatabases.ts";
 
 export interface CopiedHistory {
   /** Heights from which on the node has every block, and every block with its receipts; 1: it has all. */
@@ -29,7 +29,7 @@ export async function copyHistory(
   onProgress: (height: number) => void = () => undefined,
   makesIndex = false,
 ): Promise<CopiedHistory> {
-  finishTakeOver(dir);
+  finishDatabaseSwap(dir);
   // Only a start may make a missing state.db.
   StateReader.open(dir, chainId).close();
   const faults: string[] = [];
@@ -39,15 +39,15 @@ export async function copyHistory(
   const chain = await ChainStore.open(dir, events, { chainId });
   let derived: DerivedStore | undefined;
   try {
-    const index = { index: makesIndex || existsSync(indexFile(dir)), indexFrom: findFirstIndexed(chain.reader) };
+    const index = { index: makesIndex || existsSync(getIndexDbPath(dir)), indexFrom: findFirstIndexed(chain.reader) };
     derived = await DerivedStore.open(dir, events, { chainId, ...index });
     const history = new StoredHistory({ chain, derived });
     const local = new LocalBackfill(history, { dir, chainId, archive, takesSpoiled: true, onFault });
     await local.pages.refresh();
     while (await local.copyPage(() => true)) onProgress(history.firstBlock);
     while (await history.fillIndex());
-    await local.removeCopied(chain.reader.meta().irreversible?.height ?? 0);
-    return { firstHeight: history.firstBlock, firstReceiptHeight: history.firstWhole, faults };
+    await local.removeCopied(chain.reader.readMeta().irreversible?.height ?? 0);
+    return { firstHeight: history.firstBlock, firstReceiptHeight: history.firstWithReceipts, faults };
   } finally {
     archive.close();
     await Promise.all([derived?.close(), chain.close()]);

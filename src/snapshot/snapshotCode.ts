@@ -8,7 +8,7 @@ import { ChainReader } from "../storage/chain/chainReader.ts";
 import type { SnapshotRecord } from "./snapshotFile.ts";
 
 /** Lists the code hashes that a snapshot names after the genesis. @param first its first record, unverified */
-export function laterCodeIn(first: SnapshotRecord): Set<string> {
+export function listUpgradeCodes(first: SnapshotRecord): Set<string> {
   const offer = first.kind === "offer" ? snapshotOfferMessage.decode(first.offer.offer) : undefined;
   const steps = first.kind === "offer" && offer?.ok === true ? (first.offer.steps ?? offer.value.steps) : [];
   const stored = first.kind === "head" ? first.head.producerSets : [];
@@ -23,7 +23,7 @@ export function laterCodeIn(first: SnapshotRecord): Set<string> {
 export function listNamedCode(dir: string, { terms }: Pick<Genesis, "terms">): Set<string> {
   const chain = ChainReader.open(dir);
   try {
-    const later = chain.producerSets().map(({ sets }) => decodeProducerSets(sets)?.current.code);
+    const later = chain.readProducerSets().map(({ sets }) => decodeProducerSets(sets)?.current.code);
     return new Set([terms?.code, ...later].filter((hash) => hash !== undefined));
   } finally {
     chain.close();

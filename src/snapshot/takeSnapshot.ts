@@ -9,12 +9,12 @@ import { encodeOffer, toProofStep } from "../../consensus/replica/catchUp/snapsh
 import { snapshotOfferMessage } from "../../consensus/sync/bulk/snapshotMessages.ts";
 import { NODE_FILES } from "../directory/directory.ts";
 import { type GenesisFile, readGenesisFile } from "../directory/genesisFile.ts";
-import { changesOf, firstNeeded, decodeStored } from "../storage/chain/storedBlocks.ts";
+import { listProducerChangeSpans, findFirstNeededHeight, decodeStoredBlock } from "../storage/chain/storedBlocks.ts";
 import { ChainReader } from "../storage/chain/chainReader.ts";
 import { StateReader } from "../storage/derived/stateDatabase.ts";
-import type { StoredIrreversible } from "../../chain/stored.ts";
-import { historyBelow } from "./makeSnapshot.ts";
-import { newestProven } from "./snapshotFolder.ts";
+import type { StoredIrreversible } from "../../chain/storedRecords.ts";
+import { readHistoryBelow } from "./makeSnapshot.ts";
+import { openNewestProven } from "./snapshotFolder.ts";
 import type { StoredSnapshot } from "../storage/storedSnapshot.ts";
 import { StorageError } from "../storage/types.ts";
 import { decodeEntries, type FileOffer, SnapshotError, type SnapshotRecord, writeSnapshot } from "./snapshotFile.ts";
@@ -23,7 +23,7 @@ import { decodeEntries, type FileOffer, SnapshotError, type SnapshotRecord, writ
  * Reads the newest snapshot that producers have signed or, if there is none, the present state.
  * @throws SnapshotError for a node that has no state yet, StorageError
  */
-export async function* bestSnapshot(dir: string): AsyncGenerator<SnapshotRecord, void, undefined> {
+export async function* readBestSnapshot(dir: string): AsyncGenerator<SnapshotRecord, void, undefined> {
   const proven = openProven(dir);
   if (proven === undefined) return yield* takeSnapshot(dir);
   const { file, signed, genesis } = proven;
@@ -32,11 +32,11 @@ export async function* bestSnapshot(dir: string): AsyncGenerator<SnapshotRecord,
     // The blocks come first, because the node may delete them while a client reads the state slowly.
     const chain = ChainReader.open(dir, genesis.chainId);
     try {
-      for (let height = file.firstHeight; height <= signed.root.height; height++) yield blockAt(chain, height);
+      for (let height = file.firstHeight; height <= signed.root.height; height++) yield readBlockRecord(chain, height);
     } finally {
       chain.close();
     }
-    for (const part of file.parts()) {
+    for (const part of file.readParts()) {
       yield { kind: "part", part };
       await turn();
     }
@@ -51,21 +51,21 @@ export async function* bestSnapshot(dir: string): AsyncGenerator<SnapshotRecord,
  * writes of the day for as long as the chain is quiet.
  * @throws SnapshotError, StorageError
  */
-export async function* completeSnapshot(dir: string): AsyncGenerator<SnapshotRecord, void, undefined> {
+export async function* readCompleteSnapshot(dir: string): AsyncGenerator<SnapshotRecord, void, undefined> {
   const proven = openProven(dir);
   proven?.file.close();
   const isComplete =
     proven !== undefined && !hasTransactionsAbove(dir, proven.genesis.chainId, proven.signed.root.height);
-  yield* isComplete ? bestSnapshot(dir) : takeSnapshot(dir);
+  yield* isComplete ? readBestSnapshot(dir) : takeSnapshot(dir);
 }
 
 function hasTransactionsAbove(dir: string, chainId: string, height: number): boolean {
   const chain = ChainReader.open(dir, chainId);
   try {
-    const newest = chain.meta().irreversible?.height ?? 0;
+    const newest = chain.readMeta().irreversible?.height ?? 0;
     for (let above = height + 1; above <= newest; above++) {
-      const stored = chain.byHeight(above);
-      if (stored !== undefined && decodeStored(chain.file, stored).transactions.count > 0) return true;
+      const stored = chain.readBlockAt(above);
+      if (stored !== undefined && decodeStoredBlock(chain.file, stored).transactions.count > 0) return true;
     }
     return false;
   } finally {
@@ -73,26 +73,26 @@ function hasTransactionsAbove(dir: string, chainId: string, height: number): boo
   }
 }
 
-function blockAt(chain: ChainReader, height: number): SnapshotRecord {
-  const block = chain.byHeight(height);
+function readBlockRecord(chain: ChainReader, height: number): SnapshotRecord {
+  const block = chain.readBlockAt(height);
   if (block === undefined) throw new SnapshotError(`block ${height} is missing`);
-  return { kind: "block", block: concatBytes(...encodeBlockParts(decodeStored(chain.file, block))) };
+  return { kind: "block", block: concatBytes(...encodeBlockParts(decodeStoredBlock(chain.file, block))) };
 }
 
-interface Proven {
+interface ProvenSnapshot {
   readonly genesis: GenesisFile;
   readonly file: StoredSnapshot;
   readonly signed: SignedRoot;
 }
 
 /** Opens the newest proven snapshot; undefined if there is none. */
-function openProven(dir: string): Proven | undefined {
-  const genesis = genesisOf(dir);
-  const found = newestProven(dir);
+function openProven(dir: string): ProvenSnapshot | undefined {
+  const genesis = readNodeGenesis(dir);
+  const found = openNewestProven(dir);
   return found && { genesis, file: found.file, signed: found.signed };
 }
 
-function makeFileOffer({ genesis: { value }, file: { anchor }, signed }: Proven): FileOffer {
+function makeFileOffer({ genesis: { value }, file: { anchor }, signed }: ProvenSnapshot): FileOffer {
   const genesis = value as never;
   const offer = encodeOffer(signed, anchor, 0);
   if (offer !== undefined) return { genesis, offer };
@@ -101,7 +101,7 @@ function makeFileOffer({ genesis: { value }, file: { anchor }, signed }: Proven)
   return { genesis, offer: snapshotOfferMessage.encode({ signed, header, firstHeight, steps: [] }), steps };
 }
 
-function genesisOf(dir: string): GenesisFile {
+function readNodeGenesis(dir: string): GenesisFile {
   const file = join(dir, NODE_FILES.genesis);
   const genesis = readGenesisFile(file);
   if (genesis.ok) return genesis.value;
@@ -114,66 +114,66 @@ function genesisOf(dir: string): GenesisFile {
  * @throws SnapshotError for a node that has no state yet, StorageError
  */
 export async function* takeSnapshot(dir: string): AsyncGenerator<SnapshotRecord, void, undefined> {
-  const genesis = genesisOf(dir);
+  const genesis = readNodeGenesis(dir);
   const state = StateReader.open(dir, genesis.chainId);
   try {
     // From here on, neither database changes for these readers, even if the node deletes blocks. chain.db has all
     // blocks of the state.
-    const applied = state.hold();
+    const applied = state.beginRead();
     const chain = ChainReader.open(dir, genesis.chainId);
     try {
-      chain.hold();
-      const { irreversible } = chain.meta();
+      chain.beginRead();
+      const { irreversible } = chain.readMeta();
       if (applied === undefined || applied.height === 0 || irreversible === undefined)
         throw new SnapshotError("the node has no blocks yet; there is nothing to keep");
-      const firstHeight = firstOfSnapshot(chain, applied.height, genesis);
-      const history = firstHeight === 1 ? undefined : historyBelow(chain, firstHeight);
+      const firstHeight = findSnapshotFirstHeight(chain, applied.height, genesis);
+      const history = firstHeight === 1 ? undefined : readHistoryBelow(chain, firstHeight);
       yield {
         kind: "head",
         head: {
           genesis: genesis.value as never,
           state: { height: applied.height, id: applied.id },
-          irreversible: { ...irreversible, certificate: newestProof(chain, irreversible) },
+          irreversible: { ...irreversible, certificate: selectNewestCertificate(chain, irreversible) },
           firstHeight,
-          producerSets: chain.producerSets().map((sets) => ({ ...sets })),
+          producerSets: chain.readProducerSets().map((sets) => ({ ...sets })),
           ...(history && { history }),
         },
       };
-      for (const encoded of state.encoded()) {
+      for (const encoded of state.readEncodedEntries()) {
         yield { kind: "state", entries: [...decodeEntries(encoded)] };
         await turn();
       }
       for (let height = firstHeight; height <= irreversible.height; height++) {
-        const receipts = height <= applied.height ? state.receipts(height) : undefined;
+        const receipts = height <= applied.height ? state.readReceipts(height) : undefined;
         if (receipts !== undefined) yield { kind: "receipts", receipts };
-        yield blockAt(chain, height);
+        yield readBlockRecord(chain, height);
       }
     } finally {
       chain.close();
     }
   } finally {
-    state.release();
+    state.endRead();
     state.close();
   }
 }
 
 /** Height of the first block of a snapshot. A change of the producers that has not ended is proven by its first block. */
-function firstOfSnapshot(chain: ChainReader, stateHeight: number, { limits }: GenesisFile): number {
-  const needed = firstNeeded(chain, stateHeight, limits.expiryAheadMs);
-  const open = changesOf(chain.producerSets()).find(({ ended }) => ended === undefined);
-  return Math.max(chain.firstHeight() ?? 1, Math.min(needed, open?.began ?? needed));
+function findSnapshotFirstHeight(chain: ChainReader, stateHeight: number, { limits }: GenesisFile): number {
+  const needed = findFirstNeededHeight(chain, stateHeight, limits.expiryAheadMs);
+  const open = listProducerChangeSpans(chain.readProducerSets()).find(({ ended }) => ended === undefined);
+  return Math.max(chain.readFirstHeight() ?? 1, Math.min(needed, open?.began ?? needed));
 }
 
 /** Encodes the best snapshot for a reader that knows the formats up to `format`. */
 export function exportSnapshot(dir: string, format: number): AsyncGenerator<Uint8Array, void, undefined> {
-  if (format >= 4) return writeSnapshot(bestSnapshot(dir));
-  const records = readWithoutSteps(dir);
+  if (format >= 4) return writeSnapshot(readBestSnapshot(dir));
+  const records = readLegacySnapshot(dir);
   return writeSnapshot(format === 3 ? records : withoutHistory(records), false);
 }
 
 /** Reads the best snapshot, or the present state if only format 4 can hold the proof of the signed one. */
-async function* readWithoutSteps(dir: string): AsyncGenerator<SnapshotRecord, void, undefined> {
-  for await (const record of bestSnapshot(dir)) {
+async function* readLegacySnapshot(dir: string): AsyncGenerator<SnapshotRecord, void, undefined> {
+  for await (const record of readBestSnapshot(dir)) {
     if (record.kind === "offer" && record.offer.steps !== undefined) return yield* takeSnapshot(dir);
     yield record;
   }
@@ -188,6 +188,6 @@ export async function* withoutHistory(
 }
 
 /** The newest certificate. A node may know that a block is irreversible before it has its certificate. */
-function newestProof(chain: ChainReader, { certificate }: StoredIrreversible): Uint8Array {
-  return certificate.length > 0 ? certificate : (chain.newestCertificate()?.certificate ?? certificate);
+function selectNewestCertificate(chain: ChainReader, { certificate }: StoredIrreversible): Uint8Array {
+  return certificate.length > 0 ? certificate : (chain.readNewestCertificate()?.certificate ?? certificate);
 }

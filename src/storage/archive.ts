@@ -11,21 +11,21 @@ import { type HeightRange, findRange } from "../../chain/history/heightRanges.ts
 import type { HistoryPage } from "../../chain/history/historyPage.ts";
 import type { HistoryTree } from "../../chain/history/historyTree.ts";
 import { type PageSource, readEntries } from "../../consensus/sync/bulk/historyServer.ts";
-import { HISTORY_CHUNKS_A_STEP, SYNC_LIMITS } from "../../consensus/sync/constants.ts";
-import type { StoredBlock, StoredCertificate } from "../../chain/stored.ts";
+import { HISTORY_CHUNKS_PER_STEP, SYNC_LIMITS } from "../../consensus/sync/constants.ts";
+import type { StoredBlock, StoredCertificate } from "../../chain/storedRecords.ts";
 import type { TransactionPlace } from "../../consensus/replica/types.ts";
 import { ChainReader } from "./chain/chainReader.ts";
-import { chainFile } from "./chain/chainSchema.ts";
+import { getChainDbPath } from "./chain/chainSchema.ts";
 import { makeHistoryTree } from "./chain/storedBlocks.ts";
 import { IndexReader } from "./derived/indexReader.ts";
-import { indexFile } from "./derived/indexSegments.ts";
-import { stateFile, StateReader } from "./derived/stateDatabase.ts";
-import { asStorage, ifThere } from "./errors.ts";
+import { getIndexDbPath } from "./derived/indexSegments.ts";
+import { getStateDbPath, StateReader } from "./derived/stateDatabase.ts";
+import { withStorageErrors, tryOpenDatabase } from "./errors.ts";
 import { StorageError } from "./types.ts";
 
 const ARCHIVE_FOLDER = "archive";
 
-export function segmentDir(dir: string, { from, to }: HeightRange): string {
+export function getSegmentDir(dir: string, { from, to }: HeightRange): string {
   return join(dir, ARCHIVE_FOLDER, `${from}-${to}`);
 }
 
@@ -34,13 +34,13 @@ export function listSegments(dir: string): HeightRange[] {
   const folder = join(dir, ARCHIVE_FOLDER);
   // With the trailing dot, the check fails for a regular file of that name.
   if (!existsSync(`${folder}/.`)) return [];
-  return asStorage(folder, "chain", () =>
+  return withStorageErrors(folder, "chain", () =>
     readdirSync(folder)
       .flatMap((name) => {
         const [, from, to] = /^(\d{1,15})-(\d{1,15})$/.exec(name) ?? [];
         return to === undefined ? [] : { from: Number(from), to: Number(to) };
       })
-      .filter((range) => lstatSync(chainFile(segmentDir(dir, range)), { throwIfNoEntry: false }) !== undefined)
+      .filter((range) => lstatSync(getChainDbPath(getSegmentDir(dir, range)), { throwIfNoEntry: false }) !== undefined)
       .sort((a, b) => a.from - b.from),
   );
 }
@@ -57,7 +57,7 @@ export interface LocalSource extends HeightRange {
    * @param id id of the chain's block at height `to`
    * @returns the new path
    */
-  keepIfForked?(id: string): Promise<string | undefined>;
+  preserveIfForked?(id: string): Promise<string | undefined>;
 }
 
 /** A segment opens each database at its first use, so that a damaged one does not prevent a start. */
@@ -75,7 +75,7 @@ class Segment implements LocalSource {
   constructor(dir: string, chainId: string, range: HeightRange) {
     this.from = range.from;
     this.to = range.to;
-    this.path = segmentDir(dir, range);
+    this.path = getSegmentDir(dir, range);
     this.#chainId = chainId;
   }
 
@@ -83,26 +83,26 @@ class Segment implements LocalSource {
     return (this.#chain ??= ChainReader.open(this.path, this.#chainId));
   }
   get state(): StateReader | undefined {
-    return (this.#state ??= ifThere(() => StateReader.open(this.path, this.#chainId)));
+    return (this.#state ??= tryOpenDatabase(() => StateReader.open(this.path, this.#chainId)));
   }
   get index(): IndexReader | undefined {
-    return (this.#index ??= ifThere(() => IndexReader.open(this.path, this.#chainId)));
+    return (this.#index ??= tryOpenDatabase(() => IndexReader.open(this.path, this.#chainId)));
   }
 
   async readPage(height: number): Promise<HistoryPage | undefined> {
     const { chain, state } = this;
     // The id of block 0 is needed only with block 1, which names it.
-    const tree = (this.#tree ??= makeHistoryTree(chain, { id: chain.byHeight(1)?.parent ?? "" }));
-    while (!tree.extend(height, HISTORY_CHUNKS_A_STEP)) await eventLoop();
+    const tree = (this.#tree ??= makeHistoryTree(chain, { id: chain.readBlockAt(1)?.parent ?? "" }));
+    while (!tree.extend(height, HISTORY_CHUNKS_PER_STEP)) await eventLoop();
     const source: PageSource = {
       readBlock: (at) => {
-        const stored = chain.byHeight(at);
+        const stored = chain.readBlockAt(at);
         return stored && { ...stored, headerBytes: stored.header };
       },
-      readReceipts: (at) => state?.receipts(at),
+      readReceipts: (at) => state?.readReceipts(at),
     };
     const entries = readEntries(source, height, SYNC_LIMITS);
-    const frontier = entries.length === 0 ? undefined : tree.frontier(height + 1 - entries.length);
+    const frontier = entries.length === 0 ? undefined : tree.computeFrontier(height + 1 - entries.length);
     return frontier && { frontier, entries };
   }
 
@@ -110,9 +110,9 @@ class Segment implements LocalSource {
     for (const reader of [this.#chain, this.#state, this.#index]) reader?.close();
   }
 
-  async keepIfForked(id: string): Promise<string | undefined> {
+  async preserveIfForked(id: string): Promise<string | undefined> {
     try {
-      if ((this.chain.byHeight(this.to)?.id ?? id) === id) return undefined;
+      if ((this.chain.readBlockAt(this.to)?.id ?? id) === id) return undefined;
     } catch (error) {
       if (error instanceof StorageError) return undefined; // a damaged segment shows no fork
       throw error;
@@ -127,7 +127,9 @@ class Segment implements LocalSource {
   async remove(): Promise<void> {
     this.isRemoved = true;
     this.close();
-    for (const file of [indexFile, stateFile, chainFile].map((locate) => locate(this.path)).filter(existsSync)) {
+    for (const file of [getIndexDbPath, getStateDbPath, getChainDbPath]
+      .map((locate) => locate(this.path))
+      .filter(existsSync)) {
       const target = await realpath(file);
       for (const suffix of ["-wal", "-shm", ""]) await rm(target + suffix, { force: true });
     }
@@ -155,32 +157,32 @@ export class Archive {
     return this.#segments.map(({ from, to }) => ({ from, to }));
   }
 
-  byHeight(height: number): StoredBlock | undefined {
+  readBlockAt(height: number): StoredBlock | undefined {
     const chain = findRange(this.#segments, height)?.chain;
-    const block = chain?.byHeight(height);
+    const block = chain?.readBlockAt(height);
     if (chain === undefined || block !== undefined) return block;
     const message = `${chain.file}: block ${height} is missing; ask another node, and restore that folder from a copy`;
     throw new StorageError("DAMAGED", chain.file, message, { height });
   }
 
   /** The first certificate at or above a height, within its segment. */
-  certificateFor(height: number): StoredCertificate | undefined {
-    return findRange(this.#segments, height)?.chain.certificateFor(height);
+  findCertificate(height: number): StoredCertificate | undefined {
+    return findRange(this.#segments, height)?.chain.findCertificate(height);
   }
 
-  receipts(height: number): Uint8Array | undefined {
-    return findRange(this.#segments, height)?.state?.receipts(height);
+  readReceipts(height: number): Uint8Array | undefined {
+    return findRange(this.#segments, height)?.state?.readReceipts(height);
   }
 
   /** Finds the height of an irreversible block. */
   findHeight(id: string): number | undefined {
-    return this.#search(({ chain }) => chain.heightOf(id) ?? [])[0];
+    return this.#search(({ chain }) => chain.findHeight(id) ?? [])[0];
   }
 
   /** Ids of irreversible blocks, at most `limit` of each segment. */
-  idsWithPrefix(prefix: string, limit: number): string[] {
+  findIdsByPrefix(prefix: string, limit: number): string[] {
     return this.#search(({ chain }) =>
-      chain.idsWithPrefix(prefix, limit).filter((id) => chain.heightOf(id) !== undefined),
+      chain.findIdsByPrefix(prefix, limit).filter((id) => chain.findHeight(id) !== undefined),
     );
   }
 

@@ -2,7 +2,7 @@
 import { existsSync, realpathSync } from "node:fs";
 import { pathToFileURL } from "node:url";
 import Database from "better-sqlite3";
-import { asStorage, type FileKind } from "./errors.ts";
+import { withStorageErrors, type FileKind } from "./errors.ts";
 import { markClosed } from "./fileCheck.ts";
 import { StorageError } from "./types.ts";
 
@@ -60,7 +60,9 @@ export function openWriter(file: string, settings: WriterSettings): Connection {
  */
 export function openReader(file: string, cacheBytes: number): Connection {
   const options = { fileMustExist: true, timeout: BUSY_TIMEOUT_MS };
-  const connection = isAtRest(file) ? openAtRest(file, options) : new Database(file, { ...options, readonly: true });
+  const connection = isDatabaseClosed(file)
+    ? openClosedDatabase(file, options)
+    : new Database(file, { ...options, readonly: true });
   connection.pragma(`cache_size = -${Math.ceil(cacheBytes / 1024)}`);
   return connection;
 }
@@ -74,7 +76,7 @@ export function openTruncated(file: string): Connection {
 }
 
 /** Whether no connection has the database open, judged by the absence of its write-ahead log files. */
-function isAtRest(file: string): boolean {
+function isDatabaseClosed(file: string): boolean {
   if (!existsSync(file)) return false;
   const path = realpathSync(file);
   return !existsSync(`${path}-shm`) && !existsSync(`${path}-wal`);
@@ -84,7 +86,7 @@ function isAtRest(file: string): boolean {
  * Opens a closed database. Each connection makes the files of the log, but only one that may write deletes them again.
  * Where they cannot be made, SQLite reads the file alone if it is told that nobody changes it.
  */
-function openAtRest(file: string, options: Database.Options): Connection {
+function openClosedDatabase(file: string, options: Database.Options): Connection {
   let connection: Connection | undefined;
   try {
     connection = new Database(file, options);
@@ -109,7 +111,7 @@ export function checkpoint(connection: Connection): void {
 }
 
 /** Multiple of the checkpoint threshold at which a checkpoint runs even while writes are queued. */
-const LATEST_FACTOR = 4;
+const FORCED_CHECKPOINT_FACTOR = 4;
 
 /**
  * Moves the log into the database when it has this many pages and nothing waits, or four times as many. Writers call this
@@ -119,7 +121,7 @@ const LATEST_FACTOR = 4;
 export function checkpointWhenDue(connection: Connection, worthPages: number, isQuiet: boolean): number | undefined {
   const [row] = connection.pragma("wal_checkpoint(NOOP)") as { readonly log: number; readonly checkpointed: number }[];
   const pages = row === undefined ? 0 : row.log - row.checkpointed;
-  if (pages < (isQuiet ? worthPages : LATEST_FACTOR * worthPages)) return undefined;
+  if (pages < (isQuiet ? worthPages : FORCED_CHECKPOINT_FACTOR * worthPages)) return undefined;
   const began = performance.now();
   checkpoint(connection);
   return performance.now() - began;
@@ -145,13 +147,13 @@ export class DatabaseReader {
   }
 
   /** The first fault that SQLite finds in pages, rows or indexes. Reads the whole file. */
-  fileFault(): string | undefined {
+  findIntegrityFault(): string | undefined {
     const verdict = this.read(() => String(this.connection.pragma("integrity_check(1)", { simple: true })));
     return verdict === "ok" ? undefined : verdict;
   }
 
   /** Runs a read, and converts its errors into StorageErrors. */
   protected read<T>(read: () => T): T {
-    return asStorage(this.file, this.#kind, read);
+    return withStorageErrors(this.file, this.#kind, read);
   }
 }

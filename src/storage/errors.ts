@@ -7,33 +7,33 @@
  */
 import { existsSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { basename } from "node:path";
-import { rebuildAdvice } from "../../chain/state/rebuildAdvice.ts";
-import { messageOf, systemCode } from "../system/systemError.ts";
+import { formatRebuildAdvice } from "../../chain/state/rebuildAdvice.ts";
+import { getErrorMessage, getSystemErrorCode } from "../system/systemError.ts";
 import { StorageError } from "./types.ts";
 import type { StorageErrorCode } from "./types.ts";
 
 export type FileKind = "chain" | "derived" | "lock";
 
-const RESTORE =
+const RESTORE_ADVICE =
   "stop the node and keep the file for analysis. A follower starts again from an empty directory, or from a backup " +
   '(docs/guides/backup.md); a producer never from a backup, its vote record is in this file: docs/guides/recovery.md, "A lost disk"';
 
-export function whatToDo(kind: FileKind, file: string): string {
+export function getRecoveryAdvice(kind: FileKind, file: string): string {
   switch (kind) {
     case "chain":
-      return RESTORE;
+      return RESTORE_ADVICE;
     case "derived":
-      if (basename(file) === "state.db") return rebuildAdvice();
+      if (basename(file) === "state.db") return formatRebuildAdvice();
       return "stop the node and delete this file: it is rebuilt from chain.db";
     case "lock":
       return "make sure that no node runs on this directory, then delete this file";
   }
 }
 
-const NO_SPACE = new Set(["SQLITE_FULL", "SQLITE_IOERR_SHMSIZE", "ENOSPC", "EDQUOT"]);
+const NO_SPACE_CODES = new Set(["SQLITE_FULL", "SQLITE_IOERR_SHMSIZE", "ENOSPC", "EDQUOT"]);
 
-function classify(code: string): StorageErrorCode {
-  if (NO_SPACE.has(code)) return "DISK_FULL";
+function classifyErrorCode(code: string): StorageErrorCode {
+  if (NO_SPACE_CODES.has(code)) return "DISK_FULL";
   if (code === "EACCES" || code === "EPERM" || code === "EROFS") return "CANNOT_OPEN";
   if (code === "SQLITE_NOTADB" || code.startsWith("SQLITE_CORRUPT")) return "DAMAGED";
   if (code.startsWith("SQLITE_BUSY") || code === "SQLITE_LOCKED" || code === "SQLITE_PROTOCOL") return "LOCKED";
@@ -43,12 +43,12 @@ function classify(code: string): StorageErrorCode {
   return "IO";
 }
 
-function describe(code: StorageErrorCode, file: string, kind: FileKind, detail: string): string {
+function describeStorageError(code: StorageErrorCode, file: string, kind: FileKind, detail: string): string {
   switch (code) {
     case "DISK_FULL":
       return `${file}: no space left on the disk (${detail}); make room`;
     case "DAMAGED":
-      return `${file} is damaged (${detail}); ${whatToDo(kind, file)}`;
+      return `${file} is damaged (${detail}); ${getRecoveryAdvice(kind, file)}`;
     case "LOCKED":
       return `${file} is being written by another process (${detail}); stop that process`;
     case "CANNOT_OPEN":
@@ -64,17 +64,17 @@ function describe(code: StorageErrorCode, file: string, kind: FileKind, detail: 
 /** Turns any thrown value into a StorageError about `file`. */
 export function toStorageError(error: unknown, file: string, kind: FileKind): StorageError {
   if (error instanceof StorageError) return error;
-  const said = systemCode(error) ?? "no code";
+  const said = getSystemErrorCode(error) ?? "no code";
   if (said === "ERR_DLOPEN_FAILED") {
     const remedy = "on Linux it needs glibc 2.34 or newer; if the system has that, install the package again";
-    return new StorageError("IO", file, `SQLite's native module does not load (${messageOf(error)}); ${remedy}`, {
+    return new StorageError("IO", file, `SQLite's native module does not load (${getErrorMessage(error)}); ${remedy}`, {
       cause: error,
     });
   }
-  const reason = said === "SQLITE_IOERR_WRITE" ? whyRefused(file) : undefined;
-  const code = classify(reason ?? said);
-  const detail = `${said}: ${messageOf(error)}${reason === undefined ? "" : `, ${reason}`}`;
-  return new StorageError(code, file, describe(code, file, kind, detail), { cause: error });
+  const reason = said === "SQLITE_IOERR_WRITE" ? probeWriteError(file) : undefined;
+  const code = classifyErrorCode(reason ?? said);
+  const detail = `${said}: ${getErrorMessage(error)}${reason === undefined ? "" : `, ${reason}`}`;
+  return new StorageError(code, file, describeStorageError(code, file, kind, detail), { cause: error });
 }
 
 const PROBE_BYTES = 64 * 1024;
@@ -82,14 +82,14 @@ const PROBE_BYTES = 64 * 1024;
 /**
  * Finds out why a write was refused, by writing a file beside. SQLite does not tell a used-up quota from other reasons.
  */
-function whyRefused(file: string): string | undefined {
+function probeWriteError(file: string): string | undefined {
   let probe: string | undefined;
   try {
     probe = `${existsSync(file) ? realpathSync(file) : file}.probe`;
     writeFileSync(probe, Buffer.alloc(PROBE_BYTES));
     return undefined;
   } catch (error) {
-    return systemCode(error);
+    return getSystemErrorCode(error);
   } finally {
     if (probe !== undefined) rmSync(probe, { force: true });
   }
@@ -101,7 +101,7 @@ export function isRetryable(error: StorageError): boolean {
 }
 
 /** The fault of a database that cannot be written, as status and readiness tell it. */
-export function faultOf({ code }: StorageError): string {
+export function describeWriteFault({ code }: StorageError): string {
   return code === "DISK_FULL" ? "the disk is full" : `the disk fails: ${code}`;
 }
 
@@ -121,7 +121,7 @@ export function fromPlain(plain: PlainStorageError): StorageError {
 }
 
 /** Opens a derived database; undefined if it cannot be opened. It may be missing, because a node rebuilds it. */
-export function ifThere<T>(open: () => T): T | undefined {
+export function tryOpenDatabase<T>(open: () => T): T | undefined {
   try {
     return open();
   } catch (error) {
@@ -131,7 +131,7 @@ export function ifThere<T>(open: () => T): T | undefined {
 }
 
 /** Does some work, and throws its errors as StorageErrors about `file`. */
-export function asStorage<T>(file: string, kind: FileKind, work: () => T): T {
+export function withStorageErrors<T>(file: string, kind: FileKind, work: () => T): T {
   try {
     return work();
   } catch (error) {

@@ -6,7 +6,7 @@
  * through SQLite is never read directly: `markOpen` and `markClosed` keep the list.
  */
 import { closeSync, openSync, readSync, realpathSync, statSync } from "node:fs";
-import { whatToDo } from "./errors.ts";
+import { getRecoveryAdvice } from "./errors.ts";
 import type { FileKind } from "./errors.ts";
 import { StorageError } from "./types.ts";
 
@@ -24,13 +24,13 @@ export function markOpen(file: string): void {
 }
 
 export function markClosed(file: string): void {
-  const path = resolvedOrSelf(file);
+  const path = tryRealPath(file);
   const count = (openCounts.get(path) ?? 1) - 1;
   if (count > 0) openCounts.set(path, count);
   else openCounts.delete(path);
 }
 
-function resolvedOrSelf(file: string): string {
+function tryRealPath(file: string): string {
   try {
     return realpathSync(file);
   } catch {
@@ -39,7 +39,7 @@ function resolvedOrSelf(file: string): string {
 }
 
 /** Size of a file, which is not opened for it; undefined if there is none. */
-export function fileBytes(file: string): number | undefined {
+export function getFileSize(file: string): number | undefined {
   return statSync(file, { throwIfNoEntry: false })?.size;
 }
 
@@ -50,11 +50,11 @@ export function fileBytes(file: string): number | undefined {
 export function checkDatabaseFile(file: string, kind: FileKind): void {
   const path = realpathSync(file); // SQLite's own files are beside it, and not beside a link
   if (openCounts.has(path)) return; // whoever opened it has checked it
-  if ((fileBytes(`${path}-journal`) ?? 0) > 0) return; // its making was interrupted: SQLite undoes it first
+  if ((getFileSize(`${path}-journal`) ?? 0) > 0) return; // its making was interrupted: SQLite undoes it first
   const header = readHeader(file);
-  if (header.length < HEADER_BYTES) throw truncated(file, kind, header.length, HEADER_BYTES);
+  if (header.length < HEADER_BYTES) throw createTruncatedError(file, kind, header.length, HEADER_BYTES);
   if (header.toString("latin1", 0, MAGIC.length) !== MAGIC) {
-    throw new StorageError("DAMAGED", file, `${file} is not a SQLite database; ${whatToDo(kind, file)}`);
+    throw new StorageError("DAMAGED", file, `${file} is not a SQLite database; ${getRecoveryAdvice(kind, file)}`);
   }
   const rawPageSize = header.readUInt16BE(16);
   const pageBytes = rawPageSize === 1 ? 65_536 : rawPageSize;
@@ -62,16 +62,17 @@ export function checkDatabaseFile(file: string, kind: FileKind): void {
   const countIsValid = header.readUInt32BE(24) === header.readUInt32BE(92);
   if (!countIsValid || pageBytes < 512) return;
   const expectedBytes = header.readUInt32BE(28) * pageBytes;
-  const presentBytes = fileBytes(file) ?? 0;
-  const logBytes = Math.max(0, (fileBytes(`${path}-wal`) ?? 0) - WAL_HEADER_BYTES);
+  const presentBytes = getFileSize(file) ?? 0;
+  const logBytes = Math.max(0, (getFileSize(`${path}-wal`) ?? 0) - WAL_HEADER_BYTES);
   const loggedPages = Math.floor(logBytes / (pageBytes + WAL_FRAME_HEADER_BYTES));
   // A crash inside a checkpoint leaves a short file whose missing pages are all in the log.
-  if (presentBytes + loggedPages * pageBytes < expectedBytes) throw truncated(file, kind, presentBytes, expectedBytes);
+  if (presentBytes + loggedPages * pageBytes < expectedBytes)
+    throw createTruncatedError(file, kind, presentBytes, expectedBytes);
 }
 
-function truncated(file: string, kind: FileKind, presentBytes: number, expectedBytes: number): StorageError {
+function createTruncatedError(file: string, kind: FileKind, presentBytes: number, expectedBytes: number): StorageError {
   const sizes = `${presentBytes} bytes where ${expectedBytes} are expected`;
-  return new StorageError("TRUNCATED", file, `${file} is truncated (${sizes}); ${whatToDo(kind, file)}`);
+  return new StorageError("TRUNCATED", file, `${file} is truncated (${sizes}); ${getRecoveryAdvice(kind, file)}`);
 }
 
 function readHeader(file: string): Buffer {

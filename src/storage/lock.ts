@@ -9,7 +9,7 @@ import { hostname } from "node:os";
 import { join } from "node:path";
 import { toStorageError } from "./errors.ts";
 import { StorageError } from "./types.ts";
-import { handOverNewFiles } from "../system/ownership.ts";
+import { chownNewFiles } from "../system/ownership.ts";
 
 export interface Lock {
   readonly file: string;
@@ -18,11 +18,11 @@ export interface Lock {
 }
 
 /** Connections of the locks that are held. Without a reference the garbage collector would close them. */
-const held = new Set<Database.Database>();
+const heldLocks = new Set<Database.Database>();
 
 const READ_HOLDER_TIMEOUT_MS = 200;
 
-interface Holder {
+interface LockHolder {
   readonly pid: number;
   readonly host: string;
   /** Namespace of the process id, because each container counts its processes anew. */
@@ -36,27 +36,27 @@ export interface HttpAddress {
 }
 
 /** Releases up to 0.4.0 write no address. */
-type HolderRow = Holder & { readonly httpHost?: string | null; readonly httpPort?: number | null };
+type HolderRow = LockHolder & { readonly httpHost?: string | null; readonly httpPort?: number | null };
 
 /** Locks a directory. Throws LOCKED if it is locked already, or CANNOT_OPEN if it is not writable. */
 export function acquireLock(dir: string, http?: HttpAddress): Lock {
   const file = join(dir, "lock");
   const connection = openLockFile(file);
   try {
-    begin(connection);
-    tellHolder(connection, http);
+    beginWriteTransaction(connection);
+    writeHolder(connection, http);
     connection.exec("COMMIT");
     // Another process can get in between the two transactions. Then this one is refused here, which is right, too.
-    begin(connection);
+    beginWriteTransaction(connection);
   } catch (error) {
     const refused = isBusy(error)
-      ? lockedError(file, dir, readHolder(connection))
+      ? createLockedError(file, dir, readHolder(connection))
       : toStorageError(error, file, "lock");
     connection.close();
     throw refused;
   }
-  held.add(connection);
-  handOverNewFiles(dir);
+  heldLocks.add(connection);
+  chownNewFiles(dir);
   return { file, release: () => release(connection, dir) };
 }
 
@@ -68,7 +68,7 @@ export function findHolder(dir: string): { readonly http?: HttpAddress } | undef
   let connection: Database.Database | undefined;
   try {
     connection = new Database(join(dir, "lock"), { fileMustExist: true, timeout: 0 });
-    begin(connection);
+    beginWriteTransaction(connection);
     return undefined;
   } catch (error) {
     if (connection === undefined || !isBusy(error)) return undefined;
@@ -90,12 +90,12 @@ function openLockFile(file: string): Database.Database {
 }
 
 function release(connection: Database.Database, dir: string): void {
-  if (connection.open) handOverNewFiles(dir);
+  if (connection.open) chownNewFiles(dir);
   connection.close();
-  held.delete(connection);
+  heldLocks.delete(connection);
 }
 
-function begin(connection: Database.Database): void {
+function beginWriteTransaction(connection: Database.Database): void {
   connection.exec("BEGIN IMMEDIATE");
 }
 
@@ -103,11 +103,11 @@ function isBusy(error: unknown): boolean {
   return error instanceof Database.SqliteError && error.code.startsWith("SQLITE_BUSY");
 }
 
-function self(): Holder {
-  return { pid: process.pid, host: hostname(), processes: processNamespace() };
+function getOwnIdentity(): LockHolder {
+  return { pid: process.pid, host: hostname(), processes: readPidNamespace() };
 }
 
-function processNamespace(): string {
+function readPidNamespace(): string {
   try {
     return readlinkSync("/proc/self/ns/pid");
   } catch {
@@ -116,13 +116,13 @@ function processNamespace(): string {
 }
 
 /** Notes this process as the holder. Earlier releases read its id in `user_version`. */
-function tellHolder(connection: Database.Database, http: HttpAddress | undefined): void {
+function writeHolder(connection: Database.Database, http: HttpAddress | undefined): void {
   connection.pragma(`user_version = ${process.pid}`);
   connection.exec("DROP TABLE IF EXISTS holder");
   connection.exec("CREATE TABLE holder (pid INTEGER, host TEXT, processes TEXT, httpHost TEXT, httpPort INTEGER)");
   connection
     .prepare("INSERT INTO holder VALUES (:pid, :host, :processes, :httpHost, :httpPort)")
-    .run({ ...self(), httpHost: http?.host ?? null, httpPort: http?.port ?? null });
+    .run({ ...getOwnIdentity(), httpHost: http?.host ?? null, httpPort: http?.port ?? null });
 }
 
 function readHolder(connection: Database.Database): HolderRow | undefined {
@@ -133,17 +133,17 @@ function readHolder(connection: Database.Database): HolderRow | undefined {
   }
 }
 
-function lockedError(file: string, dir: string, holder: Holder | undefined): StorageError {
+function createLockedError(file: string, dir: string, holder: LockHolder | undefined): StorageError {
   return new StorageError(
     "LOCKED",
     file,
-    `${dir} is in use by ${holderText(holder)} (it holds ${file}); stop that node, or give this one its own directory`,
+    `${dir} is in use by ${describeHolder(holder)} (it holds ${file}); stop that node, or give this one its own directory`,
   );
 }
 
-function holderText(holder: Holder | undefined): string {
+function describeHolder(holder: LockHolder | undefined): string {
   if (holder === undefined) return "another process";
-  const { pid, host, processes } = self();
+  const { pid, host, processes } = getOwnIdentity();
   if (holder.host !== host) return `a node on ${holder.host} (process ${holder.pid} there)`;
   if (holder.processes !== processes) return `a node in another container (process ${holder.pid} there)`;
   return holder.pid === pid ? "this process" : `process ${holder.pid}`;

@@ -70,26 +70,26 @@ export class Unpacker {
     return this.#offset === this.#bytes.length;
   }
 
-  number(): number {
+  readNumber(): number {
     const value = this.#bytes.readDoubleLE(this.#offset);
     this.#offset += 8;
     return value;
   }
 
-  length(): number {
+  readLength(): number {
     const value = this.#bytes.readUInt32LE(this.#offset);
     this.#offset += 4;
     return value;
   }
 
   /** Reads a length; undefined where `putNone` was called. */
-  optionalLength(): number | undefined {
-    const value = this.length();
+  readOptionalLength(): number | undefined {
+    const value = this.readLength();
     return value === NONE_LENGTH ? undefined : value;
   }
 
   /** Reads bytes as a view into the buffer, without copying. */
-  bytes(length: number): Buffer {
+  readBytes(length: number): Buffer {
     const end = this.#offset + length;
     if (end > this.#bytes.length) throw new RangeError("packed message is too short");
     const view = this.#bytes.subarray(this.#offset, end);

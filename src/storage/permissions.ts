@@ -1,39 +1,41 @@
 /** Finds files in a node's directory that the node may not use, so that it fails at the start and not hours later. */
 import { accessSync, constants, readFileSync, realpathSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { journalFile } from "./chain/journal.ts";
+import { getJournalPath } from "./chain/journal.ts";
 import { StorageError } from "./types.ts";
-import { systemCode } from "../system/systemError.ts";
+import { getSystemErrorCode } from "../system/systemError.ts";
 
 const { R_OK, W_OK, X_OK } = constants;
 
 const DATABASES = ["chain.db", "state.db", "index.db"];
 
 /** Why one of these files cannot be read; undefined if all can that exist. */
-export function whyNotReadable(dir: string, names: readonly string[]): string | undefined {
+export function findUnreadableReason(dir: string, names: readonly string[]): string | undefined {
   const files = names.map((name) => join(dir, name));
-  return whyNot([dir], R_OK | X_OK, "rx") ?? whyNot(files, R_OK, "r");
+  return explainAccessDenied([dir], R_OK | X_OK, "rx") ?? explainAccessDenied(files, R_OK, "r");
 }
 
 /** Throws CANNOT_OPEN unless the node can write all its files. */
 export function requireWritable(dir: string): void {
   // The other files of a database are beside the file itself, not beside a link to it.
-  const databases = DATABASES.map((name) => realPath(join(dir, name)));
+  const databases = DATABASES.map((name) => tryRealPath(join(dir, name)));
   const directories = [dir, ...databases.map((file) => dirname(file))];
   // These files are written in place. Others are replaced, for which only the directory has to be writable.
   const files = [
     join(dir, "lock"),
-    journalFile(dir),
+    getJournalPath(dir),
     ...databases.flatMap((file) => [file, `${file}-wal`, `${file}-shm`]),
   ];
-  const why = whyNot([...new Set(directories)], R_OK | W_OK | X_OK, "rwx") ?? whyNot(files, R_OK | W_OK, "rw");
+  const why =
+    explainAccessDenied([...new Set(directories)], R_OK | W_OK | X_OK, "rwx") ??
+    explainAccessDenied(files, R_OK | W_OK, "rw");
   if (why !== undefined) throw new StorageError("CANNOT_OPEN", dir, why);
 }
 
 /** Explains why paths are inaccessible, and how to fix that. @param bits the needed rights, as `chmod` names them */
-function whyNot(paths: readonly string[], need: number, bits: string): string | undefined {
+function explainAccessDenied(paths: readonly string[], need: number, bits: string): string | undefined {
   const refused = paths.flatMap((path) => {
-    const code = refusalOf(path, need);
+    const code = findAccessErrorCode(path, need);
     return code === undefined ? [] : [{ path, code }];
   });
   const [first] = refused;
@@ -43,14 +45,14 @@ function whyNot(paths: readonly string[], need: number, bits: string): string | 
   const [owner, self] = [statSync(path).uid, process.geteuid?.()];
   if (self === undefined) return `${path} cannot be used: permission denied`;
   const alike = refused.filter((each) => statSync(each.path).uid === owner);
-  const list = alike.map((each) => quoted(each.path)).join(" ");
+  const list = alike.map((each) => quoteForShell(each.path)).join(" ");
   if (owner === self) return `${path} cannot be used because of its mode; run: chmod u+${bits} ${list}`;
-  const user = userName(self);
-  return `${path} belongs to ${userName(owner)}, and the node runs as ${user}; run: sudo chown ${user} ${list}`;
+  const user = findUserName(self);
+  return `${path} belongs to ${findUserName(owner)}, and the node runs as ${user}; run: sudo chown ${user} ${list}`;
 }
 
 /** Returns the error code of an access check; undefined if the path is usable or does not exist. */
-function refusalOf(path: string, need: number): string | undefined {
+function findAccessErrorCode(path: string, need: number): string | undefined {
   try {
     statSync(path);
   } catch {
@@ -60,11 +62,11 @@ function refusalOf(path: string, need: number): string | undefined {
     accessSync(path, need);
     return undefined;
   } catch (error) {
-    return systemCode(error);
+    return getSystemErrorCode(error);
   }
 }
 
-function realPath(path: string): string {
+function tryRealPath(path: string): string {
   try {
     return realpathSync(path);
   } catch {
@@ -73,7 +75,7 @@ function realPath(path: string): string {
 }
 
 /** Finds a user's name in `/etc/passwd`, and falls back to the uid. */
-function userName(uid: number): string {
+function findUserName(uid: number): string {
   try {
     const entries = readFileSync("/etc/passwd", "utf8").split("\n");
     return entries.find((entry) => entry.split(":")[2] === String(uid))?.split(":")[0] ?? String(uid);
@@ -82,6 +84,6 @@ function userName(uid: number): string {
   }
 }
 
-function quoted(path: string): string {
+function quoteForShell(path: string): string {
   return /^[\w./+:@%-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`;
 }

@@ -7,7 +7,7 @@ import Database from "better-sqlite3";
 import { type Connection, readPageBytes } from "./connection.ts";
 
 /** Time after which free pages are given back, ms. */
-const UNUSED_MS = 10_000;
+const RELEASE_AFTER_MS = 10_000;
 /** Size of a slice, and time between two slices, ms: 20 MB/s, which leaves the disk to others. */
 const SLICE_BYTES = 1024 * 1024;
 const SLICE_EVERY_MS = 50;
@@ -44,7 +44,7 @@ export class Shrinker {
   /**
    * The minimum number of free pages since the time `#since`. `#surplus` counts the pages that remain to be released.
    */
-  #fewest = 0;
+  #minFreePages = 0;
   #since: number;
   #surplus = 0;
   #sliceAt = 0;
@@ -65,21 +65,21 @@ export class Shrinker {
     const now = this.#now();
     if (!this.#canShrink || now < this.#sliceAt) return;
     const free = this.#free.get() ?? 0;
-    this.#fewest = Math.min(this.#fewest, free);
-    if (now >= this.#since + UNUSED_MS) {
-      this.#surplus = this.#fewest - SPARE_PAGES;
-      this.#fewest = free;
+    this.#minFreePages = Math.min(this.#minFreePages, free);
+    if (now >= this.#since + RELEASE_AFTER_MS) {
+      this.#surplus = this.#minFreePages - SPARE_PAGES;
+      this.#minFreePages = free;
       this.#since = now;
     }
-    if (this.#surplus > 0) this.#slice();
-    if (free > SPARE_PAGES) this.#later(this.#surplus > 0 ? SLICE_EVERY_MS : UNUSED_MS);
+    if (this.#surplus > 0) this.#vacuumSlice();
+    if (free > SPARE_PAGES) this.#schedule(this.#surplus > 0 ? SLICE_EVERY_MS : RELEASE_AFTER_MS);
   }
 
   close(): void {
     clearTimeout(this.#timer);
   }
 
-  #slice(): void {
+  #vacuumSlice(): void {
     const pages = Math.min(SLICE_BYTES / readPageBytes(this.#connection), this.#surplus);
     const left = this.#surplus - pages;
     this.#surplus = 0; // if the disk is too full for this, the next try comes much later
@@ -90,12 +90,12 @@ export class Shrinker {
       this.#connection.pragma("synchronous = FULL");
     }
     this.#surplus = left;
-    this.#fewest -= pages;
+    this.#minFreePages -= pages;
     this.#sliceAt = this.#now() + SLICE_EVERY_MS;
   }
 
   /** Schedules `run`, because an idle chain has no write that would trigger it. */
-  #later(ms: number): void {
+  #schedule(ms: number): void {
     clearTimeout(this.#timer);
     this.#timer = setTimeout(this.#wake, ms);
   }

@@ -18,14 +18,14 @@ import {
 } from "node:fs";
 import { z } from "zod";
 import {
-  areHashesOf,
-  isPart,
-  partHash,
+  matchesSnapshotRoot,
+  matchesPartHash,
+  hashSnapshotPart,
   SNAPSHOT_PART_BYTES,
   type SnapshotAnchor,
   SnapshotReader,
   type SnapshotRoot,
-  snapshotRootOf,
+  computeSnapshotRoot,
 } from "../../chain/snapshot.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { HASH_BYTES } from "../../base/hash.ts";
@@ -34,7 +34,7 @@ import { compress, decompress } from "../system/zstd.ts";
 
 const count = z.int().nonnegative();
 const hash = z.string().regex(/^[0-9a-f]{64}$/);
-const endSchema = z.object({
+const footerSchema = z.object({
   format: z.literal(2).optional(),
   root: z.object({ height: count, id: hash, parts: count, root: hash }),
   /** Bytes of all plain parts. */
@@ -44,12 +44,12 @@ const endSchema = z.object({
 });
 
 const LENGTH_BYTES = 4;
-const END_MAX_BYTES = 1024;
+const FOOTER_MAX_BYTES = 1024;
 /** Bytes between two syncs. Votes wait for their sync, and a long one would hold them up. */
 const SYNC_BYTES = 8 * 1024 * 1024;
 
 /** Block of a snapshot. */
-export interface SnapshotPlace {
+export interface SnapshotBlockInfo {
   readonly height: number;
   readonly id: string;
   /** Height of the first block that comes with the snapshot. */
@@ -65,7 +65,7 @@ export interface SnapshotPlace {
  */
 export function writeStoredSnapshot(
   file: string,
-  place: SnapshotPlace,
+  place: SnapshotBlockInfo,
   parts: Iterable<Uint8Array>,
   goesOn: () => boolean,
   { isCompressed = false } = {},
@@ -77,7 +77,7 @@ export function writeStoredSnapshot(
     let [bytes, at] = [0, 0];
     for (const part of parts) {
       if (!goesOn()) return undefined;
-      hashes.push(partHash(part));
+      hashes.push(hashSnapshotPart(part));
       const stored = isCompressed ? compress(part) : part;
       writeAt(descriptor, stored, at);
       frames.push(stored.length);
@@ -85,23 +85,23 @@ export function writeStoredSnapshot(
       bytes += part.length;
       if (bytes % SYNC_BYTES === 0) fdatasyncSync(descriptor);
     }
-    return writeEnd(descriptor, place, bytes, Buffer.concat(hashes), isCompressed ? frames : undefined);
+    return writeSnapshotFooter(descriptor, place, bytes, Buffer.concat(hashes), isCompressed ? frames : undefined);
   } finally {
     closeSync(descriptor);
   }
 }
 
 /** Completes a file that has all parts. @param frames their lengths, if they are compressed */
-export function writeEnd(
+export function writeSnapshotFooter(
   descriptor: number,
-  { height, id, firstHeight, time }: SnapshotPlace,
+  { height, id, firstHeight, time }: SnapshotBlockInfo,
   bytes: number,
   hashes: Uint8Array,
   frames?: readonly number[],
 ): SnapshotRoot {
-  const root = snapshotRootOf(height, id, hashes);
+  const root = computeSnapshotRoot(height, id, hashes);
   const end = utf8(
-    JSON.stringify({ format: frames && 2, root, bytes, firstHeight, time } satisfies z.input<typeof endSchema>),
+    JSON.stringify({ format: frames && 2, root, bytes, firstHeight, time } satisfies z.input<typeof footerSchema>),
   );
   const at = frames?.reduce((sum, length) => sum + length, 0) ?? bytes;
   ftruncateSync(descriptor, at);
@@ -140,7 +140,7 @@ export function readAt(descriptor: number, position: number, length: number): Ui
 }
 
 /** Length of a part. @param bytes length of all parts */
-function partLength(index: number, bytes: number): number {
+function computePartLength(index: number, bytes: number): number {
   return Math.max(0, Math.min(SNAPSHOT_PART_BYTES, bytes - index * SNAPSHOT_PART_BYTES));
 }
 
@@ -164,15 +164,15 @@ export class StoredSnapshot {
     const lengthAt = this.bytes - LENGTH_BYTES;
     const length = lengthAt < 0 ? 0 : Buffer.from(readAt(descriptor, lengthAt, LENGTH_BYTES)).readUInt32BE();
     const endAt = lengthAt - length;
-    if (length > END_MAX_BYTES || endAt < 0) throw new Error("it has no end");
+    if (length > FOOTER_MAX_BYTES || endAt < 0) throw new Error("it has no end");
     const end = JSON.parse(Buffer.from(readAt(descriptor, endAt, length)).toString()) as unknown;
-    const { format, root, bytes, firstHeight, time } = endSchema.parse(end);
+    const { format, root, bytes, firstHeight, time } = footerSchema.parse(end);
     const lengthsAt = endAt - (format === 2 ? root.parts * LENGTH_BYTES : 0);
     const hashesAt = lengthsAt - root.parts * HASH_BYTES;
     if (hashesAt < 0) throw new Error("its hashes are damaged");
     this.#offsets = format && decodeOffsets(Buffer.from(readAt(descriptor, lengthsAt, endAt - lengthsAt)));
     this.hashes = readAt(descriptor, hashesAt, lengthsAt - hashesAt);
-    if (hashesAt !== (this.#offsets?.at(-1) ?? bytes) || !areHashesOf(root, this.hashes))
+    if (hashesAt !== (this.#offsets?.at(-1) ?? bytes) || !matchesSnapshotRoot(root, this.hashes))
       throw new Error("its hashes are damaged");
     this.root = root;
     this.firstHeight = firstHeight;
@@ -199,14 +199,14 @@ export class StoredSnapshot {
    * Reads a part; undefined: there is none, or it is damaged. Other nodes would take the sender of a damaged part for a
    * Byzantine node.
    */
-  part(index: number): Uint8Array | undefined {
-    const length = partLength(index, this.partsBytes);
+  readPart(index: number): Uint8Array | undefined {
+    const length = computePartLength(index, this.partsBytes);
     if (index < 0 || length === 0) return undefined;
-    const part = this.#readPart(index, length);
-    return part && isPart(this.hashes, index, part) ? part : undefined;
+    const part = this.#readPartBytes(index, length);
+    return part && matchesPartHash(this.hashes, index, part) ? part : undefined;
   }
 
-  #readPart(index: number, length: number): Uint8Array | undefined {
+  #readPartBytes(index: number, length: number): Uint8Array | undefined {
     if (this.#offsets === undefined) return readAt(this.#descriptor, index * SNAPSHOT_PART_BYTES, length);
     const [from = 0, to = from] = this.#offsets.slice(index, index + 2);
     return decompress(readAt(this.#descriptor, from, Math.min(to - from, 2 * SNAPSHOT_PART_BYTES)), length);
@@ -215,7 +215,7 @@ export class StoredSnapshot {
   /** The anchor, decoded from the first parts. Throws if they are damaged. */
   get anchor(): SnapshotAnchor {
     const reader = new SnapshotReader();
-    for (const part of this.parts()) {
+    for (const part of this.readParts()) {
       const added = reader.add(part);
       if (!added.ok) throw new Error(added.error.detail);
       if (reader.anchor !== undefined) return reader.anchor;
@@ -224,31 +224,31 @@ export class StoredSnapshot {
   }
 
   /** Reads all parts in order. Throws if one is damaged. */
-  *parts(): Generator<Uint8Array, void, undefined> {
+  *readParts(): Generator<Uint8Array, void, undefined> {
     for (let index = 0; index < this.root.parts; index++) {
-      const part = this.part(index);
+      const part = this.readPart(index);
       if (part === undefined) throw new Error(`part ${index} is damaged`);
       yield part;
     }
   }
 }
 
-export function snapshotDir(dir: string): string {
+export function getSnapshotDir(dir: string): string {
   return join(dir, "snapshots");
 }
 
-export function snapshotFile(dir: string, height: number): string {
-  return join(snapshotDir(dir), `${height}.snapshot`);
+export function getSnapshotPath(dir: string, height: number): string {
+  return join(getSnapshotDir(dir), `${height}.snapshot`);
 }
 
 /** File with the signatures of a snapshot's root. */
-export function proofFile(dir: string, height: number): string {
-  return join(snapshotDir(dir), `${height}.proof`);
+export function getProofPath(dir: string, height: number): string {
+  return join(getSnapshotDir(dir), `${height}.proof`);
 }
 
 /** Heights of the snapshots in a node's directory, ascending. */
-export function snapshotHeights(dir: string): number[] {
-  const names = existsSync(snapshotDir(dir)) ? readdirSync(snapshotDir(dir)) : [];
+export function listSnapshotHeights(dir: string): number[] {
+  const names = existsSync(getSnapshotDir(dir)) ? readdirSync(getSnapshotDir(dir)) : [];
   const heights = names.flatMap((name) => /^(\d+)\.snapshot$/.exec(name)?.[1] ?? []);
   return heights.map(Number).sort((a, b) => a - b);
 }

@@ -11,22 +11,22 @@ interface Thread {
 }
 
 /** Threads that wait for their data, by their modules. */
-const prepared = new Map<URL, Thread>();
+const preparedThreads = new Map<URL, Thread>();
 
 /** Starts a thread for the next {@link startThread}. If that fails, `startThread` tries again and reports why. */
 export function prepareThread(module: URL): void {
   try {
     const thread = spawnThread(module);
-    thread.worker.on("error", () => prepared.delete(module)).unref();
-    prepared.set(module, thread);
+    thread.worker.on("error", () => preparedThreads.delete(module)).unref();
+    preparedThreads.set(module, thread);
   } catch {
     // The system grants no thread.
   }
 }
 
 export function startThread(module: URL, data: unknown): Worker {
-  const { worker, signal } = prepared.get(module) ?? spawnThread(module);
-  prepared.delete(module);
+  const { worker, signal } = preparedThreads.get(module) ?? spawnThread(module);
+  preparedThreads.delete(module);
   worker.ref();
   worker.postMessage(data);
   Atomics.store(signal, 0, 1);

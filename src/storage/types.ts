@@ -8,10 +8,10 @@
  * Reads happen on the main thread, by connections of their own.
  */
 
-import type { StoredIrreversible } from "../../chain/stored.ts";
+import type { StoredIrreversible } from "../../chain/storedRecords.ts";
 import type { TreeRow } from "../../chain/state/tree/treeStore.ts";
 
-/** Summary of the ids of deleted blocks (`DeletedIds`). */
+/** Summary of the ids of deleted blocks (`PrunedIdsSummary`). */
 export interface StoredDeletedIds {
   /** The first block that is kept. */
   readonly height: number;

@@ -26,18 +26,18 @@ export interface Writer<W> {
   readonly info: unknown;
   decode(message: ArrayBuffer): W;
   /** Token or height that the acknowledgement of a batch names. */
-  through(batch: readonly W[]): number;
+  getAckToken(batch: readonly W[]): number;
   /** Runs before a transaction. */
-  prepare?(): void;
+  onBeforeBatch?(): void;
   write(write: W): void;
   /** Writes what belongs to a batch as a whole, in its transaction. */
-  finish?(batch: readonly W[]): void;
+  finishBatch?(batch: readonly W[]): void;
   /** Runs after the acknowledgement of a batch. */
-  committed?(batch: readonly W[]): void;
+  onCommit?(batch: readonly W[]): void;
   /** Does a few ms of maintenance. Throws SqliteError. @returns whether there is more to do */
-  upkeep(isQuiet: boolean, report: (message: FromWriter) => void): boolean;
+  runMaintenance(isQuiet: boolean, report: (message: FromWriter) => void): boolean;
   /** Answers a request, between two transactions. */
-  answer(body: unknown): unknown;
+  onRequest(body: unknown): unknown;
   /** Releases the writer's resources, except for its connection. */
   close(): void;
 }
@@ -80,12 +80,12 @@ class WriteLoop<W> {
     this.#begin = writer.connection.prepare("BEGIN IMMEDIATE");
     this.#commit = writer.connection.prepare("COMMIT");
     port.on("message", (message: ToWriter) => {
-      this.#accept(message);
+      this.#onMessage(message);
       this.run();
     });
   }
 
-  #accept(message: ToWriter): void {
+  #onMessage(message: ToWriter): void {
     if (message.kind === "writes") {
       for (const write of message.writes)
         this.#queue.push({ write: this.#writer.decode(write), bytes: write.byteLength });
@@ -94,23 +94,23 @@ class WriteLoop<W> {
     else this.#requests.push({ request: message.request, body: message.body, afterWrites: this.#acceptedWrites });
   }
 
-  #acceptAllQueued(): void {
+  #drainPort(): void {
     for (let next = receiveMessageOnPort(this.#port); next !== undefined; next = receiveMessageOnPort(this.#port)) {
-      this.#accept(next.message as ToWriter);
+      this.#onMessage(next.message as ToWriter);
     }
   }
 
   /** Answers the requests whose writes are committed, and all of them while nothing can be written. */
-  #answerDue(): void {
+  #answerDueRequests(): void {
     const isDue = (queued: QueuedRequest) => this.#state !== "running" || queued.afterWrites <= this.#committedWrites;
     const due = this.#requests.filter(isDue);
     this.#requests = this.#requests.slice(due.length);
-    for (const { request, body } of due) this.#answer(request, body);
+    for (const { request, body } of due) this.#answerRequest(request, body);
   }
 
-  #answer(request: number, body: unknown): void {
+  #answerRequest(request: number, body: unknown): void {
     try {
-      this.#post({ kind: "answer", request, body: this.#writer.answer(body) });
+      this.#post({ kind: "answer", request, body: this.#writer.onRequest(body) });
     } catch (error) {
       this.#post({ kind: "requestFailed", request, error: toPlain(this.#asStorageError(error)) });
     }
@@ -118,48 +118,48 @@ class WriteLoop<W> {
 
   /** Processes the queued writes and requests. Maintenance timers also call this. */
   run(): void {
-    this.#acceptAllQueued();
+    this.#drainPort();
     while (this.#state === "running" && this.#queue.length > 0) {
       this.#writeBatch();
-      this.#answerDue();
-      this.#acceptAllQueued();
+      this.#answerDueRequests();
+      this.#drainPort();
     }
-    this.#answerDue();
+    this.#answerDueRequests();
     if (this.#closing) this.#close();
-    else this.#planUpkeep();
+    else this.#scheduleMaintenance();
   }
 
   #writeBatch(): void {
-    const size = this.#batchSize();
+    const size = this.#computeBatchSize();
     const batch = this.#queue.slice(0, size).map((queued) => queued.write);
     const bytes = this.#queue.slice(0, size).reduce((sum, queued) => sum + queued.bytes, 0);
     const began = performance.now();
     let written = began;
     let diskMs = 0;
     try {
-      this.#writer.prepare?.();
+      this.#writer.onBeforeBatch?.();
       this.#begin.run();
       for (const write of batch) this.#writer.write(write);
       written = performance.now();
-      this.#writer.finish?.(batch);
-      diskMs = blockedMs(() => this.#commit.run());
+      this.#writer.finishBatch?.(batch);
+      diskMs = measureBlockedMs(() => this.#commit.run());
     } catch (error) {
       if (this.#writer.connection.inTransaction) this.#writer.connection.exec("ROLLBACK");
       return this.#fail(error);
     }
     const ended = performance.now();
-    this.#recover();
+    this.#onRecovered();
     this.#queue = this.#queue.slice(size);
     this.#committedWrites += size;
-    const through = this.#writer.through(batch);
+    const through = this.#writer.getAckToken(batch);
     const [writeMs, syncMs] = [written - began, ended - written];
     this.#post({ kind: "committed", through, writes: size, bytes, writeMs, syncMs, diskMs });
-    this.#writer.committed?.(batch);
-    this.#upkeep(this.#queue.length === 0);
+    this.#writer.onCommit?.(batch);
+    this.#runMaintenance(this.#queue.length === 0);
   }
 
   /** Number of queued writes that fit one transaction: at least one. */
-  #batchSize(): number {
+  #computeBatchSize(): number {
     let bytes = 0;
     let size = 0;
     for (const queued of this.#queue) {
@@ -170,22 +170,22 @@ class WriteLoop<W> {
     return size;
   }
 
-  #planUpkeep(): void {
+  #scheduleMaintenance(): void {
     if (this.#upkeepPlanned || this.#state !== "running") return;
     this.#upkeepPlanned = true;
     setImmediate(() => {
       this.#upkeepPlanned = false;
-      if (this.#state === "running" && !this.#closing && this.#upkeep(true)) this.#planUpkeep();
+      if (this.#state === "running" && !this.#closing && this.#runMaintenance(true)) this.#scheduleMaintenance();
     });
   }
 
-  #upkeep(queueIsEmpty: boolean): boolean {
+  #runMaintenance(queueIsEmpty: boolean): boolean {
     try {
       const { connection, checkpointPages } = this.#writer;
       const durationMs = checkpointWhenDue(connection, checkpointPages, queueIsEmpty);
       if (durationMs !== undefined) this.#post({ kind: "checkpointed", durationMs });
-      const isMore = this.#writer.upkeep(queueIsEmpty, (message) => this.#post(message));
-      this.#recover();
+      const isMore = this.#writer.runMaintenance(queueIsEmpty, (message) => this.#post(message));
+      this.#onRecovered();
       return isMore;
     } catch (error) {
       this.#fail(error);
@@ -193,7 +193,7 @@ class WriteLoop<W> {
     }
   }
 
-  #recover(): void {
+  #onRecovered(): void {
     if (!this.#isFailing) return;
     this.#isFailing = false;
     this.#backoff.reset();
@@ -246,16 +246,16 @@ class WriteLoop<W> {
 }
 
 /** Time that a call takes without the waits of this thread for the CPU, in whole ms. A busy machine is not a slow disk. */
-function blockedMs(run: () => void): number {
-  const waitedMs = processorWaitMs();
+function measureBlockedMs(run: () => void): number {
+  const waitedMs = readCpuWaitMs();
   const began = performance.now();
   run();
   const durationMs = performance.now() - began;
-  return Math.max(0, Math.round(durationMs - (processorWaitMs() - waitedMs)));
+  return Math.max(0, Math.round(durationMs - (readCpuWaitMs() - waitedMs)));
 }
 
 /** Time for which this thread could run but had no CPU, since its start, ms. 0 where the system does not tell. */
-function processorWaitMs(): number {
+function readCpuWaitMs(): number {
   try {
     // The fields are the time on the CPU, the time of waiting for it (both in ns), and the number of turns.
     return Number(readFileSync("/proc/thread-self/schedstat", "latin1").split(" ")[1]) / 1e6;

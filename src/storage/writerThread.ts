@@ -1,15 +1,15 @@
 /** A store's handle on its writer thread, with a bounded queue, requests and a clean shutdown. */
 import type { Worker } from "node:worker_threads";
-import { scaledToMemory } from "../system/processLimits.ts";
+import { scaleToMemory } from "../system/processLimits.ts";
 import { fromPlain } from "./errors.ts";
 import { startThread } from "./threadStart.ts";
 import { StorageError } from "./types.ts";
 import type { WriterEvents } from "./types.ts";
 import type { FromWriter, ToWriter } from "./writeLoop.ts";
 
-/** Queued bytes above which the caller should take in no more work (`hasRoom`). */
-export const ROOM_BYTES = scaledToMemory(128 * 1024 * 1024);
-/** Queued bytes above which writes are refused. Only a caller that ignores `hasRoom` gets there. */
+/** Queued bytes above which the caller should take in no more work (`hasCapacity`). */
+export const SOFT_LIMIT_BYTES = scaleToMemory(128 * 1024 * 1024);
+/** Queued bytes above which writes are refused. Only a caller that ignores `hasCapacity` gets there. */
 const HARD_LIMIT_BYTES = 1024 * 1024 * 1024;
 /** Maximum number of requests without an answer. */
 const REQUEST_LIMIT = 4_096;
@@ -18,7 +18,7 @@ interface ThreadEvents extends WriterEvents {
   onIndexLost?(error: StorageError): void;
 }
 
-interface Waiting {
+interface PendingRequest {
   resolve(body: unknown): void;
   reject(error: StorageError): void;
 }
@@ -31,7 +31,7 @@ export class WriterThread {
   readonly #file: string;
   readonly #events: ThreadEvents;
   readonly #onCommitted: (through: number, diskMs: number) => void;
-  readonly #requests = new Map<number, Waiting>();
+  readonly #requests = new Map<number, PendingRequest>();
   readonly #opened = Promise.withResolvers<unknown>();
   readonly #ended = Promise.withResolvers<void>();
   #nextRequest = 1;
@@ -52,9 +52,9 @@ export class WriterThread {
     this.#events = events;
     this.#onCommitted = onCommitted;
     this.#worker = startThread(module, workerData);
-    this.#worker.on("message", (message: FromWriter) => this.#receive(message));
-    this.#worker.on("error", (error) => this.#lose(error));
-    this.#worker.on("exit", () => this.#exit());
+    this.#worker.on("message", (message: FromWriter) => this.#onMessage(message));
+    this.#worker.on("error", (error) => this.#onWorkerError(error));
+    this.#worker.on("exit", () => this.#onExit());
   }
 
   /** Resolves when the database is open, with the thread's `Writer.info`. Rejects with a StorageError. */
@@ -67,8 +67,8 @@ export class WriterThread {
     return this.#queuedBytes;
   }
 
-  get hasRoom(): boolean {
-    return this.#queuedBytes < ROOM_BYTES;
+  get hasCapacity(): boolean {
+    return this.#queuedBytes < SOFT_LIMIT_BYTES;
   }
 
   get isOpen(): boolean {
@@ -86,13 +86,13 @@ export class WriterThread {
    */
   post(writes: readonly ArrayBuffer[]): void {
     const queuedBytes = writes.reduce((sum, write) => sum + write.byteLength, this.#queuedBytes);
-    this.requireRoom(queuedBytes);
+    this.requireCapacity(queuedBytes);
     this.#queuedBytes = queuedBytes;
     this.#worker.postMessage({ kind: "writes", writes } satisfies ToWriter, writes);
   }
 
   /** Throws QUEUE_FULL when so many bytes wait, or IO when the thread has ended. */
-  requireRoom(queuedBytes: number): void {
+  requireCapacity(queuedBytes: number): void {
     this.#requireOpen();
     if (queuedBytes <= HARD_LIMIT_BYTES) return;
     throw new StorageError("QUEUE_FULL", this.#file, `${this.#file}: ${queuedBytes} bytes are waiting to be written`);
@@ -107,7 +107,7 @@ export class WriterThread {
     const request = this.#nextRequest++;
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
     this.#requests.set(request, { resolve, reject });
-    this.#say({ kind: "request", request, body });
+    this.#postToWorker({ kind: "request", request, body });
     return promise;
   }
 
@@ -115,7 +115,7 @@ export class WriterThread {
   async close(): Promise<void> {
     if (this.#state === "open" || this.#state === "failed") {
       this.#state = "closing";
-      this.#say({ kind: "close" });
+      this.#postToWorker({ kind: "close" });
     }
     await this.#ended.promise;
     if (this.#unwrittenBytes > 0) {
@@ -131,11 +131,11 @@ export class WriterThread {
     throw new StorageError("IO", this.#file, `${this.#file} takes no more writes: ${why}`, { cause: this.#lastError });
   }
 
-  #say(message: ToWriter): void {
+  #postToWorker(message: ToWriter): void {
     this.#worker.postMessage(message);
   }
 
-  #receive(message: FromWriter): void {
+  #onMessage(message: FromWriter): void {
     switch (message.kind) {
       case "ready":
         this.#state = "open";
@@ -168,10 +168,10 @@ export class WriterThread {
         this.#events.onIndexLost?.(fromPlain(message.error));
         return;
       case "answer":
-        this.#takeRequest(message.request)?.resolve(message.body);
+        this.#removeRequest(message.request)?.resolve(message.body);
         return;
       case "requestFailed":
-        this.#takeRequest(message.request)?.reject(fromPlain(message.error));
+        this.#removeRequest(message.request)?.reject(fromPlain(message.error));
         return;
       case "closed":
         this.#state = "closing";
@@ -181,21 +181,21 @@ export class WriterThread {
     }
   }
 
-  #takeRequest(request: number): Waiting | undefined {
+  #removeRequest(request: number): PendingRequest | undefined {
     const waiting = this.#requests.get(request);
     this.#requests.delete(request);
     return waiting;
   }
 
   /** The thread has thrown an error outside the loop, which is a fault of this program. */
-  #lose(error: unknown): void {
+  #onWorkerError(error: unknown): void {
     const text = `${this.#file}: the writer thread failed (${error instanceof Error ? error.message : String(error)})`;
     this.#lastError = new StorageError("IO", this.#file, text, { cause: error });
     this.#opened.reject(this.#lastError);
     if (this.#state !== "starting") this.#events.onError(this.#lastError, false);
   }
 
-  #exit(): void {
+  #onExit(): void {
     const expected = this.#state === "closing";
     this.#state = "ended";
     this.#unwrittenBytes += this.#queuedBytes;

@@ -7,12 +7,12 @@ const canSyncDirectories = (): boolean => process.platform !== "win32";
 
 /** Syncs a file that is not open. Windows syncs only through a descriptor that may write. */
 export function syncFile(file: string): void {
-  sync(file, "r+");
+  syncPath(file, "r+");
 }
 
 /** Syncs the names in a directory, after a file was made or renamed there. */
 export function syncDirectory(dir: string): void {
-  if (canSyncDirectories()) sync(dir, "r");
+  if (canSyncDirectories()) syncPath(dir, "r");
 }
 
 /** {@link syncDirectory} for a running node, whose thread must not wait for the disk. */
@@ -26,7 +26,7 @@ export async function syncDirectoryInBackground(dir: string): Promise<void> {
   }
 }
 
-function sync(path: string, flags: "r" | "r+"): void {
+function syncPath(path: string, flags: "r" | "r+"): void {
   const descriptor = openSync(path, flags);
   try {
     fsyncSync(descriptor);

@@ -12,7 +12,7 @@ export interface Ed25519Library {
   /** Verifies a signature. @param key a usable public key, hex */
   verify(key: string, message: Uint8Array, signature: Uint8Array): boolean;
   /** Creates a signing function. @param seed the 32 bytes of a private key (RFC 8032) */
-  signerOf(seed: Uint8Array): (message: Uint8Array) => Uint8Array;
+  createSigner(seed: Uint8Array): (message: Uint8Array) => Uint8Array;
 }
 
 /** DER of a SubjectPublicKeyInfo up to the key, and of PKCS #8 up to the seed: RFC 8410. */
@@ -21,28 +21,28 @@ const PKCS8_PREFIX = Buffer.from("302e020100300506032b657004220420", "hex");
 
 /** Maximum number of prepared keys that are kept, because authors of transactions come and go. */
 const KEYS_MAX = 4096;
-const keys = new Map<string, KeyObject>();
+const keyObjectCache = new Map<string, KeyObject>();
 
 export const NODE_CRYPTO: Ed25519Library = {
   name: "node:crypto",
-  verify: (key, message, signature) => verify(null, message, keyObjectOf(key), signature),
-  signerOf: (seed) => {
-    const privateKey = createPrivateKey({ key: pkcs8Of(seed), format: "der", type: "pkcs8" });
+  verify: (key, message, signature) => verify(null, message, getKeyObject(key), signature),
+  createSigner: (seed) => {
+    const privateKey = createPrivateKey({ key: encodePkcs8(seed), format: "der", type: "pkcs8" });
     return (message) => sign(null, message, privateKey);
   },
 };
 
-export function pkcs8Of(seed: Uint8Array): Buffer {
+export function encodePkcs8(seed: Uint8Array): Buffer {
   return Buffer.concat([PKCS8_PREFIX, seed]);
 }
 
-function keyObjectOf(key: string): KeyObject {
-  const known = keys.get(key);
+function getKeyObject(key: string): KeyObject {
+  const known = keyObjectCache.get(key);
   if (known !== undefined) return known;
   const der = Buffer.concat([SPKI_PREFIX, Buffer.from(key, "hex")]);
   const keyObject = createPublicKey({ key: der, format: "der", type: "spki" });
-  if (keys.size >= KEYS_MAX) keys.delete(keys.keys().next().value as string);
-  keys.set(key, keyObject);
+  if (keyObjectCache.size >= KEYS_MAX) keyObjectCache.delete(keyObjectCache.keys().next().value as string);
+  keyObjectCache.set(key, keyObject);
   return keyObject;
 }
 
@@ -57,7 +57,7 @@ interface Sodium {
  * Loads libsodium, or falls back to node:crypto.
  * @param load loads the package, and throws if it has no binary for this platform
  */
-export function bestLibrary(load = (): unknown => createRequire(import.meta.url)("sodium-native")): Ed25519Library {
+export function loadBestLibrary(load = (): unknown => createRequire(import.meta.url)("sodium-native")): Ed25519Library {
   let sodium: Sodium;
   try {
     sodium = load() as Sodium;
@@ -71,7 +71,7 @@ export function bestLibrary(load = (): unknown => createRequire(import.meta.url)
       publicKey.write(key, "hex");
       return sodium.crypto_sign_verify_detached(signature, message, publicKey);
     },
-    signerOf: (seed) => {
+    createSigner: (seed) => {
       const secretKey = Buffer.alloc(2 * KEY_BYTES);
       sodium.crypto_sign_seed_keypair(Buffer.alloc(KEY_BYTES), secretKey, seed);
       return (message) => {
@@ -83,9 +83,9 @@ export function bestLibrary(load = (): unknown => createRequire(import.meta.url)
   };
 }
 
-let chosen: Ed25519Library | undefined;
+let loadedLibrary: Ed25519Library | undefined;
 
 /** The library of this thread. It is loaded at the first use, which most commands never reach. */
-export function ed25519Library(): Ed25519Library {
-  return (chosen ??= bestLibrary());
+export function getEd25519Library(): Ed25519Library {
+  return (loadedLibrary ??= loadBestLibrary());
 }

@@ -15,7 +15,7 @@ export class Failure extends Error {
 }
 
 /** The value of a result. Throws a Failure of this kind for an error. */
-export function orFail<T>(
+export function unwrapOrFail<T>(
   result: Result<T, string | { readonly message: string }>,
   kind: FailureKind = "unavailable",
 ): T {

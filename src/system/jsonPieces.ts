@@ -12,23 +12,23 @@ export interface JsonPiece {
 }
 
 /** The lines of a file that are not blank. Throws the system's error, or one whose message follows the file's name. */
-export function* jsonLines(file: string, maxLength: number): Generator<JsonPiece, void, undefined> {
+export function* readJsonLines(file: string, maxLength: number): Generator<JsonPiece, void, undefined> {
   let [line, rest] = [1, ""];
   for (const chunk of readTextChunks(file)) {
     const lines = (rest + chunk).split("\n");
     rest = lines.pop() as string;
     for (const text of lines) {
-      if (text.length > maxLength) throw tooLong(line, maxLength);
+      if (text.length > maxLength) throw createTooLongError(line, maxLength);
       if (text.trim() !== "") yield { text, line };
       line++;
     }
-    if (rest.length > maxLength) throw tooLong(line, maxLength);
+    if (rest.length > maxLength) throw createTooLongError(line, maxLength);
   }
   if (rest.trim() !== "") yield { text: rest, line };
 }
 
-/** Each member of a file that is one object, as an object of its own. Throws as {@link jsonLines}. */
-export function* jsonMembers(file: string, maxLength: number): Generator<JsonPiece, void, undefined> {
+/** Each member of a file that is one object, as an object of its own. Throws as {@link readJsonLines}. */
+export function* readJsonMembers(file: string, maxLength: number): Generator<JsonPiece, void, undefined> {
   let [line, depth, members] = [1, 0, 0];
   let [isInString, isEscaped, hasEnded] = [false, false, false];
   /** The part of the open member that earlier chunks had, and the line of its first character; 0 if it has none yet. */
@@ -58,7 +58,7 @@ export function* jsonMembers(file: string, maxLength: number): Generator<JsonPie
       }
     }
     if (firstLine !== 0) begun += chunk.slice(from);
-    if (begun.length > maxLength) throw tooLong(firstLine, maxLength);
+    if (begun.length > maxLength) throw createTooLongError(firstLine, maxLength);
   }
   if (!hasEnded) throw new Error(`it ends before its object does (line ${line})`);
 }
@@ -67,6 +67,6 @@ function isSpace(code: number): boolean {
   return code === 0x20 || code === NEWLINE || code === 0x0d || code === 0x09;
 }
 
-function tooLong(line: number, maxLength: number): Error {
+function createTooLongError(line: number, maxLength: number): Error {
   return new Error(`an entry has more than ${maxLength} characters (line ${line})`);
 }

@@ -15,17 +15,17 @@ export type StandardStream = NodeJS.WriteStream & { readonly fd: 1 | 2 };
 export class LogOutput {
   readonly #stream: StandardStream;
   /** Formats the log line that reports how many lines were dropped. */
-  readonly #gapLine: (missing: number) => string;
+  readonly #formatDroppedLine: (missing: number) => string;
   /** Number of dropped lines that the log has not mentioned yet. */
-  #untold = 0;
+  #unreportedDrops = 0;
   #dropped = 0;
   /** Whether only a part of the last line is in the file. */
-  #isTorn = false;
+  #hasPartialLine = false;
 
   constructor(stream: StandardStream, gapLine: (missing: number) => string) {
     this.#stream = stream;
-    this.#gapLine = gapLine;
-    outlive(stream);
+    this.#formatDroppedLine = gapLine;
+    ignoreStreamErrors(stream);
   }
 
   /** Number of lines that were dropped since the start. */
@@ -34,19 +34,19 @@ export class LogOutput {
   }
 
   write(line: string): void {
-    const missing = this.#untold;
+    const missing = this.#unreportedDrops;
     if (missing > 0) {
-      this.#untold = 0;
-      this.#put(this.#gapLine(missing), () => (this.#untold += missing));
+      this.#unreportedDrops = 0;
+      this.#writeLine(this.#formatDroppedLine(missing), () => (this.#unreportedDrops += missing));
     }
-    this.#put(line, () => {
-      this.#untold++;
+    this.#writeLine(line, () => {
+      this.#unreportedDrops++;
       this.#dropped++;
     });
   }
 
-  #put(line: string, onDropped: () => void): void {
-    if (!(this.#stream instanceof Socket)) return this.#putInFile(line, onDropped);
+  #writeLine(line: string, onDropped: () => void): void {
+    if (!(this.#stream instanceof Socket)) return this.#writeToFile(line, onDropped);
     if (this.#stream.writableLength > WAITING_MAX_BYTES) return onDropped();
     this.#stream.write(line, (error) => {
       if (error) onDropped();
@@ -54,21 +54,21 @@ export class LogOutput {
   }
 
   /** Writes to a file without Node's stream, which stops after the first error, and takes a part of a line for all of it. */
-  #putInFile(line: string, onDropped: () => void): void {
-    const bytes = Buffer.from(this.#isTorn ? `\n${line}` : line);
+  #writeToFile(line: string, onDropped: () => void): void {
+    const bytes = Buffer.from(this.#hasPartialLine ? `\n${line}` : line);
     let done = 0;
     try {
       while (done < bytes.length) done += writeSync(this.#stream.fd, bytes, done);
-      this.#isTorn = false;
+      this.#hasPartialLine = false;
     } catch {
-      this.#isTorn ||= done > 0;
+      this.#hasPartialLine ||= done > 0;
       onDropped();
     }
   }
 }
 
 /** Makes a stream's errors harmless to the process, and its writes to a terminal non-blocking. */
-export function outlive(stream: NodeJS.WriteStream): void {
+export function ignoreStreamErrors(stream: NodeJS.WriteStream): void {
   if (!stream.listeners("error").includes(ignore)) stream.on("error", ignore);
   // Node waits for a terminal with each write, so Ctrl-S would stop the whole process. Only the handle can change that.
   const { _handle: handle } = stream as { readonly _handle?: { setBlocking?(isBlocking: boolean): number } };

@@ -7,7 +7,7 @@
  */
 import { pino } from "pino";
 import { LogOutput, type StandardStream } from "./logOutput.ts";
-import { oneLine } from "./shownText.ts";
+import { escapeLine } from "./displayText.ts";
 
 export const LOG_LEVELS = ["debug", "info", "warn", "error"] as const;
 export type LogLevel = (typeof LOG_LEVELS)[number];
@@ -39,10 +39,11 @@ export interface LoggerOptions {
 /** Makes the logger of a node, usually from `config.log`. */
 export function makeLogger(options: LoggerOptions): AdjustableLogger {
   const colours = options.colours ?? (process.stderr.isTTY && !process.env["NO_COLOR"]);
-  const lineOf = options.format === "json" ? (json: string): string => json : (json: string) => textLine(json, colours);
+  const lineOf =
+    options.format === "json" ? (json: string): string => json : (json: string) => formatTextLine(json, colours);
   const output = options.write
     ? { write: options.write, dropped: 0 }
-    : new LogOutput(process.stderr as StandardStream, (count) => lineOf(gapJson(count)));
+    : new LogOutput(process.stderr as StandardStream, (count) => lineOf(formatDroppedLinesJson(count)));
   const logger = pino(
     {
       level: options.level,
@@ -55,7 +56,7 @@ export function makeLogger(options: LoggerOptions): AdjustableLogger {
   );
   const log: AdjustableLogger = {
     write: (level, layer, message, fields) => {
-      if (logger.isLevelEnabled(level)) logger[level]({ layer, ...loggable(fields) }, message);
+      if (logger.isLevelEnabled(level)) logger[level]({ layer, ...toLoggableFields(fields) }, message);
     },
     layer: (name) => (level, message, fields) => log.write(level, name, message, fields),
     isEnabled: (level) => logger.isLevelEnabled(level),
@@ -71,40 +72,41 @@ export function makeLogger(options: LoggerOptions): AdjustableLogger {
 export const SILENT: Logger = { write: () => undefined, layer: () => () => undefined, isEnabled: () => false };
 
 /** Formats the JSON log line that reports dropped lines. */
-function gapJson(count: number): string {
+function formatDroppedLinesJson(count: number): string {
   const message = "lines are missing here: they could not be written";
   return `${JSON.stringify({ level: "warn", time: new Date().toISOString(), layer: "log", count, message })}\n`;
 }
 
-const RESERVED = new Set(["time", "level", "layer", "message"]);
+const RESERVED_FIELDS = new Set(["time", "level", "layer", "message"]);
 
 /** Renames fields with the names of a line's own fields, and makes values fit for JSON. */
-function loggable(fields: LogFields | undefined): Record<string, unknown> | undefined {
+function toLoggableFields(fields: LogFields | undefined): Record<string, unknown> | undefined {
   if (fields === undefined) return undefined;
   const safe: Record<string, unknown> = {};
-  for (const [name, value] of Object.entries(fields)) safe[RESERVED.has(name) ? `${name}_` : name] = plain(value);
+  for (const [name, value] of Object.entries(fields))
+    safe[RESERVED_FIELDS.has(name) ? `${name}_` : name] = toJsonValue(value);
   return safe;
 }
 
-function plain(value: unknown): unknown {
+function toJsonValue(value: unknown): unknown {
   if (value instanceof Error) return value.message;
   if (value instanceof Uint8Array) return Buffer.from(value).toString("hex");
   return typeof value === "bigint" ? String(value) : value;
 }
 
 const COLOURS: Record<string, string> = { debug: "\x1b[90m", info: "\x1b[32m", warn: "\x1b[33m", error: "\x1b[31m" };
-const RESET = "\x1b[0m";
+const COLOUR_RESET = "\x1b[0m";
 
-function textLine(json: string, colours: boolean): string {
+function formatTextLine(json: string, colours: boolean): string {
   const { time, level, layer, message, ...fields } = JSON.parse(json) as Record<string, unknown>;
   const padded = String(level).padEnd(5);
-  const shown = colours ? `${COLOURS[String(level)] ?? ""}${padded}${RESET}` : padded;
-  let line = `${String(time)} ${shown} [${oneLine(String(layer))}] ${oneLine(String(message))}`;
-  for (const [name, value] of Object.entries(fields)) line += ` ${name}=${valueText(value)}`;
+  const shown = colours ? `${COLOURS[String(level)] ?? ""}${padded}${COLOUR_RESET}` : padded;
+  let line = `${String(time)} ${shown} [${escapeLine(String(layer))}] ${escapeLine(String(message))}`;
+  for (const [name, value] of Object.entries(fields)) line += ` ${name}=${formatFieldValue(value)}`;
   return `${line}\n`;
 }
 
-function valueText(value: unknown): string {
-  if (typeof value !== "string") return oneLine(JSON.stringify(value) ?? "null");
-  return /^[^\s"=\p{C}]+$/u.test(value) ? value : oneLine(JSON.stringify(value));
+function formatFieldValue(value: unknown): string {
+  if (typeof value !== "string") return escapeLine(JSON.stringify(value) ?? "null");
+  return /^[^\s"=\p{C}]+$/u.test(value) ? value : escapeLine(JSON.stringify(value));
 }

@@ -19,7 +19,7 @@ import {
 import { dirname, join } from "node:path";
 
 /** Modes of new files. */
-export const MODES = { shared: 0o644, ownerOnly: 0o600 } as const;
+export const FILE_MODES = { shared: 0o644, ownerOnly: 0o600 } as const;
 
 /** File systems note times by a clock that lags, by up to this many ms. */
 const FILE_CLOCK_LAG_MS = 20;
@@ -27,16 +27,16 @@ const FILE_CLOCK_LAG_MS = 20;
 const isRoot = (): boolean => process.geteuid?.() === 0;
 
 /** Whether root's files in a directory go to its owner. A directory in which everybody may write is nobody's own. */
-function isOfAnotherUser({ uid, mode }: Stats): boolean {
+function isOwnedByOtherUser({ uid, mode }: Stats): boolean {
   return uid !== 0 && (mode & 0o002) === 0;
 }
 
 /** Gives a new file to the owner of its directory, if root has made it. Never throws. */
 export function inheritOwner(descriptor: number, file: string): void {
   if (!isRoot()) return;
-  asFarAsAllowed(() => {
+  runBestEffort(() => {
     const parent = statSync(dirname(file));
-    if (isOfAnotherUser(parent)) fchownSync(descriptor, parent.uid, parent.gid);
+    if (isOwnedByOtherUser(parent)) fchownSync(descriptor, parent.uid, parent.gid);
   });
 }
 
@@ -48,11 +48,11 @@ export function inheritOwner(descriptor: number, file: string): void {
 export function makeDirectory(dir: string, isPrivate = false): string | undefined {
   const first = mkdirSync(dir, { recursive: true, mode: 0o755 });
   // A mounted volume may belong to somebody else, who then decides about its mode.
-  if (isPrivate) asFarAsAllowed(() => chmodSync(dir, statSync(dir).mode & 0o7700));
+  if (isPrivate) runBestEffort(() => chmodSync(dir, statSync(dir).mode & 0o7700));
   if (first !== undefined && isRoot())
-    asFarAsAllowed(() => {
+    runBestEffort(() => {
       const parent = statSync(dirname(first));
-      if (isOfAnotherUser(parent)) giveAway(first, parent);
+      if (isOwnedByOtherUser(parent)) chownRecursively(first, parent);
     });
   return first;
 }
@@ -61,20 +61,22 @@ export function makeDirectory(dir: string, isPrivate = false): string | undefine
  * Gives the owner of a directory all that this process has made below it as root, such as databases. Older files of root
  * stay, since an operator may keep settings from the service on purpose. Never throws.
  */
-export function handOverNewFiles(dir: string): void {
+export function chownNewFiles(dir: string): void {
   if (!isRoot()) return;
-  asFarAsAllowed(() =>
-    within(dir, 0, (owner, entries) => {
-      if (isOfAnotherUser(owner)) for (const path of entries()) giveAway(path, owner);
+  runBestEffort(() =>
+    withOpenDirectory(dir, 0, (owner, entries) => {
+      if (isOwnedByOtherUser(owner)) for (const path of entries()) chownRecursively(path, owner);
     }),
   );
 }
 
-function giveAway(path: string, owner: Stats): void {
-  asFarAsAllowed(() => {
+function chownRecursively(path: string, owner: Stats): void {
+  runBestEffort(() => {
     const found = lstatSync(path);
     if (found.isDirectory())
-      within(path, constants.O_NOFOLLOW, (_, entries) => entries().forEach((entry) => giveAway(entry, owner)));
+      withOpenDirectory(path, constants.O_NOFOLLOW, (_, entries) =>
+        entries().forEach((entry) => chownRecursively(entry, owner)),
+      );
     const isNew = (found.birthtimeMs || found.ctimeMs) >= performance.timeOrigin - FILE_CLOCK_LAG_MS;
     // A file with several hard links may also exist outside the directory.
     if (found.uid === 0 && isNew && (found.isDirectory() || found.nlink === 1)) lchownSync(path, owner.uid, owner.gid);
@@ -85,7 +87,7 @@ function giveAway(path: string, owner: Stats): void {
  * Visits an open directory. On Linux, paths go through its descriptor, so that its owner cannot redirect root with a
  * symlink.
  */
-function within(dir: string, flags: number, use: (stats: Stats, entries: () => string[]) => void): void {
+function withOpenDirectory(dir: string, flags: number, use: (stats: Stats, entries: () => string[]) => void): void {
   const descriptor = openSync(dir, constants.O_RDONLY | constants.O_DIRECTORY | flags);
   try {
     const opened = process.platform === "linux" ? `/proc/self/fd/${descriptor}` : dir;
@@ -95,7 +97,7 @@ function within(dir: string, flags: number, use: (stats: Stats, entries: () => s
   }
 }
 
-function asFarAsAllowed(change: () => void): void {
+function runBestEffort(change: () => void): void {
   try {
     change();
   } catch {

@@ -4,21 +4,21 @@ import { join } from "node:path";
 import { readText } from "./textFile.ts";
 
 /** Memory from which on buffers and caches have their full size. */
-const AMPLE_BYTES = 2 * 2 ** 30;
+const AMPLE_MEMORY_BYTES = 2 * 2 ** 30;
 /** Smallest share of its full size that a buffer has. Less would not hold the largest block or request. */
-const LEAST_SHARE = 1 / 4;
+const MIN_BUFFER_SHARE = 1 / 4;
 
 /** Least memory in which a node syncs a busy chain. */
-export const LEAST_MEMORY_BYTES = 512 * 2 ** 20;
+export const MIN_MEMORY_BYTES = 512 * 2 ** 20;
 
-let ofCgroups: number | undefined;
+let cachedCgroupLimit: number | undefined;
 
 /**
  * The lowest memory limit of this process's cgroup and of those above it. Node.js reads only the process's own, and a
  * service's slice or a pod often has the limit.
  * @param root of the file system
  */
-export function cgroupLimitBytes(root = "/"): number {
+export function readCgroupLimitBytes(root = "/"): number {
   const read = (...path: string[]): string => {
     try {
       return readText(join(root, ...path));
@@ -31,22 +31,22 @@ export function cgroupLimitBytes(root = "/"): number {
   return Math.min(...limits.filter((bytes) => bytes > 0));
 }
 
-export function memoryLimitBytes(): number {
-  ofCgroups ??= cgroupLimitBytes();
+export function getMemoryLimitBytes(): number {
+  cachedCgroupLimit ??= readCgroupLimitBytes();
   // Without a limit, Node gives 0 or a huge number.
-  return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY, ofCgroups);
+  return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY, cachedCgroupLimit);
 }
 
 /** Size of a buffer or cache: `fullBytes` if memory is ample, and less in proportion to the limit. */
-export function scaledToMemory(fullBytes: number, limitBytes = memoryLimitBytes()): number {
-  return Math.floor(fullBytes * Math.min(1, Math.max(LEAST_SHARE, limitBytes / AMPLE_BYTES)));
+export function scaleToMemory(fullBytes: number, limitBytes = getMemoryLimitBytes()): number {
+  return Math.floor(fullBytes * Math.min(1, Math.max(MIN_BUFFER_SHARE, limitBytes / AMPLE_MEMORY_BYTES)));
 }
 
 /** Memory by which this process can still grow. */
-export function memoryRoomBytes(): number {
+export function getAvailableMemoryBytes(): number {
   // macOS does not count its caches as free, so it reports little although much is available.
   const ofMachine = process.platform === "darwin" ? Number.POSITIVE_INFINITY : freemem();
-  return Math.max(0, Math.min(ofMachine, memoryLimitBytes() - process.memoryUsage.rss()));
+  return Math.max(0, Math.min(ofMachine, getMemoryLimitBytes() - process.memoryUsage.rss()));
 }
 
 /** V8 flags of a node. Without them, `bin/cairn.js` restarts the process, which loses the channel to its parent. */

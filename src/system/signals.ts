@@ -6,7 +6,7 @@ import { isatty } from "node:tty";
  * Signals that ask for an end. They come from people and service managers, from a failing power supply, and from limits and
  * timers, which would end the process without a clean stop.
  */
-export const ENDING_SIGNALS = [
+export const TERMINATION_SIGNALS = [
   "SIGTERM",
   "SIGINT",
   "SIGQUIT",
@@ -18,12 +18,12 @@ export const ENDING_SIGNALS = [
 ] as const;
 
 /** Ignored signals. Without a listener, Node.js would open its debugger on SIGUSR1, and exit on SIGUSR2. */
-const MEANINGLESS_SIGNALS = ["SIGUSR1", "SIGUSR2"] as const;
+const IGNORED_SIGNALS = ["SIGUSR1", "SIGUSR2"] as const;
 
 /**
  * Delay after a SIGHUP before checking whether the terminal has closed, ms. An exiting shell sends the signal first.
  */
-const TERMINAL_GONE_AFTER_MS = 1_000;
+const HANGUP_CHECK_DELAY_MS = 1_000;
 
 /**
  * Listens to signals. SIGHUP has two meanings. A terminal that closes sends it to end its programs. Anybody else asks with it
@@ -45,11 +45,11 @@ export function listenToSignals(end: (signal: string) => void, readAgain: () => 
       if (isEnding) return; // to `end`, a late signal would be somebody who loses patience
       if (hasTerminal()) readAgain();
       else endBy("SIGHUP");
-    }, TERMINAL_GONE_AFTER_MS);
+    }, HANGUP_CHECK_DELAY_MS);
   };
   const listeners = [
-    ...ENDING_SIGNALS.map((signal) => [signal, () => endBy(signal)] as const),
-    ...MEANINGLESS_SIGNALS.map((signal) => [signal, () => undefined] as const),
+    ...TERMINATION_SIGNALS.map((signal) => [signal, () => endBy(signal)] as const),
+    ...IGNORED_SIGNALS.map((signal) => [signal, () => undefined] as const),
     ["SIGHUP", hangUp] as const,
   ];
   for (const [signal, listener] of listeners) process.on(signal, listener);

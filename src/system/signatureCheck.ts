@@ -1,13 +1,13 @@
 /** Verifies one Ed25519 signature, and packs batches of signatures for a worker thread. */
 import { isUsableKey, isUsableSignature } from "../../chain/block/ed25519.ts";
 import type { SignatureClaim } from "../../chain/block/signing.ts";
-import { ed25519Library, type Ed25519Library } from "./ed25519Libraries.ts";
+import { getEd25519Library, type Ed25519Library } from "./ed25519Libraries.ts";
 
 const LENGTH_BYTES = 4;
 
 /** Whether a claim has a signature of its key over its digest. */
 export function verifySignature(claim: SignatureClaim): boolean {
-  return verifyWith(ed25519Library(), claim);
+  return verifyWith(getEd25519Library(), claim);
 }
 
 export function verifyWith(library: Ed25519Library, { key, digest, signature }: SignatureClaim): boolean {

@@ -3,8 +3,8 @@ import { lstatSync, renameSync, rmSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { dirname } from "node:path";
 import { syncDirectory } from "./diskSync.ts";
-import { removeAtEnd, removeNow } from "./removeAtEnd.ts";
-import { inheritOwner, MODES } from "./ownership.ts";
+import { removeOnExit, removeNow } from "./removeOnExit.ts";
+import { inheritOwner, FILE_MODES } from "./ownership.ts";
 
 /** Writes a chunk, and resolves when the next one may follow. */
 export type Sink = (chunk: Uint8Array) => Promise<void>;
@@ -21,11 +21,11 @@ export async function writeNewFile<T>(
   write: (sink: Sink) => Promise<T>,
   { isPrivate = false, syncEveryBytes = Infinity, unfinished = `${file}.${process.pid}.unfinished` } = {},
 ): Promise<T> {
-  refuseExisting(file);
+  assertFileAbsent(file);
   rmSync(unfinished, { force: true });
-  const handle = await open(unfinished, "wx", isPrivate ? MODES.ownerOnly : MODES.shared);
+  const handle = await open(unfinished, "wx", isPrivate ? FILE_MODES.ownerOnly : FILE_MODES.shared);
   inheritOwner(handle.fd, file);
-  removeAtEnd(unfinished);
+  removeOnExit(unfinished);
   try {
     let result: T;
     try {
@@ -40,7 +40,7 @@ export async function writeNewFile<T>(
     } finally {
       await handle.close();
     }
-    refuseExisting(file);
+    assertFileAbsent(file);
     renameSync(unfinished, file);
     syncDirectory(dirname(file));
     return result;
@@ -49,7 +49,7 @@ export async function writeNewFile<T>(
   }
 }
 
-function refuseExisting(file: string): void {
+function assertFileAbsent(file: string): void {
   if (lstatSync(file, { throwIfNoEntry: false }) === undefined) return;
   throw Object.assign(new Error(`${file} exists already`), { code: "EEXIST", syscall: "open" });
 }

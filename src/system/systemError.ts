@@ -3,7 +3,7 @@
 import { constants } from "node:os";
 
 /** Stable code of a thrown system error, such as `ENOENT`; undefined for other values. */
-export function systemCode(error: unknown): string | undefined {
+export function getSystemErrorCode(error: unknown): string | undefined {
   if (!(error instanceof Error) || !("code" in error) || typeof error.code !== "string") return undefined;
   // Node.js reports an exceeded quota only by its errno, without a code.
   const isQuota = "errno" in error && error.errno === -constants.errno.EDQUOT;
@@ -11,8 +11,8 @@ export function systemCode(error: unknown): string | undefined {
 }
 
 /** Why a file could not be read. */
-export function whyNotRead(file: string, error: unknown): string {
-  switch (systemCode(error)) {
+export function describeReadError(file: string, error: unknown): string {
+  switch (getSystemErrorCode(error)) {
     case "ENOENT":
     case "ENOTDIR":
       return `${file} does not exist`;
@@ -22,13 +22,13 @@ export function whyNotRead(file: string, error: unknown): string {
     case "EISDIR":
       return `${file} is a directory`;
     default:
-      return `${file} cannot be read: ${messageOf(error)}`;
+      return `${file} cannot be read: ${getErrorMessage(error)}`;
   }
 }
 
 /** Why a file or directory could not be made or written. */
-export function whyNotWritten(path: string, error: unknown): string {
-  switch (systemCode(error)) {
+export function describeWriteError(path: string, error: unknown): string {
+  switch (getSystemErrorCode(error)) {
     case "EEXIST":
       return `${path} exists already`;
     case "ENOENT":
@@ -44,10 +44,10 @@ export function whyNotWritten(path: string, error: unknown): string {
     case "EDQUOT":
       return `${path} cannot be written: the disk quota is used up`;
     default:
-      return `${path} cannot be written: ${messageOf(error)}`;
+      return `${path} cannot be written: ${getErrorMessage(error)}`;
   }
 }
 
-export function messageOf(error: unknown): string {
+export function getErrorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

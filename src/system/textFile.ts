@@ -4,10 +4,10 @@
  */
 import { closeSync, createReadStream, fstatSync, openSync, type ReadStream, readSync } from "node:fs";
 import { fromUtf8 } from "../../base/bytes.ts";
-import { encodingOf, fileText } from "../../base/fileText.ts";
-import { parseJsonText, RepeatedName, repeatedName } from "../../base/jsonText.ts";
+import { detectEncoding, decodeFileText } from "../../base/fileText.ts";
+import { parseJsonText, RepeatedName, findRepeatedName } from "../../base/jsonText.ts";
 import { Failure } from "./failure.ts";
-import { messageOf, whyNotRead } from "./systemError.ts";
+import { getErrorMessage, describeReadError } from "./systemError.ts";
 
 /** Default size limit of a file. */
 export const FILE_MAX_BYTES = 16 * 1024 * 1024;
@@ -62,7 +62,7 @@ export async function readStream(stream: AsyncIterable<Uint8Array>, maxBytes: nu
 /** Reads text in which a wrong byte becomes U+FFFD, as Node.js reads modules. Throws as {@link readBytes}. */
 export function readLossyText(file: string): string {
   const bytes = readBytes(file, SOURCE_MAX_BYTES);
-  return fileText(bytes) ?? bytes.toString();
+  return decodeFileText(bytes) ?? bytes.toString();
 }
 
 /** Reads a PEM file for OpenSSL, as UTF-8. Throws as {@link readBytes}. */
@@ -77,7 +77,7 @@ export async function readPemInBackground(file: string): Promise<Buffer> {
 
 /** OpenSSL skips the text around the blocks, so that text may be in any encoding. */
 function decodePem(bytes: Buffer): Buffer {
-  return Buffer.from(fileText(bytes) ?? bytes);
+  return Buffer.from(decodeFileText(bytes) ?? bytes);
 }
 
 export interface FirstLine {
@@ -93,19 +93,23 @@ export function readFirstLine(file: string, maxBytes: number): FirstLine {
   let bytes = buffer.subarray(0, 0);
   const descriptor = openSync(file, "r");
   try {
-    while (bytes.length < maxBytes && !endsLine(bytes) && readSync(descriptor, buffer, bytes.length, 1, null) === 1)
+    while (
+      bytes.length < maxBytes &&
+      !endsWithNewline(bytes) &&
+      readSync(descriptor, buffer, bytes.length, 1, null) === 1
+    )
       bytes = buffer.subarray(0, bytes.length + 1);
   } finally {
     closeSync(descriptor);
   }
   const end = bytes.indexOf(0x0a);
-  return { text: fileText(bytes)?.replace(/\r?\n?$/, ""), raw: end < 0 ? bytes : bytes.subarray(0, end) };
+  return { text: decodeFileText(bytes)?.replace(/\r?\n?$/, ""), raw: end < 0 ? bytes : bytes.subarray(0, end) };
 }
 
 const LINE_FEEDS = { "utf-8": Buffer.of(0x0a), "utf-16le": Buffer.of(0x0a, 0), "utf-16be": Buffer.of(0, 0x0a) };
 
-function endsLine(bytes: Buffer): boolean {
-  const feed = LINE_FEEDS[encodingOf(bytes)];
+function endsWithNewline(bytes: Buffer): boolean {
+  const feed = LINE_FEEDS[detectEncoding(bytes)];
   return bytes.length % feed.length === 0 && bytes.subarray(-feed.length).equals(feed);
 }
 
@@ -116,7 +120,7 @@ export function* readTextChunks(file: string): Generator<string, void, undefined
     const buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES);
     const next = (): Buffer => buffer.subarray(0, readSync(descriptor, buffer));
     let bytes = next();
-    const decoder = new TextDecoder(encodingOf(bytes), { fatal: true });
+    const decoder = new TextDecoder(detectEncoding(bytes), { fatal: true });
     for (let line = 1; ; bytes = next()) {
       let text: string;
       try {
@@ -127,18 +131,18 @@ export function* readTextChunks(file: string): Generator<string, void, undefined
           .decode(bytes)
           .replace(/^\ufffd+/, "")
           .split("\ufffd", 1);
-        throw notUtf8(line + newlinesIn(good));
+        throw createNotUtf8Error(line + countNewlines(good));
       }
       yield text;
       if (bytes.length === 0) return;
-      line += newlinesIn(text);
+      line += countNewlines(text);
     }
   } finally {
     closeSync(descriptor);
   }
 }
 
-function newlinesIn(text: string): number {
+function countNewlines(text: string): number {
   let count = 0;
   for (let at = text.indexOf("\n"); at !== -1; at = text.indexOf("\n", at + 1)) count++;
   return count;
@@ -149,7 +153,7 @@ function newlinesIn(text: string): number {
  * @param start the first bytes of the stream, which tell its encoding
  */
 export async function* convertToUtf8(chunks: AsyncIterable<Uint8Array>, start: Uint8Array): AsyncGenerator<Uint8Array> {
-  const decoder = new TextDecoder(encodingOf(start));
+  const decoder = new TextDecoder(detectEncoding(start));
   for await (const chunk of chunks) yield Buffer.from(decoder.decode(chunk, { stream: true }));
   yield Buffer.from(decoder.decode());
 }
@@ -161,38 +165,38 @@ export function readText(file: string | number, maxBytes = FILE_MAX_BYTES): stri
 
 /** Decodes text. Throws an error for invalid bytes, whose message is meant to follow the file's name. */
 export function decodeText(bytes: Uint8Array): string {
-  const text = fileText(bytes);
+  const text = decodeFileText(bytes);
   if (text !== undefined) return text;
-  throw notUtf8(lineOfBadByte(bytes));
+  throw createNotUtf8Error(findInvalidUtf8Line(bytes));
 }
 
-function notUtf8(line: number): Error {
+function createNotUtf8Error(line: number): Error {
   return new Error(`it is not UTF-8 (line ${line}); if an editor wrote it, save it as UTF-8 there`);
 }
 
 /** The line with the first wrong byte. Lines can be checked one by one, since no character of UTF-8 contains a newline. */
-function lineOfBadByte(bytes: Uint8Array): number {
+function findInvalidUtf8Line(bytes: Uint8Array): number {
   const lines = Buffer.from(bytes).toString("latin1").split("\n");
   return 1 + lines.findIndex((line) => fromUtf8(Buffer.from(line, "latin1")) === undefined);
 }
 
 /** Why `parseJsonText` has refused a text, in one line that follows the name of the file. */
-export function jsonFault(error: unknown): string {
+export function describeJsonSyntaxError(error: unknown): string {
   if (error instanceof RepeatedName) return error.message;
   // The platform's message may quote several lines. Text that does not resemble JSON may be a key or a passphrase.
-  const message = messageOf(error).replace(/\s+/g, " ");
+  const message = getErrorMessage(error).replace(/\s+/g, " ");
   return `is not JSON: ${message.replace(/, "[^"{[]*"(?:\.{3})? is not valid JSON$/, "")}`;
 }
 
-/** Reads and parses a JSON file. Throws an error that {@link whyNoJson} explains. */
+/** Reads and parses a JSON file. Throws an error that {@link describeJsonFileError} explains. */
 export function readJsonValue(file: string, maxBytes = FILE_MAX_BYTES): unknown {
   return parseJsonText(readText(file, maxBytes));
 }
 
 /** Explains why a JSON file could not be read or parsed, and names the file. */
-export function whyNoJson(file: string, error: unknown): string {
+export function describeJsonFileError(file: string, error: unknown): string {
   const isOfText = error instanceof SyntaxError || error instanceof RepeatedName;
-  return isOfText ? `${file} ${jsonFault(error)}` : whyNotRead(file, error);
+  return isOfText ? `${file} ${describeJsonSyntaxError(error)}` : describeReadError(file, error);
 }
 
 /** Reads and parses a JSON file. Throws a Failure with a message for the user. */
@@ -200,7 +204,7 @@ export function readJson(file: string, maxBytes = FILE_MAX_BYTES): unknown {
   try {
     return readJsonValue(file, maxBytes);
   } catch (error) {
-    throw new Failure("unavailable", whyNoJson(file, error));
+    throw new Failure("unavailable", describeJsonFileError(file, error));
   }
 }
 
@@ -212,10 +216,10 @@ export function readPackageJson(file: string): Readonly<Record<string, unknown>>
   try {
     const text = readText(file);
     const value = Object(JSON.parse(text)) as Record<string, unknown>;
-    const repeated = "cairn" in value ? repeatedName(text, 1, "//") : undefined;
+    const repeated = "cairn" in value ? findRepeatedName(text, 1, "//") : undefined;
     if (repeated !== undefined) throw repeated;
     return value;
   } catch (error) {
-    throw new Failure("unavailable", whyNoJson(file, error));
+    throw new Failure("unavailable", describeJsonFileError(file, error));
   }
 }

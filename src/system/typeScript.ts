@@ -3,18 +3,18 @@ import { readFileSync } from "node:fs";
 import module from "node:module";
 
 /** Lets `import` load files that end with .ts or .mts. */
-export function allowTypeScript(): void {
+export function enableTypeScriptImports(): void {
   if (process.features.typescript !== false || (module.registerHooks as unknown) === undefined) return;
   module.registerHooks({
     load: (url, context, next) =>
       /^file:.*\.m?ts$/.test(url)
-        ? { format: "module", source: withoutTypes(readFileSync(new URL(url), "utf8")), shortCircuit: true }
+        ? { format: "module", source: stripTypes(readFileSync(new URL(url), "utf8")), shortCircuit: true }
         : next(url, context),
   });
 }
 
 /** Removes types. Node.js prints a warning that this function may change; a test covers what is needed here. */
-export function withoutTypes(source: string): string {
+export function stripTypes(source: string): string {
   const emitWarning = process.emitWarning.bind(process);
   process.emitWarning = () => undefined;
   try {

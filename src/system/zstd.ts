@@ -27,7 +27,7 @@ export function decompressUpTo(frame: Uint8Array, maxBytes: number): Buffer | un
 }
 
 /** Unpacks the start of a compressed text file. Its first block of 128 KiB takes less than half of that. Throws the system's error. */
-export function decompressStart(file: string, maxBytes: number): Buffer | undefined {
+export function decompressFileStart(file: string, maxBytes: number): Buffer | undefined {
   const [descriptor, start] = [openSync(file, "r"), Buffer.alloc(64 * 1024)];
   try {
     return decompressUpTo(start.subarray(0, readSync(descriptor, start)), maxBytes);

@@ -8,13 +8,13 @@ import { expect, it } from "vitest";
 import { z } from "zod";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { sha256Hex } from "../../base/hash.ts";
-import { encodeTransaction, transactionId } from "../../chain/block/transaction.ts";
+import { encodeTransaction, computeTransactionId } from "../../chain/block/transaction.ts";
 import type { Application } from "../../chain/execution/application.ts";
 import { DuplicateWindow } from "../../chain/execution/duplicateWindow.ts";
 import { BlockExecution } from "../../chain/execution/execution.ts";
 import { decodeFailure } from "../../chain/execution/failure.ts";
 import { makeConfiguration } from "../../chain/producers/configuration.ts";
-import { singleSet } from "../../chain/producers/producerSets.ts";
+import { makeSingleSet } from "../../chain/producers/producerSets.ts";
 import { State } from "../../chain/state/state.ts";
 import { FAILURES as DOCUMENT_FAILURES } from "../../src/accounts/documents/changes.ts";
 import { attachDocument, documents, eraseDocument, shareDocument } from "../../src/accounts/documents/index.ts";
@@ -105,7 +105,7 @@ class Chain {
       },
     };
     const versions = { rules: this.#rules, application: 1 };
-    const sets = singleSet(makeConfiguration([key("producer")], versions));
+    const sets = makeSingleSet(makeConfiguration([key("producer")], versions));
     const setting = {
       application: counted,
       engine: "raft",
@@ -117,7 +117,7 @@ class Chain {
     const block = new BlockExecution({ ...setting, state: this.#state, duplicates: new DuplicateWindow(0) }, place);
     const signed = { author: key(author), signature: new Uint8Array(64), nonce: new Uint8Array(16) };
     const bytes = encodeTransaction({ payload: encodePayload(operation), expiresAt: this.time + 1, ...signed });
-    const receipt = block.apply(bytes, transactionId(bytes), 0);
+    const receipt = block.apply(bytes, computeTransactionId(bytes), 0);
     if (!receipt.ok) throw new Error(receipt.error.code);
     const failure = decodeFailure(receipt.value);
     if (failure !== undefined) this.codes.add(failure.message.split(":")[0]!);

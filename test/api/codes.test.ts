@@ -14,7 +14,7 @@ const SOURCES = [
   "src/node/{nodeApi,pendingSubmissions}.ts",
 ];
 const CODE =
-  /(?:\b(?:code:|refused:|refuse\(|fail\(|invalidLine\(|TransactionFailed\()\s*|\| |Code = )"([A-Z][A-Z_]+)"/gm;
+  /(?:\b(?:code:|refused:|(?:refuse|fail)\w*\(|formatInvalidLine\(|TransactionFailed\()\s*|\| |Code = )"([A-Z][A-Z_]+)"/gm;
 const KNOWN = new Set(CODES.flatMap(({ codes }) => Object.keys(codes)));
 
 test("The table has every code of refused or failed transactions and queries, and of the clients", () => {

@@ -1,14 +1,17 @@
 import { expect, test } from "vitest";
-import { BLOCK, blockRoute } from "../../src/api/blocks.ts";
+import { EXAMPLE_BLOCK, blockRoute } from "../../src/api/blocks.ts";
 import { changesRoute, collectionsRoute } from "../../src/api/collections.ts";
-import { STATUS, statusRoute } from "../../src/api/node.ts";
+import { EXAMPLE_STATUS, statusRoute } from "../../src/api/node.ts";
 import { forksRoute } from "../../src/api/chain.ts";
 import { searchTransactionsRoute } from "../../src/api/transactions.ts";
 
-const withConsensus = (members: object) => ({ ...STATUS, consensus: { ...STATUS.consensus, ...members } });
+const withConsensus = (members: object) => ({
+  ...EXAMPLE_STATUS,
+  consensus: { ...EXAMPLE_STATUS.consensus, ...members },
+});
 
 test.each([
-  ["an earlier release, which lacks a member that was added later", { ...STATUS, usage: undefined }],
+  ["an earlier release, which lacks a member that was added later", { ...EXAMPLE_STATUS, usage: undefined }],
   ["a later release, which has a further member", withConsensus({ epoch: 3 })],
   ["a later release, which has a further value of an enum", withConsensus({ engine: "paxos" })],
   ["a node without a leader", withConsensus({ leader: null })],
@@ -21,8 +24,8 @@ test.each([
   ["a negative count", withConsensus({ view: -1 })],
   ["a number for an enum", withConsensus({ engine: 1 })],
   ["a wrong element in a list", withConsensus({ faulty: ["node1"] })],
-  ["a wrong value in a member that was added later", { ...STATUS, usage: {} }],
-  ["null for an object", { ...STATUS, head: null }],
+  ["a wrong value in a member that was added later", { ...EXAMPLE_STATUS, usage: {} }],
+  ["null for an object", { ...EXAMPLE_STATUS, head: null }],
 ])("The check of an answer refuses a status with %s", (_, status) => {
   expect(statusRoute.isAnswer(status)).toBe(false);
 });
@@ -33,8 +36,8 @@ test("The check of an answer looks at the values of a record", () => {
 });
 
 test("The check of a block accepts the operations of any application", () => {
-  const transactions = BLOCK.transactions?.map((each) => ({ ...each, operations: [{ open: { id: "a" } }] }));
-  expect(blockRoute.isAnswer({ ...BLOCK, transactions })).toBe(true);
+  const transactions = EXAMPLE_BLOCK.transactions?.map((each) => ({ ...each, operations: [{ open: { id: "a" } }] }));
+  expect(blockRoute.isAnswer({ ...EXAMPLE_BLOCK, transactions })).toBe(true);
 });
 
 test.each([

@@ -4,10 +4,10 @@ import type { Application } from "../../chain/execution/application.ts";
 import { decodeFailure } from "../../chain/execution/failure.ts";
 import { DuplicateWindow } from "../../chain/execution/duplicateWindow.ts";
 import { BlockExecution } from "../../chain/execution/execution.ts";
-import { singleSet } from "../../chain/producers/producerSets.ts";
+import { makeSingleSet } from "../../chain/producers/producerSets.ts";
 import { makeConfiguration } from "../../chain/producers/configuration.ts";
 import { State } from "../../chain/state/state.ts";
-import { encodeTransaction, transactionId } from "../../chain/block/transaction.ts";
+import { encodeTransaction, computeTransactionId } from "../../chain/block/transaction.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import { application, collection, event } from "../../src/application/index.ts";
 import { StoredCollection } from "../../src/application/collection.ts";
@@ -53,14 +53,14 @@ class Chain {
       duplicates: this.#duplicates,
     };
     const time = ++this.height;
-    const execution = new BlockExecution(setting, { height: this.height, time, view: 1, sets: singleSet(set) });
+    const execution = new BlockExecution(setting, { height: this.height, time, view: 1, sets: makeSingleSet(set) });
     let parts = 1;
     while (!execution.prepare()) parts++;
     const receipts = transactions.map(([author, json]) => {
       const nonce = new Uint8Array(16).fill(++this.#nonce);
       const signed = author === undefined ? {} : { author, signature: new Uint8Array(64) };
       const bytes = encodeTransaction({ payload: encodePayload(json), nonce, expiresAt: time + 10, ...signed });
-      const applied = execution.apply(bytes, transactionId(bytes), 0);
+      const applied = execution.apply(bytes, computeTransactionId(bytes), 0);
       if (!applied.ok) throw new Error(applied.error.code);
       return decodeFailure(applied.value)?.message ?? decodeJson(applied.value);
     });

@@ -2,11 +2,11 @@ import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { fromUtf8 } from "../../base/bytes.ts";
 import { State } from "../../chain/state/state.ts";
-import { Versions } from "../../src/application/history/versions.ts";
+import { EntryVersions } from "../../src/application/history/entryVersions.ts";
 import { application, collection, type DefinedApplication } from "../../src/application/index.ts";
 import { encodePayload } from "../../src/application/json.ts";
 import { encodeKey } from "../../src/application/key.ts";
-import { markOldForms } from "../../src/http/history/versionForms.ts";
+import { markUnconverted } from "../../src/http/history/versionForms.ts";
 import { testChain } from "../../tools/sim/testChain.ts";
 import { contextOf } from "../fixtures/naiveChain.ts";
 
@@ -154,8 +154,10 @@ describe("A history that was written under version 6 of the rules", () => {
 
   test("is marked by the node if the chain's file cannot convert it", () => {
     const listMarks = (next: DefinedApplication<{}, {}, {}>, key: string) => {
-      const versions = new Versions(migrate(next).state, "debts", encodeKey(key));
-      return markOldForms([...versions.newestFirst({})], versions, next.version).map((each) => "unconverted" in each);
+      const versions = new EntryVersions(migrate(next).state, "debts", encodeKey(key));
+      return markUnconverted([...versions.newestFirst({})], versions, next.version).map(
+        (each) => "unconverted" in each,
+      );
     };
     expect(listMarks(converting.nextVersion(), "open")).toEqual([false, true]);
     expect(listMarks(converting, "gone")).toEqual([false, true]);

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { compareBytes, utf8 } from "../../base/bytes.ts";
-import { decodeKey, encodeKey, encodeParts, type Key, startOfText } from "../../src/application/key.ts";
+import { decodeKey, encodeKey, encodeParts, type Key, encodeTextPrefix } from "../../src/application/key.ts";
 
 const part = fc.oneof(
   fc.string({ unit: "binary" }),
@@ -66,5 +66,5 @@ it("An application's last match of a regular expression outlasts the encoding an
 });
 
 it.each([[7], [["ann", "1"]]])("%j is refused as the start of a text", (value) => {
-  expect(() => startOfText(value as never)).toThrow(TypeError);
+  expect(() => encodeTextPrefix(value as never)).toThrow(TypeError);
 });

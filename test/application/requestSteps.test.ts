@@ -3,8 +3,8 @@ import { z } from "zod";
 import * as v1 from "../../src/accounts/v1/index.ts";
 import * as v2 from "../../src/accounts/v2/index.ts";
 import { application } from "../../src/application/index.ts";
-import { requestStepsOf, stepLine, waitingIn } from "../../src/application/requestSteps.ts";
-import { requestHistory } from "../../src/client/requestHistory.ts";
+import { requestStepsOf, formatRequestStepLine, readWaitingRequests } from "../../src/application/requestSteps.ts";
+import { fetchRequestHistory } from "../../src/client/requestHistory.ts";
 import { keyOf, testChain } from "../../tools/sim/testing.ts";
 
 const admins = { ann: keyOf("ann"), bob: keyOf("bob"), cat: keyOf("cat") };
@@ -25,7 +25,7 @@ it.each([
   const opened = chain.as("ann").sell({ lot: "a" });
   const step = { request: opened.result.request, operation: "sell" };
   const [middle, last] = ["bob", "cat"].map((name) => chain.as(name).approve({ request: step.request }));
-  expect([opened, middle, last].map(waitingIn)).toEqual([
+  expect([opened, middle, last].map(readWaitingRequests)).toEqual([
     { waiting: [{ ...step, status: "waiting", missing: 2 }] },
     { waiting: [{ ...step, status: "waiting", missing: 1 }] },
     {},
@@ -37,7 +37,7 @@ it.each([
 it("A declined request is told as an operation that will not run", () => {
   const chain = testChain(second, { initialState });
   const { request } = chain.as("ann").sell({ lot: "a" }).result;
-  expect(requestStepsOf(chain.as("bob").decline({ request })).map(stepLine)).toEqual([
+  expect(requestStepsOf(chain.as("bob").decline({ request })).map(formatRequestStepLine)).toEqual([
     `sell will not run: its request was declined (request ${request})`,
   ]);
 });
@@ -48,10 +48,10 @@ it("A transaction that ends its own request has still only asked for the operati
   const operations = [open, { withdrawApproval: { request } }];
   const receipt = testChain(second, { initialState }).submit(operations, "ann");
   expect(requestStepsOf(receipt).map(({ status }) => status)).toEqual(["waiting", "withdrawn"]);
-  expect(waitingIn(receipt)).toMatchObject({ waiting: [{ request, operation: "sell" }] });
+  expect(readWaitingRequests(receipt)).toMatchObject({ waiting: [{ request, operation: "sell" }] });
 
   const page = { transactions: [{ id: "t", receipt, transaction: { operations } }], next: null };
-  const history = await requestHistory(request, () => Promise.resolve(page), Boolean);
+  const history = await fetchRequestHistory(request, () => Promise.resolve(page), Boolean);
   expect(history).toEqual({ request, status: "withdrawn", requestedIn: "t", endedIn: "t", operation: open });
 });
 

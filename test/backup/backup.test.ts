@@ -377,7 +377,7 @@ describe("cairn backup restore", () => {
     for (const dir of ["rotated", stolen]) {
       await (await startIn(at(dir))).stop();
       const chain = ChainReader.open(at(dir));
-      verdicts.push(chain.meta().record.verdict);
+      verdicts.push(chain.readMeta().record.verdict);
       chain.close();
     }
     expect(verdicts).toEqual(["ok", "missing"]);

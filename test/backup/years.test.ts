@@ -2,17 +2,17 @@
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, describe, expect, test } from "vitest";
-import { rootDigest, signedRootMessage } from "../../consensus/snapshotProof.ts";
+import { hashSnapshotRoot, signedRootMessage } from "../../consensus/snapshotProof.ts";
 import { readManifest } from "../../src/backup/backupFolder.ts";
 import { type BackupSource, openBackupSource } from "../../src/backup/backupSource.ts";
 import { createBackup } from "../../src/backup/createBackup.ts";
-import { SIZES } from "../../src/backup/run.ts";
+import { DEFAULT_SIZES } from "../../src/backup/backupRun.ts";
 import { startHttp } from "../../src/http/server.ts";
 import type { Check } from "../../src/inspect/report.ts";
 import { copyHistory } from "../../src/snapshot/copyHistory.ts";
 import { makeSnapshot } from "../../src/snapshot/makeSnapshot.ts";
 import { SnapshotFolder } from "../../src/snapshot/snapshotFolder.ts";
-import { bestSnapshot } from "../../src/snapshot/takeSnapshot.ts";
+import { readBestSnapshot } from "../../src/snapshot/takeSnapshot.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { deleteBlocks } from "../fixtures/deleteBlocks.ts";
@@ -61,12 +61,12 @@ async function makeSignedNode(name: string, height: number, valueBytes = 20): Pr
   const dir = at(name);
   await makeChain(dir, { ...SHAPE, blocks: height, valueBytes });
   const [chain, snapshots] = [chainOf(dir), SnapshotFolder.open(dir, Number.POSITIVE_INFINITY, SILENT)];
-  makeSnapshot({ ...chain, height, file: snapshots.unfinished(height) });
-  const signed = await snapshots.add(snapshots.unfinished(height), height);
+  makeSnapshot({ ...chain, height, file: snapshots.getTemporaryPath(height) });
+  const signed = await snapshots.add(snapshots.getTemporaryPath(height), height);
   const signatures = ALL_KEYS.slice(0, 4)
-    .map((key) => ({ signer: key.publicKey, signature: key.sign(rootDigest(chain.chainId, signed)) }))
+    .map((key) => ({ signer: key.publicKey, signature: key.sign(hashSnapshotRoot(chain.chainId, signed)) }))
     .sort((a, b) => a.signer.localeCompare(b.signer));
-  await snapshots.prove(height, signedRootMessage.encode({ root: signed, signatures }));
+  await snapshots.addProof(height, signedRootMessage.encode({ root: signed, signatures }));
   snapshots.close();
 }
 
@@ -74,7 +74,7 @@ async function create(
   node: string,
   folder: string,
   change: (source: BackupSource) => Partial<BackupSource>,
-  sizes = SIZES,
+  sizes = DEFAULT_SIZES,
 ) {
   const source = await openBackupSource(at(node));
   return createBackup({ ...source, ...change(source) }, at(folder), () => undefined, sizes).finally(() =>
@@ -136,14 +136,14 @@ describe("The snapshot of a backup", () => {
   test("An incomplete one, or one of another fork, does not replace it", async () => {
     const folder = copy("first");
     const { problems } = await create("node28", folder, (source) => ({
-      async *snapshot() {
-        for await (const record of source.snapshot()) if (record.kind !== "block") yield record;
+      async *readSnapshot() {
+        for await (const record of source.readSnapshot()) if (record.kind !== "block") yield record;
       },
     }));
     expect(problems).toEqual([expect.stringContaining("was not saved")]);
-    await expect(create("node28", folder, () => ({ snapshot: () => bestSnapshot(at("fork")) }))).rejects.toThrow(
-      "different forks",
-    );
+    await expect(
+      create("node28", folder, () => ({ readSnapshot: () => readBestSnapshot(at("fork")) })),
+    ).rejects.toThrow("different forks");
     expect(await listChecks(`backup verify ${folder}`)).toBe("executed 1-28, snapshot 12-12");
   });
 
@@ -230,8 +230,8 @@ describe("A gap", () => {
   test("A run goes on if the node prunes blocks while they are copied", async () => {
     const node = copy("node44");
     const { manifest } = await create(node, copy("first"), (source) => ({
-      async *blocks(range) {
-        for await (const entry of source.blocks(range)) {
+      async *readBlocks(range) {
+        for await (const entry of source.readBlocks(range)) {
           if (entry.block.header.height === 16) deleteBlocks(at(node), 30);
           yield entry;
         }
@@ -243,7 +243,7 @@ describe("A gap", () => {
 
 describe("A nightly run", () => {
   const runNightly = async (folder: string) =>
-    (await create("node48", folder, () => ({}), { ...SIZES, rereadBytes: 1 })).repaired.length;
+    (await create("node48", folder, () => ({}), { ...DEFAULT_SIZES, rereadBytes: 1 })).repaired.length;
 
   test("Old parts are read in rotation, and all at once after a failed verification", async () => {
     const folder = copy("whole");
@@ -303,8 +303,8 @@ describe("A nightly run", () => {
     rmSync(at(bare, "state.db"));
     await cairn(`backup create ${bare} sound`);
     await create("node28", "sound", (source) => ({
-      async *blocks(range) {
-        for await (const entry of source.blocks(range)) yield { ...entry, certificate: Uint8Array.of(1) };
+      async *readBlocks(range) {
+        for await (const entry of source.readBlocks(range)) yield { ...entry, certificate: Uint8Array.of(1) };
       },
     }));
     expect(await json("backup verify sound")).toMatchObject({ ok: true });

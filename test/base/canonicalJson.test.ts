@@ -1,15 +1,15 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
-import { canonicalJson } from "../../base/canonicalJson.ts";
+import { toCanonicalJson } from "../../base/canonicalJson.ts";
 
 function textOf(value: unknown): string {
-  const result = canonicalJson(value);
+  const result = toCanonicalJson(value);
   if (!result.ok) throw new Error(`${result.error.path}: ${result.error.message}`);
   return result.value;
 }
 function refusalOf(value: unknown): string {
-  const result = canonicalJson(value);
+  const result = toCanonicalJson(value);
   return result.ok ? `accepted as ${result.value}` : `${result.error.path}: ${result.error.message}`;
 }
 

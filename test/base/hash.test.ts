@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { toHex, utf8 } from "../../base/bytes.ts";
-import { sha256, sha256Hex, sha256Into, sha256Of } from "../../base/hash.ts";
+import { sha256, sha256Hex, sha256Into, sha256Parts } from "../../base/hash.ts";
 
 // Examples from FIPS 180-4.
 const VECTORS = [
@@ -18,7 +18,7 @@ describe("SHA-256", () => {
     const bytes = utf8(text);
     expect(toHex(sha256(bytes))).toBe(digest);
     expect(sha256Hex(bytes)).toBe(digest);
-    expect(toHex(sha256Of([bytes.subarray(0, 1), bytes.subarray(1)]))).toBe(digest);
+    expect(toHex(sha256Parts([bytes.subarray(0, 1), bytes.subarray(1)]))).toBe(digest);
     const out = new Uint8Array(40).fill(7);
     sha256Into(bytes, out, 5);
     expect(toHex(out)).toBe(`0707070707${digest}070707`);

@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
-import { Scratch, Slabs } from "../../base/memory.ts";
+import { ScratchBuffer, SlabAllocator } from "../../base/memory.ts";
 
 describe("slabs", () => {
   it("Pieces of a slab share no byte, and all are zeroed", () => {
-    const slabs = new Slabs();
-    const pieces = Array.from({ length: 2_000 }, (_, i) => slabs.take((i * 37) % 5_000));
+    const slabs = new SlabAllocator();
+    const pieces = Array.from({ length: 2_000 }, (_, i) => slabs.allocate((i * 37) % 5_000));
     expect(pieces.every((piece) => piece.every((byte) => byte === 0))).toBe(true);
     for (const [i, piece] of pieces.entries()) piece.fill(i % 251);
     expect(
@@ -15,10 +15,10 @@ describe("slabs", () => {
 
 describe("a scratch", () => {
   it("A scratch has the requested length each time", () => {
-    const scratch = new Scratch();
+    const scratch = new ScratchBuffer();
     for (const bytes of [0, 100, 10, 3_000_000, 1_000_000, 1]) {
-      expect(scratch.take(bytes)).toHaveLength(bytes);
-      expect(scratch.take(bytes).byteOffset).toBe(0);
+      expect(scratch.borrow(bytes)).toHaveLength(bytes);
+      expect(scratch.borrow(bytes).byteOffset).toBe(0);
     }
   });
 });

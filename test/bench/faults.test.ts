@@ -1,7 +1,7 @@
 /** The faulty producer of `cairn bench faults` does what its rows say, and the report names the worst one. */
 import { describe, expect, it, vi } from "vitest";
 import type { Payload } from "../../consensus/messages.ts";
-import { type Row, run, worstOf } from "../../tools/bench/faults/command.ts";
+import { type Row, run, findWorstRow } from "../../tools/bench/faults/command.ts";
 import { FaultyProducer, STRATEGIES, type StrategyName } from "../../tools/bench/faults/strategies.ts";
 import { reservePorts } from "../fixtures/resources.ts";
 
@@ -12,7 +12,7 @@ describe("A faulty producer", () => {
     for (let ms = 0; ms < 900; ms += 50) {
       const next = faulty.nextBlock({ view, opening: ms === 0, closing: ms >= 100 }, 1_000 * view + ms);
       if (next?.opening !== true) continue;
-      faulty.produced(1_000 * view + ms);
+      faulty.onBlockProduced(1_000 * view + ms);
       made.push(`${ms}${next.closing === true ? " closing" : ""}`);
       if (next.closing === true) break;
     }
@@ -50,7 +50,7 @@ it("The worst row is the slowest Byzantine one", () => {
     { name: "open", transactionsPerSecond: 30 },
     { name: "late", transactionsPerSecond: 20 },
   ] as const;
-  expect([worstOf(rows)?.name, worstOf(rows.slice(0, 1))]).toEqual(["late", undefined]);
+  expect([findWorstRow(rows)?.name, findWorstRow(rows.slice(0, 1))]).toEqual(["late", undefined]);
 });
 
 it("On real nodes the honest producer includes transactions in its turns, and the Byzantine one none", async () => {

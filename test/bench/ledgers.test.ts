@@ -1,7 +1,7 @@
 /** The judgement of the benchmark, on ledgers in memory. test/installed/commands.test.ts runs it on real nodes. */
 import { expect, test, vi } from "vitest";
 import { measureLoad } from "../../tools/bench/comparison/load.ts";
-import { type Column, takeTurns } from "../../tools/bench/comparison/turns.ts";
+import { type Column, measureInTurns } from "../../tools/bench/comparison/turns.ts";
 import { Bank } from "../../tools/bench/ledgers/bank.ts";
 import type { Member } from "../../tools/bench/ledgers/ledger.ts";
 import { measureLedger } from "../../tools/bench/ledgers/measurements.ts";
@@ -82,5 +82,5 @@ test("An abort keeps only the turns that every system has finished", async () =>
   };
   const columns = ["a", "b"].map((name) => ({ name, version: "1", measure }));
   const samples = [{ figures: { count: 1 } }, { figures: { count: 2 } }];
-  expect(await takeTurns(columns, 3, stop.signal)).toMatchObject({ turns: 1, samples, failures: [] });
+  expect(await measureInTurns(columns, 3, stop.signal)).toMatchObject({ turns: 1, samples, failures: [] });
 });

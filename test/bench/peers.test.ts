@@ -6,7 +6,7 @@ import { formatTable, summarise } from "../../tools/bench/comparison/report.ts";
 import type { Sample } from "../../tools/bench/comparison/turns.ts";
 import { run } from "../../tools/bench/peers/command.ts";
 import { makeLayout } from "../../tools/bench/peers/layout.ts";
-import { load, measureTurn } from "../../tools/bench/peers/measurements.ts";
+import { measureWrites, measureTurn } from "../../tools/bench/peers/measurements.ts";
 import type { Server, System } from "../../tools/bench/peers/system.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
@@ -35,9 +35,9 @@ test("A load makes the given number of writes with the given number in flight, a
     seen.inFlight--;
   };
   const connection = { write, close: () => undefined };
-  await load({ servers: [] }, connection, 3, { calls: 20 });
+  await measureWrites({ servers: [] }, connection, 3, { calls: 20 });
   expect(seen).toEqual({ writes: 20, inFlight: 0, most: 3 });
-  await expect(load({ servers: [] }, connection, 3, { calls: 20 })).rejects.toThrow("refused");
+  await expect(measureWrites({ servers: [] }, connection, 3, { calls: 20 })).rejects.toThrow("refused");
 });
 
 test("No server is started or asked if another program has one of its ports", async () => {
@@ -49,7 +49,7 @@ test("No server is started or asked if another program has one of its ports", as
   const system: System = {
     name: "x",
     version: "1",
-    prepare: async () => ({ servers, leader: async () => servers[0] }),
+    prepare: async () => ({ servers, findLeader: async () => servers[0] }),
   };
   const settings = { rows: ["warm"], seconds: 1, warmUp: 1, entries: 1, basePort } as const;
   await expect(measureTurn(system, settings, () => undefined)).rejects.toThrow(`port ${basePort + 1} is in use`);

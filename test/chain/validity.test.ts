@@ -5,7 +5,7 @@ import { sha256Hex } from "../../base/hash.ts";
 import { decodeBlock, encodeBlockParts, encodeBody } from "../../chain/block/block.ts";
 import { encodeList } from "../../chain/block/byteList.ts";
 import { headerMessage } from "../../chain/block/header.ts";
-import { leafHashesOf, rootOfLeafHashes } from "../../chain/history/merkle.ts";
+import { hashLeaves, computeMerkleRoot } from "../../chain/history/merkle.ts";
 import { makeConfiguration } from "../../chain/producers/configuration.ts";
 import { naiveChild, naiveGenesis, testGenesis } from "../fixtures/naiveChain.ts";
 
@@ -17,7 +17,7 @@ it("Two encoded blocks with one id differ only in the producer's signature", () 
   const [entry, proof] = [utf8("entry"), utf8("proof")];
   const headerBytes = headerMessage.encode({
     ...header,
-    transactionRoot: Buffer.from(rootOfLeafHashes(leafHashesOf(list.buffer, list.offsets))).toString("hex"),
+    transactionRoot: Buffer.from(computeMerkleRoot(hashLeaves(list.buffer, list.offsets))).toString("hex"),
     nextConfiguration: nextConfiguration.hash,
     entryHash: sha256Hex(entry),
     proofHash: sha256Hex(proof),

@@ -12,10 +12,10 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { encodeTransaction } from "../../chain/block/transaction.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
-import { missingProducers } from "../../src/cli/operate/operator.ts";
+import { fetchStallReason } from "../../src/cli/operate/operator.ts";
 import type { CairnClient } from "../../src/client/index.ts";
-import { freeBasePort } from "../../src/devnet/ports.ts";
-import { merged } from "../../src/diagnosis/network.ts";
+import { findFreeBasePort } from "../../src/devnet/ports.ts";
+import { mergeNodeReports } from "../../src/diagnosis/mergeReports.ts";
 import { type HttpServer, startHttp } from "../../src/http/server.ts";
 import { encodeKvPayload } from "../../src/kv/kvPayload.ts";
 import { SILENT } from "../../src/system/logging.ts";
@@ -301,10 +301,10 @@ describe("Commands that ask a node", () => {
     const client = (...problems: readonly object[]) =>
       ({ status: async () => ({ problems }) }) as unknown as CairnClient;
     const uncommitted = problem("QUORUM_UNREACHABLE", "2 of 3 producers are needed, 1 is up");
-    expect(await missingProducers(client(problem("DISK_FAULT", "the disk is full"), uncommitted))).toBe(
+    expect(await fetchStallReason(client(problem("DISK_FAULT", "the disk is full"), uncommitted))).toBe(
       uncommitted.message,
     );
-    expect(await missingProducers(client(problem("DISK_FAULT", "the disk is full")))).toBeUndefined();
+    expect(await fetchStallReason(client(problem("DISK_FAULT", "the disk is full")))).toBeUndefined();
   });
 
   test("status --all has a row for each node, and gives status 1 if one more failure stops the chain", async () => {
@@ -323,7 +323,7 @@ describe("Commands that ask a node", () => {
   test("Merging the answers of nodes takes each node's own report, and the quorum of the side with more producers", () => {
     const [a, b] = ["a", "b"].map((name) => ({ key: name.repeat(64), name, role: "producer" as const }));
     const quorum = { producers: 3, needed: 2, up: 1, voting: 1, spare: -1 };
-    const both = merged([
+    const both = mergeNodeReports([
       {
         nodes: [
           { ...a!, state: "self", height: 5, heardAt: 1 },
@@ -622,7 +622,7 @@ describe("cairn devnet", () => {
       `cairn: port ${base + 11} is in use by another program; choose others with --base-port\n`,
       false,
     ]);
-    expect(await freeBasePort(2, base, false)).toBe(base + 100);
+    expect(await findFreeBasePort(2, base, false)).toBe(base + 100);
     server.close();
   });
 

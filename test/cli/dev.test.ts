@@ -3,7 +3,7 @@ import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 
 import { dirname, join } from "node:path";
 import { expect, it } from "vitest";
 import { devCommand } from "../../src/cli/run/dev.ts";
-import { makeNetwork, readPlan } from "../../src/cli/setup/init.ts";
+import { makeNetwork, parseNetworkPlan } from "../../src/cli/setup/init.ts";
 import { parseTime } from "../../src/cli/input.ts";
 import { isDevChain } from "../../src/node/devClock.ts";
 import { openDirectory } from "../../tools/network/offlineChain.ts";
@@ -16,7 +16,7 @@ const root = scratchDirectory();
 
 function makeChain(name: string, producers = "1"): string {
   const dir = join(root, name);
-  makeNetwork(dir, readPlan({ engine: "raft", producers, followers: "0", basePort: "26600" }, "dev"));
+  makeNetwork(dir, parseNetworkPlan({ engine: "raft", producers, followers: "0", basePort: "26600" }, "dev"));
   return dir;
 }
 

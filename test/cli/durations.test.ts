@@ -1,7 +1,7 @@
 /** Durations on the command line. */
 import { expect, test } from "vitest";
-import { durationMs } from "../../src/cli/input.ts";
-import { freshnessOf } from "../../src/cli/proofs/verifyProof.ts";
+import { parseDurationFlag } from "../../src/cli/input.ts";
+import { parseFreshnessFlags } from "../../src/cli/proofs/verifyProof.ts";
 import { duration } from "../../tools/bench/flags.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { reserveAddress, scratchDirectory } from "../fixtures/resources.ts";
@@ -15,11 +15,14 @@ test.each([
   ["12h", 43_200_000],
   ["7d", 604_800_000],
 ])("The duration %s is %d ms, whatever the unit of bare numbers", (text, ms) => {
-  expect([durationMs("--a", text, { bare: "s" }), durationMs("--a", text, { bare: "ms" })]).toEqual([ms, ms]);
+  expect([parseDurationFlag("--a", text, { bare: "s" }), parseDurationFlag("--a", text, { bare: "ms" })]).toEqual([
+    ms,
+    ms,
+  ]);
 });
 
 test.each(["", "s", "-1s", "1.5s", "1 s", "1m30s", "1w"])("%j is not a duration", (text) => {
-  expect(() => durationMs("--a", text, { bare: "s" })).toThrow(`--a ${text}: must be a duration such as`);
+  expect(() => parseDurationFlag("--a", text, { bare: "s" })).toThrow(`--a ${text}: must be a duration such as`);
 });
 
 test.each([
@@ -36,7 +39,7 @@ test.each([
 test("A bare number is seconds for wait --timeout and for --max-age", async () => {
   const { status, err } = await answerOf(["wait", "--timeout", "1", "--url", `http://${await reserveAddress()}`], root);
   expect([status, err]).toEqual([1, expect.stringContaining("timed out after 1 s")]);
-  expect(freshnessOf({ maxAge: "60" }).maxAgeMs).toBe(60_000);
+  expect(parseFreshnessFlags({ maxAge: "60" }).maxAgeMs).toBe(60_000);
 });
 
 test.each([

@@ -4,11 +4,11 @@ import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import type { EngineName } from "../../chain/genesis.ts";
 import { makeConfiguration } from "../../chain/producers/configuration.ts";
-import { EVIDENCE } from "../../src/api/evidence.ts";
+import { EXAMPLE_EVIDENCE } from "../../src/api/evidence.ts";
 import { EXIT } from "../../src/cli/error.ts";
 import { createNodeDirectory } from "../../src/directory/directory.ts";
 import { nodeKeyFromSeed } from "../../src/directory/keys.ts";
-import { toleranceText } from "../../src/governance/engine.ts";
+import { describeTolerance } from "../../src/governance/faultTolerance.ts";
 import { startHttp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { type Answer, answerOf } from "../fixtures/commandLine.ts";
@@ -28,7 +28,7 @@ it.each([
   ["bft", 7, "under bft, 2 of 7 producers can crash or be Byzantine"],
 ] as const)("The tolerated failures of %s with %d producers are described as: %s", (engine, producers, text) => {
   const set = Array.from({ length: producers }, () => SET[0] as (typeof SET)[number]);
-  expect(toleranceText(set, engine)).toBe(text);
+  expect(describeTolerance(set, engine)).toBe(text);
 });
 
 describe("A proposal of another engine", () => {
@@ -50,7 +50,7 @@ describe("A proposal of another engine", () => {
   /** Lets the node say who produces, by which engine and rules, and who is Byzantine. */
   function serve(engine: EngineName, producers: number, { rules = 4, byzantine = -1 } = {}): void {
     const set = SET.slice(0, producers).map((each) => ({ ...each, state: "active" }));
-    const accused = EVIDENCE.evidence.map((each) => ({ ...each, producer: SET[byzantine]?.key }));
+    const accused = EXAMPLE_EVIDENCE.evidence.map((each) => ({ ...each, producer: SET[byzantine]?.key }));
     const setting = { versions: { rules, application: 1 }, engine, approval: { rule: "quorum", needed: 2 } };
     const keys = set.map(({ key }) => key);
     const { hash } = makeConfiguration(keys, rules > 1 ? { rules } : {}, engine);

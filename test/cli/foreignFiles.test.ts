@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";
 import { generateNodeKey } from "../../src/directory/keys.ts";
 import { makeRestoredNode } from "../../src/directory/restoredNode.ts";
-import { writeWhole } from "../../src/system/wholeFile.ts";
+import { writeAtomically } from "../../src/system/atomicFile.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { reserveAddress, scratchDirectory } from "../fixtures/resources.ts";
 import { directoryOf } from "../node/filledNode.ts";
@@ -27,7 +27,7 @@ test("Replacing a file leaves a draft with the suffix .new alone", async () => {
   await run("init follower --genesis node/genesis.json");
   const drafts = ["follower/node.key.new", "list.json.new"];
   for (const name of drafts) writeFileSync(join(root, name), "draft");
-  writeWhole(join(root, "list.json"), "[]");
+  writeAtomically(join(root, "list.json"), "[]");
   expect(await run("keys rotate follower")).toMatchObject({ status: 0 });
   expect(drafts.map(read)).toEqual(["draft", "draft"]);
 });

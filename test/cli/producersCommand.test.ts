@@ -11,8 +11,8 @@ import { createNodeDirectory } from "../../src/directory/directory.ts";
 import { readGenesisFile } from "../../src/directory/genesisFile.ts";
 import { nodeKeyFromSeed } from "../../src/directory/keys.ts";
 import { createNetwork } from "../../src/directory/network.ts";
-import { parseProposal, proposalText } from "../../src/governance/proposalFile.ts";
-import { unfitProducers } from "../../src/governance/readiness.ts";
+import { parseProposal, formatProposalFile } from "../../src/governance/proposalFile.ts";
+import { listUnfitProducers } from "../../src/governance/readiness.ts";
 import { startHttp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
@@ -47,7 +47,7 @@ beforeAll(() => {
   if (!genesis.ok) throw new Error(genesis.error.message);
   const producers = [{ key: keys[0] ?? "", name: "node0", address: "127.0.0.1:20000" }];
   const proposal = { base: "ab".repeat(32), changesBefore: 0, producers };
-  unsigned = proposalText({ chainId: genesis.value.chainId, proposal, approvals: [] });
+  unsigned = formatProposalFile({ chainId: genesis.value.chainId, proposal, approvals: [] });
 });
 beforeEach(() => {
   writeFileSync(file, unsigned);
@@ -176,5 +176,5 @@ test("The checks of a proposal report a new producer that has no vote record", (
     ["a".repeat(64), ["DISK_SLOW"]],
     ["b".repeat(64), ["NO_VOTE_RECORD"]],
   ]);
-  expect(unfitProducers(set, problems)).toEqual(["b (bbbbbbbbbbbb) has no vote record, and could not vote"]);
+  expect(listUnfitProducers(set, problems)).toEqual(["b (bbbbbbbbbbbb) has no vote record, and could not vote"]);
 });

@@ -2,9 +2,16 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import { makeNetwork, readPlan } from "../../src/cli/setup/init.ts";
-import { forGenesis, keyFileOf, signerOfName, publicKeyOf, withKeys, withNames } from "../../src/cli/setup/keyNames.ts";
-import { chosenApplication } from "../../src/cli/setup/project.ts";
+import { makeNetwork, parseNetworkPlan } from "../../src/cli/setup/init.ts";
+import {
+  prepareForGenesis,
+  resolveKeyFile,
+  openNamedSigner,
+  resolveNamedPublicKey,
+  expandKeyNames,
+  replaceKeysWithNames,
+} from "../../src/cli/setup/keyNames.ts";
+import { resolveApplicationChoice } from "../../src/cli/setup/project.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
@@ -34,8 +41,8 @@ function describe(cairn: unknown): void {
 }
 
 function make(given?: string): string {
-  const plan = readPlan({ engine: "raft", producers: "1", followers: "0", basePort: "46100" }, "dev");
-  makeNetwork("net", { ...plan, application: chosenApplication(given) });
+  const plan = parseNetworkPlan({ engine: "raft", producers: "1", followers: "0", basePort: "46100" }, "dev");
+  makeNetwork("net", { ...plan, application: resolveApplicationChoice(given) });
   const [genesis, config] = ["genesis.json", "config.toml"].map((name) =>
     readFileSync(join(folder, "net", "node0", name), "utf8"),
   ) as [string, string];
@@ -46,7 +53,7 @@ function make(given?: string): string {
 it("The application of package.json gets its initial state, also when --application names the same file", () => {
   describe({ application: "./src/application.ts", initialState: "hello" });
   process.chdir("src");
-  expect(chosenApplication("./application.ts")?.initialState).toBe("hello");
+  expect(resolveApplicationChoice("./application.ts")?.initialState).toBe("hello");
   process.chdir("..");
   expect(make()).toBe('shop "hello" "../../src/application.ts"');
 });
@@ -75,71 +82,75 @@ it("The error of a missing initial state names package.json and shows an example
 it("@NAME in JSON input becomes a public key, and output shows that key as @NAME; quoted strings are unchanged", () => {
   const bob = generateNodeKey().publicKey;
   describe({ application: "./src/application.ts", keys: { bob } });
-  const ann = publicKeyOf("ann");
-  expect([publicKeyOf("ann"), signerOfName("ann").publicKey, publicKeyOf("bob")]).toEqual([ann, ann, bob]);
+  const ann = resolveNamedPublicKey("ann");
+  expect([resolveNamedPublicKey("ann"), openNamedSigner("ann").publicKey, resolveNamedPublicKey("bob")]).toEqual([
+    ann,
+    ann,
+    bob,
+  ]);
   process.chdir("src");
   const typed = '{"to": @bob, "from":@ann, "text": "write \\"to\\" @bob", @ann: [1]}';
-  const json = withKeys(typed);
+  const json = expandKeyNames(typed);
   expect(JSON.parse(json)).toEqual({ to: bob, from: ann, text: 'write "to" @bob', [ann]: [1] });
-  expect(withNames(json)).toBe(typed);
-  expect(withNames(JSON.stringify({ text: `key "${bob}"`, other: "cd".repeat(32) }))).not.toContain("@");
+  expect(replaceKeysWithNames(json)).toBe(typed);
+  expect(replaceKeysWithNames(JSON.stringify({ text: `key "${bob}"`, other: "cd".repeat(32) }))).not.toContain("@");
   writeFileSync(join(folder, "package.json"), "{");
-  expect(withNames(json)).toBe(json);
+  expect(replaceKeysWithNames(json)).toBe(json);
   describe({ application: "./src/application.ts", keys: { bob } });
-  expect(() => withKeys("[@eve]")).toThrow(
+  expect(() => expandKeyNames("[@eve]")).toThrow(
     /@eve: there is no key of this name; there are bob, ann; cairn keys generate/,
   );
 });
 
 it("--key takes a file or the name of a key of the project", () => {
   describe({ application: "./src/application.ts", keys: { bob: "ab".repeat(32) } });
-  signerOfName("ann");
+  openNamedSigner("ann");
   writeFileSync("other", "");
   mkdirSync("ann");
-  expect(["ann", "ann.key", "other", "./none"].map((given) => keyFileOf(given).replace(folder, ""))).toEqual([
+  expect(["ann", "ann.key", "other", "./none"].map((given) => resolveKeyFile(given).replace(folder, ""))).toEqual([
     "/ann.key",
     "ann.key",
     "other",
     "./none",
   ]);
-  expect(() => keyFileOf("eve")).toThrow("cairn keys generate eve.key makes it");
+  expect(() => resolveKeyFile("eve")).toThrow("cairn keys generate eve.key makes it");
   vi.stubEnv("SSH_AUTH_SOCK", "");
-  expect(() => signerOfName("bob")).toThrow("only the public key");
-  expect(() => signerOfName("../bob")).toThrow("letters, digits");
+  expect(() => openNamedSigner("bob")).toThrow("only the public key");
+  expect(() => openNamedSigner("../bob")).toThrow("letters, digits");
   vi.unstubAllEnvs();
 });
 
 it("The advice for a missing key works in a subfolder, and --key also finds a key in that subfolder", async () => {
   describe({ application: "./src/application.ts" });
   process.chdir("src");
-  for (const use of [() => keyFileOf("eve"), () => withKeys("@eve")])
+  for (const use of [() => resolveKeyFile("eve"), () => expandKeyNames("@eve")])
     expect(use).toThrow("cairn keys generate ../eve.key makes it");
   await answerOf(["keys", "generate", "eve.key"], ".");
-  expect(keyFileOf("eve")).toBe("eve.key");
+  expect(resolveKeyFile("eve")).toBe("eve.key");
 });
 
 it("Key names declared in package.json become keys in the initial state, and missing development keys are generated", () => {
   const bob = "ab".repeat(32);
   const initialState = { "@ann": ["@bob", "@eve", "to @ann", 'say "@ann', "@constructor"] };
   describe({ application: "./src/application.ts", initialState, devKeys: ["ann"], keys: { bob } });
-  signerOfName("eve");
-  const made = forGenesis(chosenApplication(undefined), "development")?.initialState;
+  openNamedSigner("eve");
+  const made = prepareForGenesis(resolveApplicationChoice(undefined), "development")?.initialState;
   expect(readdirSync(folder)).toContain("ann.key");
-  expect(made).toEqual({ [publicKeyOf("ann")]: [bob, ...initialState["@ann"].slice(1)] });
+  expect(made).toEqual({ [resolveNamedPublicKey("ann")]: [bob, ...initialState["@ann"].slice(1)] });
   describe({ application: "./src/application.ts", devKeys: ["bob"], keys: { bob } });
-  expect(() => chosenApplication(undefined)).toThrow("bob is in cairn.keys and in cairn.devKeys");
+  expect(() => resolveApplicationChoice(undefined)).toThrow("bob is in cairn.keys and in cairn.devKeys");
 });
 
 it("Digits in package.json that are no public key reach no transaction, member file or real genesis", () => {
   describe({ application: "./src/application.ts", initialState: "@bob", keys: { bob: "02".repeat(32) } });
-  const found = () => forGenesis(chosenApplication(undefined), "production");
-  for (const use of [() => withKeys("@bob"), () => publicKeyOf("bob"), found])
+  const found = () => prepareForGenesis(resolveApplicationChoice(undefined), "production");
+  for (const use of [() => expandKeyNames("@bob"), () => resolveNamedPublicKey("bob"), found])
     expect(use).toThrow("cairn.keys.bob in package.json is not a public key");
 });
 
 it("No command puts a key for development into the genesis of a real chain", async () => {
   describe({ application: "./src/application.ts", initialState: "@ann", devKeys: ["ann"] });
-  signerOfName("ann");
+  openNamedSigner("ann");
   await answerOf(["member", "north", "--address", "10.0.0.1:26600"], folder);
   const found = ["found", "north/north.member.json", "--name", "shop"];
   for (const command of [["init", "node"], ["testnet", "net"], found]) {

@@ -2,13 +2,13 @@
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeAll, describe, expect, test } from "vitest";
-import { encodeTransaction, transactionId } from "../../chain/block/transaction.ts";
+import { encodeTransaction, computeTransactionId } from "../../chain/block/transaction.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
-import { newGenesis } from "../../src/recovery/newChain.ts";
+import { buildRecoveryGenesis } from "../../src/recovery/newChain.ts";
 import { toHex, utf8 } from "../../base/bytes.ts";
 import { encodeKvPayload } from "../../src/kv/kvPayload.ts";
 import { createNodeDirectory, readNodeDirectory } from "../../src/directory/directory.ts";
-import { firstVersions, type GenesisFile } from "../../src/directory/genesisFile.ts";
+import { getInitialVersions, type GenesisFile } from "../../src/directory/genesisFile.ts";
 import type { NodeKey } from "../../src/directory/keys.ts";
 import { createNetwork } from "../../src/directory/network.ts";
 import { SILENT } from "../../src/system/logging.ts";
@@ -51,9 +51,9 @@ async function fill(name: string, blocks: number, uncommitted: number): Promise<
     `net/${name}`,
     [0, 1, 2, 3, 4].map((index) => `net/node${index}`),
   );
-  const run = Array.from({ length: blocks }, () => filler.make(2));
-  await filler.finish(run, true);
-  if (uncommitted > 0) filler.leaveReversible(Array.from({ length: uncommitted }, () => filler.make(2)));
+  const run = Array.from({ length: blocks }, () => filler.makeBlock(2));
+  await filler.commitBlocks(run, true);
+  if (uncommitted > 0) filler.persistReversible(Array.from({ length: uncommitted }, () => filler.makeBlock(2)));
   await filler.close();
 }
 
@@ -209,7 +209,7 @@ describe("The new chain", () => {
   async function knowsEarlier(node: RunningNode): Promise<void> {
     const { chainId } = directoryOf("net/node4").genesis;
     const executed = transactionOf("21.1", TIME + 21);
-    const id = toHex(transactionId(executed));
+    const id = toHex(computeTransactionId(executed));
     const found = { chainId, place: { height: 21, index: 1 }, receipt: expect.any(Uint8Array) };
     expect(await node.api.transaction(id)).toEqual({ status: "earlier", ...found });
     const submit = async (bytes: Uint8Array) => (await node.api.submit([bytes], "irreversible", 10_000))[0];
@@ -278,7 +278,7 @@ describe("The new chain", () => {
     const node = { ...directoryOf("net/node3"), genesis };
     const sets = { current: {} };
     const last = { height: 5, id: "ab".repeat(32), time: TIME, unproven: 0, versions, producers, sets } as never;
-    return newGenesis({ node, last, producers, nowMs }, { parts: 1, root: "cd".repeat(32) });
+    return buildRecoveryGenesis({ node, last, producers, nowMs }, { parts: 1, root: "cd".repeat(32) });
   }
 
   test("After repeated recoveries, applications see heights that continue those of all earlier chains", () => {
@@ -291,8 +291,8 @@ describe("The new chain", () => {
   test("A recovered chain keeps the versions under which the old chain's last block was executed", () => {
     const { genesis } = directoryOf("net/node3");
     const versions = { rules: 2, application: 7 };
-    expect(firstVersions(continuing(genesis, versions))).toEqual(versions);
-    expect(firstVersions(continuing(genesis))).toEqual({ rules: 1, application: 2 });
+    expect(getInitialVersions(continuing(genesis, versions))).toEqual(versions);
+    expect(getInitialVersions(continuing(genesis))).toEqual({ rules: 1, application: 2 });
     expect(continuing(genesis).continues).not.toHaveProperty("rules");
   });
 
@@ -318,13 +318,13 @@ test("Under BFT a new chain continues the greatest certified block, since it may
   expect(createNetwork(join(root, "bft"), { ...plan, engine: "bft", time: TIME })).toMatchObject({ ok: true });
   const producers = [0, 1, 2, 3].map((index) => `bft/node${index}`);
   const filler = await fillerOf("bft/node0", producers);
-  await filler.finish(
-    Array.from({ length: 10 }, () => filler.make(1)),
+  await filler.commitBlocks(
+    Array.from({ length: 10 }, () => filler.makeBlock(1)),
     true,
   );
-  const [certified, above] = [filler.make(1), filler.make(1)];
-  filler.leaveReversible([above]);
-  filler.leaveReversible([certified]); // the vote record names it
+  const [certified, above] = [filler.makeBlock(1), filler.makeBlock(1)];
+  filler.persistReversible([above]);
+  filler.persistReversible([certified]); // the vote record names it
   await filler.close();
   const lost = [1, 2, 3].flatMap((index) => ["--lost", `node${index}`]);
   const answer = await answerOf(

@@ -72,11 +72,11 @@ beforeAll(() => {
 
 test("recover refuses a directory without its journal, which may be the only file with the last blocks", async () => {
   const filler = await open("a");
-  await filler.finish(
-    Array.from({ length: 20 }, () => filler.make(2)),
+  await filler.commitBlocks(
+    Array.from({ length: 20 }, () => filler.makeBlock(2)),
     true,
   );
-  filler.leaveReversible(Array.from({ length: 5 }, () => filler.make(2)));
+  filler.persistReversible(Array.from({ length: 5 }, () => filler.makeBlock(2)));
   let copies = 0;
   const whole = async () => {
     copy("a", `a-whole${++copies}`);
@@ -98,8 +98,8 @@ test("recover finishes a join whose databases were not all moved yet", async () 
     ["c", 60],
   ] as const) {
     const filler = await open(name);
-    await filler.finish(
-      Array.from({ length: blocks }, () => filler.make(2)),
+    await filler.commitBlocks(
+      Array.from({ length: blocks }, () => filler.makeBlock(2)),
       true,
     );
     await filler.close();
@@ -116,12 +116,12 @@ test("recover finishes a join whose databases were not all moved yet", async () 
 
 test("recover refuses a node that has another result for a block that may be irreversible", async () => {
   const filler = await open("d", odd);
-  await filler.finish(
-    Array.from({ length: 20 }, () => filler.make(2)),
+  await filler.commitBlocks(
+    Array.from({ length: 20 }, () => filler.makeBlock(2)),
     true,
   );
   differs = true;
-  filler.leaveReversible(Array.from({ length: 5 }, () => filler.make(2)));
+  filler.persistReversible(Array.from({ length: 5 }, () => filler.makeBlock(2)));
   differs = false;
   await filler.close();
   expect(await found("d")).toMatchObject({ err: expect.stringMatching(/block 21 .* has another result here/) });
@@ -144,11 +144,11 @@ test("recover takes the best block under BFT if no vote record says what was cer
     view: 1,
     transaction: transactionOf,
   });
-  await filler.finish(
-    Array.from({ length: 10 }, () => filler.make(1)),
+  await filler.commitBlocks(
+    Array.from({ length: 10 }, () => filler.makeBlock(1)),
     true,
   );
-  filler.leaveReversible([filler.make(1)]); // the vote record names it: it may have been committed
+  filler.persistReversible([filler.makeBlock(1)]); // the vote record names it: it may have been committed
   await filler.close();
   const flags = ["--lost", "node1", "--lost", "node2", "--lost", "node3", "--producer", "node0"];
   const whole = await answerOf(["recover", "bft/node0", ...flags, "--json"], root);
@@ -162,11 +162,11 @@ test("recover takes the best block under BFT if no vote record says what was cer
 
 test("recover names a damaged block above the irreversible one", async () => {
   const filler = await open("e");
-  await filler.finish(
-    Array.from({ length: 20 }, () => filler.make(2)),
+  await filler.commitBlocks(
+    Array.from({ length: 20 }, () => filler.makeBlock(2)),
     true,
   );
-  filler.leaveReversible(Array.from({ length: 5 }, () => filler.make(2)));
+  filler.persistReversible(Array.from({ length: 5 }, () => filler.makeBlock(2)));
   await filler.close();
   const database = new Database(join(root, "e/chain.db"));
   expect(database.prepare("UPDATE blocks SET body = zeroblob(length(body)) WHERE height = 21").run().changes).toBe(1);

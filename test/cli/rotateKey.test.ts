@@ -2,7 +2,7 @@
 import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { missingFor } from "../../src/cli/operate/wait.ts";
+import { findUnmetCondition } from "../../src/cli/operate/wait.ts";
 import { type NodeKey, readNodeKey, writeNodeKey } from "../../src/directory/keys.ts";
 import { makeChain, PRODUCER_KEYS, SMALL_CHAIN } from "../fixtures/makeChain.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
@@ -46,12 +46,14 @@ test("cairn wait says what a node lacks to answer, to be synced, or to vote", ()
   const status = (state: string, role: string, consensus: object) =>
     ({ node: { name: "a", role }, sync: { state }, consensus: { status: "follower", ...consensus } }) as never;
   const syncing = status("syncing", "producer", {});
-  expect(missingFor("answers", syncing)).toBeUndefined();
-  expect(missingFor("synced", syncing)).toBe("a is syncing");
-  expect(missingFor("votes", syncing)).toBe("a is syncing");
-  expect(missingFor("synced", status("synced", "follower", {}))).toBeUndefined();
-  expect(missingFor("votes", status("synced", "follower", {}))).toContain("never votes");
-  expect(missingFor("votes", status("synced", "producer", { notVotingBecause: "it is new" }))).toContain("it is new");
-  expect(missingFor("votes", status("synced", "producer", { status: "recovering" }))).toBe("a is recovering");
-  expect(missingFor("votes", status("synced", "producer", {}))).toBeUndefined();
+  expect(findUnmetCondition("answers", syncing)).toBeUndefined();
+  expect(findUnmetCondition("synced", syncing)).toBe("a is syncing");
+  expect(findUnmetCondition("votes", syncing)).toBe("a is syncing");
+  expect(findUnmetCondition("synced", status("synced", "follower", {}))).toBeUndefined();
+  expect(findUnmetCondition("votes", status("synced", "follower", {}))).toContain("never votes");
+  expect(findUnmetCondition("votes", status("synced", "producer", { notVotingBecause: "it is new" }))).toContain(
+    "it is new",
+  );
+  expect(findUnmetCondition("votes", status("synced", "producer", { status: "recovering" }))).toBe("a is recovering");
+  expect(findUnmetCondition("votes", status("synced", "producer", {}))).toBeUndefined();
 });

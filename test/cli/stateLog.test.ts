@@ -58,8 +58,8 @@ test(
       view: 1,
       transaction: put,
     });
-    await filler.finish(
-      Array.from({ length: 20 }, () => filler.make(2)),
+    await filler.commitBlocks(
+      Array.from({ length: 20 }, () => filler.makeBlock(2)),
       true,
     );
     await filler.close();

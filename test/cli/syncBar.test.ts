@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from "vitest";
 import type { NodeStatus } from "../../src/api/node.ts";
-import { startSyncBar, syncBarText } from "../../src/cli/run/start.ts";
-import { durationText } from "../../src/cli/terminal.ts";
+import { startSyncBar, formatSyncBar } from "../../src/cli/run/start.ts";
+import { formatSeconds } from "../../src/cli/terminal.ts";
 
 function statusOf(sync: NodeStatus["sync"], height: number): NodeStatus {
   return { sync, head: { height, id: "", view: 1, time: 0 } } as NodeStatus;
@@ -10,24 +10,24 @@ function statusOf(sync: NodeStatus["sync"], height: number): NodeStatus {
 describe("The sync bar of cairn start", () => {
   it("The bar shows progress, speed, remaining time, and why the node is stalled", () => {
     const sync = { state: "syncing", target: 200, rate: 12.4, timeLeftSeconds: 125 } as const;
-    expect(syncBarText(statusOf(sync, 50))).toBe(
+    expect(formatSyncBar(statusOf(sync, 50))).toBe(
       "syncing [######..................] 25.0 %  50/200  12 blocks/s  2 min 5 s left",
     );
     const stalled = { state: "syncing", target: 200, rate: 0, stalledBecause: "no peer is connected" } as const;
-    expect(syncBarText(statusOf(stalled, 0))).toContain("0 blocks/s  stalled: no peer is connected");
+    expect(formatSyncBar(statusOf(stalled, 0))).toContain("0 blocks/s  stalled: no peer is connected");
   });
 
   it("The bar shows the parts of a snapshot that is fetched", () => {
     const joining = { height: 6_000, parts: 1_000, held: 250, peers: 3 };
     const sync = { state: "syncing", target: 6_100, rate: 0, timeLeftSeconds: 8, joining } as const;
-    expect(syncBarText(statusOf(sync, 0))).toBe(
+    expect(formatSyncBar(statusOf(sync, 0))).toBe(
       "snapshot 6000 [######..................] 25.0 %  250/1000 MiB from 3 peers  8 s left",
     );
   });
 
   it("The sync bar is hidden if the node is synced or knows no target", () => {
-    expect(syncBarText(statusOf({ state: "synced", target: 9, rate: 0 }, 9))).toBeUndefined();
-    expect(syncBarText(statusOf({ state: "searching", target: 9, rate: 0 }, 9))).toBeUndefined();
+    expect(formatSyncBar(statusOf({ state: "synced", target: 9, rate: 0 }, 9))).toBeUndefined();
+    expect(formatSyncBar(statusOf({ state: "searching", target: 9, rate: 0 }, 9))).toBeUndefined();
   });
 
   it("The bar is drawn only on a terminal, and cleared at the end", () => {
@@ -50,6 +50,6 @@ describe("The sync bar of cairn start", () => {
   });
 
   it("durationText prints hours, minutes and seconds", () => {
-    expect([durationText(0.2), durationText(61), durationText(7_800)]).toEqual(["1 s", "1 min 1 s", "2 h 10 min"]);
+    expect([formatSeconds(0.2), formatSeconds(61), formatSeconds(7_800)]).toEqual(["1 s", "1 min 1 s", "2 h 10 min"]);
   });
 });

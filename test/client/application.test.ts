@@ -4,7 +4,7 @@ import { buffer } from "node:stream/consumers";
 import { expect, it, test, vi } from "vitest";
 import { toHex } from "../../base/bytes.ts";
 import { scanVarint } from "../../chain/block/scan.ts";
-import { transactionId } from "../../chain/block/transaction.ts";
+import { computeTransactionId } from "../../chain/block/transaction.ts";
 import { kvPutCommand } from "../../src/cli/transactions/kv.ts";
 import { withApplicationCode } from "../../src/application/failureCode.ts";
 import { ApplicationClient, type ApplicationHost } from "../../src/client/application.ts";
@@ -87,7 +87,7 @@ it.each([
     reply.setHeader("content-type", "application/json");
     for (const [name, value] of Object.entries(headers)) reply.setHeader(name, value);
     if (method === "GET") return reply.end(JSON.stringify(url === "/v1/genesis" ? GENESIS : STATUS));
-    const id = toHex(transactionId(body.subarray(scanVarint(body, 0)?.end)));
+    const id = toHex(computeTransactionId(body.subarray(scanVarint(body, 0)?.end)));
     return reply.end(`${JSON.stringify({ id, status: "irreversible", height: 2, index: 0 })}\n`);
   };
   const node = createServer((request, reply) => void answer(request, reply));

@@ -4,9 +4,9 @@ import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 import { brotliCompressSync, deflateSync, gzipSync } from "node:zlib";
 import { beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
-import { Caller, type HttpRequest } from "../../src/client/request/httpRequest.ts";
-import { Nodes } from "../../src/client/request/nodes.ts";
-import { isDirect, type Platform, WEB } from "../../src/client/request/platform.ts";
+import { HttpCaller, type HttpRequest } from "../../src/client/request/httpRequest.ts";
+import { NodePool } from "../../src/client/request/nodePool.ts";
+import { canSendDirectly, type Platform, WEB_PLATFORM } from "../../src/client/request/platform.ts";
 
 const DISPATCHER = Symbol.for("undici.globalDispatcher.1");
 
@@ -21,10 +21,10 @@ describe.each<[string, Partial<Platform>]>([
     const server = createServer(listener).listen(0, "127.0.0.1");
     onTestFinished(() => server.close().closeAllConnections());
     await once(server, "listening");
-    const platform = { ...WEB, ...replaced, now: () => 1_000 };
-    const nodes = new Nodes([`http://127.0.0.1:${(server.address() as AddressInfo).port}/a b`], "secret", platform);
+    const platform = { ...WEB_PLATFORM, ...replaced, now: () => 1_000 };
+    const nodes = new NodePool([`http://127.0.0.1:${(server.address() as AddressInfo).port}/a b`], "secret", platform);
     const send = (request?: Partial<HttpRequest>) =>
-      new Caller(nodes, platform).exchange(nodes.all[0]!, {
+      new HttpCaller(nodes, platform).exchange(nodes.all[0]!, {
         path: "/é?x",
         timeoutMs: Infinity,
         maxBytes: 100,
@@ -101,12 +101,12 @@ test("No request bypasses a wrapper of fetch that shows the source of the origin
   const original = fetch;
   onTestFinished(() => void (globalThis.fetch = original));
   globalThis.fetch = Object.assign((url) => original(url), { toString: () => String(original) });
-  expect(isDirect(WEB)).toBe(false);
+  expect(canSendDirectly(WEB_PLATFORM)).toBe(false);
 });
 
 test("No request bypasses a dispatcher that an older release of undici has set", () => {
   const original = globalThis[DISPATCHER];
   onTestFinished(() => void (globalThis[DISPATCHER] = original));
   globalThis[DISPATCHER] = { dispatch: () => true };
-  expect(isDirect(WEB)).toBe(false);
+  expect(canSendDirectly(WEB_PLATFORM)).toBe(false);
 });

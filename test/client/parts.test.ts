@@ -7,12 +7,12 @@ import { describe, expect, test, vi } from "vitest";
 import { toHex } from "../../base/bytes.ts";
 import * as nodeHash from "../../base/hash.ts";
 import { scanVarint } from "../../chain/block/scan.ts";
-import { transactionId } from "../../chain/block/transaction.ts";
-import { Breaker } from "../../src/client/request/breaker.ts";
+import { computeTransactionId } from "../../chain/block/transaction.ts";
+import { CircuitBreaker } from "../../src/client/request/circuitBreaker.ts";
 import * as browserHash from "../../src/client/browser/hash.ts";
 import { CairnClient, ClientError, newSigner } from "../../src/client/index.ts";
-import { areSigned } from "../../src/client/light/signatures.ts";
-import { backoffMs, WEB } from "../../src/client/request/platform.ts";
+import { areSignaturesValid } from "../../src/client/light/signatures.ts";
+import { backoffMs, WEB_PLATFORM } from "../../src/client/request/platform.ts";
 import { EventParser, EventTooLargeError } from "../../src/client/stream/sse.ts";
 import { block, event, idOf, status, streamed } from "./streamedBlocks.ts";
 import { failure, type Handler, json, START, VirtualNodes } from "./virtual.ts";
@@ -67,37 +67,37 @@ describe("circuit breaker", () => {
   const clock = { time: 0, now: () => clock.time, random: () => 0.5 };
 
   test("A breaker opens after three failures in a row, lets one request through, and closes when it succeeds", () => {
-    const breaker = new Breaker(clock);
-    breaker.failed();
-    breaker.failed();
-    breaker.succeeded();
-    breaker.failed();
-    breaker.failed();
-    expect([breaker.state, breaker.enter()]).toEqual(["closed", true]);
-    breaker.failed();
-    expect([breaker.state, breaker.enter()]).toEqual(["open", false]);
+    const breaker = new CircuitBreaker(clock);
+    breaker.onFailure();
+    breaker.onFailure();
+    breaker.onSuccess();
+    breaker.onFailure();
+    breaker.onFailure();
+    expect([breaker.state, breaker.tryAcquire()]).toEqual(["closed", true]);
+    breaker.onFailure();
+    expect([breaker.state, breaker.tryAcquire()]).toEqual(["open", false]);
     clock.time = breaker.opensAt ?? Number.NaN;
-    expect([breaker.enter(), breaker.state, breaker.enter()]).toEqual([true, "half-open", false]);
-    breaker.succeeded();
-    expect([breaker.state, breaker.enter()]).toEqual(["closed", true]);
+    expect([breaker.tryAcquire(), breaker.state, breaker.tryAcquire()]).toEqual([true, "half-open", false]);
+    breaker.onSuccess();
+    expect([breaker.state, breaker.tryAcquire()]).toEqual(["closed", true]);
   });
 
   test("A breaker opens for longer after each failed test, up to a limit, and allows the next test at once if one is abandoned", () => {
-    const breaker = new Breaker(clock);
+    const breaker = new CircuitBreaker(clock);
     const openMs: number[] = [];
-    for (let i = 0; i < 3; i++) breaker.failed();
+    for (let i = 0; i < 3; i++) breaker.onFailure();
     for (let i = 0; i < 8; i++) {
       openMs.push((breaker.opensAt ?? 0) - clock.time);
       clock.time = breaker.opensAt ?? 0;
-      expect(breaker.enter()).toBe(true);
-      breaker.failed();
+      expect(breaker.tryAcquire()).toBe(true);
+      breaker.onFailure();
     }
     expect(openMs).toEqual([...openMs].sort((a, b) => a - b));
     expect([openMs[0], openMs.at(-1)]).toEqual([375, 7_500]);
     clock.time = breaker.opensAt ?? 0;
-    breaker.enter();
-    breaker.abandoned();
-    expect(breaker.enter()).toBe(true);
+    breaker.tryAcquire();
+    breaker.onCancel();
+    expect(breaker.tryAcquire()).toBe(true);
   });
 });
 
@@ -136,7 +136,7 @@ describe("reads", () => {
     const reading = (height: () => number): Handler => {
       return (asked) => {
         if (asked.method !== "POST") return json({ key: "a", value: "Yg", version: 3, height: height() }, 200, chain);
-        const id = toHex(transactionId(asked.body.subarray(scanVarint(asked.body, 0)?.end)));
+        const id = toHex(computeTransactionId(asked.body.subarray(scanVarint(asked.body, 0)?.end)));
         return new Response(`${JSON.stringify({ id, status: "irreversible", height: 7, index: 0 })}\n`, {
           headers: chain,
         });
@@ -313,7 +313,7 @@ describe("time limits", () => {
     const chain = { "cairn-chain": "0a".repeat(32) };
     const answers: Handler = ({ path, method, body }) => {
       if (method === "POST") {
-        const id = toHex(transactionId(body.subarray(scanVarint(body, 0)?.end)));
+        const id = toHex(computeTransactionId(body.subarray(scanVarint(body, 0)?.end)));
         return new Response(
           `${JSON.stringify({ id, status: "irreversible", height: 1, index: 0, receipt: { ok: true } })}\n`,
           {
@@ -367,7 +367,7 @@ describe("the browser's SHA-256", () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 200 }), { maxLength: 4 }), (parts) => {
         const whole = Buffer.concat(parts);
-        expect(browserHash.sha256Of(parts)).toEqual(new Uint8Array(nodeHash.sha256(whole)));
+        expect(browserHash.sha256Parts(parts)).toEqual(new Uint8Array(nodeHash.sha256(whole)));
         expect(browserHash.sha256Hex(whole)).toBe(nodeHash.sha256Hex(whole));
         const [a, b] = [new Uint8Array(40), new Uint8Array(40)];
         browserHash.sha256Into(whole, a, 8);
@@ -392,8 +392,8 @@ test("Signatures are checked without Web Cryptography, too", async () => {
   const signature = new Uint8Array(sign(null, digest, privateKey));
   vi.stubGlobal("crypto", {});
   try {
-    expect(await areSigned([{ key, digest, signature }])).toBe(true);
-    expect(await areSigned([{ key, digest: new Uint8Array(32), signature }])).toBe(false);
+    expect(await areSignaturesValid([{ key, digest, signature }])).toBe(true);
+    expect(await areSignaturesValid([{ key, digest: new Uint8Array(32), signature }])).toBe(false);
   } finally {
     vi.unstubAllGlobals();
   }
@@ -418,8 +418,8 @@ test.each([
 test.each([Number.POSITIVE_INFINITY, 2 ** 31])("The client's sleep of %s ms does not end at once", async (ms) => {
   const waiting = new AbortController();
   let hasEnded = false;
-  const wait = WEB.sleep(ms, waiting.signal).then(() => (hasEnded = true));
-  await WEB.sleep(20);
+  const wait = WEB_PLATFORM.sleep(ms, waiting.signal).then(() => (hasEnded = true));
+  await WEB_PLATFORM.sleep(20);
   expect(hasEnded).toBe(false);
   waiting.abort();
   await wait;

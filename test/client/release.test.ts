@@ -1,11 +1,11 @@
 import { expect, test } from "vitest";
-import { producersRoute, STATUS } from "../../src/api/node.ts";
+import { producersRoute, EXAMPLE_STATUS } from "../../src/api/node.ts";
 import type { CairnClient } from "../../src/client/index.ts";
 import { failure, type Handler, json, VirtualNodes } from "./virtual.ts";
 
 function createNode(version: string): Handler {
   return ({ path }) => {
-    if (path === "/v1/status") return json({ ...STATUS, node: { ...STATUS.node, version } });
+    if (path === "/v1/status") return json({ ...EXAMPLE_STATUS, node: { ...EXAMPLE_STATUS.node, version } });
     if (path === "/v1/producers") return json({ ...producersRoute.example, limits: undefined });
     return failure(404, "NOT_FOUND");
   };

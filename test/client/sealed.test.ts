@@ -2,7 +2,7 @@ import { armor, Encrypter, generateHybridIdentity, identityToRecipient } from "a
 import { expect, it } from "vitest";
 import { z } from "zod";
 import { disclosed, isSealed, requireSealed } from "../../src/accounts/v2/index.ts";
-import { jsonSchemaOf } from "../../src/application/schema.ts";
+import { toJsonSchema } from "../../src/application/schema.ts";
 import { CairnClient } from "../../src/client/index.ts";
 import { isDisclosureOf, newEncryptionKey, seal, unseal } from "../../src/client/sealed/index.ts";
 import { SAVED_FORMS } from "../system/savedText.ts";
@@ -122,5 +122,5 @@ it("A schema refuses a plain value and hidden fields, and still describes the re
   for (const wrong of [1200, null, { ...sealed, price: 1200 }, { ...sealed, age: "1200" }])
     expect(isSealed(wrong)).toBe(false);
   const input = z.object({ lot: z.string(), price: z.custom(isSealed) });
-  expect(jsonSchemaOf(input)).toMatchObject({ properties: { lot: { type: "string" }, price: {} } });
+  expect(toJsonSchema(input)).toMatchObject({ properties: { lot: { type: "string" }, price: {} } });
 });

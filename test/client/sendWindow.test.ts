@@ -1,19 +1,23 @@
 /** A client that submits more than its node can take. */
 import { expect, test } from "vitest";
 import { fromUtf8, toHex } from "../../base/bytes.ts";
-import { decodeTransaction, transactionId } from "../../chain/block/transaction.ts";
+import { decodeTransaction, computeTransactionId } from "../../chain/block/transaction.ts";
 import { PLAIN_FORM } from "../../src/application/json.ts";
 import type { SubmitOptions } from "../../src/client/index.ts";
 import type { CallOptions } from "../../src/client/submit/outbox.ts";
-import { lengthPrefixed } from "../../src/http/json/batchLines.ts";
+import { parseBinaryBatch } from "../../src/http/json/batchLines.ts";
 import { type Asked, failure, type Handler, START, VirtualNodes } from "./virtual.ts";
 
 function readBatch({ body }: Asked) {
-  return [...lengthPrefixed(Buffer.from(body))].flatMap((bytes) => {
+  return [...parseBinaryBatch(Buffer.from(body))].flatMap((bytes) => {
     const decoded = bytes instanceof Uint8Array ? decodeTransaction(bytes) : undefined;
     if (decoded?.ok !== true) return [];
     const { payload, expiresAt } = decoded.value;
-    return { id: toHex(transactionId(bytes as Uint8Array)), n: Number(/\d+/.exec(fromUtf8(payload) ?? "")), expiresAt };
+    return {
+      id: toHex(computeTransactionId(bytes as Uint8Array)),
+      n: Number(/\d+/.exec(fromUtf8(payload) ?? "")),
+      expiresAt,
+    };
   });
 }
 

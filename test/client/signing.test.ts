@@ -2,10 +2,10 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { toHex } from "../../base/bytes.ts";
 import { newSigner, signerOf } from "../../src/client/index.ts";
-import { WEB } from "../../src/client/request/platform.ts";
+import { WEB_PLATFORM } from "../../src/client/request/platform.ts";
 
 test("The client's random bytes never repeat, also when their pool is refilled", () => {
-  const drawn = Array.from({ length: 1_000 }, (_, i) => WEB.randomBytes(16 + (i % 3)));
+  const drawn = Array.from({ length: 1_000 }, (_, i) => WEB_PLATFORM.randomBytes(16 + (i % 3)));
   expect(drawn.every(({ length }, i) => length === 16 + (i % 3))).toBe(true);
   expect(new Set(drawn.map((bytes) => toHex(bytes.subarray(0, 16)))).size).toBe(drawn.length);
 });

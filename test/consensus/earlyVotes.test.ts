@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { EARLY_VOTE_LIFE_MS, EARLY_VOTES_MAX } from "../../consensus/constants.ts";
+import { EARLY_VOTE_TTL_MS, EARLY_VOTES_MAX } from "../../consensus/constants.ts";
 import { EarlyVotes } from "../../consensus/earlyVotes.ts";
 
 const block = (height: number, id = `b${height}`) => ({ view: 1, height, id });
@@ -8,10 +8,10 @@ class Bench {
   now = 0;
   readonly votes = new EarlyVotes<string>(() => this.now);
   hold(signer: string, height: number, vote: string, place = `${height}`, id?: string): void {
-    this.votes.hold({ signer, place, block: block(height, id), vote });
+    this.votes.add({ signer, place, block: block(height, id), vote });
   }
   take(height: number): string[] {
-    return this.votes.take(`b${height}`).map(({ signer, vote }) => `${signer} ${vote}`);
+    return this.votes.removeForBlock(`b${height}`).map(({ signer, vote }) => `${signer} ${vote}`);
   }
 }
 
@@ -41,7 +41,7 @@ describe("votes that arrive before their block", () => {
     const bench = new Bench();
     bench.hold("a", 1, "x");
     bench.hold("a", 2, "x");
-    bench.now = EARLY_VOTE_LIFE_MS - 1;
+    bench.now = EARLY_VOTE_TTL_MS - 1;
     bench.hold("a", 2, "x");
     bench.now++;
     expect(bench.votes.expire().map((early) => early.block.height)).toEqual([1]);
@@ -55,14 +55,14 @@ describe("votes that arrive before their block", () => {
     bench.hold("a", 1, "x", "p1", "other");
     bench.hold("a", 1, "x", "p1");
     expect(bench.votes.counts.waiting).toBe(1);
-    expect(bench.votes.take("other")).toEqual([]);
+    expect(bench.votes.removeForBlock("other")).toEqual([]);
     expect(bench.take(1)).toEqual(["a x"]);
   });
 
   it("Early votes are dropped when their height is committed", () => {
     const bench = new Bench();
     for (let height = 1; height <= 5; height++) bench.hold("a", height, "x");
-    bench.votes.forgetUpTo(3);
+    bench.votes.pruneUpTo(3);
     expect(bench.votes.counts).toMatchObject({ waiting: 2, dropped: 3 });
     expect(bench.take(3)).toEqual([]);
     expect(bench.take(4)).toEqual(["a x"]);

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { invalidBlockHalt } from "../../consensus/reasons.ts";
+import { toInvalidBlockHalt } from "../../consensus/reasons.ts";
 
 test.each([
   ["EXECUTION_DIFFERS", "EXECUTION_DIFFERS"],
@@ -10,5 +10,5 @@ test.each([
   const inherited = { code: "ANCESTOR_INVALID", detail: "" };
   const first = { id: "a", invalid: cause, parent: { id: "valid" } };
   const certified = { id: "c", invalid: inherited, parent: { id: "b", invalid: inherited, parent: first } };
-  expect(invalidBlockHalt(certified)).toEqual({ code, id: "c", cause });
+  expect(toInvalidBlockHalt(certified)).toEqual({ code, id: "c", cause });
 });

@@ -45,7 +45,7 @@ export async function runContract({ basePort, slow, note }: ContractOptions): Pr
       note(`${checker.answers} requests`);
     };
     const [abuseFaults] = await Promise.all([abuse(open, slow, note), ask()]);
-    const ends = [await askWithoutLeader(open, guarded, checker, contract), await guarded.end("SIGTERM")];
+    const ends = [await askWithoutLeader(open, guarded, checker, contract), await guarded.stop("SIGTERM")];
     const faults = [...checker.faults, ...abuseFaults];
     faults.push(...ends.flatMap((end, i) => (end === 0 ? [] : [`node${i} ended with ${end}`])));
     return { requests: checker.answers, faults, unseen: checker.unseen() };
@@ -102,7 +102,7 @@ async function askWithoutLeader(
     checker.check(each, answer);
   };
   await ask("?wait=irreversible", 200);
-  const end = await leader.end("SIGTERM");
+  const end = await leader.stop("SIGTERM");
   await ask("?wait=irreversible&timeout=10", 504);
   await ask("", 429);
   await ask("", 503);

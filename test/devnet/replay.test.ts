@@ -11,7 +11,7 @@ import { ChainFiller } from "../../tools/network/chainFiller.ts";
 import { openDirectory } from "../../tools/network/offlineChain.ts";
 import { NetworkProcesses } from "../../tools/network/processes.ts";
 import { BlockReplay } from "../../tools/network/replayBlocks.ts";
-import { irreversibleBlocks } from "../../tools/network/stoppedNodes.ts";
+import { readIrreversibleBlocks } from "../../tools/network/stoppedNodes.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 const START = 1_700_000_000_000;
@@ -45,17 +45,17 @@ async function replay(blocks: readonly Block[] | undefined, { afterMs = HOUR_MS,
   const filler = await ChainFiller.open({ dir, genesis, application: code, keys: [key], view: 1 });
   try {
     if (blocks === undefined) {
-      const made = FIRST_BLOCKS.map(([time, ...names]) => filler.make(0, () => names.map((name) => sign(name, time)), time));
-      await filler.finish(made, true);
+      const made = FIRST_BLOCKS.map(([time, ...names]) => filler.makeBlock(0, () => names.map((name) => sign(name, time)), time));
+      await filler.commitBlocks(made, true);
     } else {
       const replayed = new BlockReplay(filler);
-      for (const block of blocks) await replayed.repeat(block);
+      for (const block of blocks) await replayed.replayBlock(block);
       await replayed.end();
     }
   } finally {
     await filler.close();
   }
-  return { seen, blocks: [...irreversibleBlocks(dir)] };
+  return { seen, blocks: [...readIrreversibleBlocks(dir)] };
 }
 
 const { blocks: original } = await replay(undefined);

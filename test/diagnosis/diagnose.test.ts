@@ -9,12 +9,12 @@ import { expect, onTestFinished, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { err, ok } from "../../base/result.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
-import { settingSources } from "../../src/cli/setup/config.ts";
-import { findingsOf } from "../../src/diagnosis/diagnose.ts";
+import { collectConfigSources } from "../../src/cli/setup/config.ts";
+import { diagnoseNode } from "../../src/diagnosis/diagnose.ts";
 import type { Finding } from "../../src/diagnosis/finding.ts";
-import { nodeVersion } from "../../src/diagnosis/machine.ts";
-import { contradictionsOf } from "../../src/diagnosis/settings.ts";
-import { whoAnswers } from "../../src/diagnosis/whoAnswers.ts";
+import { checkNodeJsVersion } from "../../src/diagnosis/machine.ts";
+import { findSettingConflicts } from "../../src/diagnosis/settings.ts";
+import { probePeers } from "../../src/diagnosis/probePeers.ts";
 import { resolveConfig } from "../../src/directory/config.ts";
 import { createNodeDirectory, readNodeDirectory } from "../../src/directory/directory.ts";
 import { parseGenesis } from "../../src/directory/genesisFile.ts";
@@ -52,7 +52,7 @@ async function makeProducer(
 
 async function examined(dir: string, set: readonly string[] = [], passphraseOf?: PassphraseSource): Promise<Finding[]> {
   const findings: Finding[] = [];
-  for await (const finding of findingsOf(dir, settingSources({ set }), passphraseOf)) findings.push(finding);
+  for await (const finding of diagnoseNode(dir, collectConfigSources({ set }), passphraseOf)) findings.push(finding);
   return findings;
 }
 const of = (findings: readonly Finding[], check: string) => findings.filter((each) => each.check === check);
@@ -164,13 +164,13 @@ test.each([
 ])("The diagnosis reports settings that contradict each other: %j", (text, message) => {
   const loaded = resolveConfig(text, "config.toml", {});
   if (!loaded.ok) throw new Error(loaded.error.problems.join());
-  expect([...contradictionsOf(loaded.value.config, 3)].map((each) => each.message)).toEqual([
+  expect([...findSettingConflicts(loaded.value.config, 3)].map((each) => each.message)).toEqual([
     expect.stringContaining(message),
   ]);
 });
 
 test("The diagnosis names releases of Node.js without long-term support", () => {
-  expect([nodeVersion("24.1.0").severity, nodeVersion("25.0.0").severity]).toEqual(["ok", "warning"]);
+  expect([checkNodeJsVersion("24.1.0").severity, checkNodeJsVersion("25.0.0").severity]).toEqual(["ok", "warning"]);
 });
 
 test("A dead proxy is critical, and does not let the other nodes pass for lost in a recovery", async () => {
@@ -179,7 +179,7 @@ test("A dead proxy is critical, and does not let the other nodes pass for lost i
   expect(of(await examined(dir, set), "proxy")).toMatchObject([
     { severity: "critical", message: expect.stringContaining("cannot be reached: ECONNREFUSED") },
   ]);
-  const node = readNodeDirectory(dir, settingSources({ set })).value;
+  const node = readNodeDirectory(dir, collectConfigSources({ set })).value;
   const asking = { node, version: 1, engine: "raft", irreversibleHeight: 0, producers: [], expected: [] } as const;
-  await expect(whoAnswers(asking)).rejects.toThrow("the other nodes cannot be asked");
+  await expect(probePeers(asking)).rejects.toThrow("the other nodes cannot be asked");
 });

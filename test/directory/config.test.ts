@@ -2,8 +2,8 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { type ConfigSources, loadConfig, resolveConfig, sourceText } from "../../src/directory/config.ts";
-import { configTemplate, environmentName, SETTINGS } from "../../src/directory/settings.ts";
+import { type ConfigSources, loadConfig, resolveConfig, describeSettingSource } from "../../src/directory/config.ts";
+import { formatConfigTemplate, toEnvironmentName, SETTINGS } from "../../src/directory/settings.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 const dir = scratchDirectory();
@@ -27,7 +27,7 @@ describe("The value of a setting", () => {
   const from = (text: string, sources: ConfigSources) => {
     const { config, settings } = resolve(text, sources);
     const { source } = settings.find(({ setting }) => setting.name === name) ?? {};
-    return [config.consensus.heartbeatMs, source && sourceText(source)];
+    return [config.consensus.heartbeatMs, source && describeSettingSource(source)];
   };
 
   test("A flag is above the environment, the file and the default, and the source is known", () => {
@@ -40,7 +40,7 @@ describe("The value of a setting", () => {
   test("Every duration accepts a unit in each source, and a bare number has the unit of the setting's name", () => {
     const durations = SETTINGS.filter((setting) => /(?:Ms|Seconds)$/.test(setting.name));
     const valuesWith = (text: string) => {
-      const given = Object.fromEntries(durations.map((setting) => [environmentName(setting.name), text]));
+      const given = Object.fromEntries(durations.map((setting) => [toEnvironmentName(setting.name), text]));
       const { settings } = resolve("", { environment: { ...given, ...environment } });
       return durations.map((setting) => settings.find((each) => each.setting === setting)?.value);
     };
@@ -174,14 +174,14 @@ test("The error for a missing config.toml says how to make one", () => {
 
 describe("The template of config.toml", () => {
   test("The template shows all settings and sets none", () => {
-    const text = configTemplate({});
+    const text = formatConfigTemplate({});
     const { settings } = resolve(text);
     expect(settings.every(({ source }) => source.kind === "default")).toBe(true);
     for (const { name } of SETTINGS) expect(text).toContain(`# ${name.slice(name.indexOf(".") + 1)} = `);
   });
 
   test("The template without comment signs sets the defaults", () => {
-    const { settings } = resolve(configTemplate({}).replace(/^# (\w+ = )/gm, "$1"));
+    const { settings } = resolve(formatConfigTemplate({}).replace(/^# (\w+ = )/gm, "$1"));
     for (const { setting, value, source } of settings) {
       expect(value, setting.name).toEqual(setting.default);
       expect(source.kind, setting.name).toBe("file");
@@ -191,7 +191,7 @@ describe("The template of config.toml", () => {
   test("The template keeps any text of a chosen setting", () => {
     fc.assert(
       fc.property(fc.string({ unit: "grapheme", minLength: 1, maxLength: 10 }), (name) => {
-        const loaded = resolveConfig(configTemplate({ "node.name": name }), "f", {});
+        const loaded = resolveConfig(formatConfigTemplate({ "node.name": name }), "f", {});
         if (loaded.ok) expect(loaded.value.config.name).toBe(name);
         else expect(loaded.error.problems[0]).toContain("printable");
       }),
@@ -199,16 +199,16 @@ describe("The template of config.toml", () => {
   });
 
   test("loadConfig reads the file of a directory", () => {
-    writeFileSync(join(dir, "config.toml"), configTemplate({ "node.name": "n" }));
+    writeFileSync(join(dir, "config.toml"), formatConfigTemplate({ "node.name": "n" }));
     const loaded = loadConfig(dir);
     expect(loaded.ok && loaded.value.config.name).toBe("n");
   });
 });
 
 test("Each setting has its own environment variable", () => {
-  expect(environmentName("consensus.electionTimeoutMs")).toBe("CAIRN_CONSENSUS_ELECTION_TIMEOUT_MS");
-  expect(environmentName("p2p.maxPeers")).toBe("CAIRN_P2P_MAX_PEERS");
-  expect(new Set(SETTINGS.map(({ name }) => environmentName(name))).size).toBe(SETTINGS.length);
+  expect(toEnvironmentName("consensus.electionTimeoutMs")).toBe("CAIRN_CONSENSUS_ELECTION_TIMEOUT_MS");
+  expect(toEnvironmentName("p2p.maxPeers")).toBe("CAIRN_P2P_MAX_PEERS");
+  expect(new Set(SETTINGS.map(({ name }) => toEnvironmentName(name))).size).toBe(SETTINGS.length);
 });
 
 test.each([

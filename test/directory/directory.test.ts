@@ -14,7 +14,7 @@ import { makeGenesisBlock } from "../../chain/genesisBlock.ts";
 import { raftRecordMessage } from "../../consensus/raft/record.ts";
 import { ChainDirectory } from "../../src/inspect/chainDirectory.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
-import { checkFree, createNodeDirectory, readNodeDirectory } from "../../src/directory/directory.ts";
+import { checkDirectoryEmpty, createNodeDirectory, readNodeDirectory } from "../../src/directory/directory.ts";
 import { parseGenesis, toGenesis } from "../../src/directory/genesisFile.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
 import { testnetCommand } from "../../src/cli/setup/init.ts";
@@ -36,7 +36,7 @@ describe("createNodeDirectory", () => {
     expect(readdirSync(dir).toSorted()).toEqual(["chain.db", "config.toml", "genesis.json", "node.key"]);
     expect(statSync(join(dir, "config.toml")).mode & 0o077).toBe(0);
     const reader = ChainReader.open(dir, genesis.chainId);
-    const { record, irreversible } = reader.meta();
+    const { record, irreversible } = reader.readMeta();
     reader.close();
     const { id } = makeGenesisBlock(toGenesis(genesis), createKvApplication()).block;
     const bytes = raftRecordMessage.encode({ view: 0, ackedHead: { view: 0, height: 0, id } });
@@ -57,7 +57,7 @@ describe("createNodeDirectory", () => {
     const chain = ChainDirectory.open(bft);
     const { id } = makeGenesisBlock(toGenesis(genesis), createKvApplication()).block;
     const block0 = { view: 0, height: 0, id };
-    expect(chain.voteRecord()).toEqual({
+    expect(chain.readVoteRecord()).toEqual({
       verdict: "ok",
       record: {
         engine: "bft",
@@ -72,9 +72,9 @@ describe("createNodeDirectory", () => {
     const again = createNodeDirectory(dir, { genesis: testGenesis(), key: generateNodeKey(), settings: {} });
     expect(again.ok ? undefined : again.error.code).toBe("DIRECTORY_NOT_EMPTY");
     expect(readFileSync(join(dir, "node.key"))).toEqual(before);
-    expect(checkFree(join(dir, "node.key")).ok).toBe(false);
+    expect(checkDirectoryEmpty(join(dir, "node.key")).ok).toBe(false);
     mkdirSync(join(root, "empty"));
-    expect(checkFree(join(root, "empty")).ok).toBe(true);
+    expect(checkDirectoryEmpty(join(root, "empty")).ok).toBe(true);
   });
 
   test("An unknown application is refused before anything is made", () => {

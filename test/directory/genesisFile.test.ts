@@ -12,7 +12,7 @@ import {
   toGenesis,
 } from "../../src/directory/genesisFile.ts";
 import { nodeKeyFromSeed } from "../../src/directory/keys.ts";
-import { fieldsOf } from "../../src/directory/zodIssue.ts";
+import { listSchemaFields } from "../../src/directory/zodIssue.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 const dir = scratchDirectory();
@@ -181,7 +181,7 @@ test("The manual has every field, whether it is required, each limit's default a
     .split("\n")
     .flatMap((line) => (line.startsWith("| `") ? [line.split("|").map((cell) => cell.trim())] : []));
   const named = rows.flatMap(([, names = ""]) => names.replaceAll("`", "").split(", "));
-  expect(named.toSorted()).toEqual(fieldsOf(genesisSchema).toSorted());
+  expect(named.toSorted()).toEqual(listSchemaFields(genesisSchema).toSorted());
   for (const [, names = "", byDefault] of rows)
     for (const name of names.replaceAll("`", "").split(", "))
       expect([name, parseGenesis(without(name)).ok]).toEqual([name, byDefault !== "required"]);

@@ -3,7 +3,13 @@ import { generateKeyPairSync } from "node:crypto";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { fromHex, toHex } from "../../base/bytes.ts";
-import { generateNodeKey, isSecret, nodeKeyFromSeed, readNodeKey, writeNodeKey } from "../../src/directory/keys.ts";
+import {
+  generateNodeKey,
+  hasPrivateMode,
+  nodeKeyFromSeed,
+  readNodeKey,
+  writeNodeKey,
+} from "../../src/directory/keys.ts";
 import { verifySignature, verifySignatures } from "../../src/system/signatures.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
@@ -66,9 +72,9 @@ describe("node.key", () => {
 
   test("A key file that root owns may be readable by a group, but not by others", () => {
     const [root, service] = [0, 1000];
-    expect([0o440, 0o640, 0o400].map((mode) => isSecret(mode, root, service))).toEqual([true, true, true]);
-    expect([0o444, 0o460, 0o450, 0o604].some((mode) => isSecret(mode, root, service))).toBe(false);
-    expect([isSecret(0o440, service, service), isSecret(0o440, root, root)]).toEqual([false, false]);
+    expect([0o440, 0o640, 0o400].map((mode) => hasPrivateMode(mode, root, service))).toEqual([true, true, true]);
+    expect([0o444, 0o460, 0o450, 0o604].some((mode) => hasPrivateMode(mode, root, service))).toBe(false);
+    expect([hasPrivateMode(0o440, service, service), hasPrivateMode(0o440, root, root)]).toEqual([false, false]);
   });
 
   test("A file that is missing, is not a key, or has a key of another kind is refused", () => {

@@ -1,23 +1,23 @@
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
-import { signingDigest } from "../../chain/block/signing.ts";
-import type { KeptAddresses } from "../../net/transport/addressBook.ts";
+import { computeSigningDigest } from "../../chain/block/signing.ts";
+import type { StoredAddresses } from "../../net/transport/addressBook.ts";
 import { makeAddressRecord } from "../../net/transport/addressMessages.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
 import { KNOWN_PEERS_FILE, KnownPeers } from "../../src/directory/knownPeers.ts";
 import type { Logger } from "../../src/system/logging.ts";
-import { ownAddresses } from "../../src/node/nodeLinks.ts";
+import { listOwnAddresses } from "../../src/node/nodeLinks.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 const dir = scratchDirectory();
 const file = join(dir, KNOWN_PEERS_FILE);
 const CHAIN = "ab".repeat(32);
 
-function kept(addresses: readonly string[], usable = addresses, linkedAt?: number): KeptAddresses {
+function kept(addresses: readonly string[], usable = addresses, linkedAt?: number): StoredAddresses {
   const key = generateNodeKey();
   const sign = (content: Uint8Array): Uint8Array =>
-    Uint8Array.from(key.sign(signingDigest("addresses", CHAIN, content)));
+    Uint8Array.from(key.sign(computeSigningDigest("addresses", CHAIN, content)));
   return { record: makeAddressRecord(key.publicKey, 1_700_000_000_000, addresses, sign), usable, linkedAt };
 }
 
@@ -36,9 +36,9 @@ describe("known-peers.json", () => {
     const first = await open();
     expect(first.found).toEqual([]);
     const all = [kept(NEAR, NEAR.slice(1), 5), kept(NEAR)];
-    first.keep([kept(NEAR)]);
-    first.keep([]);
-    first.keep(all);
+    first.save([kept(NEAR)]);
+    first.save([]);
+    first.save(all);
     await first.close();
     expect((await open()).found).toEqual(all);
     expect(said).toEqual([]);
@@ -53,29 +53,29 @@ describe("known-peers.json", () => {
     ["has unknown fields", (text: string) => text.replace('"peers"', '"more": 1, "peers"')],
   ])("The node warns and begins anew if the file %s", async (_, damage) => {
     const first = await open();
-    first.keep([kept(NEAR)]);
+    first.save([kept(NEAR)]);
     await first.close();
     writeFileSync(file, damage(readFileSync(file, "utf8")));
     const second = await open();
     expect(second.found).toEqual([]);
     expect(said).toEqual([expect.stringContaining(`${KNOWN_PEERS_FILE} cannot be used`)]);
-    second.keep([kept(NEAR)]);
+    second.save([kept(NEAR)]);
     await second.close();
     expect((await open()).found).toHaveLength(1);
   });
 
   test("Addresses of another chain are not used", async () => {
     const first = await open();
-    first.keep([kept(NEAR)]);
+    first.save([kept(NEAR)]);
     await first.close();
     expect((await KnownPeers.open(dir, "cd".repeat(32), log)).found).toEqual([]);
   });
 
   test("A file that cannot be written gives one warning", async () => {
     const gone = await KnownPeers.open(join(dir, "gone"), CHAIN, log);
-    gone.keep([kept(NEAR)]);
+    gone.save([kept(NEAR)]);
     await gone.close();
-    gone.keep([kept(NEAR)]);
+    gone.save([kept(NEAR)]);
     await gone.close();
     expect(said).toEqual([expect.stringContaining("cannot write")]);
   });
@@ -85,11 +85,11 @@ describe("The addresses that a node announces", () => {
   const p2p = { listen: "192.0.2.9:26600", announce: [] as string[], peers: [], maxPeers: 1, outboundPeers: 1 };
 
   test("A node announces p2p.announce, or else the addresses where it listens", () => {
-    expect(ownAddresses({ ...p2p, announce: ["node.example:1"] }, [])).toEqual(["/dns/node.example/tcp/1"]);
-    expect(ownAddresses(p2p, [])).toEqual(["/ip4/192.0.2.9/tcp/26600"]);
-    expect(ownAddresses({ ...p2p, listen: "127.0.0.1:0" }, ["/ip4/127.0.0.1/tcp/4711/p2p/x"])).toEqual([
+    expect(listOwnAddresses({ ...p2p, announce: ["node.example:1"] }, [])).toEqual(["/dns/node.example/tcp/1"]);
+    expect(listOwnAddresses(p2p, [])).toEqual(["/ip4/192.0.2.9/tcp/26600"]);
+    expect(listOwnAddresses({ ...p2p, listen: "127.0.0.1:0" }, ["/ip4/127.0.0.1/tcp/4711/p2p/x"])).toEqual([
       "/ip4/127.0.0.1/tcp/4711",
     ]);
-    expect(ownAddresses({ ...p2p, listen: "0.0.0.0:7" }, [])).toContain("/ip4/127.0.0.1/tcp/7");
+    expect(listOwnAddresses({ ...p2p, listen: "0.0.0.0:7" }, [])).toContain("/ip4/127.0.0.1/tcp/7");
   });
 });

@@ -1,14 +1,14 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { OFF_PEERS, OperatorList, REJECTED_BLOCKS } from "../../src/directory/operatorList.ts";
+import { BANNED_PEERS, OperatorList, REJECTED_BLOCKS } from "../../src/directory/operatorList.ts";
 import { appOf, FakeNode, PRODUCER } from "../http/fakeNode.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 const dir = scratchDirectory();
 const [A, B] = ["a".repeat(64), "b".repeat(64)] as [string, string];
 
-test.each([REJECTED_BLOCKS, OFF_PEERS])(
+test.each([REJECTED_BLOCKS, BANNED_PEERS])(
   "$what: a decision is kept for the next start, and a damaged list is an error",
   (kind) => {
     const list = OperatorList.open(kind, dir);

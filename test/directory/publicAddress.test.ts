@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { nodeKeyFromSeed } from "../../src/directory/keys.ts";
-import { addressFault } from "../../src/directory/publicAddress.ts";
-import { proposedSet } from "../../src/governance/proposedSet.ts";
+import { findAddressFault } from "../../src/directory/publicAddress.ts";
+import { buildProposedSet } from "../../src/governance/proposedSet.ts";
 
 const setOf = (...addresses: string[]) =>
   addresses.map((address, i) => ({
@@ -28,18 +28,18 @@ test.each([
   "localhost:1 10.0.0.1:1",
   "a.example:1 [::1]:1",
 ])("The addresses %s are refused for new producers", (addresses) => {
-  expect(addressFault(setOf(...addresses.split(" ")))).toMatch(/^the address /);
+  expect(findAddressFault(setOf(...addresses.split(" ")))).toMatch(/^the address /);
 });
 
 test("Producers may share a machine, or be all on loopback", () => {
-  expect(addressFault(setOf("127.0.0.1:1", "localhost:2", "[::1]:3"))).toBeUndefined();
-  expect(addressFault(setOf("10.0.0.1:1", "10.0.0.1:2", "[fd00::1]:1", "node_0:1", ""))).toBeUndefined();
+  expect(findAddressFault(setOf("127.0.0.1:1", "localhost:2", "[::1]:3"))).toBeUndefined();
+  expect(findAddressFault(setOf("10.0.0.1:1", "10.0.0.1:2", "[fd00::1]:1", "node_0:1", ""))).toBeUndefined();
 });
 
 test("A proposal is judged by its new producers only, which may take the address of a producer that leaves", () => {
   const all = setOf("0.0.0.0:1", "10.0.0.2:1", "");
   const [current, key] = [all.slice(0, 2), all[2]?.key];
-  expect(proposedSet(current, { replace: [`n1=${key},n1,10.0.0.2:1`] })).toHaveLength(2);
-  expect(() => proposedSet(current, { add: [`${key},n2,10.0.0.2:1`] })).toThrow("also the address of n1");
-  expect(() => proposedSet(current, { add: [`${key},n2,0.0.0.0:2`] })).toThrow("every interface");
+  expect(buildProposedSet(current, { replace: [`n1=${key},n1,10.0.0.2:1`] })).toHaveLength(2);
+  expect(() => buildProposedSet(current, { add: [`${key},n2,10.0.0.2:1`] })).toThrow("also the address of n1");
+  expect(() => buildProposedSet(current, { add: [`${key},n2,0.0.0.0:2`] })).toThrow("every interface");
 });

@@ -15,7 +15,7 @@ test("an auditor raises no alarm about nodes that differ in reversible blocks on
     const others = network.nodes.filter((node) => node !== alone);
     const submitTo = async (node: NodeProcess, until: "accepted" | "irreversible"): Promise<void> => {
       const client = new LoadClient(node.url);
-      await client.single(makeTransaction({ bytes: 256, keys: "random" }, Date.now()), until, 30_000);
+      await client.submitOne(makeTransaction({ bytes: 256, keys: "random" }, Date.now()), until, 30_000);
       client.close();
     };
     const cairn = (...args: string[]) => spawnSync(process.execPath, [CAIRN, ...args], { encoding: "utf8" });
@@ -32,19 +32,19 @@ test("an auditor raises no alarm about nodes that differ in reversible blocks on
     };
 
     await submitTo(alone, "irreversible");
-    await network.awaitEqual();
+    await network.awaitConvergence();
     await links("off");
     await submitTo(alone, "accepted");
     await poll("a leader among those that are left", 60_000, async () => {
-      const statuses = await Promise.all(others.map((node) => node.status()));
+      const statuses = await Promise.all(others.map((node) => node.fetchStatus()));
       return statuses.some(({ consensus }) => consensus.status === "leader") ? true : undefined;
     });
     await submitTo(others[0] as NodeProcess, "irreversible");
     await poll("one chain of the others", 60_000, async () => {
-      const [one, other] = await Promise.all(others.map((node) => node.status()));
+      const [one, other] = await Promise.all(others.map((node) => node.fetchStatus()));
       return one?.irreversible.id === other?.irreversible.id ? true : undefined;
     });
-    const [lost, kept] = [await alone.status(), await (others[0] as NodeProcess).status()];
+    const [lost, kept] = [await alone.fetchStatus(), await (others[0] as NodeProcess).fetchStatus()];
     expect(lost.head.height).toBeGreaterThan(lost.irreversible.height);
     expect(kept.irreversible.height).toBeGreaterThanOrEqual(lost.head.height);
 
@@ -60,8 +60,8 @@ test("an auditor raises no alarm about nodes that differ in reversible blocks on
     expect(apart.of(others[0] as NodeProcess)?.verdict).toBe("current");
 
     await links("on");
-    await network.awaitEqual();
-    const together = await provenBy(network.nodes, (await alone.status()).irreversible.height);
+    await network.awaitConvergence();
+    const together = await provenBy(network.nodes, (await alone.fetchStatus()).irreversible.height);
     expect([together.status, together.of(alone)?.verdict]).toEqual([0, "current"]);
   });
 }, 300_000);

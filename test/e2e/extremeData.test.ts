@@ -8,11 +8,11 @@ import { toBase64Url } from "../../base/base64url.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { CairnClient } from "../../src/client/index.ts";
 import { checkSaved, LightClient } from "../../src/client/light/index.ts";
-import { withTopic } from "../../src/client/stream/watch.ts";
-import { entryAddress } from "../../src/explorer/application/values.ts";
-import { keyAddress } from "../../src/explorer/operations.ts";
+import { filterByTopic } from "../../src/client/stream/watch.ts";
+import { buildEntryAddress } from "../../src/explorer/application/values.ts";
+import { buildKeyAddress } from "../../src/explorer/operations.ts";
 import { readExport } from "../../src/inspect/exportChain.ts";
-import { Dice } from "../../tools/sim/world/dice.ts";
+import { SeededRandom } from "../../tools/sim/world/seededRandom.ts";
 import { CHROMIUM, openBrowser } from "../explorer/browser.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { POSTGRES, PostgresServer } from "../fixtures/postgres.ts";
@@ -73,7 +73,7 @@ describe.each(["notes", "kv"] as const)("On an extreme chain of the application 
   };
 
   beforeAll(async () => {
-    sent = await makeExtremeChain(name, new Dice(SEED));
+    sent = await makeExtremeChain(name, new SeededRandom(SEED));
     heights = [...new Set(sent.map(({ height }) => height))];
     ({ url } = await start(name));
     await cairn(`wait --url ${url}`);
@@ -116,7 +116,7 @@ describe.each(["notes", "kv"] as const)("On an extreme chain of the application 
     const submitted = blocks.flatMap((each) => each.transactions!).filter((each) => each.scheduledFor === undefined);
     expect(submitted.map(({ id }) => id)).toEqual(sent.map(({ id }) => id));
     const topic = isKv ? ".." : "noted";
-    const selected = blocks.flatMap((block) => withTopic(block, utf8(topic))?.transactions ?? []);
+    const selected = blocks.flatMap((block) => filterByTopic(block, utf8(topic))?.transactions ?? []);
     const items = isKv ? client.watch(topic, options) : client.for(name).events({ ...options, name: topic });
     for await (const { transactionId } of items) if (transactionId === selected.at(-1)!.id) break;
   });
@@ -213,8 +213,9 @@ describe.each(["notes", "kv"] as const)("On an extreme chain of the application 
     }
     for (const view of isKv ? ["keys"] : ["collections/notes", "requests"]) await show(`#/${view}`);
     await show("#/transactions");
-    for (const { key } of (await getEntries()).slice(-3)) await show(isKv ? keyAddress(key) : entryAddress(name, key));
-    if (isKv) expect((await show(keyAddress(".."))).includes("U+0000")).toBe(true);
+    for (const { key } of (await getEntries()).slice(-3))
+      await show(isKv ? buildKeyAddress(key) : buildEntryAddress(name, key));
+    if (isKv) expect((await show(buildKeyAddress(".."))).includes("U+0000")).toBe(true);
   });
 
   test("inspect shows, verifies and exports the directory of the stopped node", async () => {

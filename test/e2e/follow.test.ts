@@ -79,7 +79,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   for (const child of children) child.kill("SIGKILL");
-  await Promise.all(nodes.map((node) => node.end("SIGKILL")));
+  await Promise.all(nodes.map((node) => node.stop("SIGKILL")));
   await postgres?.remove();
 });
 
@@ -297,7 +297,7 @@ describe.skipIf(POSTGRES === undefined)(`PostgreSQL${POSTGRES === undefined ? ` 
     await server.start();
     await isSaid("resuming from block");
     await isWritten("after the database");
-    await node.end("SIGKILL");
+    await node.stop("SIGKILL");
     await isSaid(`waiting for the node: cannot reach ${node.url}`);
     await node.start(["--log-level", "warn"]);
     await isWritten("after the node");

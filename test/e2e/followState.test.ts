@@ -52,7 +52,7 @@ async function startNode(project: string, port: number): Promise<NodeProcess> {
   symlinkSync(join(REPOSITORY, "node_modules", "zod"), join(project, "node_modules", "zod"));
   writeFileSync(join(project, "package.json"), '{"type":"module","cairn":{"application":"./src/application.ts"}}');
   cairn(project, "", "testnet", "net", "--producers", "1", "--base-port", `${port}`);
-  const [node] = NetworkProcesses.in(join(project, "net"), port).nodes as [NodeProcess];
+  const [node] = NetworkProcesses.openDirectory(join(project, "net"), port).nodes as [NodeProcess];
   nodes.push(node);
   await node.start();
   return node;
@@ -60,7 +60,7 @@ async function startNode(project: string, port: number): Promise<NodeProcess> {
 
 afterAll(async () => {
   for (const child of children) child.kill("SIGKILL");
-  await Promise.all(nodes.map((node) => node.end("SIGKILL")));
+  await Promise.all(nodes.map((node) => node.stop("SIGKILL")));
   await postgres?.remove();
 });
 
@@ -125,7 +125,7 @@ describe.skipIf(POSTGRES === undefined)(`Tables${POSTGRES === undefined ? ` (${W
           return (running.text().includes("copying chain") && seen > before + 5) || undefined;
         });
         if (kill % 2 === 1) {
-          await node.end("SIGKILL");
+          await node.stop("SIGKILL");
           await node.start();
           const { height } = (await client.status()).irreversible;
           await poll(`blocks after the restart: ${running.text()}`, 60_000, async () => {
@@ -166,7 +166,7 @@ describe.skipIf(POSTGRES === undefined)(`Tables${POSTGRES === undefined ? ` (${W
         return rows[0]?.xmin;
       });
     const before = await written("untouched");
-    await node.end("SIGKILL");
+    await node.stop("SIGKILL");
     await node.start();
     await add(["new"]);
     await written("new");
@@ -216,7 +216,7 @@ test.skipIf(POSTGRES === undefined)(
     await poll(`caught up: ${running.text()}`, 60_000, async () => running.text().includes("caught up") || undefined);
 
     writeFileSync(application, 'export { default } from "./version2.ts";');
-    await node.end("SIGTERM");
+    await node.stop("SIGTERM");
     await node.start();
     cairn(project, node.url, "producers", "propose", "net/node0", "--upgrade");
     await create("c", 5, { urgent: true });

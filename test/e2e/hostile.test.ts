@@ -22,7 +22,7 @@ beforeAll(async () => {
 }, 300_000);
 
 afterAll(async () => {
-  await network.endAll("SIGKILL");
+  await network.stopAll("SIGKILL");
 });
 
 /** Opens a connection, writes `bytes`, and never closes it. Resolves when the bytes are out or the node cut it off. */
@@ -35,7 +35,7 @@ function intrude(port: number, bytes: Uint8Array): Promise<Socket> {
 
 async function commits(): Promise<string> {
   const client = new LoadClient(node.url);
-  const { status } = await client.single(
+  const { status } = await client.submitOne(
     makeTransaction({ bytes: 256, keys: "random" }, Date.now()),
     "irreversible",
     10_000,

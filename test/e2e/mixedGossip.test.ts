@@ -30,7 +30,7 @@ test(
     });
     const shape = { engine: "raft", producers: 2, followers: 0, port: await reservePorts() } as const;
     const network = await makeWith(previous, shape, ["--application", first.file]);
-    onTestFinished(async () => void (await network.endAll("SIGKILL")));
+    onTestFinished(async () => void (await network.stopAll("SIGKILL")));
     const [old, today] = network.nodes;
     await Promise.all([old.start(["--with-parent"], previous), today.start()]);
     await network.awaitLeader();

@@ -39,14 +39,14 @@ test("a node runs under each allowed release of Node.js, also with the data that
       await node.start([], CAIRN, program);
       await client.submit({ put: { key: version, value: "written" } });
       written.push(version);
-      expect(await node.end("SIGTERM"), version).toBe(0);
+      expect(await node.stop("SIGTERM"), version).toBe(0);
       await node.start([], CAIRN, program);
       for (const key of written) expect((await client.kvGet(key))?.text, `${key} under ${version}`).toBe("written");
-      expect(await node.end("SIGTERM"), version).toBe(0);
+      expect(await node.stop("SIGTERM"), version).toBe(0);
     }
     expect(new Set(written).size).toBe(ALLOWED_RELEASES.length);
   } finally {
-    await node.end("SIGKILL");
+    await node.stop("SIGKILL");
   }
 }, 600_000);
 
@@ -157,7 +157,7 @@ test("an application computes the same state in every time zone and language, an
     return stdout + stderr;
   };
   cairn(process.execPath, {}, "testnet", "net", "--producers", "1", "--followers", "0", "--base-port", `${BASE_PORT}`);
-  const [node] = NetworkProcesses.in(join(folder, "net"), BASE_PORT).nodes as [NodeProcess];
+  const [node] = NetworkProcesses.openDirectory(join(folder, "net"), BASE_PORT).nodes as [NodeProcess];
   const client = new CairnClient(node.url);
   try {
     await node.start();
@@ -170,7 +170,7 @@ test("an application computes the same state in every time zone and language, an
     expect([time, hours]).toEqual([Date.UTC(2026, 0, 1, 9), 9]);
     expect(stack).toBe("TypeError: Cannot read properties of null (reading 'x')");
   } finally {
-    await node.end("SIGTERM");
+    await node.stop("SIGTERM");
   }
   const programs = typeof fetched === "string" ? [] : fetched.map((each) => join(each, "node"));
   const places = [

@@ -10,28 +10,28 @@ test("a link that was switched off stays off after kill -9, and brings the chain
     const cairn = (...args: string[]) =>
       spawnSync(process.execPath, [CAIRN, ...args, "--url", follower.url], { encoding: "utf8" });
     const peersAre = (count: number) =>
-      poll(`${count} peers`, 60_000, async () => ((await follower.status()).peers === count ? true : undefined));
+      poll(`${count} peers`, 60_000, async () => ((await follower.fetchStatus()).peers === count ? true : undefined));
     await network.startAll();
     await network.awaitLeader();
     await peersAre(1);
     expect(cairn("peers", "off", producer.node.key.slice(0, 12)).status).toBe(0);
     await peersAre(0);
     const client = new LoadClient(producer.url);
-    await client.single(makeTransaction({ bytes: 256, keys: "random" }, Date.now()), "irreversible", 30_000);
+    await client.submitOne(makeTransaction({ bytes: 256, keys: "random" }, Date.now()), "irreversible", 30_000);
     client.close();
 
-    await follower.end("SIGKILL");
+    await follower.stop("SIGKILL");
     await follower.start();
-    const { head } = await producer.status();
+    const { head } = await producer.fetchStatus();
     expect(JSON.parse(cairn("peers", "--json").stdout)).toEqual({
       peers: [],
       off: [{ key: producer.node.key, name: "node0" }],
     });
-    expect((await follower.status()).head.height).toBeLessThan(head.height);
+    expect((await follower.fetchStatus()).head.height).toBeLessThan(head.height);
     expect(await (await fetch(`${follower.url}/metrics`)).text()).toMatch(/^cairn_p2p_peers_off 1$/m);
 
     expect(cairn("peers", "on", producer.node.key).status).toBe(0);
-    await network.awaitEqual();
-    expect((await follower.status()).head.height).toBeGreaterThanOrEqual(head.height);
+    await network.awaitConvergence();
+    expect((await follower.fetchStatus()).head.height).toBeGreaterThanOrEqual(head.height);
   });
 }, 300_000);

@@ -28,14 +28,14 @@ test("when three of five producers are lost, the others go on with a follower an
   await network.startAll();
   const leader = await network.awaitLeader();
   for (const key of ["kept", "changed"]) expect(put(leader, key, "old")).toMatchObject({ status: 0 });
-  const last = await network.awaitEqual();
+  const last = await network.awaitConvergence();
   const lost = network.nodes.slice(0, 3);
   const left = network.nodes.slice(3);
-  await Promise.all(lost.map((node) => node.end("SIGKILL")));
+  await Promise.all(lost.map((node) => node.stop("SIGKILL")));
   for (const { node } of lost) rmSync(node.dir, { recursive: true });
 
   const [first] = left as [NodeProcess];
-  expect(await first.end("SIGTERM")).toBe(0);
+  expect(await first.stop("SIGTERM")).toBe(0);
   const flags = [...lost.flatMap(({ node }) => ["--lost", node.name]), "--producer", "node3", "--producer", "node4"];
   const asked = cairn("recover", "net/node3", ...flags);
   expect([asked.status, asked.stdout]).toEqual([
@@ -43,7 +43,7 @@ test("when three of five producers are lost, the others go on with a follower an
     expect.stringMatching(/node4 .*answers.*\nnode5 +follower +answers/),
   ]);
   expect(cairn("recover", "net/node3", ...flags, "--confirm")).toMatchObject({ status: 0 });
-  await network.endAll();
+  await network.stopAll();
 
   const nodes = left.map(({ node }) => new NodeProcess({ ...node, dir: join(root, `new-${node.name}`) }));
   for (const { node } of nodes) {
@@ -60,13 +60,13 @@ test("when three of five producers are lost, the others go on with a follower an
     return result.status === 0 ? result : undefined;
   });
   expect(written.stdout).toContain("irreversible at height");
-  const { irreversible } = await one.status();
+  const { irreversible } = await one.fetchStatus();
   for (const node of [other, follower]) {
     await node.awaitHeight(irreversible.height);
     expect(get(node, "kept")).toMatchObject({ text: "old" });
     // Versions of keys continue to grow, although the blocks are counted from 1 again.
     expect(get(node, "changed")).toMatchObject({ text: "new", version: expect.toSatisfy((at) => at > last.height) });
   }
-  await Promise.all(nodes.map((node) => node.end("SIGTERM")));
+  await Promise.all(nodes.map((node) => node.stop("SIGTERM")));
   expect(cairn("inspect", "new-node5", "verify")).toMatchObject({ status: 0 });
 }, 400_000);

@@ -15,7 +15,7 @@ test("a node reads its settings at SIGHUP, opens no debugger at SIGUSR1, and end
     await poll("the settings", 60_000, async () => (node.stderr.includes("read its settings") ? true : undefined));
     const { status } = await fetch(`${node.url}/v1/transactions`, { method: "POST" });
     expect(status).toBe(401);
-    expect(await node.end("SIGQUIT")).toBe(0);
+    expect(await node.stop("SIGQUIT")).toBe(0);
     expect(node.stderr).not.toMatch(/debugger/i);
     expect(node.stderr).toMatch(/\] stopped\n$/);
   });

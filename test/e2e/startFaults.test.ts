@@ -47,9 +47,9 @@ beforeAll(async () => {
   await network.awaitLeader();
   const client = new LoadClient(node.url);
   for (let i = 0; i < 5; i++)
-    await client.single(makeTransaction({ bytes: 256, keys: "random" }, Date.now()), "irreversible", 5_000);
+    await client.submitOne(makeTransaction({ bytes: 256, keys: "random" }, Date.now()), "irreversible", 5_000);
   client.close();
-  await network.endAll();
+  await network.stopAll();
   made = node.node.dir;
 }, 300_000);
 
@@ -137,8 +137,8 @@ describe("a running node", () => {
     const { status, stderr } = start(node.node.dir);
     expect(status).toBe(3);
     expect(stderr).toMatch(/in use by process \d+/);
-    expect((await node.status()).node.name).toBe("node0");
-    expect(await node.end("SIGTERM")).toBe(0);
+    expect((await node.fetchStatus()).node.name).toBe("node0");
+    expect(await node.stop("SIGTERM")).toBe(0);
   }, 300_000);
 
   test("A node that has stopped ends its process, whatever timers are left", async () => {
@@ -146,7 +146,7 @@ describe("a running node", () => {
     const node = NetworkProcesses.create(options).nodes[0] as NodeProcess;
     vi.stubEnv("NODE_OPTIONS", LEFT_TIMER);
     await node.start().finally(() => vi.unstubAllEnvs());
-    expect(await node.end("SIGTERM")).toBe(0);
+    expect(await node.stop("SIGTERM")).toBe(0);
   });
 
   test("does not vote without its vote record, says why, and leads again when the record is back", async () => {
@@ -165,10 +165,10 @@ describe("a running node", () => {
     Object.assign(node.node, { dir });
     await node.start();
     await expect.poll(() => node.stderr).toMatch(/vote record.*missing.*new key/s);
-    const recovering = await node.status();
+    const recovering = await node.fetchStatus();
     expect(recovering.consensus.status).toBe("recovering");
     expect(recovering.head.height).toBeGreaterThanOrEqual(5);
-    expect(await node.end("SIGTERM")).toBe(0);
+    expect(await node.stop("SIGTERM")).toBe(0);
     const again = new Database(join(dir, "chain.db"));
     const columns = Object.keys(record);
     again
@@ -177,9 +177,9 @@ describe("a running node", () => {
     again.close();
     await node.start();
     await poll("a leader", 60_000, async () =>
-      (await node.status()).consensus.status === "leader" ? true : undefined,
+      (await node.fetchStatus()).consensus.status === "leader" ? true : undefined,
     );
-    expect(await node.end("SIGTERM")).toBe(0);
+    expect(await node.stop("SIGTERM")).toBe(0);
   }, 300_000);
 
   test("goes on when a second node with a copy of its key starts, which stops and says why", async () => {
@@ -202,8 +202,8 @@ describe("a running node", () => {
     ]);
     expect(status).not.toBe(0);
     expect(stderr).toMatch(/another node is running with the key/);
-    await poll("its peer", 60_000, async () => ((await original.status()).peers === 1 ? true : undefined));
-    await network.endAll();
+    await poll("its peer", 60_000, async () => ((await original.fetchStatus()).peers === 1 ? true : undefined));
+    await network.stopAll();
   }, 300_000);
 
   test("refuses a node with another genesis, and both name the reason", async () => {
@@ -225,8 +225,8 @@ describe("a running node", () => {
     await poll("the refusal", 60_000, async () =>
       /wrongChain/.test(stranger.stderr) && /wrongChain/.test(target.stderr) ? true : undefined,
     );
-    expect((await stranger.status()).peers).toBe(0);
-    await poll("its own peer", 60_000, async () => ((await target.status()).peers === 1 ? true : undefined));
-    await Promise.all([one.endAll(), other.endAll()]);
+    expect((await stranger.fetchStatus()).peers).toBe(0);
+    await poll("its own peer", 60_000, async () => ((await target.fetchStatus()).peers === 1 ? true : undefined));
+    await Promise.all([one.stopAll(), other.stopAll()]);
   }, 300_000);
 });

@@ -31,11 +31,11 @@ test.for([
 test("A new version of kv is in force only when the producers have voted for it", async () => {
   const earlier = withFirstKvVersion(scratchDirectory());
   const network = await makeWith(earlier, { engine: "raft", producers: 1, followers: 0, port: await reservePorts() });
-  onTestFinished(async () => void (await network.endAll("SIGKILL")));
+  onTestFinished(async () => void (await network.stopAll("SIGKILL")));
   const [node] = network.nodes as [NodeProcess];
   await node.start(["--with-parent"], earlier);
   await network.awaitLeader();
-  await node.end("SIGTERM");
+  await node.stop("SIGTERM");
   await node.start();
   await network.awaitLeader();
   const put = ["kv", "put", "key", "x", "--if-version", "genesis", "--url", node.url];

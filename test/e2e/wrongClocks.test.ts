@@ -20,7 +20,7 @@ test("a network works as before with a producer whose clock is an hour ahead, an
           expect([offMs, outcome.status]).toEqual([offMs, "irreversible"]);
         }
       }
-      const { machine, head } = await wrong.status();
+      const { machine, head } = await wrong.fetchStatus();
       expect(Math.round(machine.clockAheadMs / HOUR_MS)).toBe(1);
       expect(Math.abs(Math.round((head.time - Date.now()) / HOUR_MS))).toBe(0);
     },

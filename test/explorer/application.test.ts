@@ -1,8 +1,8 @@
 /** How the explorer turns an application's entries into columns, CSV and differences. */
 import { expect, test } from "vitest";
-import { columnsOf, csvOf } from "../../src/explorer/application/columns.ts";
-import { changedFields } from "../../src/explorer/application/values.ts";
-import { awaitedParties } from "../../src/explorer/application/waiting.ts";
+import { computeColumns, formatCsv } from "../../src/explorer/application/columns.ts";
+import { listChangedFields } from "../../src/explorer/application/values.ts";
+import { listAwaitedParties } from "../../src/explorer/application/pendingRequests.ts";
 
 test("CSV has a column for each element of the key and each field, and keeps values that have no fields", () => {
   const entries = [
@@ -10,7 +10,7 @@ test("CSV has a column for each element of the key and each field, and keeps val
     { key: ["b", 2], value: { toString: true, n: null } },
     { key: ["c", 3], value: "plain" },
   ];
-  expect(csvOf(entries, ["lot"]).split("\r\n")).toEqual([
+  expect(formatCsv(entries, ["lot"]).split("\r\n")).toEqual([
     '\ufeff"lot","key 2","n","text","list","toString","value"',
     '"a",1,-2,"Müller, ""Jr""\nline","[1]",,',
     '"b",2,,,,true,',
@@ -25,7 +25,7 @@ const CONVERTED = ["007", "1e5", "1-2", "12345678901234567890", "TRUE", "'a", "M
 test.each([...FORMULAS, ...CONVERTED])(
   "A text that a spreadsheet would run or convert gets an apostrophe, also as a key or a heading: %j",
   (text) => {
-    const cells = csvOf([{ key: text, value: { [text]: text } }])
+    const cells = formatCsv([{ key: text, value: { [text]: text } }])
       .slice(1)
       .trim()
       .split(/,|\r\n/);
@@ -34,8 +34,8 @@ test.each([...FORMULAS, ...CONVERTED])(
 );
 
 test("CSV has no formula for a spreadsheet that splits at semicolons, and leaves plain amounts and names alone", () => {
-  expect(csvOf([{ key: "May", value: "Market 1" }])).toContain('"May","Market 1"');
-  expect(csvOf([{ key: "1200", value: "a;=1\n @b" }])).toContain(`"1200","a;'=1\n' @b"`);
+  expect(formatCsv([{ key: "May", value: "Market 1" }])).toContain('"May","Market 1"');
+  expect(formatCsv([{ key: "1200", value: "a;=1\n @b" }])).toContain(`"1200","a;'=1\n' @b"`);
 });
 
 test("Amounts in text are numbers in CSV, with either decimal mark and within an object, but not as keys", () => {
@@ -45,25 +45,25 @@ test("Amounts in text are numbers in CSV, with either decimal mark and within an
       value: { a: "19.99", b: "-30", c: "+0.50", d: "123456789012345", e: 1.5, f: { net: "2.5" }, g: "a,=1" },
     },
   ];
-  expect(csvOf(entries)).toContain(
+  expect(formatCsv(entries)).toContain(
     `"f.net"\r\n"'1.10",19.99,-30,0.50,123456789012345,1.5,"{""net"":""2.5""}","a,=1",2.5\r\n`,
   );
-  expect(csvOf(entries, [], ",")).toContain(
+  expect(formatCsv(entries, [], ",")).toContain(
     `"'1.10";19,99;-30;0,50;123456789012345;1,5;"{""net"":""2.5""}";"a,'=1";2,5\r\n`,
   );
 });
 
 test("Values that are maps with many names get one column", () => {
   const entries = Array.from({ length: 60 }, (_, at) => ({ key: at, value: { [`name${at}`]: 1 } }));
-  expect(columnsOf(entries).map(({ name }) => name)).toEqual(["key", "value"]);
+  expect(computeColumns(entries).map(({ name }) => name)).toEqual(["key", "value"]);
 });
 
 test("A difference has only the fields that changed, or the whole of a value without fields", () => {
-  expect(changedFields({ a: 1, b: [1], c: 1 }, { a: 2, b: [1] })).toEqual([
+  expect(listChangedFields({ a: 1, b: [1], c: 1 }, { a: 2, b: [1] })).toEqual([
     { name: "a", before: 1, after: 2 },
     { name: "c", before: 1, after: undefined },
   ]);
-  expect(changedFields({ a: 1 }, null)).toEqual([{ name: "", before: { a: 1 }, after: null }]);
+  expect(listChangedFields({ a: 1 }, null)).toEqual([{ name: "", before: { a: 1 }, after: null }]);
 });
 
 test("A party that has approved is not awaited, unless its approval may count for another party", () => {
@@ -72,6 +72,6 @@ test("A party that has approved is not awaited, unless its approval may count fo
     count: 1,
   }));
   const approvedBy = ["north/ann"];
-  expect(awaitedParties({ parties: [north!, south!], approvedBy })).toEqual([south]);
-  expect(awaitedParties({ parties: [north!, either!], approvedBy })).toContainEqual(either);
+  expect(listAwaitedParties({ parties: [north!, south!], approvedBy })).toEqual([south]);
+  expect(listAwaitedParties({ parties: [north!, either!], approvedBy })).toContainEqual(either);
 });

@@ -1,10 +1,16 @@
 /** Functions of the explorer page that need no browser. */
 import { describe, expect, test } from "vitest";
-import { changeText } from "../../src/application/producerChangeJson.ts";
-import { addressOf, readAddress } from "../../src/explorer/address.ts";
-import { type GraphBlock, graphRows } from "../../src/explorer/forks.ts";
-import { intervalsOf, latencyOf, outageOf, runsOf, throughputOf } from "../../src/explorer/lastHour.ts";
-import { largestUsual, timeTicks, valueTicks } from "../../src/explorer/overview/axes.ts";
+import { describeProducerChange } from "../../src/application/producerChangeJson.ts";
+import { buildPageAddress, parsePageAddress } from "../../src/explorer/address.ts";
+import { type GraphBlock, computeGraphRows } from "../../src/explorer/forks.ts";
+import {
+  groupIntoIntervals,
+  computeLatency,
+  findOutage,
+  groupIntoRuns,
+  computeThroughput,
+} from "../../src/explorer/lastHour.ts";
+import { findMaxWithoutPeaks, computeTimeTicks, computeValueTicks } from "../../src/explorer/overview/axes.ts";
 import { hasWholeWords } from "../../src/explorer/transactions.ts";
 
 test.each([
@@ -12,8 +18,8 @@ test.each([
   ["key", "user/1?x=%2F#ü", { encoding: "base64url" }],
   ["block", "5", {}],
   ["", "", {}],
-])("readAddress returns what addressOf encoded: %s %s", (view, target, query) => {
-  expect(readAddress(addressOf(view, target, query))).toEqual({ view, target, query });
+])("An address of a page is parsed to what was encoded: %s %s", (view, target, query) => {
+  expect(parsePageAddress(buildPageAddress(view, target, query))).toEqual({ view, target, query });
 });
 
 describe("intervals of a chart", () => {
@@ -21,16 +27,16 @@ describe("intervals of a chart", () => {
 
   test("intervalsOf makes at most 181 intervals, which contain every sample once", () => {
     const samples = Array.from({ length: 719 }, (_, i) => sample((i + 3) * 5_000, 1));
-    const intervals = intervalsOf(samples, 5_000);
+    const intervals = groupIntoIntervals(samples, 5_000);
     expect(intervals.length).toBeLessThanOrEqual(181);
     expect(intervals.flatMap((interval) => interval.samples)).toEqual(samples);
-    expect(new Set(intervals.map(throughputOf))).toEqual(new Set([0.2]));
+    expect(new Set(intervals.map(computeThroughput))).toEqual(new Set([0.2]));
   });
 
   test("an interval without samples has no throughput and no latency", () => {
-    const intervals = intervalsOf([sample(5_000, 10), sample(20_000, 5)], 5_000);
-    expect(intervals.map(throughputOf)).toEqual([2, undefined, undefined, 1]);
-    expect(intervals.map(latencyOf)).toEqual([undefined, undefined, undefined, undefined]);
+    const intervals = groupIntoIntervals([sample(5_000, 10), sample(20_000, 5)], 5_000);
+    expect(intervals.map(computeThroughput)).toEqual([2, undefined, undefined, 1]);
+    expect(intervals.map(computeLatency)).toEqual([undefined, undefined, undefined, undefined]);
   });
 
   test("consecutive intervals with the same kind of outage form one band", () => {
@@ -41,7 +47,7 @@ describe("intervals of a chart", () => {
       ...sample(at * 5_000, 0),
       ...(seen && { seen }),
     }));
-    expect(runsOf(intervalsOf(samples, 5_000), (interval) => outageOf(interval)?.kind)).toEqual([
+    expect(groupIntoRuns(groupIntoIntervals(samples, 5_000), (interval) => findOutage(interval)?.kind)).toEqual([
       { kind: "degraded", from: 1, to: 2 },
       { kind: "stalled", from: 2, to: 4 },
       { kind: "stalled", from: 5, to: 6 },
@@ -54,7 +60,7 @@ test("graphRows gives each branch its own lane, which joins the lane of the bloc
   const block = (height: number, id: string, parent: string, onChain: boolean): GraphBlock => {
     return { height, id, parent, onChain, producer: "", time: 0, transactions: 0, marks: [] };
   };
-  const rows = graphRows([
+  const rows = computeGraphRows([
     block(1, "a", "", true),
     block(2, "b", "a", true),
     block(3, "c", "b", true),
@@ -74,8 +80,10 @@ test("graphRows gives each branch its own lane, which joins the lane of the bloc
 
 test("A change of the producers is told with all that it sets", () => {
   const producers = ["node0", ""].map((name) => ({ key: "ab".repeat(32), name, address: "" }));
-  expect(changeText({ producers })).toBe("the producers to node0, abababababab");
-  expect(changeText({ producers: producers.slice(1), engine: "bft", rulesVersion: 4, applicationVersion: 2 })).toBe(
+  expect(describeProducerChange({ producers })).toBe("the producers to node0, abababababab");
+  expect(
+    describeProducerChange({ producers: producers.slice(1), engine: "bft", rulesVersion: 4, applicationVersion: 2 }),
+  ).toBe(
     "the producers to abababababab; the engine to bft; the rules of the chain to version 4; the application to version 2",
   );
 });
@@ -87,19 +95,19 @@ describe("axes of a chart", () => {
     [11, [0, 5, 10, 15]],
     [4_100, [0, 2_000, 4_000, 6_000]],
   ])("the value axis for a maximum of %d has round ticks", (max, ticks) => {
-    expect(valueTicks(max, 1)).toEqual(ticks);
+    expect(computeValueTicks(max, 1)).toEqual(ticks);
   });
 
   test("the time axis has at most four ticks, at round times", () => {
-    expect(timeTicks(10_000, 65_000)).toEqual([15_000, 30_000, 45_000, 60_000]);
-    expect(timeTicks(5_000, 3_600_000)).toEqual([900_000, 1_800_000, 2_700_000]);
-    expect(timeTicks(0, 0)).toEqual([]);
+    expect(computeTimeTicks(10_000, 65_000)).toEqual([15_000, 30_000, 45_000, 60_000]);
+    expect(computeTimeTicks(5_000, 3_600_000)).toEqual([900_000, 1_800_000, 2_700_000]);
+    expect(computeTimeTicks(0, 0)).toEqual([]);
   });
 
   test("a rare peak does not determine the scale, and a lasting rise does", () => {
-    expect(largestUsual([15_000, 4, 5, 30, 6])).toBe(30);
-    expect(largestUsual([4, 5, 900, 800, 6])).toBe(900);
-    expect(largestUsual([])).toBe(0);
+    expect(findMaxWithoutPeaks([15_000, 4, 5, 30, 6])).toBe(30);
+    expect(findMaxWithoutPeaks([4, 5, 900, 800, 6])).toBe(900);
+    expect(findMaxWithoutPeaks([])).toBe(0);
   });
 });
 

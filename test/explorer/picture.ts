@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { statSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { CairnClient } from "../../src/client/index.ts";
-import { makeScratch, removeScratch } from "../../src/inspect/scratch.ts";
+import { makeScratchDir, removeScratchDir } from "../../src/inspect/scratch.ts";
 import { CAIRN, poll, runProgram } from "../../tools/network/processes.ts";
 import { reservePorts } from "../fixtures/resources.ts";
 import { copyTradeProject } from "../fixtures/tradeProject.ts";
@@ -60,8 +60,8 @@ async function main(): Promise<number> {
     process.stderr.write(`${WITHOUT_CHROMIUM}\n`);
     return 1;
   }
-  const dir = makeScratch("cairn-picture-");
-  await withStory(copyTradeProject(dir), take).finally(() => removeScratch(dir));
+  const dir = makeScratchDir("cairn-picture-");
+  await withStory(copyTradeProject(dir), take).finally(() => removeScratchDir(dir));
   const { size } = statSync(OUT);
   process.stdout.write(`docs/explorer.png: ${size} bytes\n`);
   return size <= MAX_BYTES ? 0 : 1;

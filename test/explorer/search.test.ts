@@ -1,6 +1,6 @@
 /** The explorer's search, with a node that answers when the test lets it. */
 import { afterEach, expect, test, vi } from "vitest";
-import { findView } from "../../src/explorer/search.ts";
+import { renderSearchView } from "../../src/explorer/search.ts";
 
 afterEach(() => void vi.unstubAllGlobals());
 
@@ -15,7 +15,7 @@ test.each([
     await answers.promise;
     return url.startsWith("./v1/blocks?") ? Response.json({ blocks: [{}] }) : Response.json({}, { status: 404 });
   });
-  const search = findView("block 7");
+  const search = renderSearchView("block 7");
   location.hash = hash;
   answers.resolve();
   await search;

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { sha256Hex } from "../../base/hash.ts";
 import { fromBinaryString, utf8 } from "../../base/bytes.ts";
 import { encodeKey, type Key } from "../../src/application/key.ts";
-import { changesByCollection, columnsFor, tableFor } from "../../src/follow/collectionTables.ts";
+import { groupByCollection, computeColumns, defineTable } from "../../src/follow/collectionTables.ts";
 import { openPostgres } from "../../src/follow/postgres.ts";
 import { readPostgresUrl } from "../../src/follow/postgresUrl.ts";
 import { openSqlite } from "../../src/follow/sqlite.ts";
@@ -62,7 +62,7 @@ async function inPostgres(): Promise<Databases> {
   };
 }
 
-/** Turns back what `jsonText` does to characters that PostgreSQL refuses. */
+/** Turns back what `toDatabaseJson` does to characters that PostgreSQL refuses. */
 const original = (text: string): string =>
   text.replace(/(\\+)u(0000|d[89a-f][\da-f]{2})/g, (_, slashes: string, digits: string) => {
     const half = slashes.slice(0, slashes.length / 2);
@@ -188,9 +188,9 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
   async function write(name: string, ...entries: readonly Entry[]): Promise<void> {
     const target = await databases.open(name);
     try {
-      const tables = await target.collections();
+      const tables = await target.openCollections();
       await tables.begin();
-      await tables.put(changesByCollection(entries, { months: ["month", "party"] }));
+      await tables.put(groupByCollection(entries, { months: ["month", "party"] }));
       await tables.commit((tables.height ?? -1) + 1);
     } finally {
       await target.close();
@@ -378,8 +378,8 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
 
 test("Tables have the names of their collections, unless others have these", () => {
   const tables = ["shipmentsSent", "Blocks", "x".repeat(64), `${"x".repeat(63)}Y`].reduce<
-    ReturnType<typeof tableFor>[]
-  >((before, collection) => [...before, tableFor(collection, before)], []);
+    ReturnType<typeof defineTable>[]
+  >((before, collection) => [...before, defineTable(collection, before)], []);
   expect(tables.map(({ name }) => name)).toEqual([
     "shipmentssent",
     "state_blocks",
@@ -390,6 +390,9 @@ test("Tables have the names of their collections, unless others have these", () 
 
 test("A part of the key whose name is taken gets an underscore, as in the history of entries that have numbers", () => {
   const entries = [{ collection: "invoices_history", key: [117, 1], value: 0 }];
-  const [change] = changesByCollection(entries, { invoices_history: ["number", "number"] });
-  expect(columnsFor(tableFor("invoices_history", []), change!).map(({ name }) => name)).toEqual(["number", "number_"]);
+  const [change] = groupByCollection(entries, { invoices_history: ["number", "number"] });
+  expect(computeColumns(defineTable("invoices_history", []), change!).map(({ name }) => name)).toEqual([
+    "number",
+    "number_",
+  ]);
 });

@@ -7,12 +7,12 @@ import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test
 import { ClientError } from "../../src/client/index.ts";
 import { sha256Hex } from "../../base/hash.ts";
 import { utf8 } from "../../base/bytes.ts";
-import { changesByCollection } from "../../src/follow/collectionTables.ts";
-import { jsonText } from "../../src/follow/jsonText.ts";
+import { groupByCollection } from "../../src/follow/collectionTables.ts";
+import { toDatabaseJson } from "../../src/follow/databaseJson.ts";
 import { openPostgres } from "../../src/follow/postgres.ts";
 import { readPostgresUrl } from "../../src/follow/postgresUrl.ts";
 import { Batch, TargetError, type Target } from "../../src/follow/tables.ts";
-import { follow, type FollowEvent } from "../../src/follow/follow.ts";
+import { followChain, type FollowEvent } from "../../src/follow/follow.ts";
 import { openSqlite } from "../../src/follow/sqlite.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { POSTGRES, PostgresServer } from "../fixtures/postgres.ts";
@@ -80,7 +80,7 @@ const rows = (file: string, text: string): unknown[] => {
 async function run(client: unknown, open: (chainId: string) => Promise<Target>, options = {}) {
   const events: FollowEvent[] = [];
   const signal = new AbortController().signal;
-  await follow({ client, open, signal, once: true, tell: (event) => events.push(event), ...options } as never);
+  await followChain({ client, open, signal, once: true, tell: (event) => events.push(event), ...options } as never);
   return events;
 }
 
@@ -130,7 +130,7 @@ describe("Rows of the tables", () => {
     ["cut \ud83d", "cut \\ud83d"],
     ["\u{1f600}\\n\\\\", "\u{1f600}\\n\\\\"],
   ])("JSON has %j as %j, which PostgreSQL takes and which nothing else becomes", (text, written) => {
-    expect(JSON.parse(jsonText({ [text]: text }))).toEqual({ [written]: written });
+    expect(JSON.parse(toDatabaseJson({ [text]: text }))).toEqual({ [written]: written });
   });
 
   test("A failed transaction has a row, and changes no key", () => {
@@ -223,7 +223,7 @@ describe("Following a chain", () => {
     const seen: unknown[] = [];
     const watched = async (chainId: string): Promise<Target> => {
       const target = await open(chainId);
-      const tables = await target.collections();
+      const tables = await target.openCollections();
       const commit = async (at: number): Promise<void> => {
         await tables.commit(at);
         seen.push(
@@ -236,7 +236,7 @@ describe("Following a chain", () => {
       };
       return {
         ...target,
-        collections: async () => ({
+        openCollections: async () => ({
           begin: (...given) => tables.begin(...given),
           clear: (...given) => tables.clear(...given),
           put: (...given) => tables.put(...given),
@@ -383,10 +383,10 @@ describe("Following a chain", () => {
       await run(nodeOf(chain.slice(0, 2)), (chainId) => openPostgres(database, chainId));
       const other = await openPostgres(database, CHAIN);
       onTestFinished(() => other.close());
-      const tables = await other.collections();
+      const tables = await other.openCollections();
       const long = Array.from({ length: 60 }, (_, at) => idOf(`${at}`)).join();
       await tables.put(
-        changesByCollection(
+        groupByCollection(
           ["a", "b"].map((end) => ({ collection: "notes", key: long + end, value: 1 })),
           {},
         ),

@@ -1,18 +1,18 @@
 /** What a proposal lists as depending on it, at a real node with accounts of each version. */
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { differenceOf } from "../../chain/producers/producerDifference.ts";
+import { diffGovernedSettings } from "../../chain/producers/producerDifference.ts";
 import * as v1 from "../../src/accounts/v1/index.ts";
 import * as v2 from "../../src/accounts/v2/index.ts";
 import { application } from "../../src/application/index.ts";
 import { CairnClient, newSigner } from "../../src/client/index.ts";
-import { dependentsOf } from "../../src/governance/dependents.ts";
+import { findDependents } from "../../src/governance/dependents.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 import { startSoleNode } from "../fixtures/soleNode.ts";
 
 const proposal = { base: "0".repeat(64), changesBefore: 0, producers: [] };
 const before = { producers: [], engine: "raft", versions: { rules: 3, application: 1 }, terms: {} } as const;
-const upgrade = differenceOf(before, { ...before, versions: { rules: 3, application: 2 } });
+const upgrade = diffGovernedSettings(before, { ...before, versions: { rules: 3, application: 2 } });
 
 test.each([
   [1, application("orders", {}).use(v1.accounts({ roles: [] }))],
@@ -24,17 +24,19 @@ test.each([
   onTestFinished(stop);
   const { submit } = client.for("orders", { signer: ann });
   await submit["replaceKeys"]!({ account: "north/bob", key: cat.publicKey });
-  expect(await dependentsOf(proposal, upgrade, { client, dir: undefined })).toMatchObject({
+  expect(await findDependents(proposal, upgrade, { client, dir: undefined })).toMatchObject({
     requests: [{ id: expect.stringMatching(/^\w{64}$/), operation: "replaceKeys", requester: "north/ann" }],
     incomplete: [],
   });
-  expect((await dependentsOf(proposal, differenceOf(before, before), { client, dir: undefined })).requests).toEqual([]);
+  expect(
+    (await findDependents(proposal, diffGovernedSettings(before, before), { client, dir: undefined })).requests,
+  ).toEqual([]);
 });
 
 test("An application without accounts has no requests, and without a node they are unknown", async () => {
   const { url, stop } = await startSoleNode(join(scratchDirectory(), "node"));
   onTestFinished(stop);
-  const at = (client?: CairnClient) => dependentsOf(proposal, upgrade, { client, dir: undefined });
+  const at = (client?: CairnClient) => findDependents(proposal, upgrade, { client, dir: undefined });
   expect(await at(new CairnClient(url))).toEqual({ followers: [], proposals: [], requests: [], incomplete: [] });
   expect((await at()).incomplete).toEqual(["proposals", "requests"]);
 });

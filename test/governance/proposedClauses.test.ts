@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import type { Producers } from "../../src/client/answers.ts";
+import type { Producers } from "../../src/client/responseGuards.ts";
 import { DEFAULT_LIMITS } from "../../src/directory/genesisFile.ts";
-import { proposedClauses } from "../../src/governance/proposedClauses.ts";
+import { buildProposedClauses } from "../../src/governance/proposedClauses.ts";
 
 const NOW = {
   producers: [],
@@ -10,7 +10,7 @@ const NOW = {
   terms: {},
   limits: DEFAULT_LIMITS,
 } as unknown as Producers;
-const proposing = (limit: string) => () => proposedClauses(NOW, [], { limit: [limit] });
+const proposing = (limit: string) => () => buildProposedClauses(NOW, [], { limit: [limit] });
 
 test("A limit in milliseconds accepts a duration, and other limits do not", () => {
   expect(proposing("expiryAheadMs=2m")()).toEqual(proposing("expiryAheadMs=120000")());

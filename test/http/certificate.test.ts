@@ -7,7 +7,7 @@ import { connect as connectPlain } from "node:net";
 import { join } from "node:path";
 import { connect, type TLSSocket } from "node:tls";
 import { afterEach, expect, test } from "vitest";
-import { clientOf } from "../../src/cli/client.ts";
+import { createCliClient } from "../../src/cli/client.ts";
 import { toCliError } from "../../src/cli/error.ts";
 import type { CertificateState } from "../../src/node/api.ts";
 import { type HttpServer, startHttp } from "../../src/http/server.ts";
@@ -145,7 +145,7 @@ test("The command line says what to do if it cannot reach a node with HTTPS", as
   makeCertificate("first");
   const { url } = await serve();
   const refusal = (at: string) =>
-    clientOf({ url: at })
+    createCliClient({ url: at })
       .status({ timeoutMs: 2_000 })
       .catch((error) => Promise.reject(toCliError(error)));
   await expect(refusal(url)).rejects.toThrow("set NODE_EXTRA_CA_CERTS");

@@ -1,7 +1,7 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { errorsOf, type Route } from "../../src/api/route.ts";
+import { listRouteErrors, type Route } from "../../src/api/route.ts";
 import { RIGHTS } from "../../src/directory/settings.ts";
 import { makeHttpApp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
@@ -52,7 +52,7 @@ test("Every error with which the guards refuse a request is declared for its rou
     for (const request of requests) {
       const answer = await app.inject({ method, url: `${path.replaceAll(/:\w+|\*/g, "x")}?unknown=1`, ...request });
       if (answer.statusCode === 200) continue; // routes for monitoring ignore the query
-      expect(errorsOf(declared), `${method} ${path}`).toContain(answer.json().error.code);
+      expect(listRouteErrors(declared), `${method} ${path}`).toContain(answer.json().error.code);
     }
   }
 });

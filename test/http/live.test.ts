@@ -221,15 +221,15 @@ test("A read set has every key that changes what was read, and with few reads no
   });
   fc.assert(
     fc.property(fc.uniqueArray(key), reads, key, (keys, asked, changed) => {
-      const readFrom = (state: ReturnType<ReadSet["watching"]>) =>
+      const readFrom = (state: ReturnType<ReadSet["trackReads"]>) =>
         JSON.stringify(asked.map((each) => (typeof each === "string" ? state.get(each) : state.range(...each))));
       const set = new ReadSet();
-      const before = readFrom(set.watching(stateOf(keys)));
+      const before = readFrom(set.trackReads(stateOf(keys)));
       set.finish();
       const after = readFrom(
         stateOf(keys.includes(changed) ? keys.filter((each) => each !== changed) : [...keys, changed]),
       );
-      if (before !== after || asked.length <= 256) expect(set.hasAnyOf([changed])).toBe(before !== after);
+      if (before !== after || asked.length <= 256) expect(set.containsAnyKey([changed])).toBe(before !== after);
     }),
     { numRuns: 500, seed: 1 },
   );

@@ -35,7 +35,8 @@ function chainOf(certificate = "") {
       return { proof: { format: PRODUCERS_PROOF_FORMAT, chainId: HASH, above, changes: proven } };
     },
   });
-  const pages = async () => (await changes.field()).producers?.map(({ above, changes: { length } }) => [above, length]);
+  const pages = async () =>
+    (await changes.buildProducersField()).producers?.map(({ above, changes: { length } }) => [above, length]);
   return { chain, pages };
 }
 

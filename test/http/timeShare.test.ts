@@ -2,8 +2,8 @@
 import { syncBuiltinESMExports } from "node:module";
 import timers from "node:timers/promises";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { ThreadShare } from "../../src/http/guards/threadShare.ts";
-import { TimeShare } from "../../src/http/guards/timeShare.ts";
+import { ThreadScheduler } from "../../src/http/guards/threadScheduler.ts";
+import { TimeSliceScheduler } from "../../src/http/guards/timeSliceScheduler.ts";
 import { appOf, FakeNode, JSON_HEADERS, testGenesis } from "./fakeNode.ts";
 
 const happened: string[] = [];
@@ -21,7 +21,7 @@ afterEach(() => {
 });
 
 test("Quick work causes no pause, and lets the event loop turn after 5 ms", async () => {
-  const share = new TimeShare();
+  const share = new TimeSliceScheduler();
   const all = Array.from({ length: 6 }, (_, index) => share.run("a", work(`${index}`, 2)));
   setImmediate(() => happened.push("turn"));
   await Promise.all(all);
@@ -29,18 +29,18 @@ test("Quick work causes no pause, and lets the event loop turn after 5 ms", asyn
 });
 
 test("A client does not wait for the whole backlog of another one", async () => {
-  const share = new TimeShare();
+  const share = new TimeSliceScheduler();
   const slow = Array.from({ length: 3 }, () => share.run("a", work("slow", 500)));
   await Promise.all([...slow, share.run("b", work("quick", 1)), share.run("b", work("quick", 1))]);
   expect(happened).toEqual(["slow", "pause 490", "slow", "pause 490", "quick", "quick", "slow", "pause 492"]);
 });
 
-function inSteps(share: TimeShare, steps: number) {
+function inSteps(share: TimeSliceScheduler, steps: number) {
   return share.run("live", work("step", 2), () => --steps > 0);
 }
 
 test("Work in many short steps gets as much time as slow queries beside it", async () => {
-  const share = new TimeShare();
+  const share = new TimeSliceScheduler();
   const slow = Array.from({ length: 11 }, () => share.run("a", work("slow", 500)));
   await Promise.all([...slow, inSteps(share, 3_000)]);
   const stepsBeforeLast = happened.slice(0, happened.lastIndexOf("slow")).filter((name) => name === "step").length;
@@ -49,7 +49,7 @@ test("Work in many short steps gets as much time as slow queries beside it", asy
 });
 
 test("A client with a cheap query in each turn of the event loop leaves the rest of the slice to others", async () => {
-  const share = new TimeShare();
+  const share = new TimeSliceScheduler();
   const round = inSteps(share, 100);
   for (let turn = 0; turn < 50; turn++) {
     void share.run("poller", work("cheap", 0.05));
@@ -60,7 +60,7 @@ test("A client with a cheap query in each turn of the event loop leaves the rest
 });
 
 test("Ever new clients do not keep out one that has had time before", async () => {
-  const share = new TimeShare();
+  const share = new TimeSliceScheduler();
   const old = [share.run("old", work("first", 100)), share.run("old", work("second", 100))];
   const newcomers = async (name: string) => {
     for (let index = 0; index < 50; index++) await share.run(name + index, work("new", 100));
@@ -70,7 +70,7 @@ test("Ever new clients do not keep out one that has had time before", async () =
 });
 
 test("Long calls fill all threads and no more, and pass the backlog of another client", async () => {
-  const share = new ThreadShare(2);
+  const share = new ThreadScheduler(2);
   const ends: (() => void)[] = [];
   const run = (client: string) =>
     void share.run(client, () => new Promise<void>((end) => (happened.push(client), ends.push(end))));

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { encodeFailure } from "../../chain/execution/failure.ts";
-import { decodeTransaction, encodeTransaction, transactionId } from "../../chain/block/transaction.ts";
+import { decodeTransaction, encodeTransaction, computeTransactionId } from "../../chain/block/transaction.ts";
 import { fromUtf8, toHex, utf8 } from "../../base/bytes.ts";
 import type { SubmitResult } from "../../src/node/api.ts";
 import { decodeKvPayload, encodeKvPayload, encodeKvReceipt } from "../../src/kv/kvPayload.ts";
@@ -35,7 +35,7 @@ describe("POST /v1/transactions", () => {
     expect(answer.statusCode).toBe(200);
     const { bytes, operations, transaction } = submittedOne(node);
     expect(answer.json()).toEqual({
-      id: toHex(transactionId(bytes)),
+      id: toHex(computeTransactionId(bytes)),
       status: "irreversible",
       height: 5,
       index: 0,
@@ -131,7 +131,7 @@ describe("POST /v1/transactions", () => {
       expect([answer.statusCode, answer.json().receipt]).toEqual([200, failed]);
       const { bytes } = submittedOne(node);
       node.add(bytes);
-      const found = await (await appOf(node)).inject(`/v1/transactions/${toHex(transactionId(bytes))}`);
+      const found = await (await appOf(node)).inject(`/v1/transactions/${toHex(computeTransactionId(bytes))}`);
       expect(found.json().receipt).toEqual(failed);
     },
   );
@@ -142,7 +142,7 @@ describe("POST /v1/transactions", () => {
     node.receipt = encodeFailure(failure);
     const bytes = encodeTransaction({ payload: utf8("x"), nonce: new Uint8Array(16), expiresAt: NOW });
     node.add(bytes);
-    const found = await (await appOf(node)).inject(`/v1/transactions/${toHex(transactionId(bytes))}`);
+    const found = await (await appOf(node)).inject(`/v1/transactions/${toHex(computeTransactionId(bytes))}`);
     expect(found.json()).toMatchObject({ status: "irreversible", receipt: { ok: false, ...failure } });
     const block = await (await appOf(node)).inject("/v1/blocks/1");
     expect(block.json().receipts).toEqual([{ ok: false, ...failure }]);
@@ -258,7 +258,7 @@ describe("GET /v1/transactions/{id}", () => {
     const payload = encodeKvPayload([{ kind: "put", key: utf8("a"), value: new Uint8Array([0xff]) }]);
     const bytes = encodeTransaction({ payload, nonce: new Uint8Array(16).fill(1), expiresAt: NOW });
     const block = node.add(bytes);
-    const id = toHex(transactionId(bytes));
+    const id = toHex(computeTransactionId(bytes));
     const answer = (await (await appOf(node)).inject(`/v1/transactions/${id}`)).json();
     expect(answer).toEqual({
       id,
@@ -283,7 +283,7 @@ describe("GET /v1/transactions/{id}", () => {
     node.add(bytes);
     const app = await appOf(node);
     const headers = { accept: "application/octet-stream" };
-    const answer = await app.inject({ url: `/v1/transactions/${toHex(transactionId(bytes))}`, headers });
+    const answer = await app.inject({ url: `/v1/transactions/${toHex(computeTransactionId(bytes))}`, headers });
     expect(answer.headers["content-type"]).toBe("application/octet-stream");
     expect([...answer.rawPayload]).toEqual([...bytes]);
     const pending = await app.inject({ url: `/v1/transactions/${"11".repeat(32)}`, headers });

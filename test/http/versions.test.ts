@@ -2,8 +2,8 @@ import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { fromBinaryString } from "../../base/bytes.ts";
 import { application, collection, type Key } from "../../src/application/index.ts";
-import { deferralKey } from "../../src/application/history/pendingVersions.ts";
-import { sinceKey } from "../../src/application/history/versions.ts";
+import { toDeferralKey } from "../../src/application/history/pendingVersions.ts";
+import { toHistoryStartKey } from "../../src/application/history/entryVersions.ts";
 import { VERSION_KEY } from "../../src/application/indexes.ts";
 import { encodeKey } from "../../src/application/key.ts";
 import { encodePayload } from "../../src/application/json.ts";
@@ -144,7 +144,7 @@ describe("A collection as it was", () => {
 
   test("The application is asked for an entry whose first version a migration has yet to write", async () => {
     const node = commit(nodeWith([["assets", "a", 1]]), 1);
-    put(node, deferralKey("assets"), "{}");
+    put(node, toDeferralKey("assets"), "{}");
     put(node, `assets\0${encodeKey("b")}`, "2");
     Object.assign(node, {
       ask: () => ({ ok: true, value: { versions: [{ number: 1, value: 1, converted: { value: 100 } }], count: 1 } }),
@@ -160,7 +160,7 @@ describe("A collection as it was", () => {
     ["cars?time=1", "BEFORE_HISTORY"],
   ])("The list %s is refused", async (path, code) => {
     const node = nodeWith();
-    put(node, sinceKey("cars"), '{"height":0,"time":5}');
+    put(node, toHistoryStartKey("cars"), '{"height":0,"time":5}');
     expect(await get(`/v1/collections/${path}`, node)).toMatchObject({ error: { code } });
   });
 });

@@ -4,18 +4,18 @@ import { join } from "node:path";
 import Database from "better-sqlite3";
 import { afterEach, beforeAll, describe, expect, test, vi } from "vitest";
 import type { Application } from "../../chain/execution/application.ts";
-import { type Log, replayLog } from "../../src/backup/replayLog.ts";
+import { type ReplayableLog, replayLog } from "../../src/backup/replayLog.ts";
 import { ChainDirectory } from "../../src/inspect/chainDirectory.ts";
-import type { ReadBlock } from "../../src/inspect/exportChain.ts";
-import { withBase } from "../../src/inspect/replay/base.ts";
+import type { LoadedBlock } from "../../src/inspect/exportChain.ts";
+import { withReplayBase } from "../../src/inspect/replay/replayBase.ts";
 import { Reexecution } from "../../src/inspect/replay/reexecution.ts";
 import { replay } from "../../src/inspect/replay/replay.ts";
 import { verifyDirectory } from "../../src/inspect/verifyDirectory.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
 import { writeSnapshot } from "../../src/snapshot/snapshotFile.ts";
-import { bestSnapshot } from "../../src/snapshot/takeSnapshot.ts";
+import { readBestSnapshot } from "../../src/snapshot/takeSnapshot.ts";
 import { acquireLock } from "../../src/storage/lock.ts";
-import { proofFile, snapshotDir, snapshotFile } from "../../src/storage/storedSnapshot.ts";
+import { getProofPath, getSnapshotDir, getSnapshotPath } from "../../src/storage/storedSnapshot.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { deleteBlocks } from "../fixtures/deleteBlocks.ts";
 import { flipBit } from "../fixtures/flip.ts";
@@ -54,8 +54,8 @@ const CHANGE_VALUE = "UPDATE state SET value = CAST(value || 'x' AS BLOB) WHERE 
 const spoil = (height: number) => (database: Database.Database) =>
   flipBit(database, { table: "blocks", where: `height = ${height}`, column: "signature" }, true);
 
-let blocks: ReadBlock[];
-function replayBlocks(log: Partial<Log>) {
+let blocks: LoadedBlock[];
+function replayBlocks(log: Partial<ReplayableLog>) {
   const chain = { name: "", genesis, application, firstState: "", evidence: [], trusted: undefined };
   return replayLog({ ...chain, blocks: () => blocks, ...log }, undefined, () => undefined);
 }
@@ -64,12 +64,12 @@ beforeAll(async () => {
   await makeChain(at("young"), { ...ALONE, blocks: 12 });
   await makeChain(at("node"), ALONE);
   const chain = ChainDirectory.open(at("node"));
-  blocks = [...chain.blocks(1, 20)].map(({ block, certificate }) => ({ block, certificate }));
+  blocks = [...chain.listBlocks(1, 20)].map(({ block, certificate }) => ({ block, certificate }));
   chain.close();
   cpSync(at("node"), at("pruned"), { recursive: true });
-  mkdirSync(snapshotDir(at("pruned")));
-  const snapshot = snapshotOf(at("young"), 12, snapshotFile(at("pruned"), 12));
-  writeFileSync(proofFile(at("pruned"), 12), proofOf(snapshot.root, genesis.chainId, ALL_KEYS[0]!));
+  mkdirSync(getSnapshotDir(at("pruned")));
+  const snapshot = snapshotOf(at("young"), 12, getSnapshotPath(at("pruned"), 12));
+  writeFileSync(getProofPath(at("pruned"), 12), proofOf(snapshot.root, genesis.chainId, ALL_KEYS[0]!));
   deleteBlocks(at("pruned"), 5);
   expect(await verifyNode(at("young"), at("audit"))).toMatchObject({ ok: true, checks: [check("executed", 1, 12)] });
 });
@@ -90,7 +90,7 @@ describe("An audit", () => {
 
   test("An audit that continues knows the transactions that must not come again", async () => {
     let first: number | undefined;
-    await withBase({ genesis: chainOf(at("node")).genesis, application, audit: copy("audit") }, (base) =>
+    await withReplayBase({ genesis: chainOf(at("node")).genesis, application, audit: copy("audit") }, (base) =>
       replay(base, () => blocks, { onStart: ({ execution }) => void (first = execution?.trimWindow()) }),
     );
     expect(first).toBe(9);
@@ -168,7 +168,7 @@ describe("An audit", () => {
   test("After a gap in a backup, an audit begins at the snapshot, and keeps its old checkpoint", async () => {
     await cairn("inspect node verify --audit gap --to 4");
     const after = (to: number) => {
-      const base = { height: 12, bytes: writeSnapshot(bestSnapshot(at("pruned"))) };
+      const base = { height: 12, bytes: writeSnapshot(readBestSnapshot(at("pruned"))) };
       return replayBlocks({ audit: at("gap"), base, blocks: () => blocks.slice(12, to) });
     };
     for (let night = 0; night < 2; night++) expect((await after(12)).checks).toEqual([check("snapshot", 12)]);
@@ -205,7 +205,7 @@ describe("Blocks that are not executed", () => {
 
   test("A damaged snapshot of a pruned node is a fault", async () => {
     const dir = copy("pruned");
-    writeFileSync(snapshotFile(dir, 12), readFileSync(snapshotFile(dir, 12)).fill(7, 100, 110));
+    writeFileSync(getSnapshotPath(dir, 12), readFileSync(getSnapshotPath(dir, 12)).fill(7, 100, 110));
     expect(await verifyNode(dir)).toMatchObject({ fault: { kind: "snapshot" } });
   });
 

@@ -11,7 +11,7 @@ import { createKvApplication } from "../../src/kv/kv.ts";
 import { ChainDirectory } from "../../src/inspect/chainDirectory.ts";
 import { toGenesis } from "../../src/directory/genesisFile.ts";
 import { createChainDatabase } from "../../src/storage/chain/chainSchema.ts";
-import type { StoredBlock } from "../../chain/stored.ts";
+import type { StoredBlock } from "../../chain/storedRecords.ts";
 import { makeBlock, testGenesis } from "../http/fakeNode.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
@@ -88,7 +88,7 @@ describe("a chain that forks above its irreversible block", () => {
       ["irreversible", 1],
       ["pending", undefined],
     ]);
-    expect([...chain.blocks(1, 10)].map(({ block }) => block.id)).toEqual([one.id, two.id, other.id]);
+    expect([...chain.listBlocks(1, 10)].map(({ block }) => block.id)).toEqual([one.id, two.id, other.id]);
   });
 
   test("The forks of a directory form a tree with the irreversible block at its root", () => {
@@ -98,7 +98,7 @@ describe("a chain that forks above its irreversible block", () => {
       onBestChain,
       children.map(shape),
     ];
-    expect(shape(chain.forks())).toEqual([
+    expect(shape(chain.getForkView())).toEqual([
       two.id,
       false,
       true,
@@ -110,16 +110,16 @@ describe("a chain that forks above its irreversible block", () => {
   });
 
   test("A directory without state.db and index.db shows its vote record, and no heights for these databases", () => {
-    expect(chain.voteRecord()).toMatchObject({ verdict: "ok", record: { engine: "raft", content: { view: 3 } } });
-    expect([chain.applied(), chain.indexedHeight(), chain.firstHeight()]).toEqual([undefined, undefined, 0]);
-    expect(chain.files().map(({ name }) => name)).toEqual(["chain.db"]);
+    expect(chain.readVoteRecord()).toMatchObject({ verdict: "ok", record: { engine: "raft", content: { view: 3 } } });
+    expect([chain.getAppliedBlock(), chain.getIndexedHeight(), chain.firstHeight()]).toEqual([undefined, undefined, 0]);
+    expect(chain.listDatabaseFiles().map(({ name }) => name)).toEqual(["chain.db"]);
   });
 });
 
 test("A new directory shows only its genesis block, which is in no database", () => {
   const chain = ChainDirectory.open(make("new", []));
   expect(chain.block("head")).toMatchObject({ status: "irreversible", block: { id: genesisBlock.id } });
-  expect(chain.forks()).toMatchObject({ height: 0, isHead: true, children: [] });
+  expect(chain.getForkView()).toMatchObject({ height: 0, isHead: true, children: [] });
   chain.close();
 });
 

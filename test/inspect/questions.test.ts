@@ -144,7 +144,7 @@ test("A history lists the transactions of uncommitted blocks apart", async () =>
 test("The producer history takes no names from a proposal that the chain refused", async () => {
   const chain = ChainDirectory.open(join(root, "stopped"));
   vi.spyOn(chain, "receiptAt").mockReturnValue(new Uint8Array(0));
-  const { producers } = await new ProducerHistory(chain).answer();
+  const { producers } = await new ProducerHistory(chain).getHistory();
   chain.close();
   expect(producers).toContainEqual({ key: ALL_KEYS[3]?.publicKey, name: "" });
 });
@@ -153,9 +153,9 @@ test("The producer history is made once, and again with further names when older
   const chain = ChainDirectory.open(join(root, "stopped"));
   const history = new ProducerHistory(chain);
   const firstHeight = vi.spyOn(chain, "firstHeight").mockReturnValue(1_000);
-  const [first, second] = [await history.answer(), await history.answer()];
+  const [first, second] = [await history.getHistory(), await history.getHistory()];
   firstHeight.mockRestore();
-  const whole = await history.answer();
+  const whole = await history.getHistory();
   chain.close();
   expect(second).toBe(first);
   expect([first, whole].map(({ producers }) => producers.some(({ name }) => name === ""))).toEqual([true, false]);
@@ -164,9 +164,9 @@ test("The producer history is made once, and again with further names when older
 test("A short id of decimal digits alone is not taken for a height", async () => {
   const dir = join(root, "decimal");
   const filler = await openFiller(dir, {});
-  const run = [filler.make(0)];
-  while (!/^[1-9]\d{7}/.test(run.at(-1)?.id ?? "")) run.push(filler.make(0));
-  await filler.finish(run, true);
+  const run = [filler.makeBlock(0)];
+  while (!/^[1-9]\d{7}/.test(run.at(-1)?.id ?? "")) run.push(filler.makeBlock(0));
+  await filler.commitBlocks(run, true);
   await filler.close();
   const { id = "" } = run.at(-1) ?? {};
   expect(await json(dir, "block", id.slice(0, 8))).toMatchObject({ id });

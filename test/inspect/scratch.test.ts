@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { expect, test } from "vitest";
-import { makeScratch, removeScratch } from "../../src/inspect/scratch.ts";
+import { makeScratchDir, removeScratchDir } from "../../src/inspect/scratch.ts";
 
 const MODULE = new URL("../../src/inspect/scratch.ts", import.meta.url).href;
 const WORK = `
@@ -36,8 +36,8 @@ test.each([
 
 test("After the last scratch directory is removed, its signal handlers are removed", () => {
   const before = process.listenerCount("SIGINT");
-  const dir = makeScratch("cairn-scratch-");
+  const dir = makeScratchDir("cairn-scratch-");
   expect([existsSync(dir), process.listenerCount("SIGINT")]).toEqual([true, before + 1]);
-  removeScratch(dir);
+  removeScratchDir(dir);
   expect([existsSync(dir), process.listenerCount("SIGINT")]).toEqual([false, before]);
 });

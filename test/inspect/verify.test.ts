@@ -5,7 +5,7 @@ import Database from "better-sqlite3";
 import { beforeAll, describe, expect, test } from "vitest";
 import { createKvApplication } from "../../src/kv/kv.ts";
 import { runBitFlips } from "../soak/bitFlips.ts";
-import type { FaultKind, Report } from "../../src/inspect/report.ts";
+import type { FaultKind, VerificationReport } from "../../src/inspect/report.ts";
 import { flipBit, type Table } from "../fixtures/flip.ts";
 import { chainGenesis, makeChain, PRODUCER_KEYS, SMALL_CHAIN } from "../fixtures/makeChain.ts";
 import { verifyDirectory } from "../../src/inspect/verifyDirectory.ts";
@@ -17,12 +17,12 @@ let copies = 0;
 
 beforeAll(() => makeChain(original, SMALL_CHAIN));
 
-function verify(dir: string): Promise<Report> {
+function verify(dir: string): Promise<VerificationReport> {
   return verifyDirectory(dir, chainGenesis(), createKvApplication(), () => undefined);
 }
 
 /** Verifies a copy in which one row was changed. */
-async function afterChange(file: string, change: (database: Database.Database) => void): Promise<Report> {
+async function afterChange(file: string, change: (database: Database.Database) => void): Promise<VerificationReport> {
   const dir = join(root, `copy${copies++}`);
   cpSync(original, dir, { recursive: true });
   const database = new Database(join(dir, file));

@@ -2,11 +2,15 @@
 import { join } from "node:path";
 import { orThrow } from "../../src/cli/error.ts";
 import { readGenesisFile } from "../../src/directory/genesisFile.ts";
-import type { OnProgress, Report } from "../../src/inspect/report.ts";
+import type { OnProgress, VerificationReport } from "../../src/inspect/report.ts";
 import { verifyDirectory } from "../../src/inspect/verifyDirectory.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
 
-export function verifyNode(dir: string, audit?: string, onProgress: OnProgress = () => undefined): Promise<Report> {
+export function verifyNode(
+  dir: string,
+  audit?: string,
+  onProgress: OnProgress = () => undefined,
+): Promise<VerificationReport> {
   const genesis = orThrow(readGenesisFile(join(dir, "genesis.json")));
   return verifyDirectory(dir, genesis, createKvApplication(), onProgress, audit);
 }

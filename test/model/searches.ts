@@ -1,5 +1,5 @@
 /** The searches that are run, each over all shapes of its number of blocks. */
-import { GRAFT_AFTER_MS, HELLO_EVERY_MS, IDLE_HELLO_MS, SEARCH_STALL_MS } from "../../consensus/sync/constants.ts";
+import { GRAFT_AFTER_MS, HELLO_INTERVAL_MS, IDLE_HELLO_MS, SEARCH_STALL_MS } from "../../consensus/sync/constants.ts";
 import type { Bounds } from "./search.ts";
 
 export interface Plan {
@@ -35,7 +35,7 @@ export const FAST: readonly Plan[] = [
   plan("block by block", 2, { paced: true }),
   plan("reconnects and timers", 2, { connects: 2, ticks: 1 }),
   plan("timers among three blocks, as far as it goes", 3, { connects: 2, ticks: 1, maxStates: 15_000 }),
-  plan("hellos beyond the allowance", 2, { holds: 1, restMs: 4 * GRAFT_AFTER_MS + HELLO_EVERY_MS }),
+  plan("hellos beyond the allowance", 2, { holds: 1, restMs: 4 * GRAFT_AFTER_MS + HELLO_INTERVAL_MS }),
 ];
 
 /** Minutes. */

@@ -1,5 +1,5 @@
 /** Worlds of a model that are reached step by step: every one within small bounds, or runs drawn through larger ones. */
-import { seededRandom } from "../../base/random.ts";
+import { createSeededRandom } from "../../base/random.ts";
 
 export interface Step<World> {
   readonly name: string;
@@ -66,7 +66,7 @@ export function drawRuns<World>(
   weightOf: (name: string) => number,
   ended: (world: World) => void = () => undefined,
 ): Outcome {
-  const random = seededRandom(seed);
+  const random = createSeededRandom(seed);
   let worlds = 0;
   for (let run = 0; run < runs; run++) {
     const path: string[] = [];

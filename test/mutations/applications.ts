@@ -52,8 +52,8 @@ export const APPLICATIONS: readonly MutationSpec[] = [
     tag: "accounts",
     name: "a request outlasts the role of its requester",
     file: "src/accounts/v2/requests.ts",
-    find: "hasInbox(state) && !standing(",
-    replace: "false && !standing(",
+    find: "hasInbox(state) && !revalidateApproval(",
+    replace: "false && !revalidateApproval(",
     tests: INBOX,
   },
   {
@@ -155,7 +155,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   {
     tag: "history",
     name: "a value passes the converter of its own version",
-    file: "src/application/history/forms.ts",
+    file: "src/application/history/versionConversion.ts",
     find: "version <= applicationVersion",
     replace: "version < applicationVersion",
     tests: ["test/application/historyForms.test.ts"],

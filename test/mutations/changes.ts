@@ -9,7 +9,7 @@ const ALWAYS_OPENS = {
   find: "return !kit().hasQuorum(head.setsAfter, keepsUp);",
   replace: "return false;",
 };
-const STACKS = { file: "consensus/leading/leaderTerm.ts", find: ", parent: committedWith(head) }", replace: " }" };
+const STACKS = { file: "consensus/leading/leaderTerm.ts", find: ", parent: findCommitTarget(head) }", replace: " }" };
 
 export const CHANGES: readonly MutationSpec[] = [
   {
@@ -24,8 +24,8 @@ export const CHANGES: readonly MutationSpec[] = [
   {
     tag: "E1",
     name: "carriers are stacked under BFT",
-    file: "consensus/bft/lead.ts",
-    find: "isKnown || head.height - last.height >= BELOW_MAX ? last : head",
+    file: "consensus/bft/leadership.ts",
+    find: "isKnown || head.height - last.height >= ANCESTOR_HEADERS_MAX ? last : head",
     replace: "head",
     tests: LONG_FAULTS,
   },
@@ -33,7 +33,7 @@ export const CHANGES: readonly MutationSpec[] = [
     tag: "E1",
     name: "a carrier takes the place of a report on another branch",
     file: "consensus/bft/headerRule.ts",
-    find: " && committedWith(below) === parent",
+    find: " && findCommitTarget(below) === parent",
     replace: "",
     tests: ["test/consensus/bft/carriers.test.ts"],
   },
@@ -41,7 +41,11 @@ export const CHANGES: readonly MutationSpec[] = [
     tag: "P3",
     name: "a removed leader holds the last view of BFT under VSR",
     edits: [
-      { file: "consensus/replica/inbox/handlers.ts", find: "if (OF_LEADERS.has(kind)) return false;", replace: "" },
+      {
+        file: "consensus/replica/inbox/handlers.ts",
+        find: "if (HEARTBEAT_KINDS.has(kind)) return false;",
+        replace: "",
+      },
       {
         file: "consensus/engineChange.ts",
         find: 'engine === "bft" && reached ===',
@@ -65,7 +69,7 @@ export const CHANGES: readonly MutationSpec[] = [
   {
     tag: "N1",
     name: "a newcomer without a vote record confirms",
-    file: "consensus/replica/requests/newcomer.ts",
+    file: "consensus/replica/requests/joinConfirmer.ts",
     find: "!this.#engine().knowsPromises || ",
     replace: "",
     tests: NEWCOMERS,
@@ -73,7 +77,7 @@ export const CHANGES: readonly MutationSpec[] = [
   {
     tag: "N1",
     name: "a newcomer confirms while it catches up",
-    file: "consensus/replica/requests/newcomer.ts",
+    file: "consensus/replica/requests/joinConfirmer.ts",
     find: " || !isSynced()",
     replace: "",
     tests: NEWCOMERS,

@@ -90,7 +90,7 @@ export const CODE: readonly MutationSpec[] = [
   {
     tag: "U5",
     name: "a node installs the trusted code of its genesis by itself",
-    file: "src/node/code/firstCode.ts",
+    file: "src/node/code/genesisCode.ts",
     find: 'packed.value.isIsolated ? "installed" : "received"',
     replace: '"installed"',
     tests: FETCHED,
@@ -107,7 +107,7 @@ export const CODE: readonly MutationSpec[] = [
     tag: "U5",
     name: "a trial begins for code that is not installed",
     file: "src/node/nodeApi.ts",
-    find: "code !== undefined && !parts.code.mayRun(code)",
+    find: "code !== undefined && !parts.code.canRun(code)",
     replace: "false",
     tests: CONSENT,
   },

@@ -2,7 +2,7 @@
 import type { MutationSpec } from "./runner.ts";
 
 const FOLDER = "src/application/isolation";
-const BORDER = ["test/application/isolation/border.test.ts"];
+const BORDER = ["test/application/isolation/hostFunctions.test.ts"];
 const EXECUTION = ["test/chain/execution/execution.test.ts"];
 const SUBMISSIONS = ["test/consensus/replica/requests/submissions.test.ts"];
 
@@ -10,9 +10,9 @@ export const ISOLATION: readonly MutationSpec[] = [
   {
     tag: "isolation",
     name: "an index may depend on the clock",
-    file: "src/application/running/timeless.ts",
-    find: "time = OTHER_TIME;",
-    replace: "time = 0;",
+    file: "src/application/running/fixedClock.ts",
+    find: "fixedTime = PROBE_TIME_MS;",
+    replace: "fixedTime = 0;",
     tests: ["test/application/isolation/clock.test.ts"],
   },
   {
@@ -74,16 +74,16 @@ export const ISOLATION: readonly MutationSpec[] = [
   {
     tag: "isolation",
     name: "isolated code stores any key",
-    file: `${FOLDER}/border.ts`,
-    find: "put(storedKeyFrom(first, hasPieces)",
-    replace: "put(keyFrom(first)",
+    file: `${FOLDER}/hostFunctions.ts`,
+    find: "put(requireStorableKey(first, hasPieces)",
+    replace: "put(requireKey(first)",
     tests: BORDER,
   },
   {
     tag: "isolation",
     name: "isolated code stores any value",
-    file: `${FOLDER}/border.ts`,
-    find: "  if (!USUAL_VALUE.test(text)) jsonFrom(text);\n",
+    file: `${FOLDER}/hostFunctions.ts`,
+    find: "  if (!SIMPLE_VALUE_PATTERN.test(text)) parseGuestJson(text);\n",
     replace: "",
     tests: BORDER,
   },

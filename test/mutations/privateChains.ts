@@ -3,7 +3,7 @@ import type { MutationSpec } from "./runner.ts";
 
 const GATE = "consensus/replica/membership/memberGate.ts";
 const MEMBERS = "consensus/replica/membership/members.ts";
-const LATER = "consensus/replica/membership/laterProducers.ts";
+const LATER = "consensus/replica/membership/producerChangeTree.ts";
 const tag = "private";
 const tests = ["test/sim/scenarios/network/privateChains.test.ts"];
 const DRAWN = ["test/sim/scenarios/network/followerDecisions.test.ts"];
@@ -23,8 +23,8 @@ export const PRIVATE_CHAINS: readonly MutationSpec[] = [
     tag,
     name: "a removed node keeps the links that it has",
     file: GATE,
-    find: "if (refusal === undefined) this.#tell(connection);",
-    replace: "if (refusal !== '') this.#tell(connection);",
+    find: "if (refusal === undefined) this.#sendUpdates(connection);",
+    replace: "if (refusal !== '') this.#sendUpdates(connection);",
     ...SWEEP,
   },
   {
@@ -39,7 +39,7 @@ export const PRIVATE_CHAINS: readonly MutationSpec[] = [
     tag,
     name: "a restart forgets proofs and lists",
     file: GATE,
-    find: "if (frame.ok) this.#learn(frame.value);",
+    find: "if (frame.ok) this.#applyFrame(frame.value);",
     replace: "",
     tests,
   },
@@ -111,8 +111,8 @@ export const PRIVATE_CHAINS: readonly MutationSpec[] = [
     tag,
     name: "a stranger is told the name of the node",
     file: "net/link/session.ts",
-    find: "gate?.isPrivate === true ? veiled(init) : this.#init",
-    replace: "gate?.isPrivate === true ? { ...veiled(init), name: init.name } : this.#init",
+    find: "gate?.isPrivate === true ? redactInit(init) : this.#init",
+    replace: "gate?.isPrivate === true ? { ...redactInit(init), name: init.name } : this.#init",
     tests: REAL_NODES,
   },
   {
@@ -151,7 +151,7 @@ export const PRIVATE_CHAINS: readonly MutationSpec[] = [
     tag,
     name: "a node dials the producers only with the keys that it knows",
     file: "src/node/nodeLinks.ts",
-    find: "this.layer.tryAnyKey(address);",
+    find: "this.layer.dialWithAnyKey(address);",
     replace: "void address;",
     tests: REAL_NODES,
   },

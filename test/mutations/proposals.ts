@@ -24,7 +24,7 @@ export const PROPOSALS: readonly MutationSpec[] = [
     ...IN_CHAIN,
     tag: "N1",
     name: "a confirmation counts for ever",
-    find: "base.time > confirmedAt + CONFIRMATION_COUNTS_MS",
+    find: "base.time > confirmedAt + CONFIRMATION_TTL_MS",
     replace: "false",
   },
   {
@@ -37,14 +37,14 @@ export const PROPOSALS: readonly MutationSpec[] = [
   {
     ...ON_BOARD,
     name: "a proposer's withdrawal ends nothing",
-    find: "withdrawnBy.some((each) => signerOf(each) === signed.proposer)",
+    find: "withdrawnBy.some((each) => getGovernanceKey(each) === signed.proposer)",
     replace: "false",
   },
   { ...ON_BOARD, name: "an open proposal never expires", find: "time > signed.expiresAt", replace: "false" },
   {
     ...ON_BOARD,
     name: "a producer opens any number of proposals",
-    find: "own.slice(0, -PLACES_PER_PRODUCER)",
+    find: "own.slice(0, -PROPOSALS_PER_PRODUCER)",
     replace: "own.slice(0, 0)",
   },
   {
@@ -59,14 +59,14 @@ export const PROPOSALS: readonly MutationSpec[] = [
     ...SWEPT,
     name: "only the node that is handed the last approval submits a proposal",
     file: `${GOSSIP}/openProposals.ts`,
-    find: "this.#host.now() >= this.#dueSince + this.#turn() * TURN_MS",
+    find: "this.#host.now() >= this.#dueSince + this.#getSubmitSlot() * SUBMIT_STAGGER_MS",
     replace: "false",
   },
   {
     ...SWEPT,
     name: "a node submits a proposal that its proposer has withdrawn",
     file: `${GOSSIP}/proposalBoard.ts`,
-    find: "withdrawnBy.some((each) => signerOf(each) === signed.proposer)",
+    find: "withdrawnBy.some((each) => getGovernanceKey(each) === signed.proposer)",
     replace: "false",
   },
   {
@@ -102,7 +102,7 @@ export const PROPOSALS: readonly MutationSpec[] = [
     tag: "gossip",
     name: "the oldest proposals cross a link first, whoever has opened them",
     file: `${GOSSIP}/proposalExchange.ts`,
-    find: "lacking.toSorted((one, other) => turnOf(other) - turnOf(one)).at(-1)",
+    find: "lacking.toSorted((one, other) => computeRank(other) - computeRank(one)).at(-1)",
     replace: "lacking[0]",
     tests,
   },
@@ -118,8 +118,8 @@ export const PROPOSALS: readonly MutationSpec[] = [
   {
     ...SWEPT,
     name: "a node reports on itself to nobody",
-    file: `${GOSSIP}/reports.ts`,
-    find: "this.#spread(this.#frame);",
+    file: `${GOSSIP}/healthReports.ts`,
+    find: "this.#broadcast(this.#ownReportFrame);",
     replace: "",
   },
   {
@@ -148,7 +148,7 @@ export const PROPOSALS: readonly MutationSpec[] = [
     ...SCENARIOS,
     name: "a node submits a stored approval without checking it",
     file: `${GOSSIP}/changeSubmitter.ts`,
-    find: "!transactionClaims(chainId, bytes).every(start.verify)",
+    find: "!listTransactionClaims(chainId, bytes).every(start.verify)",
     replace: "false",
   },
 ];

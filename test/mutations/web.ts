@@ -3,13 +3,17 @@ import type { MutationSpec } from "./runner.ts";
 
 const tests = ["test/http/guards/origins.test.ts"];
 const LIVE = { tag: "web", file: "src/client/query/liveQuery.ts", tests: ["test/client/query/query.test.ts"] };
-const TIME_SHARE = { tag: "web", file: "src/http/guards/timeShare.ts", tests: ["test/http/timeShare.test.ts"] };
+const TIME_SHARE = {
+  tag: "web",
+  file: "src/http/guards/timeSliceScheduler.ts",
+  tests: ["test/http/timeShare.test.ts"],
+};
 
 export const WEB: readonly MutationSpec[] = [
   {
     tag: "web",
     name: "the client accepts the status of a node before 0.4.0",
-    file: "src/client/answers.ts",
+    file: "src/client/responseGuards.ts",
     find: " && describeOldRelease(value) === undefined",
     replace: "",
     tests: ["test/client/release.test.ts"],
@@ -84,7 +88,7 @@ export const WEB: readonly MutationSpec[] = [
     ...TIME_SHARE,
     name: "new readers keep out those that had time before",
     file: "src/http/guards/fairQueue.ts",
-    find: "this.#shareMs += tookMs / this.#active;",
+    find: "this.#virtualTimeMs += tookMs / this.#active;",
     replace: "",
   },
   {
@@ -98,7 +102,7 @@ export const WEB: readonly MutationSpec[] = [
     tag: "web",
     name: "an answer is reused after a block has changed its reads",
     file: "src/node/queries/answerCache.ts",
-    find: "later.some((change) => affects(change, answer.reads))",
+    find: "later.some((change) => invalidatesReads(change, answer.reads))",
     replace: "later.length < 0",
     tests: ["test/node/queries/answerCache.test.ts"],
   },
@@ -130,8 +134,8 @@ export const WEB: readonly MutationSpec[] = [
     tag: "web",
     name: "an answer is reused for the head of another branch",
     file: "src/node/queries/answerCache.ts",
-    find: "this.#toTip?.id !== tip.id",
-    replace: "this.#toTip === undefined",
+    find: "this.#changeToTip?.id !== tip.id",
+    replace: "this.#changeToTip === undefined",
     tests: ["test/node/queries/answerCache.test.ts"],
   },
   {
@@ -202,7 +206,7 @@ export const WEB: readonly MutationSpec[] = [
     tag: "web",
     name: "batched queries go on beyond their time",
     file: "src/http/routes/queryRoutes.ts",
-    find: " && workMs < BATCH_MS",
+    find: " && workMs < BATCH_MAX_MS",
     replace: "",
     tests: ["test/client/query/queryBatcher.test.ts"],
   },
@@ -210,8 +214,8 @@ export const WEB: readonly MutationSpec[] = [
     tag: "web",
     name: "long queries stay on the consensus thread",
     file: "src/node/queries/nodeQueries.ts",
-    find: "10 * STEPS_A_MS",
-    replace: "10_000 * STEPS_A_MS",
+    find: "10 * STEPS_PER_MS",
+    replace: "10_000 * STEPS_PER_MS",
     tests: ["test/node/queries/readerThreads.test.ts"],
   },
   {
@@ -257,7 +261,7 @@ export const WEB: readonly MutationSpec[] = [
   {
     tag: "web",
     name: "a client hands over the answers of one state one by one",
-    file: "src/client/query/liveGroup.ts",
+    file: "src/client/query/liveQueryGroup.ts",
     find: 'if (body["more"] === true) continue;',
     replace: "",
     tests: ["test/client/query/query.test.ts"],
@@ -265,8 +269,8 @@ export const WEB: readonly MutationSpec[] = [
   {
     tag: "web",
     name: "live queries poll one by one",
-    file: "src/client/query/liveGroup.ts",
-    find: "if (await this.#askTogether()) continue;",
+    file: "src/client/query/liveQueryGroup.ts",
+    find: "if (await this.#pollBatch()) continue;",
     replace: "",
     tests: ["test/http/live.test.ts"],
   },

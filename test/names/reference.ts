@@ -3,9 +3,9 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { CommandUnknownOpts } from "@commander-js/extra-typings";
 import { CODES } from "../../src/api/codes.ts";
-import { ALIAS } from "../../src/cli/flags.ts";
+import { ALIAS_PREFIX } from "../../src/cli/flags.ts";
 import { makeProgram } from "../../src/cli/program.ts";
-import { environmentName, SETTINGS } from "../../src/directory/settings.ts";
+import { toEnvironmentName, SETTINGS } from "../../src/directory/settings.ts";
 import { Metrics, type MetricSources } from "../../src/node/health/metrics.ts";
 import { ALIASES as BENCH_ALIASES } from "../../tools/bench/rates/command.ts";
 import * as limits from "../../src/directory/limits.ts";
@@ -59,7 +59,7 @@ function aliasesIn(command: CommandUnknownOpts, path: string): string[][] {
   ];
   return [
     ...spellings.flatMap(([words, about = ""]) =>
-      about.startsWith(ALIAS) ? [[code(words), about.slice(ALIAS.length)]] : [],
+      about.startsWith(ALIAS_PREFIX) ? [[code(words), about.slice(ALIAS_PREFIX.length)]] : [],
     ),
     ...command.commands.flatMap((each) => aliasesIn(each, `${path} ${each.name()}`)),
   ];
@@ -71,7 +71,7 @@ export function settingsPage(): string[] {
     table(
       ["setting, environment variable", "default", "meaning"],
       settings.map(({ name, default: value, about }) => [
-        `${code(name)}, ${code(environmentName(name))}`,
+        `${code(name)}, ${code(toEnvironmentName(name))}`,
         code(JSON.stringify(value)),
         about,
       ]),

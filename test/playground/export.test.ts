@@ -1,7 +1,7 @@
 /** Exports of the playground: tests and pictures that repeat a run exactly. */
 import { expect, it } from "vitest";
 import { type Description, readDescription, writeDescription } from "../../tools/playground/run/description.ts";
-import { scenarioOf, svgOf } from "../../tools/playground/run/export.ts";
+import { exportScenarioTest, exportSvg } from "../../tools/playground/run/export.ts";
 import { PlaygroundRun } from "../../tools/playground/run/playgroundRun.ts";
 import { calmNetwork, Cluster } from "../../tools/sim/scenarios/cluster.ts";
 import type { Simulation } from "../../tools/sim/simulation.ts";
@@ -53,24 +53,24 @@ it.each([
   run.runUntil(Infinity);
   expect(run.violation).toBeUndefined();
   expect(run.description.actions).toHaveLength(actions.length - 1);
-  const text = scenarioOf(run.description);
+  const text = exportScenarioTest(run.description);
   expect(text).toContain(`/** A run of the playground: ${writeDescription(run.description)} */`);
   expect(runScenario(text).trace.digest()).toBe(run.traceHash);
 });
 
 it("An exported test does not switch off any rule", () => {
-  const text = scenarioOf(described("raft3;length=500;off=twoVotes;0.1:kill.0"));
+  const text = exportScenarioTest(described("raft3;length=500;off=twoVotes;0.1:kill.0"));
   expect(text).toContain("raft3;length=500;0.1:kill.0 */");
 });
 
 it("The exported test of a run of `cairn sim` contains its description", () => {
-  expect(scenarioOf(described("raft3;seed=8;length=500;faults=wild"))).toContain(
+  expect(exportScenarioTest(described("raft3;seed=8;length=500;faults=wild"))).toContain(
     'const RUN = "raft3;seed=8;length=500;faults=wild";',
   );
 });
 
 it("An exported picture has the messages of the given period", () => {
-  const picture = svgOf(described("raft3;1:kill.0"), 990, 1_200);
+  const picture = exportSvg(described("raft3;1:kill.0"), 990, 1_200);
   expect(picture).toMatch(/^<svg [^]*<\/svg>\n$/);
   expect(picture).toContain("<title>raft3;1:kill.0</title>");
   expect(picture).toContain("crashes");

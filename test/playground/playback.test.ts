@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { type Caption, WORDS_PER_MINUTE } from "../../tools/playground/page/captions.ts";
 import { Playback } from "../../tools/playground/page/playback.ts";
-import { beginningOf, Story } from "../../tools/playground/page/story.ts";
+import { computeStartMs, Story } from "../../tools/playground/page/story.ts";
 import { readDescription } from "../../tools/playground/run/description.ts";
 import { type Situation, SITUATIONS } from "../../tools/playground/run/situations.ts";
 
@@ -20,7 +20,7 @@ interface Shown {
 function open({ beginMs, point, question }: Situation, run: string): Playback {
   const read = readDescription(run);
   if (!read.ok) throw new Error(read.error);
-  const story = new Story({ ...read.value, lengthMs: 60_000 }, beginMs ?? beginningOf(read.value), point);
+  const story = new Story({ ...read.value, lengthMs: 60_000 }, beginMs ?? computeStartMs(read.value), point);
   return new Playback([story], read.value.lengthMs, question);
 }
 
@@ -30,7 +30,7 @@ function play(playback: Playback): Shown[] {
   const captions = playback.stories[0]?.captions;
   let [last, fromMs, ms] = [captions?.shown as Caption, 0, 0];
   for (; playback.isPlaying && ms < DURATION_MAX_MS; ms += FRAME_MS) {
-    playback.frame(FRAME_MS);
+    playback.advanceFrame(FRAME_MS);
     const caption = captions?.shown as Caption;
     if (caption === last) continue;
     shown.push({ caption: last, fromMs, forMs: ms - fromMs });
@@ -67,9 +67,9 @@ describe("the pace of the playground", () => {
       [1, "You were right."],
     ] as const) {
       const playback = open(FIRST, FIRST.runs.raft as string);
-      while (playback.question === undefined) playback.frame(FRAME_MS);
+      while (playback.question === undefined) playback.advanceFrame(FRAME_MS);
       const { nowMs } = playback;
-      playback.frame(1_000);
+      playback.advanceFrame(1_000);
       expect(playback.nowMs).toBe(nowMs);
       playback.answer(choice);
       const point = play(playback).find(({ caption }) => caption.isPoint);
@@ -83,7 +83,7 @@ describe("the pace of the playground", () => {
     playback.isPresenting = true;
     const told: string[] = [];
     while (playback.question === undefined) {
-      for (let i = 0; i < 2_000; i++) playback.frame(FRAME_MS);
+      for (let i = 0; i < 2_000; i++) playback.advanceFrame(FRAME_MS);
       if (playback.question !== undefined) break;
       const text = captions?.shown.text as string;
       expect(told).not.toContain(text);

@@ -18,7 +18,7 @@ class Shown {
   }
   at(ms: number): View {
     this.#run.runUntil(ms);
-    const view = this.#run.view();
+    const view = this.#run.buildView();
     this.events.push(...view.events);
     expect(view.violation).toBeUndefined();
     return view;

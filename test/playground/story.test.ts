@@ -112,7 +112,7 @@ describe("the story", () => {
     const run = runOf("cut-off-leader", "raft");
     const narrator = new Narrator(run);
     const story = restOf(run, narrator);
-    run.back(1_010);
+    run.rewindTo(1_010);
     narrator.rewind();
     const again = restOf(run, narrator);
     expect(again.length).toBeGreaterThan(8);

@@ -6,7 +6,7 @@ import { expect, test } from "vitest";
 const ROOT = join(import.meta.dirname, "../..");
 const read = (file: string): string => readFileSync(join(ROOT, file), "utf8");
 const DESTRUCTIVE =
-  /(?<![#\w])(?:(?:rm|unlink|rename|writeFile)(?:Sync)?|writeWhole|removeNow|removeCode)\(|DELETE FROM|DROP TABLE/;
+  /(?<![#\w])(?:(?:rm|unlink|rename|writeFile)(?:Sync)?|writeAtomically|removeNow|removeCode)\(|DELETE FROM|DROP TABLE/;
 
 /** The modules of `src` behind each row. */
 const ROWS: Readonly<Record<string, readonly string[]>> = {
@@ -14,7 +14,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
   "files in `history/`": ["storage/history/localPages"],
   "uncommitted blocks": ["storage/chain/chainTables", "node/reads/lostBlocks"],
   "spoiled copies": ["storage/chain/chainTables"],
-  databases: ["snapshot/takeOver", "snapshot/archiveDatabases"],
+  databases: ["snapshot/swapDatabases", "snapshot/archiveDatabases"],
   "state entries": ["storage/derived/stateDatabase"],
   "the vote record": ["storage/chain/journal", "storage/chain/journalReplay"],
   snapshots: ["snapshot/snapshotFolder"],
@@ -26,7 +26,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
     "directory/operatorList",
     "node/proposals/proposalsFile",
   ],
-  keys: ["cli/setup/keyFiles", "directory/otherKey", "governance/keyRotation"],
+  keys: ["cli/setup/keyFiles", "directory/rotationKey", "governance/keyRotation"],
   settings: ["directory/directory"],
   "files of a backup": [
     "backup/backupFolder",
@@ -49,10 +49,10 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
 const HARMLESS = `
   application/packing/packProcess cli/founding/found cli/setup/new client/light/light diagnosis/machine directory/keys
   directory/memberDirectory directory/network directory/restoredNode inspect/scratch node/disk/snapshots
-  node/disk/treeFile recovery/newChain snapshot/fillDatabases snapshot/foundingState snapshot/installSnapshot
-  snapshot/joining storage/chain/chainSchema storage/derived/changedKeys storage/derived/indexSegments storage/errors
+  node/disk/treeFile recovery/newChain snapshot/fillDatabases snapshot/genesisStateBuilder snapshot/installSnapshot
+  snapshot/snapshotJoiner storage/chain/chainSchema storage/derived/changedKeys storage/derived/indexSegments storage/errors
   storage/derived/treeTable storage/derived/treeLog storage/chain/chunkRoots inspect/replay/audit application/isolation/imageCache
-  storage/lock system/removeAtEnd system/streamedFile system/wholeFile directory/findApplication
+  storage/lock system/removeOnExit system/streamedFile system/atomicFile directory/findApplication
 `.split(/\s+/);
 
 test("Every module that deletes or replaces data belongs to a row of the manual, or is known to be harmless", () => {

@@ -244,8 +244,8 @@ describe("a comment's reference to the manual", () => {
 test("The security page states the figures of BFT's guarantees as the code has them", () => {
   const page = readFileSync(new URL("../../docs/security.md", import.meta.url), "utf8").replaceAll(/\s+/g, " ");
   for (const statement of [
-    `irreversible within ${GUARANTEES.INCLUSION_MS / 1000} s`,
-    `its time is within ${GUARANTEES.BLOCK_TIME_OFF_MS / 1000} s`,
+    `irreversible within ${GUARANTEES.INCLUSION_MAX_MS / 1000} s`,
+    `its time is within ${GUARANTEES.BLOCK_TIME_SKEW_MAX_MS / 1000} s`,
     `at least ${100 * GUARANTEES.RATE_SHARE_MIN} % of their rate`,
     `${GUARANTEES.UNCERTIFIED_BLOCKS_MAX} uncertified blocks, or ${GUARANTEES.UNCERTIFIED_BYTES_MAX / 2 ** 20} MiB`,
     `${GUARANTEES.EMPTY_BLOCKS_MAX} empty blocks`,

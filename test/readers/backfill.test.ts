@@ -6,7 +6,7 @@ import { type HistoryPage, makePageEntry } from "../../chain/history/historyPage
 import { CairnClient } from "../../src/client/index.ts";
 import { copyHistory } from "../../src/snapshot/copyHistory.ts";
 import { ChainReader } from "../../src/storage/chain/chainReader.ts";
-import { decodeStored, makeHistoryTree } from "../../src/storage/chain/storedBlocks.ts";
+import { decodeStoredBlock, makeHistoryTree } from "../../src/storage/chain/storedBlocks.ts";
 import { StateReader } from "../../src/storage/derived/stateDatabase.ts";
 import { packPage } from "../../src/storage/history/pageFile.ts";
 import { PAGE_FORGERIES } from "../../tools/sim/byzantine/falseHistory.ts";
@@ -46,9 +46,9 @@ afterAll(() => stop(...running.keys()));
 function readPage(from: number, to: number, name = "chain"): HistoryPage {
   const [chain, state] = [ChainReader.open(at(name)), StateReader.open(at(name))];
   const entries = chain
-    .range(from, to - from + 1)
-    .map((stored) => makePageEntry(decodeStored("", stored), state.receipts(stored.height)));
-  const frontier = makeHistoryTree(chain, { id: chain.byHeight(1)!.parent }).frontier(from)!;
+    .readRange(from, to - from + 1)
+    .map((stored) => makePageEntry(decodeStoredBlock("", stored), state.readReceipts(stored.height)));
+  const frontier = makeHistoryTree(chain, { id: chain.readBlockAt(1)!.parent }).computeFrontier(from)!;
   for (const reader of [chain, state]) reader.close();
   return { frontier, entries };
 }
@@ -140,7 +140,7 @@ test("Only a stopped node takes a spoiled copy, and it marks that copy for repai
   await stop("spoiled");
   expect(await copy("spoiled")).toMatchObject({ firstHeight: 1, faults: [expect.stringContaining("block 15")] });
   const chain = ChainReader.open(at("spoiled"));
-  expect(chain.signedUpTo()).toBe(14);
+  expect(chain.readSignedHeight()).toBe(14);
   chain.close();
 });
 

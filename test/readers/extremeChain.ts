@@ -2,13 +2,13 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { toHex, utf8 } from "../../base/bytes.ts";
-import { transactionId, unsignedOf } from "../../chain/block/transaction.ts";
+import { computeTransactionId, prepareForSigning } from "../../chain/block/transaction.ts";
 import { HARD_LIMITS } from "../../chain/constants.ts";
 import { encodeProducerChange, producerProposalMessage } from "../../chain/producers/producerChange.ts";
 import { findGivenApplication } from "../../src/directory/findApplication.ts";
 import { nodeKeyFromSeed } from "../../src/directory/keys.ts";
 import { encodeKvPayload } from "../../src/kv/kvPayload.ts";
-import { orFail } from "../../src/system/failure.ts";
+import { unwrapOrFail } from "../../src/system/failure.ts";
 import { ChainFiller } from "../../tools/network/chainFiller.ts";
 import { drawExtreme, type FieldSource } from "../../tools/sim/extreme/fields.ts";
 import {
@@ -18,7 +18,7 @@ import {
   drawExtremeText,
   drawKvImitation,
 } from "../../tools/sim/extreme/payloads.ts";
-import type { Dice } from "../../tools/sim/world/dice.ts";
+import type { SeededRandom } from "../../tools/sim/world/seededRandom.ts";
 import { reserveAddress } from "../fixtures/resources.ts";
 import { copyTradeProject } from "../fixtures/tradeProject.ts";
 import { directoryOf } from "../node/filledNode.ts";
@@ -59,26 +59,36 @@ export interface Sent {
 }
 
 /** Makes the directory of the only producer, which has the application's name. @returns the transactions in their order */
-export async function makeExtremeChain(name: "notes" | "kv", dice: Dice): Promise<Sent[]> {
+export async function makeExtremeChain(name: "notes" | "kv", dice: SeededRandom): Promise<Sent[]> {
   await foundChain(name);
   const { genesis, key } = directoryOf(at(name));
-  const application = orFail(findGivenApplication(genesis, at(name)), "invalid");
+  const application = unwrapOrFail(findGivenApplication(genesis, at(name)), "invalid");
   const sent: Sent[] = [];
   // A block that has used up its steps leaves out its last transactions.
   const onLeftOut = (): void => void sent.pop();
-  const filler = await ChainFiller.open({ dir: at(name), genesis, application, keys: [key], view: 1, onLeftOut });
+  const filler = await ChainFiller.open({
+    dir: at(name),
+    genesis,
+    application,
+    keys: [key],
+    view: 1,
+    onBlockFull: onLeftOut,
+  });
   for (let height = 1; height <= BLOCKS + 1; height++) {
     const payloads =
       height <= BLOCKS ? drawPayloads(name, dice).filter(({ length }) => length > 0) : [makeLargestPayload(name)];
     const sign = (payload: Uint8Array, time: number): Uint8Array => {
       const nonce = Uint8Array.from({ length: 16 }, () => dice.below(256));
       const expiresAt = time + dice.pick([1, genesis.limits.expiryAheadMs]);
-      const { digest, encode } = unsignedOf(genesis.chainId, { payload, nonce, expiresAt }, AUTHOR!.publicKey);
+      const { digest, encode } = prepareForSigning(genesis.chainId, { payload, nonce, expiresAt }, AUTHOR!.publicKey);
       const bytes = encode(AUTHOR!.sign(digest));
-      sent.push({ id: toHex(transactionId(bytes)), height, payload });
+      sent.push({ id: toHex(computeTransactionId(bytes)), height, payload });
       return bytes;
     };
-    await filler.finish([filler.make(0, (time) => payloads.map((each) => sign(each, time)))], height > BLOCKS);
+    await filler.commitBlocks(
+      [filler.makeBlock(0, (time) => payloads.map((each) => sign(each, time)))],
+      height > BLOCKS,
+    );
   }
   await filler.close();
   return sent;
@@ -103,7 +113,7 @@ export function readGenesis(name: string): unknown {
   return JSON.parse(readFileSync(at(`${name}.json`), "utf8"));
 }
 
-function drawPayloads(name: string, dice: Dice): Uint8Array[] {
+function drawPayloads(name: string, dice: SeededRandom): Uint8Array[] {
   const repeat = (count: number, draw: () => Uint8Array) => Array.from({ length: count }, draw);
   const drawAny = () => drawExtremePayload(dice, PAYLOAD_BYTES, ["echo", "refuse", "request", "approve", "addAccount"]);
   if (name === "kv") return [drawAny(), drawChange(dice), ...repeat(4, () => drawExtremeKvPayload(dice, 70_000))];
@@ -124,7 +134,7 @@ function drawPayloads(name: string, dice: Dice): Uint8Array[] {
 }
 
 /** Draws a change of the producers that nobody has approved, and that may be cut short. */
-function drawChange(dice: Dice): Uint8Array {
+function drawChange(dice: SeededRandom): Uint8Array {
   const source: FieldSource = {
     dice,
     maxBytes: PAYLOAD_BYTES,

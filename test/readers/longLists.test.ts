@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { formatJson } from "../../src/cli/terminal.ts";
 import { searchRange } from "../../src/inspect/source/search.ts";
-import type { Source } from "../../src/inspect/source/source.ts";
+import type { ChainSource } from "../../src/inspect/source/source.ts";
 
 /** The JSON of the largest transaction is about this long. */
 const payload = "a".repeat(7_000_000);
@@ -13,7 +13,7 @@ test("A list of very large transactions ends after a whole block, and says where
     const transactions = [2, 1, 0].map((index) => ({ height, index, receipt: {}, transaction: { payload } }));
     return { transactions, looked: { from: height, to: height }, next: String(height) };
   };
-  const source = { search, firstHeight: async () => 0 } as unknown as Source;
+  const source = { search, firstHeight: async () => 0 } as unknown as ChainSource;
   const { transactions, ...coverage } = await searchRange(source, {}, { from: undefined, to: 100, limit: 100 });
   expect(transactions.length).toBe(21);
   expect(coverage).toEqual({ complete: false, more: true, searched: { from: 94, to: 100 } });

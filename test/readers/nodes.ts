@@ -2,7 +2,7 @@
 import { cpSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, vi } from "vitest";
-import { rootDigest, signedRootMessage } from "../../consensus/snapshotProof.ts";
+import { hashSnapshotRoot, signedRootMessage } from "../../consensus/snapshotProof.ts";
 import { SILENT, startHttp } from "../../src/index.ts";
 import type { NodeApi } from "../../src/node/api.ts";
 import { NodeSnapshots } from "../../src/node/disk/snapshots.ts";
@@ -71,14 +71,14 @@ export async function followerOn(chain: string, name: string, flags: string): Pr
 export async function signSnapshot(name: string, height: number, producers: number[], expiryAheadMs?: number) {
   const chain = chainOf(at(name));
   const folder = SnapshotFolder.open(at(name), Number.POSITIVE_INFINITY, SILENT);
-  const file = folder.unfinished(height);
+  const file = folder.getTemporaryPath(height);
   makeSnapshot({ ...chain, ...(expiryAheadMs && { expiryAheadMs }), height, file });
   const snapshot = await folder.add(file, height);
   const signatures = producers
     .map((index) => ALL_KEYS[index]!)
-    .map((key) => ({ signer: key.publicKey, signature: key.sign(rootDigest(chain.chainId, snapshot)) }))
+    .map((key) => ({ signer: key.publicKey, signature: key.sign(hashSnapshotRoot(chain.chainId, snapshot)) }))
     .sort((a, b) => a.signer.localeCompare(b.signer));
-  await folder.prove(height, signedRootMessage.encode({ root: snapshot, signatures }));
+  await folder.addProof(height, signedRootMessage.encode({ root: snapshot, signatures }));
   folder.close();
 }
 

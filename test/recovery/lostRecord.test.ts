@@ -6,12 +6,12 @@ import { describe, expect, test } from "vitest";
 import { makeConfiguration } from "../../chain/producers/configuration.ts";
 import type { EngineName } from "../../chain/genesis.ts";
 import { makeGenesisBlock } from "../../chain/genesisBlock.ts";
-import { jointSets } from "../../chain/producers/producerSets.ts";
+import { makeJointSets } from "../../chain/producers/producerSets.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import { decodeRecord } from "../../consensus/engineChange.ts";
-import { engineKit } from "../../consensus/engines.ts";
+import { createEngineKit } from "../../consensus/engines.ts";
 import { type VsrRecord, vsrRecordMessage } from "../../consensus/vsr/record.ts";
-import { recordAfterLoss } from "../../consensus/record/lostRecord.ts";
+import { buildRecordAfterLoss } from "../../consensus/record/lostRecord.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
 import { ChainDirectory } from "../../src/inspect/chainDirectory.ts";
 import { toCliError } from "../../src/cli/error.ts";
@@ -20,7 +20,7 @@ import { initCommand } from "../../src/cli/setup/init.ts";
 import { DECISION_LOGS } from "../../src/directory/directory.ts";
 import { readGenesisFile, toGenesis } from "../../src/directory/genesisFile.ts";
 import { createNetwork } from "../../src/directory/network.ts";
-import { voteRecordWarning } from "../../src/node/disk/restoreFromDisk.ts";
+import { findVoteRecordWarning } from "../../src/node/disk/restoreFromDisk.ts";
 import { confirmLostRecord } from "../../src/recovery/lostRecord.ts";
 import { acquireLock } from "../../src/storage/lock.ts";
 import { crashedAfter } from "../storage/fixtures.ts";
@@ -54,10 +54,10 @@ function edit(dir: string, sql: string): void {
 const LOSE = "DELETE FROM record";
 const DAMAGE = "UPDATE record SET bytes = x'0801'";
 
-function recordOf(dir: string): ReturnType<ChainDirectory["voteRecord"]> {
+function recordOf(dir: string): ReturnType<ChainDirectory["readVoteRecord"]> {
   const chain = ChainDirectory.open(dir);
   try {
-    return chain.voteRecord();
+    return chain.readVoteRecord();
   } finally {
     chain.close();
   }
@@ -96,17 +96,17 @@ describe.each([
 
   test("An outdated vote record is replaced by one with a higher view", async () => {
     const dir = directory(engine, producers);
-    const decoded = decodeRecord(kitOf(dir).initialRecord());
+    const decoded = decodeRecord(kitOf(dir).createInitialRecord());
     if (!decoded.ok) throw new Error(decoded.error.detail);
     const old = { ...decoded.value.content, view: 7, outdated: true };
     edit(dir, LOSE);
     // Written with the checksum of the table.
     const { raftRecordMessage } = await import("../../consensus/raft/record.ts");
     const { bftRecordMessage } = await import("../../consensus/bft/record.ts");
-    const { recordChecksum } = await import("../../src/storage/chain/chainChecksum.ts");
+    const { hashVoteRecord } = await import("../../src/storage/chain/chainChecksum.ts");
     const bytes = engine === "raft" ? raftRecordMessage.encode(old) : bftRecordMessage.encode(old as never);
     const database = new Database(join(dir, "chain.db"));
-    database.prepare("INSERT INTO record (one, bytes, sha256) VALUES (1, ?, ?)").run(bytes, recordChecksum(bytes));
+    database.prepare("INSERT INTO record (one, bytes, sha256) VALUES (1, ?, ?)").run(bytes, hashVoteRecord(bytes));
     database.close();
     expect((await confirmLostRecord(dir, true, 0)).ok).toBe(true);
     expect(recordOf(dir)).toMatchObject({ record: { content: { view: 8, unknownUpTo: 7 } } });
@@ -115,11 +115,11 @@ describe.each([
   });
 });
 
-function kitOf(dir: string): ReturnType<typeof engineKit> {
+function kitOf(dir: string): ReturnType<typeof createEngineKit> {
   const file = readGenesisFile(join(dir, "genesis.json"));
   if (!file.ok) throw new Error(file.error.message);
   const genesis = toGenesis(file.value);
-  return engineKit(genesis, makeGenesisBlock(genesis, createKvApplication()).block.id);
+  return createEngineKit(genesis, makeGenesisBlock(genesis, createKvApplication()).block.id);
 }
 
 describe("A lost vote record under VSR", () => {
@@ -134,7 +134,7 @@ describe("A lost vote record under VSR", () => {
     expect(await refusal(dir)).toBe("RECORD_IS_WHOLE");
     const { record } = recordOf(dir) as Extract<ReturnType<typeof recordOf>, { verdict: "ok" }>;
     const bytes = vsrRecordMessage.encode(record.content as VsrRecord);
-    expect(voteRecordWarning("vsr", "chain.db", bytes)?.message).toMatch(/others with it/);
+    expect(findVoteRecordWarning("vsr", "chain.db", bytes)?.message).toMatch(/others with it/);
   });
 });
 
@@ -189,8 +189,8 @@ describe("confirm-lost-record refuses", () => {
     const set = (count: number) => makeConfiguration(keys.slice(0, count));
     const zero = { view: 0, height: 0, id: "0".repeat(64) };
     const left = { firstEngine: "raft", view: 3, head: zero, genesis: zero, old: undefined } as const;
-    expect(recordAfterLoss({ ...left, sets: jointSets(set(3), set(4), 5) }, false).ok).toBe(true);
-    expect(recordAfterLoss({ ...left, sets: jointSets(set(3), set(2), 5) }, false)).toMatchObject({
+    expect(buildRecordAfterLoss({ ...left, sets: makeJointSets(set(3), set(4), 5) }, false).ok).toBe(true);
+    expect(buildRecordAfterLoss({ ...left, sets: makeJointSets(set(3), set(2), 5) }, false)).toMatchObject({
       error: { code: "OTHERS_ARE_TOO_FEW", producers: 3 },
     });
   });
@@ -209,8 +209,8 @@ describe("confirm-lost-record refuses", () => {
 
 describe("The warning of a start about the vote record", () => {
   const kit = kitOf(directory("raft", 3));
-  const said = (found: Parameters<typeof voteRecordWarning>[2], engine: EngineName = "raft"): string | undefined =>
-    voteRecordWarning(engine, "chain.db", found)?.message;
+  const said = (found: Parameters<typeof findVoteRecordWarning>[2], engine: EngineName = "raft"): string | undefined =>
+    findVoteRecordWarning(engine, "chain.db", found)?.message;
 
   test("A start with a lost vote record warns, and names the command that helps", () => {
     for (const verdict of ["missing", "damaged"] as const)
@@ -221,6 +221,6 @@ describe("The warning of a start about the vote record", () => {
     );
   });
   test("A start with an intact vote record gives no warning", () => {
-    expect(said(kit.initialRecord())).toBeUndefined();
+    expect(said(kit.createInitialRecord())).toBeUndefined();
   });
 });

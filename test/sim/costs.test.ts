@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { BLOCK_STEPS_MAX, STEPS_A_MS } from "../../chain/execution/isolation.ts";
+import { BLOCK_STEPS_MAX, STEPS_PER_MS } from "../../chain/execution/isolation.ts";
 import { Cluster } from "../../tools/sim/scenarios/cluster.ts";
 import { OPERATION_STEPS } from "../../tools/sim/world/costs.ts";
 
@@ -9,14 +9,14 @@ function commitBatch(cluster: Cluster, count: number): number {
   const leader = cluster.node(cluster.leader);
   workload.submit(
     leader,
-    Array.from({ length: count }, () => workload.ofSize(leader, 200)),
+    Array.from({ length: count }, () => workload.makeSizedTransaction(leader, 200)),
   );
-  return cluster.until("all are irreversible", () => workload.counts.irreversible === count, 5_000);
+  return cluster.runUntil("all are irreversible", () => workload.counts.irreversible === count, 5_000);
 }
 
 it("With costs, a transaction takes a lone producer the time of one check and one execution", () => {
   const [free, costly] = [false, true].map((costs) => commitBatch(Cluster.open(1, { costs }), 150));
-  const eachMs = (OPERATION_STEPS.check + OPERATION_STEPS.execute) / STEPS_A_MS;
+  const eachMs = (OPERATION_STEPS.check + OPERATION_STEPS.execute) / STEPS_PER_MS;
   expect(free).toBeLessThan(20);
   expect(Math.abs(costly - 150 * eachMs)).toBeLessThan(6);
 });
@@ -26,6 +26,6 @@ it("With costs, the limit of steps ends the block of a leader that executes at o
   cluster.node(cluster.leader).executesAtOnce = true;
   commitBatch(cluster, 900);
   const { oracles } = cluster.simulation;
-  const counts = oracles.committedBlocks(oracles.finality.height).map(({ transactions }) => transactions.count);
+  const counts = oracles.listCommittedBlocks(oracles.finality.height).map(({ transactions }) => transactions.count);
   expect(Math.max(...counts)).toBe(Math.ceil(BLOCK_STEPS_MAX / OPERATION_STEPS.execute));
 });

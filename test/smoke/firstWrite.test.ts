@@ -32,6 +32,6 @@ test("Two members found a consortium, both nodes execute signed orders, and both
     for (const { bytes } of orders) expect(bytes.length).toBeCloseTo(400, -1);
     await client.submitMany(orders, { timeoutMs: 60_000 });
     expect(await buyers.findFaults(nodes, orders.length)).toEqual([]);
-    expect(await consortium.endAll()).toEqual([0, 0]);
+    expect(await consortium.stopAll()).toEqual([0, 0]);
   });
 });

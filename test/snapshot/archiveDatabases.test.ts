@@ -3,7 +3,7 @@ import fs, { cpSync, mkdirSync, readdirSync, renameSync, symlinkSync } from "nod
 import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { beforeAll, beforeEach, expect, test, vi } from "vitest";
-import { finishTakeOver } from "../../src/snapshot/takeOver.ts";
+import { finishDatabaseSwap } from "../../src/snapshot/swapDatabases.ts";
 import { Archive } from "../../src/storage/archive.ts";
 import { ChainReader } from "../../src/storage/chain/chainReader.ts";
 import { StateReader } from "../../src/storage/derived/stateDatabase.ts";
@@ -49,7 +49,7 @@ function copyNode(linked: readonly string[] = []): string {
 
 function readDatabases(dir: string): unknown[] {
   const [chain, state] = [ChainReader.open(dir), StateReader.open(dir)];
-  const found = [chain.range(1, 99).length, state.applied()?.height, chain.meta().record.verdict];
+  const found = [chain.readRange(1, 99).length, state.readAppliedBlock()?.height, chain.readMeta().record.verdict];
   for (const reader of [chain, state]) reader.close();
   return found;
 }
@@ -71,14 +71,14 @@ test.for([
     const dir = copyNode(linked);
     Object.assign(disk, { hasHardLinks, changesLeft: steps });
     try {
-      finishTakeOver(dir);
+      finishDatabaseSwap(dir);
       isKilled = false;
     } catch (error) {
       if (disk.changesLeft >= 0) throw error;
     } finally {
       disk.changesLeft = Number.POSITIVE_INFINITY;
     }
-    finishTakeOver(dir);
+    finishDatabaseSwap(dir);
     expectArchived(dir);
   }
   expect(steps).toBeGreaterThan(20);
@@ -87,15 +87,15 @@ test.for([
 test("The archive has the commits that a reader has held in the write-ahead log", () => {
   const dir = copyNode();
   const reader = ChainReader.open(dir);
-  reader.hold();
-  finishTakeOver(dir);
+  reader.beginRead();
+  finishDatabaseSwap(dir);
   reader.close();
   expectArchived(dir);
 });
 
 test("Pruning frees the space of a segment on another disk", async () => {
   const dir = copyNode(["chain.db"]);
-  finishTakeOver(dir);
+  finishDatabaseSwap(dir);
   expect(readdirSync(`${dir}.disk`)).toEqual(["chain.db", "chain.db.1-3"]);
   await new Archive(dir, chainOf(dir).chainId).pruneBelow(4);
   expect([readdirSync(`${dir}.disk`), readdirSync(join(dir, "archive"))]).toEqual([["chain.db"], []]);

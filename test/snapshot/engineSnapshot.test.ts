@@ -39,7 +39,7 @@ describe.each([
     await makeChain(source, { engine, blocks, changes, ...sizes, blockIntervalMs: 61_000 });
     const settings = { "p2p.listen": await reserveAddress(), "http.listen": await reserveAddress() };
     const node = { key: generateNodeKey(), settings };
-    const options = { node, applicationOf: () => kv, onProgress: () => undefined };
+    const options = { node, resolveApplication: () => kv, onProgress: () => undefined };
     expect(await installSnapshot(dir, takeSnapshot(source), options)).toMatchObject({ ok: true });
     expect(await verifyNode(dir)).toMatchObject({ ok: true, stateHeight: blocks });
     const started = await startIn(dir);

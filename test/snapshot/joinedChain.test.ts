@@ -5,18 +5,18 @@ import { beforeAll, expect, it } from "vitest";
 import { compareBytes, toBinaryString, utf8 } from "../../base/bytes.ts";
 import { sha256 } from "../../base/hash.ts";
 import type { Header } from "../../chain/block/header.ts";
-import { firstSets } from "../../chain/producers/producerSets.ts";
+import { makeInitialSetsHistory } from "../../chain/producers/producerSets.ts";
 import { signedRootMessage } from "../../consensus/snapshotProof.ts";
 import { LightClient } from "../../src/client/light/index.ts";
 import { verifyNode } from "../inspect/verifyNode.ts";
 import { encodeBlocks, fillDatabases } from "../../src/snapshot/fillDatabases.ts";
 import { makeSnapshot } from "../../src/snapshot/makeSnapshot.ts";
-import { StateCheck } from "../../src/snapshot/stateCheck.ts";
+import { StateVerifier } from "../../src/snapshot/stateVerifier.ts";
 import { StoredSnapshot } from "../../src/storage/storedSnapshot.ts";
 import { ChainReader } from "../../src/storage/chain/chainReader.ts";
-import { CHAIN_WRITER, chainFile } from "../../src/storage/chain/chainSchema.ts";
+import { CHAIN_WRITER_SETTINGS, getChainDbPath } from "../../src/storage/chain/chainSchema.ts";
 import { openWriter } from "../../src/storage/connection.ts";
-import { STATE_FORMAT, stateFile } from "../../src/storage/derived/stateDatabase.ts";
+import { STATE_FORMAT, getStateDbPath } from "../../src/storage/derived/stateDatabase.ts";
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../fixtures/makeChain.ts";
 import { deleteBlocks } from "../fixtures/deleteBlocks.ts";
 import { naiveStateHash } from "../fixtures/naiveTree.ts";
@@ -39,7 +39,7 @@ beforeAll(async () => {
 let made = 0;
 /** @param height of a block that may not be the newest: then the state is not its own */
 function make(dir: string, height = BLOCKS, before?: string) {
-  const state = openWriter(stateFile(dir), STATE_FORMAT.writer);
+  const state = openWriter(getStateDbPath(dir), STATE_FORMAT.writer);
   state.exec(`UPDATE applied SET height = ${height}`);
   state.close();
   const file = join(root, `${made++}.snapshot`);
@@ -53,11 +53,11 @@ function join_(file: string, from = whole): string {
   const snapshot = StoredSnapshot.open(file);
   const { root: signedRoot, hashes, firstHeight } = snapshot;
   const parts = `${file}.parts`;
-  writeFileSync(parts, Buffer.concat([...snapshot.parts()]));
+  writeFileSync(parts, Buffer.concat([...snapshot.readParts()]));
   snapshot.close();
   const chain = ChainReader.open(from);
   const blocks = `${file}.blocks`;
-  writeFileSync(blocks, encodeBlocks(chain.range(firstHeight, signedRoot.height)));
+  writeFileSync(blocks, encodeBlocks(chain.readRange(firstHeight, signedRoot.height)));
   chain.close();
   const proof = signedRootMessage.encode({ root: signedRoot, signatures: [] });
   const { chainId, genesis } = chainOf(from);
@@ -87,8 +87,8 @@ it("a snapshot that continues an earlier one is the same as one that is made ane
 it("a node that joined shows light clients the way from the genesis", async () => {
   const dir = join_(make(whole).file);
   // The node hears of the newest certificate as soon as it has a link.
-  const chain = openWriter(chainFile(dir), CHAIN_WRITER);
-  chain.prepare("ATTACH ? AS whole").run(chainFile(whole));
+  const chain = openWriter(getChainDbPath(dir), CHAIN_WRITER_SETTINGS);
+  chain.prepare("ATTACH ? AS whole").run(getChainDbPath(whole));
   chain.exec(`INSERT INTO certificates SELECT * FROM whole.certificates WHERE height = ${BLOCKS}`);
   chain.close();
   const served = new ServedChain(dir, chainGenesis());
@@ -111,7 +111,7 @@ it("a state that is not the header's is refused since version 3 of the rules, wh
     const dir = join(root, `rules${rulesVersion}`);
     await makeChain(dir, { ...shape, rules: 1, changes: [{ height: 5, producers: [0, 1, 2], rulesVersion }] });
     join_(make(dir, 16).file, dir);
-    const state = openWriter(stateFile(dir), STATE_FORMAT.writer);
+    const state = openWriter(getStateDbPath(dir), STATE_FORMAT.writer);
     state.exec("UPDATE state SET value = CAST(value || 'x' AS BLOB) WHERE key = (SELECT max(key) FROM state)");
     state.close();
     const { file } = make(dir, 16);
@@ -129,9 +129,9 @@ it("a state of many entries has the root that the header would have", () => {
   const all = new Map(sorted.map(({ key, value }) => [toBinaryString(key), value]));
   const { genesis } = chainOf(whole);
   const versions = { rules: 3, application: 1 };
-  const check = new StateCheck({ versions }, () => firstSets(genesis.configuration), 1);
+  const check = new StateVerifier({ versions }, () => makeInitialSetsHistory(genesis.configuration), 1);
   for (let at = 0; at < sorted.length; at += 2_500) check.add(sorted.slice(at, at + 2_500));
   const header = { configuration: genesis.configuration.hash } as Header;
-  expect(check.fits({ ...header, stateHash: naiveStateHash(all) })).toBe(true);
-  expect(check.fits({ ...header, stateHash: naiveStateHash(new Map([...all].slice(1))) })).toBe(false);
+  expect(check.matchesHeader({ ...header, stateHash: naiveStateHash(all) })).toBe(true);
+  expect(check.matchesHeader({ ...header, stateHash: naiveStateHash(new Map([...all].slice(1))) })).toBe(false);
 });

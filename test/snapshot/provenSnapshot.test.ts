@@ -6,11 +6,11 @@ import { utf8 } from "../../base/bytes.ts";
 import { verifyNode } from "../inspect/verifyNode.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
 import { generateNodeKey, type NodeKey } from "../../src/directory/keys.ts";
-import { beginCheck, installSnapshot } from "../../src/snapshot/installSnapshot.ts";
-import { ProvenCheck } from "../../src/snapshot/snapshotCheck.ts";
+import { createSnapshotVerifier, installSnapshot } from "../../src/snapshot/installSnapshot.ts";
+import { SignedSnapshotVerifier } from "../../src/snapshot/snapshotVerifier.ts";
 import { readSnapshot, type SnapshotRecord, writeSnapshot } from "../../src/snapshot/snapshotFile.ts";
-import { proofFile, snapshotDir, snapshotFile } from "../../src/storage/storedSnapshot.ts";
-import { bestSnapshot, completeSnapshot, exportSnapshot } from "../../src/snapshot/takeSnapshot.ts";
+import { getProofPath, getSnapshotDir, getSnapshotPath } from "../../src/storage/storedSnapshot.ts";
+import { readBestSnapshot, readCompleteSnapshot, exportSnapshot } from "../../src/snapshot/takeSnapshot.ts";
 import { chainOf, directoryOf, fillNode, proofOf, snapshotOf, startIn, transactionOf } from "../node/filledNode.ts";
 import { ALL_KEYS, makeChain, SMALL_CHAIN } from "../fixtures/makeChain.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
@@ -22,9 +22,9 @@ const kv = createKvApplication();
 
 /** Gives a node a snapshot that this key has signed. */
 function prove(dir: string, key: Pick<NodeKey, "publicKey" | "sign">, height = BLOCKS): void {
-  mkdirSync(snapshotDir(dir), { recursive: true });
-  const { root: made } = snapshotOf(dir, height, snapshotFile(dir, height));
-  writeFileSync(proofFile(dir, height), proofOf(made, chainOf(dir).chainId, key));
+  mkdirSync(getSnapshotDir(dir), { recursive: true });
+  const { root: made } = snapshotOf(dir, height, getSnapshotPath(dir, height));
+  writeFileSync(getProofPath(dir, height), proofOf(made, chainOf(dir).chainId, key));
 }
 
 beforeAll(async () => {
@@ -34,7 +34,7 @@ beforeAll(async () => {
 
 async function recordsOf(dir = source): Promise<SnapshotRecord[]> {
   const records: SnapshotRecord[] = [];
-  for await (const record of readSnapshot(writeSnapshot(bestSnapshot(dir)))) records.push(record);
+  for await (const record of readSnapshot(writeSnapshot(readBestSnapshot(dir)))) records.push(record);
   return records;
 }
 
@@ -42,12 +42,12 @@ async function* from(records: readonly SnapshotRecord[]): AsyncGenerator<Snapsho
   yield* records;
 }
 
-async function check(records: readonly SnapshotRecord[]): Promise<ProvenCheck> {
+async function check(records: readonly SnapshotRecord[]): Promise<SignedSnapshotVerifier> {
   const reader = from(records);
-  const opened = await beginCheck(reader, () => kv);
-  if (!(opened instanceof ProvenCheck)) throw new Error("it is not proven");
-  for await (const record of reader) opened.take(record);
-  opened.end();
+  const opened = await createSnapshotVerifier(reader, () => kv);
+  if (!(opened instanceof SignedSnapshotVerifier)) throw new Error("it is not proven");
+  for await (const record of reader) opened.verifyRecord(record);
+  opened.finish();
   return opened;
 }
 
@@ -58,7 +58,7 @@ it("a proven snapshot is checked by the genesis alone", async () => {
 it("a node that is made of a proven snapshot continues the chain, and gives the snapshot to others", async () => {
   const dir = join(root, "restored");
   const node = { key: generateNodeKey(), settings: { "p2p.listen": "127.0.0.1:0" } };
-  const options = { node, applicationOf: () => kv, onProgress: () => undefined };
+  const options = { node, resolveApplication: () => kv, onProgress: () => undefined };
   expect(await installSnapshot(dir, from(await recordsOf()), options)).toMatchObject({ ok: true });
   expect(await verifyNode(dir)).toMatchObject({ ok: true, blocks: 122 });
   expect(await recordsOf(dir)).toEqual(await recordsOf());
@@ -69,7 +69,7 @@ it("a node that is made of a proven snapshot continues the chain, and gives the 
 });
 
 it("a backup has writes after the proven snapshot, although their state is not signed", async () => {
-  const kindOf = async (dir: string) => (await completeSnapshot(dir).next()).value?.kind;
+  const kindOf = async (dir: string) => (await readCompleteSnapshot(dir).next()).value?.kind;
   expect(await kindOf(source)).toBe("offer");
   const dir = join(root, "later");
   cpSync(source, dir, { recursive: true });

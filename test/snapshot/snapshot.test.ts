@@ -8,14 +8,14 @@ import { utf8 } from "../../base/bytes.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
 import { installSnapshot } from "../../src/snapshot/installSnapshot.ts";
-import { withLength } from "../../src/system/messageStream.ts";
+import { withLengthPrefix } from "../../src/system/messageStream.ts";
 import { readSnapshot, writeSnapshot } from "../../src/snapshot/snapshotFile.ts";
 import { takeSnapshot } from "../../src/snapshot/takeSnapshot.ts";
 import { verifyNode } from "../inspect/verifyNode.ts";
 import { readFirstHeight } from "../../src/inspect/lastGoodBlock.ts";
 import { packChainWrite, unpackChainWrite } from "../../src/storage/chain/chainMessage.ts";
 import { ChainReader } from "../../src/storage/chain/chainReader.ts";
-import { CHAIN_WRITER, chainFile } from "../../src/storage/chain/chainSchema.ts";
+import { CHAIN_WRITER_SETTINGS, getChainDbPath } from "../../src/storage/chain/chainSchema.ts";
 import { ChainTables } from "../../src/storage/chain/chainTables.ts";
 import { openWriter } from "../../src/storage/connection.ts";
 import { fillNode, startIn } from "../node/filledNode.ts";
@@ -43,7 +43,7 @@ async function install(bytes: Uint8Array) {
   const dir = join(root, `node${made++}`);
   const settings = { "p2p.listen": await reserveAddress(), "http.listen": await reserveAddress() };
   const node = { key: generateNodeKey(), settings };
-  const options = { node, applicationOf: () => kv, onProgress: () => undefined };
+  const options = { node, resolveApplication: () => kv, onProgress: () => undefined };
   return { dir, result: await installSnapshot(dir, readSnapshot(inPieces(bytes)), options) };
 }
 
@@ -73,10 +73,10 @@ it("A node continues from a snapshot, and says which old transactions it cannot 
 it("A snapshot has the newest certificate of its node, also if that is of a lower block", async () => {
   const dir = join(root, "uncertified");
   cpSync(source, dir, { recursive: true });
-  const connection = openWriter(chainFile(dir), CHAIN_WRITER);
+  const connection = openWriter(getChainDbPath(dir), CHAIN_WRITER_SETTINGS);
   const chain = ChainReader.open(dir);
-  const irreversible = { ...chain.meta().irreversible!, certificate: new Uint8Array(0) };
-  const before = chain.certificateFor(1)!;
+  const irreversible = { ...chain.readMeta().irreversible!, certificate: new Uint8Array(0) };
+  const before = chain.findCertificate(1)!;
   chain.close();
   expect(before.height).toBe(BLOCKS - 5);
   const tables = new ChainTables(connection);
@@ -87,7 +87,7 @@ it("A snapshot has the newest certificate of its node, also if that is of a lowe
   connection.close();
   const options = {
     node: { key: generateNodeKey(), settings: {} },
-    applicationOf: () => kv,
+    resolveApplication: () => kv,
     onProgress: () => undefined,
   };
   const made = join(root, "uncertified-copy");
@@ -134,7 +134,7 @@ describe("A file that is not a complete snapshot is refused, and leaves no files
       () =>
         Buffer.concat([
           snapshot.subarray(0, 17),
-          withLength(Buffer.concat([utf8("z"), zstdCompressSync(Buffer.alloc(80e6))])),
+          withLengthPrefix(Buffer.concat([utf8("z"), zstdCompressSync(Buffer.alloc(80e6))])),
         ]),
       "too large",
     ],

@@ -6,7 +6,7 @@ import type { Input } from "../../consensus/replica/types.ts";
 import { signedRootMessage } from "../../consensus/snapshotProof.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { NodeSnapshots } from "../../src/node/disk/snapshots.ts";
-import { Joining } from "../../src/snapshot/joining.ts";
+import { SnapshotJoiner } from "../../src/snapshot/snapshotJoiner.ts";
 import { StoredSnapshot } from "../../src/storage/storedSnapshot.ts";
 import { ChainReader } from "../../src/storage/chain/chainReader.ts";
 import { chainOf, fillNode, snapshotOf } from "../node/filledNode.ts";
@@ -42,18 +42,18 @@ onDisk("a snapshot that has no room is left out, and leaves nothing; the next on
   cpSync(source, dir, { recursive: true });
   const { log, heard } = listen();
   const { promise, resolve } = Promise.withResolvers<unknown>();
-  const host = { step: resolve, target: () => BLOCKS, built: expect.unreachable, failed: expect.unreachable };
+  const host = { step: resolve, getSyncTarget: () => BLOCKS, built: expect.unreachable, failed: expect.unreachable };
   const held = { first: 1, count: BLOCKS };
   const snapshots = NodeSnapshots.open(chainOf(dir), { snapshotEveryMs: 1_000 }, held, log, host)!;
   const flush = { height: BLOCKS, id: "", changes: [], blocks: [], isSnapshotDue: true as const };
   disk.fill();
-  snapshots.flush(flush);
-  await new Promise<void>((goOn) => snapshots.flushed(BLOCKS, goOn));
+  snapshots.onBeforeFlush(flush);
+  await new Promise<void>((goOn) => snapshots.onFlushed(BLOCKS, goOn));
   await heard("no snapshot is made");
   expect(readdirSync(join(dir, "snapshots"))).toEqual([]);
   disk.makeRoom();
-  snapshots.flush(flush);
-  await new Promise<void>((goOn) => snapshots.flushed(BLOCKS, goOn));
+  snapshots.onBeforeFlush(flush);
+  await new Promise<void>((goOn) => snapshots.onFlushed(BLOCKS, goOn));
   expect(await promise).toMatchObject({ kind: "snapshotMade", root: { height: BLOCKS } });
   await snapshots.stop();
 });
@@ -72,22 +72,26 @@ onDisk("a node that joins waits for room, and goes on by itself", async () => {
     if (input.kind === "partKept") kept.add(input.index);
   };
   const failed = (error: Error): never => expect.fail(error.message);
-  const joining = new Joining({ ...chainOf(source), dir }, log, { step, built: resolve, failed });
-  joining.tell({ kind: "join", proof: signedRootMessage.encode({ root: made, signatures: [] }), hashes });
+  const joining = new SnapshotJoiner({ ...chainOf(source), dir }, log, {
+    step,
+    onDatabasesBuilt: resolve,
+    onFatalError: failed,
+  });
+  joining.onEffect({ kind: "join", proof: signedRootMessage.encode({ root: made, signatures: [] }), hashes });
   await ready;
   disk.fill();
   const snapshot = StoredSnapshot.open(file);
-  for (const [index, part] of [...snapshot.parts()].entries()) joining.tell({ kind: "keepPart", index, part });
+  for (const [index, part] of [...snapshot.readParts()].entries()) joining.onEffect({ kind: "keepPart", index, part });
   snapshot.close();
   const chain = ChainReader.open(source);
-  joining.tell({ kind: "keepBlocks", blocks: chain.range(1, BLOCKS) });
+  joining.onEffect({ kind: "keepBlocks", blocks: chain.readRange(1, BLOCKS) });
   chain.close();
   await heard("no space left");
   expect(kept.size).toBe(0);
   disk.makeRoom();
   await expect.poll(() => kept.size).toBe(made.parts);
   disk.fill();
-  joining.tell({ kind: "install" });
+  joining.onEffect({ kind: "install" });
   await heard("no space left");
   disk.makeRoom();
   expect(await built).toBe(join(dir, "joining"));

@@ -13,7 +13,7 @@ it("a node whose chain has another block than the one that its operator trusts d
   await fillNode(dir, 5, { "p2p.listen": "127.0.0.1:0", "node.trustedBlock": `3:${other}` });
   await expect(startIn(dir)).rejects.toThrow("this node is not on the chain that you trust");
   const chain = ChainReader.open(dir);
-  const id = chain.idAt(3)!;
+  const id = chain.readIdAt(3)!;
   chain.close();
   const file = join(dir, "config.toml");
   writeFileSync(file, readFileSync(file, "utf8").replace(other, id));

@@ -8,12 +8,12 @@ import Database from "better-sqlite3";
 import { toHex } from "../../base/bytes.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
 import { type GenesisFile, parseGenesis } from "../../src/directory/genesisFile.ts";
-import { positionAt } from "../../src/storage/derived/indexEntries.ts";
+import { decodePosition } from "../../src/storage/derived/indexEntries.ts";
 import { StorageError } from "../../src/storage/types.ts";
-import { makeScratch, removeScratch } from "../../src/inspect/scratch.ts";
-import { round } from "../../tools/bench/common.ts";
+import { makeScratchDir, removeScratchDir } from "../../src/inspect/scratch.ts";
+import { round } from "../../tools/bench/statistics.ts";
 import type { SoakOptions, SoakReport } from "./underLoad.ts";
-import { type Fault, type FaultKind, faultText, type Report } from "../../src/inspect/report.ts";
+import { type Fault, type FaultKind, formatFault, type VerificationReport } from "../../src/inspect/report.ts";
 import { flipBit, type Flip, type Flipped } from "../fixtures/flip.ts";
 import { type ChainShape, makeChain } from "../fixtures/makeChain.ts";
 import { verifyDirectory } from "../../src/inspect/verifyDirectory.ts";
@@ -140,21 +140,22 @@ export interface FlipResult {
 
 export interface FlipsReport {
   /** The unchanged chain. */
-  readonly before: Report;
+  readonly before: VerificationReport;
   readonly seconds: number;
   readonly results: readonly FlipResult[];
   /** The copy after all bits were changed back. */
-  readonly after: Report;
+  readonly after: VerificationReport;
 }
 
 /** Flips bits in a copy of `dir`, one at a time, and verifies the copy each time. */
 export async function runBitFlips(dir: string, note: (result: FlipResult) => void): Promise<FlipsReport> {
-  const root = makeScratch("cairn-bit-flips-");
+  const root = makeScratchDir("cairn-bit-flips-");
   const copy = join(root, "copy");
   try {
     cpSync(dir, copy, { recursive: true });
     const genesis = genesisOf(copy);
-    const verify = (): Promise<Report> => verifyDirectory(copy, genesis, createKvApplication(), () => undefined);
+    const verify = (): Promise<VerificationReport> =>
+      verifyDirectory(copy, genesis, createKvApplication(), () => undefined);
     const began = performance.now();
     const before = await verify();
     const seconds = (performance.now() - began) / 1000;
@@ -166,11 +167,11 @@ export async function runBitFlips(dir: string, note: (result: FlipResult) => voi
     }
     return { before, seconds, results, after: await verify() };
   } finally {
-    removeScratch(root);
+    removeScratchDir(root);
   }
 }
 
-async function runOne(dir: string, each: Case, verify: () => Promise<Report>): Promise<FlipResult> {
+async function runOne(dir: string, each: Case, verify: () => Promise<VerificationReport>): Promise<FlipResult> {
   const flipped = write(dir, each.file, (database) => flipBit(database, each));
   const began = performance.now();
   const fault = await faultOf(verify);
@@ -180,13 +181,13 @@ async function runOne(dir: string, each: Case, verify: () => Promise<Report>): P
   const row = each.table === "meta" ? ` where ${each.where}` : "";
   const changed = `${each.file} ${each.table}.${each.column}${row}`;
   const told =
-    fault === undefined ? "nothing is wrong" : fault.kind === "unopenable" ? fault.detail : faultText(fault as Fault);
+    fault === undefined ? "nothing is wrong" : fault.kind === "unopenable" ? fault.detail : formatFault(fault as Fault);
   return { changed, told, kind, height, isExact: isNamed(fault, each.named, flipped), seconds };
 }
 
 type Told = Omit<Fault, "kind"> & { readonly kind: Named["kind"] };
 
-async function faultOf(verify: () => Promise<Report>): Promise<Told | undefined> {
+async function faultOf(verify: () => Promise<VerificationReport>): Promise<Told | undefined> {
   try {
     return (await verify()).fault;
   } catch (error) {
@@ -199,7 +200,7 @@ function isNamed(fault: Told | undefined, named: Named, { before, after }: Flipp
   if (fault === undefined || fault.kind !== named.kind) return false;
   if (named.entry !== undefined) {
     const words = new Uint32Array(Uint8Array.from(after["entries"] as Buffer).buffer);
-    const place = positionAt(words, named.entry);
+    const place = decodePosition(words, named.entry);
     return fault.height === place.height && fault.index === place.index;
   }
   if (fault.height !== named.height) return false;
@@ -242,7 +243,7 @@ function genesisOf(dir: string): GenesisFile {
 
 /** Flips bits in a copy of `dir`, or of a new chain of so many transactions. */
 export async function flipBits({ engine, transactions, dir, note }: SoakOptions): Promise<SoakReport> {
-  const root = makeScratch("cairn-bit-flips-chain-");
+  const root = makeScratchDir("cairn-bit-flips-chain-");
   try {
     const chain = dir === "" ? join(root, "chain") : dir;
     if (dir === "") {
@@ -260,6 +261,6 @@ export async function flipBits({ engine, transactions, dir, note }: SoakOptions)
     const { blocks, transactions: checked } = before;
     return { figures: { blocks, transactions: checked, "verified in s": round(seconds, 1) }, faults };
   } finally {
-    removeScratch(root);
+    removeScratchDir(root);
   }
 }

@@ -69,7 +69,7 @@ export function surviveEveryBehaviour({ seconds, port, note }: SoakOptions): Pro
     await awaitNamed(nodes, byzantine.node.key);
     faults.push(...(await accusationFaults(nodes, byzantine.node.key)));
     // The three honest producers are a quorum without the Byzantine producer.
-    await byzantine.end("SIGKILL");
+    await byzantine.stop("SIGKILL");
   });
 }
 
@@ -86,11 +86,11 @@ export function keepEvidence({ port, note }: SoakOptions): Promise<SoakReport> {
     const [alone, ...others] = nodes as [NodeProcess, ...NodeProcess[]];
     await awaitNamed(nodes, key);
     figures["named everywhere after ms"] = Math.round(performance.now() - began);
-    await alone.end("SIGKILL");
+    await alone.stop("SIGKILL");
     await alone.start();
     faults.push(...(await accusationFaults(nodes, key)));
     note("kills all nodes; one comes back with nobody to tell it");
-    await network.endAll("SIGKILL");
+    await network.stopAll("SIGKILL");
     await alone.start();
     figures["pieces of evidence kept"] = (await heldAt(alone)).length;
     faults.push(...(await accusationFaults([alone], key)));
@@ -100,7 +100,7 @@ export function keepEvidence({ port, note }: SoakOptions): Promise<SoakReport> {
     return async () => {
       for (const { node } of nodes) {
         const chain = ChainDirectory.open(node.dir);
-        if (chain.evidence().length === 0) faults.push(`no evidence in the directory of ${node.name}`);
+        if (chain.listEvidence().length === 0) faults.push(`no evidence in the directory of ${node.name}`);
         chain.close();
       }
     };

@@ -13,7 +13,7 @@ import { toGenesis } from "../../src/directory/genesisFile.ts";
 import { Replica } from "../../consensus/replica/replica.ts";
 import { ByzantineProducer, BEHAVIOUR_NAMES, type BehaviourName } from "../../tools/sim/byzantine/producer.ts";
 import { ByzantineToolkit } from "../../tools/sim/byzantine/toolkit.ts";
-import { Dice } from "../../tools/sim/world/dice.ts";
+import { SeededRandom } from "../../tools/sim/world/seededRandom.ts";
 import { readDirectory, serveNode } from "../../tools/network/serveNode.ts";
 
 const { positionals, values } = parseArgs({
@@ -50,15 +50,15 @@ const running: { links?: LinkLayer; replica?: Replica } = {};
 LinkLayer.prototype.send = function (this: LinkLayer, to: string, lane: Lane, parts: readonly Uint8Array[]): boolean {
   running.links = this;
   let sent = true;
-  for (const each of byzantine.instead(lane, parts, indexOf(to))) sent = send.call(this, to, lane, each) && sent;
+  for (const each of byzantine.rewriteFrame(lane, parts, indexOf(to))) sent = send.call(this, to, lane, each) && sent;
   return sent;
 };
 
 Replica.prototype.step = function (this: Replica, input, now) {
   running.replica = this;
-  if (!byzantine.hears(input)) return [];
+  if (!byzantine.acceptsInput(input)) return [];
   const effects = step.call(this, input, now);
-  byzantine.stepped(input, effects);
+  byzantine.onStep(input, effects);
   return effects;
 };
 
@@ -87,13 +87,13 @@ const byzantine = new ByzantineProducer(
       get replica() {
         return running.replica as Replica;
       },
-      say: (to, lane, parts) => {
+      sendFrame: (to, lane, parts) => {
         const peer = nodes[to]?.key;
         if (peer !== undefined && running.links !== undefined)
           send.call(running.links, peer, lane, [concatBytes(...parts)]);
       },
     },
-    new Dice(Date.now() >>> 0),
+    new SeededRandom(Date.now() >>> 0),
   ),
   {
     get now() {

@@ -6,7 +6,7 @@ import { LinkLayer } from "../../net/link/layer.ts";
 import type { Lane } from "../../net/types.ts";
 import { decodeEnvelope } from "../../net/transport/envelope.ts";
 import { decodePayload } from "../../consensus/messages.ts";
-import { elementAt } from "../../chain/block/byteList.ts";
+import { getElement } from "../../chain/block/byteList.ts";
 import { concatBytes } from "../../base/bytes.ts";
 import { readDirectory, serveNode } from "../../tools/network/serveNode.ts";
 
@@ -23,7 +23,7 @@ function tampered(parts: readonly Uint8Array[]): readonly Uint8Array[] {
   if (decoded?.ok !== true || decoded.value.kind !== "rangeResponse") return parts;
   const { blocks } = decoded.value.response;
   if (blocks.count === 0) return parts;
-  const block = elementAt(blocks, blocks.count >>> 1);
+  const block = getElement(blocks, blocks.count >>> 1);
   block[block.length - 1] = (block.at(-1) as number) ^ 1;
   return [frame];
 }

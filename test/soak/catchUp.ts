@@ -4,14 +4,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { SYNC_LIMITS } from "../../consensus/sync/constants.ts";
 import { readNodeDirectory } from "../../src/directory/directory.ts";
-import { faultText } from "../../src/inspect/report.ts";
+import { formatFault } from "../../src/inspect/report.ts";
 import { verifyDirectory } from "../../src/inspect/verifyDirectory.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
-import { quantile, round } from "../../tools/bench/common.ts";
+import { quantile, round } from "../../tools/bench/statistics.ts";
 import { BLOCK_INTERVAL_MS, fillOffline } from "../../tools/network/offlineChain.ts";
 import { type NetworkProcesses, type NodeProcess, poll, withNetwork } from "../../tools/network/processes.ts";
-import { stateDifferences, stateDigest } from "../../tools/network/stoppedNodes.ts";
-import { usageOf } from "../../tools/network/usage.ts";
+import { listStateDifferences, hashState } from "../../tools/network/stoppedNodes.ts";
+import { readUsage } from "../../tools/network/usage.ts";
 import { Load, type SoakOptions, type SoakReport, crashUnderLoad } from "./underLoad.ts";
 
 const BYZANTINE_SOURCE = fileURLToPath(new URL("./byzantineSource.ts", import.meta.url));
@@ -32,8 +32,8 @@ async function awaitSynced(
   let notedAt = performance.now();
   await poll("the follower synced", SYNCED_WITHIN_MS, async () => {
     // The follower has to know of this height before it may call itself synced, so the producer is asked first.
-    const target = (await producer.status()).irreversible.height;
-    const { sync, head, irreversible } = await follower.status();
+    const target = (await producer.fetchStatus()).irreversible.height;
+    const { sync, head, irreversible } = await follower.fetchStatus();
     if (performance.now() > notedAt + 2_000) {
       notedAt = performance.now();
       note(`${sync.state}: ${irreversible.height} of ${sync.target}, ${sync.rate} blocks/s`);
@@ -51,13 +51,13 @@ export function comeBackLate({ engine, producers, seconds, port, note }: SoakOpt
   return crashUnderLoad({ engine, producers, followers: 1, basePort: port }, async ({ network, figures, faults }) => {
     const [producer] = network.nodes as [NodeProcess];
     const follower = network.nodes.at(-1) as NodeProcess;
-    await follower.end("SIGTERM");
-    const left = (await producer.status()).irreversible.height;
+    await follower.stop("SIGTERM");
+    const left = (await producer.fetchStatus()).irreversible.height;
     note(`the follower is away for ${seconds} s`);
     await sleep(seconds * 1000);
     // With fewer blocks it would not be behind.
     figures["missed blocks"] = await poll("blocks that the follower misses", SYNCED_WITHIN_MS, async () => {
-      const missed = (await producer.status()).irreversible.height - left;
+      const missed = (await producer.fetchStatus()).irreversible.height - left;
       return missed > 2 * LIVE_BLOCKS ? missed : undefined;
     });
     const began = performance.now();
@@ -83,7 +83,7 @@ function withOldChain(
       blocks,
       transactionsPerBlock: Math.max(1, Math.round(transactions / blocks)),
       transactionBytes: TRANSACTION_BYTES,
-      note,
+      onProgress: note,
     });
     return work(network);
   });
@@ -91,14 +91,14 @@ function withOldChain(
 
 /** Stops all nodes and compares their states, byte for byte. Their heads were equal, and so were all blocks below. */
 async function stateFaults(network: NetworkProcesses): Promise<string[]> {
-  const { height } = await network.awaitEqual();
+  const { height } = await network.awaitConvergence();
   const nodes = network.nodes.filter((node) => node.running);
-  await network.endAll();
-  const states = nodes.map(({ node }) => ({ name: node.name, state: stateDigest(node.dir) }));
+  await network.stopAll();
+  const states = nodes.map(({ node }) => ({ name: node.name, state: hashState(node.dir) }));
   const behind = states.filter(({ state }) => state.height < height);
   return [
     ...behind.map(({ name, state }) => `${name}: its state is of block ${state.height}, all had ${height}`),
-    ...stateDifferences(states),
+    ...listStateDifferences(states),
   ];
 }
 
@@ -124,11 +124,11 @@ export function pullFromBadSources(options: SoakOptions): Promise<SoakReport> {
     const startFollower = (): Promise<void> => follower.start([...REPLAYS, "--peer", byzantine.node.address]);
     const lost: number[] = [];
     const kill = async (at: number): Promise<void> => {
-      await follower.end("SIGKILL");
+      await follower.stop("SIGKILL");
       const verified = await verifiedBlocks(follower, faults);
       if (verified < at - LAST_WORD_BLOCKS) faults.push(`killed at ${at}: only ${verified} blocks are there`);
       await startFollower();
-      const back = (await follower.status()).head.height;
+      const back = (await follower.fetchStatus()).head.height;
       note(`killed at ${at}, back at ${back}; what it left verifies up to block ${verified}`);
       if (back < at) faults.push(`killed at ${at}, back at ${back} only`);
       lost.push(at - back);
@@ -140,7 +140,7 @@ export function pullFromBadSources(options: SoakOptions): Promise<SoakReport> {
         act: kill,
       })),
       { at: 0.6, what: "the producer that stood still goes on", act: async () => slow.signal("SIGCONT") },
-      { at: 0.7, what: "another producer is killed", act: () => dying.end("SIGKILL") },
+      { at: 0.7, what: "another producer is killed", act: () => dying.stop("SIGKILL") },
       { at: 0.9, what: "the killed producer comes back", act: () => dying.start() },
     ].sort((a, b) => a.at - b.at);
     try {
@@ -171,7 +171,7 @@ async function verifiedBlocks({ node }: NodeProcess, faults: string[]): Promise<
   const read = readNodeDirectory(node.dir, {});
   if (!read.ok) throw new Error(read.error.messages.join("; "));
   const report = await verifyDirectory(node.dir, read.value.genesis, createKvApplication(), () => undefined);
-  if (report.fault !== undefined) faults.push(`what a killed node left: ${faultText(report.fault)}`);
+  if (report.fault !== undefined) faults.push(`what a killed node left: ${formatFault(report.fault)}`);
   return report.blocks;
 }
 
@@ -187,7 +187,7 @@ export function pull(options: SoakOptions): Promise<SoakReport> {
     await follower.start(REPLAYS);
     await awaitSynced(follower, leader, { note, faults });
     const seconds = (performance.now() - began) / 1000;
-    const { processorSeconds, mostResidentMegabytes } = usageOf(follower);
+    const { processorSeconds, mostResidentMegabytes } = readUsage(follower);
     faults.push(...(await stateFaults(network)));
     const figures = {
       seconds: round(seconds, 1),
@@ -230,7 +230,11 @@ export function join(bySnapshot: boolean, options: SoakOptions): Promise<SoakRep
       figures[`ms for the slowest of 100 ${when}`] = round(quantile(latenciesMs, 0.99), 1);
     };
     try {
-      const snapshot = await poll("a signed snapshot", SNAPSHOT_WITHIN_MS, async () => (await first.status()).snapshot);
+      const snapshot = await poll(
+        "a signed snapshot",
+        SNAPSHOT_WITHIN_MS,
+        async () => (await first.fetchStatus()).snapshot,
+      );
       load.latenciesMs.length = 0;
       await sleep(CALM_MS);
       tellLatency("before");
@@ -241,24 +245,24 @@ export function join(bySnapshot: boolean, options: SoakOptions): Promise<SoakRep
       await Promise.all(joining.map((node) => node.start(flags)));
       for (let i = 0; i < times; i++) {
         await sleep(Math.random() * LIFE_MS);
-        await joining[0].end("SIGKILL");
+        await joining[0].stop("SIGKILL");
         await joining[0].start(flags);
       }
       await poll("all synced", SYNCED_WITHIN_MS, async () => {
-        const states = await Promise.all(joining.map(async (node) => (await node.status()).sync.state));
+        const states = await Promise.all(joining.map(async (node) => (await node.fetchStatus()).sync.state));
         return states.every((state) => state === "synced") || undefined;
       });
       figures["all synced after s"] = round((performance.now() - began) / 1000, 1);
       tellLatency("meanwhile");
       figures["longest step of a producer, ms"] = round(await longestStepMs(first), 0);
       await load.stop();
-      await network.awaitEqual();
+      await network.awaitConvergence();
       for (const node of joining) {
-        const { firstHeight } = await node.status();
+        const { firstHeight } = await node.fetchStatus();
         if (bySnapshot && firstHeight === 1) faults.push(`${node.node.name} has replayed the chain`);
       }
-      figures["memory of a producer, MB"] = usageOf(first).mostResidentMegabytes;
-      figures["memory of a follower, MB"] = usageOf(joining.at(-1) as NodeProcess).mostResidentMegabytes;
+      figures["memory of a producer, MB"] = readUsage(first).mostResidentMegabytes;
+      figures["memory of a follower, MB"] = readUsage(joining.at(-1) as NodeProcess).mostResidentMegabytes;
       faults.push(...(await stateFaults(network)));
       return { figures, faults };
     } finally {

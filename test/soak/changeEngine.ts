@@ -38,7 +38,7 @@ export function changeEngine({ engine, producers, times, port, note }: SoakOptio
     };
     const settled = async (set: readonly NodeProcess[], name: string): Promise<void> => {
       const wrong = async (): Promise<string[]> => {
-        const statuses = await Promise.all(nodes.map((node) => node.status()));
+        const statuses = await Promise.all(nodes.map((node) => node.fetchStatus()));
         const others = statuses.filter(({ consensus }) => consensus.engine !== name);
         return [
           ...others.map(({ node }) => `${node.name} has not changed to ${name}`),
@@ -52,7 +52,7 @@ export function changeEngine({ engine, producers, times, port, note }: SoakOptio
       const lines = (): number => node.stderr.split(LAST_BLOCK).length;
       const before = lines();
       await poll("the last block of the engine", SETTLED_WITHIN_MS, async () => lines() > before || undefined);
-      const end = await node.end("SIGTERM");
+      const end = await node.stop("SIGTERM");
       if (end !== 0) faults.push(`${node.node.name} ended with ${end} while the engine changed`);
     };
     for (let i = 1; i <= times; i++) {
@@ -63,7 +63,7 @@ export function changeEngine({ engine, producers, times, port, note }: SoakOptio
       await stopped;
       await away.start();
       await settled(nodes, engine);
-      await away.end("SIGKILL");
+      await away.stop("SIGKILL");
       const removes = added.flatMap(({ node }) => ["--remove", node.name]);
       await change(`${i}: back to ${RAFT_PRODUCERS} with raft`, nodes, few, [...removes, "--engine", "raft"]);
       await away.start();

@@ -10,11 +10,11 @@ import {
   type Unknown,
 } from "../../src/client/index.ts";
 import { toHex } from "../../base/bytes.ts";
-import { quantile, round } from "../../tools/bench/common.ts";
+import { quantile, round } from "../../tools/bench/statistics.ts";
 import { Buyers } from "../../tools/consortium/buyers.ts";
 import { Consortium } from "../../tools/consortium/consortium.ts";
 import { type NodeProcess, poll } from "../../tools/network/processes.ts";
-import { irreversibleBlocks } from "../../tools/network/stoppedNodes.ts";
+import { readIrreversibleBlocks } from "../../tools/network/stoppedNodes.ts";
 import { type SoakOptions, type SoakReport, withCrashNetwork } from "./underLoad.ts";
 
 const STREAMS = 5;
@@ -44,13 +44,13 @@ export async function rideThroughKills(options: SoakOptions): Promise<SoakReport
       for (let i = 0; i < times; i++) {
         await ride.settle(inFlight);
         const leader = await network.awaitLeader(TIMEOUT_MS);
-        await leader.end("SIGKILL");
+        await leader.stop("SIGKILL");
         note(`kill ${i + 1} of ${times}: ${leader.node.name}; ${JSON.stringify(ride.outcomes())}`);
         await ride.settle(inFlight);
         await leader.start();
       }
       await ride.stop();
-      const { height } = await network.awaitEqual(TIMEOUT_MS);
+      const { height } = await network.awaitConvergence(TIMEOUT_MS);
       await poll(
         "all blocks in all streams",
         TIMEOUT_MS,
@@ -59,8 +59,8 @@ export async function rideThroughKills(options: SoakOptions): Promise<SoakReport
       stop.abort();
       await Promise.all(streams.map((each) => each.ended));
       const stateFaults = await buyers?.findFaults(network.nodes, ride.outcomes()["irreversible"] ?? 0);
-      await network.endAll();
-      const blocks = [...irreversibleBlocks((network.nodes[0] as NodeProcess).node.dir)].map((block) => ({
+      await network.stopAll();
+      const blocks = [...readIrreversibleBlocks((network.nodes[0] as NodeProcess).node.dir)].map((block) => ({
         id: block.id,
         transactions: idsOf(block.transactionIds),
       }));

@@ -1,5 +1,5 @@
 /** Nodes that are killed, stopped, paused or away while the others go on. */
-import { quantile } from "../../tools/bench/common.ts";
+import { quantile } from "../../tools/bench/statistics.ts";
 import { type NodeProcess, poll } from "../../tools/network/processes.ts";
 import { BATCH, crashUnderLoad, type Load, type SoakOptions, type SoakReport } from "./underLoad.ts";
 
@@ -34,7 +34,7 @@ export function strikeLeaders(
     }
     await load.someAcknowledged(5 * BATCH);
     note("kills all nodes at once");
-    await network.endAll("SIGKILL");
+    await network.stopAll("SIGKILL");
     await network.startAll();
     figures["strikes"] = downtimesMs.length;
     figures["median ms until the next irreversible block"] = quantile(downtimesMs, 0.5);
@@ -45,7 +45,7 @@ export function strikeLeaders(
 /** Returns the time from the blow to the next irreversible block elsewhere, ms. */
 async function strike(victim: NodeProcess, signal: Blow["signal"], load: Load): Promise<number> {
   const at = performance.now();
-  const ended = signal === "SIGSTOP" ? victim.signal(signal) : victim.end(signal);
+  const ended = signal === "SIGSTOP" ? victim.signal(signal) : victim.stop(signal);
   const downtimeMs = (await load.nextAnswerSubmittedAfter(at)) - at;
   await ended;
   if (signal !== "SIGSTOP") await victim.start();
@@ -75,7 +75,7 @@ export async function restartOneByOne(
     const { name } = node.node;
     // What a busy node does not accept is not asked for later.
     await load.acceptAt(node).catch((error: unknown) => note(`  ${name} accepted nothing: ${String(error)}`));
-    const end = await node.end("SIGTERM");
+    const end = await node.stop("SIGTERM");
     if (end !== 0) throw new Error(`${name} ended with ${end}`);
     await node.start();
     await poll(`${name} is ready`, READY_WITHIN_MS, async () => {

@@ -38,7 +38,7 @@ export function growShrink({ engine, producers: growTo, times, port, note }: Soa
       const leader = await network.awaitLeader();
       const dead = set.find((each) => each !== leader) as NodeProcess;
       const added = nodes[growTo] as NodeProcess;
-      await dead.end("SIGKILL");
+      await dead.stop("SIGKILL");
       const next = set.map((each) => (each === dead ? added : each));
       await changeProducers(set, next, ["--replace", `${dead.node.name}=${entryOf(added)}`], note);
       // It comes back one day, and finds that it follows.

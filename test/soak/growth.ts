@@ -1,13 +1,13 @@
 /** What many transactions cost: time, memory and disk. */
-import { encodeTransaction, transactionId } from "../../chain/block/transaction.ts";
+import { encodeTransaction, computeTransactionId } from "../../chain/block/transaction.ts";
 import { toHex, utf8 } from "../../base/bytes.ts";
 import { encodeKvPayload } from "../../src/kv/kvPayload.ts";
-import { quantile, round } from "../../tools/bench/common.ts";
-import { fill, type LoadTransaction } from "../../tools/network/load.ts";
+import { quantile, round } from "../../tools/bench/statistics.ts";
+import { fillWithWrites, type LoadTransaction } from "../../tools/network/load.ts";
 import { BLOCK_INTERVAL_MS, fillOffline } from "../../tools/network/offlineChain.ts";
 import { type NodeProcess, withNetwork } from "../../tools/network/processes.ts";
-import { differences, readStopped } from "../../tools/network/stoppedNodes.ts";
-import { usageOf, usageText } from "../../tools/network/usage.ts";
+import { listDifferences, readStoppedNode } from "../../tools/network/stoppedNodes.ts";
+import { readUsage, formatUsage } from "../../tools/network/usage.ts";
 import { Load, type SoakOptions, type SoakReport } from "./underLoad.ts";
 
 /** A network takes many transactions by batches. All chains have to hold each of them once. */
@@ -17,15 +17,15 @@ export function takeMany({ engine, producers, followers, transactions, port, not
     const leader = await network.awaitLeader();
     const began = performance.now();
     const rate = (done: number): number => Math.round((1000 * done) / (performance.now() - began));
-    const failed = await fill(leader.url, transactions, "sequential", (done) =>
-      note(`${done} irreversible, ${rate(done)}/s; ${usageText(network.nodes.map(usageOf))}`),
+    const failed = await fillWithWrites(leader.url, transactions, "sequential", (done) =>
+      note(`${done} irreversible, ${rate(done)}/s; ${formatUsage(network.nodes.map(readUsage))}`),
     );
     const perSecond = rate(transactions);
-    const memory = Math.max(...network.nodes.map((node) => usageOf(node).mostResidentMegabytes));
-    const { height } = await network.awaitEqual();
-    await network.endAll();
-    const stopped = network.nodes.map(({ node }) => readStopped(node.name, node.dir));
-    const faults = differences(stopped);
+    const memory = Math.max(...network.nodes.map((node) => readUsage(node).mostResidentMegabytes));
+    const { height } = await network.awaitConvergence();
+    await network.stopAll();
+    const stopped = network.nodes.map(({ node }) => readStoppedNode(node.name, node.dir));
+    const faults = listDifferences(stopped);
     if (failed > 0) faults.push(`${failed} transactions were not answered irreversible`);
     for (const { name, transactions: stored } of stopped) {
       if (stored.size !== transactions || stored.repeated > 0)
@@ -67,7 +67,7 @@ export function prune({ times, port, note }: SoakOptions): Promise<SoakReport> {
       transactionsPerBlock: TRANSACTIONS_PER_BLOCK,
       transactionBytes: VALUE_BYTES,
       transaction: (_, at) => putAgain(at).bytes,
-      note,
+      onProgress: note,
     });
     const all = ["--set", `storage.snapshotSeconds=${SNAPSHOT_SECONDS}`];
     const newest = [...all, "--set", `storage.keepBlocks=${KEEP_BLOCKS}`];
@@ -77,8 +77,8 @@ export function prune({ times, port, note }: SoakOptions): Promise<SoakReport> {
     try {
       const sizes = await watchDisks(producer, follower, 2 * blocks, note);
       await load.stop();
-      await network.awaitEqual();
-      const kept = await Promise.all(network.nodes.map(async (node) => (await node.status()).firstHeight ?? 0));
+      await network.awaitConvergence();
+      const kept = await Promise.all(network.nodes.map(async (node) => (await node.fetchStatus()).firstHeight ?? 0));
       const faults = kept.map((first) => first > 0).join() === "false,true,true" ? [] : [`first blocks ${kept.join()}`];
       const mostMegabytes = (isFirstHalf: boolean): number =>
         Math.max(
@@ -87,8 +87,8 @@ export function prune({ times, port, note }: SoakOptions): Promise<SoakReport> {
       const [before, after] = [mostMegabytes(true), mostMegabytes(false)];
       if (after > MAY_GROW * before) faults.push(`the follower's directory grows: ${before} MB, then ${after} MB`);
       const figures = {
-        "MB of a node that keeps all": usageOf(archive).diskMegabytes,
-        "MB of a producer that deletes": usageOf(producer).diskMegabytes,
+        "MB of a node that keeps all": readUsage(archive).diskMegabytes,
+        "MB of a producer that deletes": readUsage(producer).diskMegabytes,
         "MB of the follower in the first half": before,
         "MB of the follower in the second half": after,
         "ms for a transaction": round(quantile(load.latenciesMs, 0.5), 1),
@@ -117,8 +117,8 @@ async function watchDisks(
   const until = performance.now() + WATCH_MS;
   let smallest = { megabytes: Number.POSITIVE_INFINITY, at: performance.now() };
   for (;;) {
-    const { height } = (await follower.status()).irreversible;
-    const [left, megabytes] = [usageOf(producer).diskMegabytes, usageOf(follower).diskMegabytes];
+    const { height } = (await follower.fetchStatus()).irreversible;
+    const [left, megabytes] = [readUsage(producer).diskMegabytes, readUsage(follower).diskMegabytes];
     sizes.push({ height, megabytes });
     if (sizes.length % 20 === 0) note(`block ${height} of ${blocks}: ${megabytes} MB, the producer has ${left} MB`);
     const now = performance.now();
@@ -138,5 +138,5 @@ function putAgain(time: number): LoadTransaction {
   const value = utf8(`${count}`.padEnd(VALUE_BYTES, "."));
   const payload = encodeKvPayload([{ kind: "put", key: utf8("key"), value }]);
   const bytes = encodeTransaction({ payload, nonce, expiresAt: time + EXPIRY_MS });
-  return { id: toHex(transactionId(bytes)), bytes };
+  return { id: toHex(computeTransactionId(bytes)), bytes };
 }

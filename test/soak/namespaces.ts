@@ -10,7 +10,7 @@ import { setTimeout as wait } from "node:timers/promises";
 import { promisify } from "node:util";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import type { NodeStatus } from "../../src/api/node.ts";
-import { createNetwork, type NetworkNode, nodePorts } from "../../src/directory/network.ts";
+import { createNetwork, type NetworkNode, computeNodePorts } from "../../src/directory/network.ts";
 import { CAIRN, poll } from "../../tools/network/processes.ts";
 import type { SoakOptions, SoakReport } from "./underLoad.ts";
 import { ip, type Kind, kindOfWires, makeWire, type Wire } from "./wires.ts";
@@ -99,7 +99,7 @@ class Line {
     const peers = this.wires.flatMap(({ ends }, i) =>
       [0, 1].flatMap((side) => {
         const nodes = this.#ends[i] as readonly [number, number];
-        const port = nodePorts(this.#basePort, nodes[1 - side] as number).peers;
+        const port = computeNodePorts(this.#basePort, nodes[1 - side] as number).peers;
         return nodes[side] === node ? [`${ends[1 - side]?.address}:${port}`] : [];
       }),
     );
@@ -109,7 +109,7 @@ class Line {
       stdio: ["ignore", "pipe", "pipe"],
       env: {
         ...process.env,
-        CAIRN_P2P_LISTEN: `0.0.0.0:${nodePorts(this.#basePort, node).peers}`,
+        CAIRN_P2P_LISTEN: `0.0.0.0:${computeNodePorts(this.#basePort, node).peers}`,
         CAIRN_P2P_PEERS: peers.join(","),
         CAIRN_CONSENSUS_ELECTION_TIMEOUT_MS: String(ELECTION_TIMEOUT_MS),
       },
@@ -125,7 +125,7 @@ class Line {
   }
 
   async cairn(node: number, ...words: readonly string[]): Promise<string> {
-    const url = `http://127.0.0.1:${nodePorts(this.#basePort, node).http}`;
+    const url = `http://127.0.0.1:${computeNodePorts(this.#basePort, node).http}`;
     const command = [process.execPath, CAIRN, ...words, "--url", url, "--json"];
     const { stdout } = await run("ip", ["netns", "exec", this.namespace(node), ...command]);
     return stdout;

@@ -9,9 +9,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import moment from "moment-timezone";
 import { CairnClient } from "../../src/client/index.ts";
-import { processorSeconds } from "../../tools/bench/cluster.ts";
+import { sumCpuSeconds } from "../../tools/bench/cluster.ts";
 import { type Consortium, readKey } from "../../tools/consortium/consortium.ts";
-import { stateDigest } from "../../tools/network/stoppedNodes.ts";
+import { hashState } from "../../tools/network/stoppedNodes.ts";
 import { testDocument } from "../../tools/sim/testDocument.ts";
 import { copyInvoicesProject, foundCompanies } from "../e2e/applications/invoicesProject.ts";
 import type { SoakOptions, SoakReport } from "./underLoad.ts";
@@ -36,13 +36,13 @@ export async function netInvoices({ entries, port, note }: SoakOptions): Promise
   try {
     await consortium.startAll();
     const companies = await Promise.all(consortium.nodes.map(({ node }) => setUpCompany(project, node)));
-    const [began, cpuBefore] = [performance.now(), processorSeconds(consortium)];
+    const [began, cpuBefore] = [performance.now(), sumCpuSeconds(consortium)];
     await companies[0].clerk.submit.startNetting({});
     const { later, waits, overtaking } = await writeUntilNetted(companies, month, note);
     const figures = {
       invoices: entries,
       "netting s": Math.round((performance.now() - began) / 1_000),
-      "CPU s of four nodes": Math.round(processorSeconds(consortium) - cpuBefore),
+      "CPU s of four nodes": Math.round(sumCpuSeconds(consortium) - cpuBefore),
       "writes meanwhile": waits.length,
       "median write ms": waits[waits.length >> 1],
       "longest write ms": waits.at(-1),
@@ -54,7 +54,7 @@ export async function netInvoices({ entries, port, note }: SoakOptions): Promise
     if (!(await endWithEqualStates(consortium))) faults.push("the nodes end with different states");
     return { figures, faults };
   } finally {
-    await consortium.endAll("SIGKILL");
+    await consortium.stopAll("SIGKILL");
   }
 }
 
@@ -138,7 +138,7 @@ async function compareBooks(
 }
 
 async function endWithEqualStates(consortium: Consortium): Promise<boolean> {
-  await consortium.awaitEqual(STUCK_MS);
-  await consortium.endAll();
-  return new Set(consortium.nodes.map(({ node }) => stateDigest(node.dir).digest)).size === 1;
+  await consortium.awaitConvergence(STUCK_MS);
+  await consortium.stopAll();
+  return new Set(consortium.nodes.map(({ node }) => hashState(node.dir).digest)).size === 1;
 }

@@ -25,7 +25,7 @@ export async function changeProducers(
   const { height, activeFrom } = JSON.parse(json) as { readonly height: number; readonly activeFrom: number };
   note(`  ${flags.join(" ").slice(0, 60)}: proposed at block ${height}, active from ${activeFrom}`);
   const isDone = async (node: NodeProcess): Promise<true | undefined> =>
-    !node.running || (await node.status().catch(() => undefined))?.node.role === "producer" || undefined;
+    !node.running || (await node.fetchStatus().catch(() => undefined))?.node.role === "producer" || undefined;
   await Promise.all(next.map((each) => poll(`${each.node.name} produces`, PRODUCES_WITHIN_MS, () => isDone(each))));
   return next;
 }
@@ -45,7 +45,7 @@ export async function roleFaults(nodes: readonly NodeProcess[], set: readonly No
       faults.push(`${name} has died: ${each.stderr.slice(-1_000)}`);
       continue;
     }
-    const { node, consensus } = await each.status();
+    const { node, consensus } = await each.fetchStatus();
     const role = set.includes(each) ? "producer" : "follower";
     if (node.role !== role) faults.push(`${name} is a ${node.role}, should be a ${role}`);
     const known = consensus.producers.map(({ key }) => key).sort();

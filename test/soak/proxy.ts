@@ -7,10 +7,10 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { CairnClient } from "../../src/client/index.ts";
 import { CONFIG_FILE, withSettings } from "../../src/directory/config.ts";
-import { nodePorts } from "../../src/directory/network.ts";
+import { computeNodePorts } from "../../src/directory/network.ts";
 import { Buyers } from "../../tools/consortium/buyers.ts";
 import { type Consortium, withConsortium } from "../../tools/consortium/consortium.ts";
-import { CAIRN, endWithThisProcess, type NodeProcess, poll, runProgram } from "../../tools/network/processes.ts";
+import { CAIRN, killOnExit, type NodeProcess, poll, runProgram } from "../../tools/network/processes.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 import type { SoakOptions, SoakReport } from "./underLoad.ts";
 
@@ -23,7 +23,7 @@ export async function dialThroughProxy({ port, seconds, note }: SoakOptions): Pr
   if (spawnSync("tinyproxy", ["-v"]).status !== 0) return { figures: {}, faults: [], skipped: "tinyproxy is missing" };
   const proxyPort = port + 5;
   const url = `http://cairn:${PASSWORD}@127.0.0.1:${proxyPort}`;
-  const allowed = [0, 1].map((index) => nodePorts(port, index).peers);
+  const allowed = [0, 1].map((index) => computeNodePorts(port, index).peers);
   const memberFlags = (index: number): string[] => (index < 2 ? [] : ["--address", "none"]);
   let killProxy = await startTinyproxy(proxyPort, allowed);
   return withConsortium({ producers: 3, followers: 1, basePort: port, memberFlags }, async (consortium) => {
@@ -59,7 +59,7 @@ export async function dialThroughProxy({ port, seconds, note }: SoakOptions): Pr
     await killProxy();
     for (const node of [west, east]) {
       await awaitProblems(node, (codes) => codes.includes("LOCKED_OUT"));
-      const readHealth = async (): Promise<string> => checkSecrecy((await node.status()).health.text);
+      const readHealth = async (): Promise<string> => checkSecrecy((await node.fetchStatus()).health.text);
       await poll("the cause", timeoutMs, async () => /the proxy \S+ cannot be reached/.exec(await readHealth())?.[0]);
     }
     killProxy = await startTinyproxy(proxyPort, allowed);
@@ -107,7 +107,7 @@ function checkSecrecy(text: string): string {
 }
 
 async function readProblems(node: NodeProcess): Promise<string[]> {
-  const { problems } = await node.status();
+  const { problems } = await node.fetchStatus();
   return problems
     .filter(({ code, severity }) => severity !== "notice" && !OF_MACHINE.test(code))
     .map(({ code }) => code);
@@ -131,7 +131,7 @@ async function startTinyproxy(port: number, allowed: readonly number[]): Promise
   );
   const child = spawn("tinyproxy", ["-d", "-c", file], { stdio: ["ignore", "pipe", "inherit"] });
   const ended = once(child, "exit");
-  endWithThisProcess(child, () => child.kill("SIGKILL"));
+  killOnExit(child, () => child.kill("SIGKILL"));
   let log = "";
   child.stdout.on("data", (data) => (log += data));
   await poll("Tinyproxy", timeoutMs, async () => log.includes("Accepting connections") || undefined);

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { CairnClient } from "../../src/client/index.ts";
 import { Buyers } from "../../tools/consortium/buyers.ts";
 import { withConsortium } from "../../tools/consortium/consortium.ts";
-import { CAIRN, endWithThisProcess, poll } from "../../tools/network/processes.ts";
+import { CAIRN, killOnExit, poll } from "../../tools/network/processes.ts";
 import type { SoakOptions, SoakReport } from "./underLoad.ts";
 
 const timeoutMs = 120_000;
@@ -18,10 +18,14 @@ export function countLogLines({ producers, followers, seconds, port }: SoakOptio
     await consortium.startAll(["--set", "storage.snapshotSeconds=2", "--set", "storage.keepBlocks=20"]);
     const buyers = await Buyers.register(consortium);
     for (const node of nodes)
-      await poll("all links", timeoutMs, async () => (await node.status()).peers === nodes.length - 1 || undefined);
+      await poll(
+        "all links",
+        timeoutMs,
+        async () => (await node.fetchStatus()).peers === nodes.length - 1 || undefined,
+      );
     const last = nodes.at(-1)!;
     const follow = spawn(process.execPath, [CAIRN, "follow", "--to", `${last.node.dir}.sqlite`, "--url", last.url]);
-    endWithThisProcess(follow, () => follow.kill());
+    killOnExit(follow, () => follow.kill());
     try {
       let followed = "";
       for (const stream of [follow.stdout, follow.stderr]) stream.on("data", (data) => (followed += data));
@@ -42,7 +46,7 @@ export function countLogLines({ producers, followers, seconds, port }: SoakOptio
         return lines.length > minutes + problemLines ? `node${index} has logged:\n${lines.join("\n")}` : [];
       });
       if (followed !== "") faults.push(`cairn follow has printed:\n${followed}`);
-      const { consensus, snapshot, firstHeight } = await last.status();
+      const { consensus, snapshot, firstHeight } = await last.fetchStatus();
       const lines = logs.map(({ length }) => length).join(", ");
       return { figures: { lines, views: consensus.view, snapshot: snapshot?.height ?? 0, firstHeight }, faults };
     } finally {

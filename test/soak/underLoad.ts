@@ -13,7 +13,7 @@ import {
   poll,
   withNetwork,
 } from "../../tools/network/processes.ts";
-import { differences, readStopped } from "../../tools/network/stoppedNodes.ts";
+import { listDifferences, readStoppedNode } from "../../tools/network/stoppedNodes.ts";
 
 /** Options of all soaks. Each uses some of them. */
 export interface SoakOptions {
@@ -85,7 +85,7 @@ export class Load {
   /** Submits to a node that is about to be stopped, and waits only until it has accepted. */
   async acceptAt(node: NodeProcess): Promise<void> {
     const client = new LoadClient(node.url);
-    for (const { id, status } of await client.batch(this.#newBatch(), "accepted", 10_000)) {
+    for (const { id, status } of await client.submitBatch(this.#newBatch(), "accepted", 10_000)) {
       if (status === "accepted") this.acknowledged.add(id);
     }
     client.close();
@@ -150,7 +150,7 @@ export class Load {
       }
       tries++;
       const submittedAt = performance.now();
-      const results = await client.batch(batch, "irreversible", 10_000).catch(() => undefined);
+      const results = await client.submitBatch(batch, "irreversible", 10_000).catch(() => undefined);
       if (results === undefined) {
         begunAt = undefined;
         await new Promise((resolve) => setTimeout(resolve, Math.max(LOOK_EVERY_MS, this.#options.restMs)));
@@ -223,7 +223,7 @@ export async function loadAndHarm(
     const checkFiles = await harm(scene);
     await load.someAcknowledged(2 * BATCH);
     await load.stop();
-    const { height } = await network.awaitEqual();
+    const { height } = await network.awaitConvergence();
     Object.assign(scene.figures, { acknowledged: load.acknowledged.size, height });
     if (buyers !== undefined) scene.faults.push(...(await buyers.findFaults(nodes, load.acknowledged.size)));
     scene.faults.push(...(await endFaults(nodes, load)));
@@ -241,10 +241,10 @@ async function startAll(network: NetworkProcesses): Promise<readonly NodeProcess
 
 /** Stops nodes as planned. Returns what is wrong with how they ended and with their chains. */
 async function endFaults(nodes: readonly NodeProcess[], { acknowledged, expired }: Load): Promise<string[]> {
-  const ends = await Promise.all(nodes.map((node) => node.end("SIGTERM")));
+  const ends = await Promise.all(nodes.map((node) => node.stop("SIGTERM")));
   const faults = nodes.flatMap(({ node }, i) => (ends[i] === 0 ? [] : [`${node.name} ended with ${ends[i]}`]));
-  const stopped = nodes.map(({ node }) => readStopped(node.name, node.dir));
-  faults.push(...differences(stopped));
+  const stopped = nodes.map(({ node }) => readStoppedNode(node.name, node.dir));
+  faults.push(...listDifferences(stopped));
   for (const { name, transactions } of stopped) {
     const lost = [...acknowledged].filter((id) => !transactions.has(id));
     if (lost.length > 0) faults.push(`${name}: ${lost.length} acknowledged transactions are lost, ${lost[0]} first`);

@@ -41,7 +41,7 @@ export async function makeWith(
   const dir = join(scratchDirectory(), "net");
   const flags = `--engine ${engine} --producers ${producers} --followers ${followers} --base-port ${port}`;
   await runProgram(process.execPath, [command, "testnet", dir, ...flags.split(" "), ...more], { withinMs });
-  return NetworkProcesses.in(dir, port);
+  return NetworkProcesses.openDirectory(dir, port);
 }
 
 export async function producersOf({ url }: NodeProcess): Promise<Producers> {
@@ -84,7 +84,7 @@ export class Machine {
 
   async #run(line: string): Promise<string> {
     if (line === "systemctl stop cairn") {
-      assert.equal(await this.process.end("SIGTERM"), 0, "The node stops with status 0");
+      assert.equal(await this.process.stop("SIGTERM"), 0, "The node stops with status 0");
     } else if (line === "systemctl start cairn") {
       await this.process.start(this.#installed === CAIRN ? [] : ["--with-parent"], this.#installed);
     } else if (line.startsWith("npm ")) {
@@ -116,12 +116,12 @@ export async function upgrade(options: UpgradeOptions): Promise<SoakReport> {
         const last = network.nodes.at(-1) as NodeProcess;
         const started = last.start(["--with-parent"], previous);
         if (HAS_NEW_RULES) await assert.rejects(started, new RegExp(LACKS));
-        else assert.equal(await started.then(() => last.end("SIGTERM")), 0);
+        else assert.equal(await started.then(() => last.stop("SIGTERM")), 0);
         scene.faults.push(...(await verify(last)));
       };
     });
   } finally {
-    await network.endAll("SIGKILL");
+    await network.stopAll("SIGKILL");
   }
 }
 
@@ -176,7 +176,7 @@ async function followGuide(machines: readonly Machine[], scene: Scene, options: 
     if (isLeftOut)
       await poll("the old node is told", withinMs, async () => behind.process.stderr.includes(LACKS) || undefined);
     else await expectFollowing(behind, first);
-    await behind.process.end("SIGTERM");
+    await behind.process.stop("SIGTERM");
     await step("late upgrade", () => behind.type(restart.slice(1)));
   }
 
@@ -214,16 +214,16 @@ async function followGuide(machines: readonly Machine[], scene: Scene, options: 
 
 /** Waits until a node of the previous release has what is irreversible at an upgraded node. */
 async function expectFollowing({ process: old }: Machine, { process: upgraded }: Machine): Promise<void> {
-  const { height } = (await upgraded.status()).irreversible;
+  const { height } = (await upgraded.fetchStatus()).irreversible;
   await old.awaitHeight(height, withinMs);
 }
 
 /** Waits until the new node lists the release and the rules of every node, and an old node lists the new node's build. */
 async function expectReleases(network: NetworkProcesses, { process: asked }: Machine): Promise<void> {
-  const { version: build } = (await asked.status()).node;
+  const { version: build } = (await asked.fetchStatus()).node;
   const nodesAt = async ({ url }: NodeProcess) => ((await (await fetch(`${url}/v1/nodes`)).json()) as Nodes).nodes;
   const old = network.nodes.find((node) => node !== asked) as NodeProcess;
-  const { version: oldBuild } = (await old.status()).node;
+  const { version: oldBuild } = (await old.fetchStatus()).node;
   assert.ok(oldBuild.startsWith(`${PREVIOUS.release}+`) && oldBuild !== build, `${oldBuild} is the previous release`);
   await poll("each release knows the other", withinMs, async () => {
     const listed = (await nodesAt(asked)).map(({ version, understands }) => `${version} ${understands?.rules}`);

@@ -59,11 +59,11 @@ export async function upgradeConsortium({ note }: Pick<SoakOptions, "note">): Pr
     const restored = new NodeProcess({ name: "restored", dir: join(dir, "restored"), url: urls[0] });
     await restored.start(["--http", `127.0.0.1:${port + 1}`, "--listen", `127.0.0.1:${port}`]);
     await load.expectAllAt(urls[0]);
-    await restored.end("SIGTERM");
+    await restored.stop("SIGTERM");
     assert.match(await cairn(CAIRN, "inspect east verify"), /ok: everything checked is right/);
     return { figures: { certificates: load.issued.length, "longest wait ms": load.longestMs }, faults: load.faults };
   } finally {
-    await Promise.all(machines.map(({ process: node }) => node.end("SIGKILL")));
+    await Promise.all(machines.map(({ process: node }) => node.stop("SIGKILL")));
     await load.end();
   }
 }

@@ -35,6 +35,6 @@ export function useSmallDisk(megabytes: number) {
         expect(error).toMatchObject({ code: "ENOSPC" });
       }
     },
-    makeRoom: (): void => rmSync(join(dir, "ballast")),
+    compactToLimits: (): void => rmSync(join(dir, "ballast")),
   };
 }

@@ -36,7 +36,7 @@ describe.each(storedArchives().filter(([, kind]) => kind === "agreements"))("Rel
       expect(await callsAt(auditor)).toEqual(calls);
       expect(JSON.parse(await cairn(`query histories --json --url ${auditor.url}`))).toEqual(histories);
     } finally {
-      await auditor.end("SIGKILL");
+      await auditor.stop("SIGKILL");
     }
   });
 
@@ -78,7 +78,7 @@ describe.each(storedArchives().filter(([, kind]) => kind === "agreements"))("Rel
       copy.close();
       expect(states).toEqual(["lapsed", "lapsed", "accepted"]);
     } finally {
-      await Promise.all(nodes.map((node) => node.end("SIGKILL")));
+      await Promise.all(nodes.map((node) => node.stop("SIGKILL")));
     }
     expect(await cairn("inspect north verify")).toContain("ok: everything checked is right");
   }, 300_000);

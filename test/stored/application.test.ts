@@ -18,7 +18,7 @@ describe.each(storedArchives().filter(([, kind]) => kind === "application"))("Re
   linkPackage(dir, join(CAIRN, "..", ".."));
   const isPacked = existsSync(join(dir, "notes.cairn"));
   const trusted = `${GENESIS} --application ./notes.${isPacked ? "cairn" : "js"}`;
-  const network = NetworkProcesses.in(join(dir, "net"), APPLICATION_PORT);
+  const network = NetworkProcesses.openDirectory(join(dir, "net"), APPLICATION_PORT);
   const [first] = network.nodes as [NodeProcess];
   const env = { CAIRN_URL: first.url, CAIRN_KEY: "author.key" };
   const cairn = (line: string) => runProgram(process.execPath, [CAIRN, ...line.split(" ")], { cwd: dir, env });
@@ -34,7 +34,7 @@ describe.each(storedArchives().filter(([, kind]) => kind === "application"))("Re
       await node.start();
       expect(await listAt(node.url)).toEqual(stored);
     } finally {
-      await node.end("SIGKILL");
+      await node.stop("SIGKILL");
     }
   }
 
@@ -65,10 +65,10 @@ describe.each(storedArchives().filter(([, kind]) => kind === "application"))("Re
       await network.startAll();
       await network.awaitLeader();
     });
-    afterAll(() => network.endAll("SIGKILL"));
+    afterAll(() => network.stopAll("SIGKILL"));
 
     test("They answer as before, take a write, continue the copy in SQLite, and execute all blocks alike", async () => {
-      await network.awaitEqual();
+      await network.awaitConvergence();
       for (const { url } of network.nodes) expect(await listAt(url)).toEqual(stored);
       const producers = await (await fetch(`${first.url}/v1/producers`)).json();
       expect(producers).toMatchObject(isPacked ? { terms: { private: true } } : {});
@@ -80,7 +80,7 @@ describe.each(storedArchives().filter(([, kind]) => kind === "application"))("Re
       copy.close();
       expect(texts).toEqual(["STRASSE-A", "STRASSE-C", "STRASSE-D", "TODAY"]);
 
-      await network.endAll();
+      await network.stopAll();
       for (const { node } of network.nodes)
         expect(await cairn(`inspect ${node.dir} verify`)).toContain("ok: everything checked is right");
     });

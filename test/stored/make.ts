@@ -10,10 +10,10 @@ import { tmpdir } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { CONFIG_FILE, withSettings } from "../../src/directory/config.ts";
-import { nodePorts } from "../../src/directory/network.ts";
+import { computeNodePorts } from "../../src/directory/network.ts";
 import { parseArgs } from "node:util";
 import { NetworkProcesses, poll } from "../../tools/network/processes.ts";
-import { note, runAsScript } from "../../tools/script.ts";
+import { logProgress, runAsScript } from "../../tools/script.ts";
 import { makeAgreements } from "./makeAgreements.ts";
 import { makeApplication } from "./makeApplication.ts";
 
@@ -45,14 +45,14 @@ export function unpack(release: string, kind: string, dir: string): void {
 
 /** Gives stored nodes other ports than their genesis names, and lets them dial each other there. */
 export function movePorts(dirs: readonly string[], basePort: number): void {
-  const addresses = dirs.map((_, index) => `127.0.0.1:${nodePorts(basePort, index).peers}`);
+  const addresses = dirs.map((_, index) => `127.0.0.1:${computeNodePorts(basePort, index).peers}`);
   for (const [index, dir] of dirs.entries()) {
     const file = join(dir, CONFIG_FILE);
     const settings = {
       "p2p.listen": addresses[index]!,
       "p2p.announce": [],
       "p2p.peers": addresses.toSpliced(index, 1),
-      "http.listen": `127.0.0.1:${nodePorts(basePort, index).http}`,
+      "http.listen": `127.0.0.1:${computeNodePorts(basePort, index).http}`,
     };
     writeFileSync(file, withSettings(readFileSync(file, "utf8"), settings));
   }
@@ -62,7 +62,7 @@ export function movePorts(dirs: readonly string[], basePort: number): void {
 export function unpackStored(release: string, kind: string, dir: string): NetworkProcesses {
   unpack(release, kind, dir);
   const { producers } = JSON.parse(readFileSync(join(dir, "genesis.json"), "utf8"));
-  return NetworkProcesses.in(dir, Number(producers[0].address.split(":")[1]));
+  return NetworkProcesses.openDirectory(dir, Number(producers[0].address.split(":")[1]));
 }
 
 export function readAnswers(dir: string): Answers {
@@ -125,7 +125,7 @@ class Network {
     } catch {
       return;
     }
-    note(`cairn ${args.join(" ")} was not refused`);
+    logProgress(`cairn ${args.join(" ")} was not refused`);
   }
 
   async start(): Promise<void> {
@@ -229,7 +229,7 @@ await runAsScript(import.meta.url, async () => {
   const { version } = JSON.parse(readFileSync(join(checkout, "package.json"), "utf8")) as { version: string };
   const release = values.as ?? version;
   for (const kind of KINDS.filter((each) => kinds.length === 0 || kinds.includes(each))) {
-    note(`${release} ${kind}`);
+    logProgress(`${release} ${kind}`);
     await make(resolve(checkout), release, kind);
   }
 });

@@ -114,12 +114,12 @@ export async function makeAgreements(checkout: string, dir: string): Promise<voi
     await sleep(DEFAULT_LIMITS.expiryAheadMs + 1_000);
     write("transaction-proof.json", await cairn(`tx show ${await approve("wall")} --proof`));
     await cairn("follow --to follow.sqlite --once");
-    const { height } = (await north.status()).irreversible;
+    const { height } = (await north.fetchStatus()).irreversible;
     await decide(cairn, `--bar ${"ba".repeat(32)} --limit signaturesRequired=true`);
     await poll(
       "a signed snapshot",
       60_000,
-      async () => ((await north.status()).snapshot?.height ?? 0) > height || undefined,
+      async () => ((await north.fetchStatus()).snapshot?.height ?? 0) > height || undefined,
     );
     await cairn(`snapshot create ${north.url} --out signed.snapshot`);
 
@@ -130,14 +130,14 @@ export async function makeAgreements(checkout: string, dir: string): Promise<voi
     await cairn(`backup create ${auditor.url} backup`);
     await approve("roof");
     await poll("the lapse", 60_000, async () => (await cairn("query histories")).includes("lapsed") || undefined);
-    await auditor.awaitHeight((await north.status()).head.height);
+    await auditor.awaitHeight((await north.fetchStatus()).head.height);
     await cairn(`backup create ${auditor.url} backup`);
 
     await cairn("inspect north proof key wall --collection orders --out value-proof.json");
     write("histories.json", await cairn("query histories --json"));
     write("scheduled.json", await (await fetch(`${north.url}/v1/scheduled`)).text());
   } finally {
-    await Promise.all([...producers, auditor].map((node) => node.end("SIGKILL")));
+    await Promise.all([...producers, auditor].map((node) => node.stop("SIGKILL")));
   }
   const logs = [...PRODUCERS, "auditor"].map((name) => `${name}.log`);
   for (const name of ["node_modules", "auditor", "offers.js", "proposal.json", ...logs])

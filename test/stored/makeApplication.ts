@@ -46,7 +46,7 @@ export async function makeApplication(checkout: string, dir: string): Promise<vo
   await cairn(`testnet net --producers 1 --followers 1 ${flags}`);
   await cairn("keys generate author.key");
 
-  const network = NetworkProcesses.in(join(dir, "net"), APPLICATION_PORT);
+  const network = NetworkProcesses.openDirectory(join(dir, "net"), APPLICATION_PORT);
   const [producer, follower] = network.nodes as [NodeProcess, NodeProcess];
   try {
     const often = ["--with-parent", "--set", "storage.snapshotSeconds=2"];
@@ -59,7 +59,7 @@ export async function makeApplication(checkout: string, dir: string): Promise<vo
       await cairn(`followers admit net/node0 ${follower.node.key} --name node1`);
       await cairn("producers propose net/node0 --private");
     }
-    await network.awaitEqual();
+    await network.awaitConvergence();
     await cairn(`producers propose net/node0 --add ${entryOf(follower)} --engine vsr --force`);
     const { id } = JSON.parse(await add("c")) as { readonly id: string };
     await save("transaction-proof.json", `tx show ${id} --proof`);
@@ -68,12 +68,12 @@ export async function makeApplication(checkout: string, dir: string): Promise<vo
     // The copy in SQLite lacks this note, so a later release has something to continue with.
     await add("d");
     await save("list.json", "query list");
-    await poll("a signed snapshot", 60_000, async () => (await producer.status()).snapshot);
+    await poll("a signed snapshot", 60_000, async () => (await producer.fetchStatus()).snapshot);
     await cairn(`snapshot create ${producer.url} --out signed.snapshot`);
-    await network.awaitEqual();
-    await network.endAll();
+    await network.awaitConvergence();
+    await network.stopAll();
   } finally {
-    await network.endAll("SIGKILL");
+    await network.stopAll("SIGKILL");
   }
   await cairn("snapshot create net/node0 --out newest.snapshot");
   if (canPack) await cairn("backup create net/node0 backup");

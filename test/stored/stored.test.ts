@@ -22,7 +22,7 @@ test.each(storedArchives().filter(([, kind]) => !["application", "agreements", "
     const { irreversible, entries } = readAnswers(dir);
     try {
       await network.startAll();
-      await network.awaitEqual();
+      await network.awaitConvergence();
       for (const { url } of network.nodes) {
         const client = new CairnClient(url);
         expect(await client.get("/v1/kv?prefix=key&limit=1000")).toMatchObject({ entries });
@@ -54,16 +54,16 @@ test.each(storedArchives().filter(([, kind]) => !["application", "agreements", "
       await changeProducers(producers, network.nodes, flags, () => undefined);
       const after = await client.submit({ put: { key: "key-last", value: engine } }, { timeoutMs: 60_000 });
       expect(after.status).toBe("irreversible");
-      await network.awaitEqual();
+      await network.awaitConvergence();
       for (const node of network.nodes)
-        expect(await node.status()).toMatchObject({ node: { role: "producer" }, consensus: { engine } });
-      await network.endAll();
+        expect(await node.fetchStatus()).toMatchObject({ node: { role: "producer" }, consensus: { engine } });
+      await network.stopAll();
       for (const { node } of network.nodes) {
         const { status, out } = await answerOf(["inspect", node.dir, "verify"], dir);
         expect([status, out]).toEqual([0, expect.stringContaining("ok: everything checked is right")]);
       }
     } finally {
-      await network.endAll("SIGKILL");
+      await network.stopAll("SIGKILL");
     }
   },
   600_000,

@@ -4,13 +4,13 @@ import { LIMIT_RANGES } from "../../chain/constants.ts";
 import { ENGINE_NAMES } from "../../chain/genesis.ts";
 import { CLAUSE } from "../../chain/producers/clauses.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
-import { produced } from "../../tools/sim/byzantine/blocks.ts";
+import { listProducedBlocks } from "../../tools/sim/byzantine/blocks.ts";
 import { ByzantineProducer, TURN_BEHAVIOURS } from "../../tools/sim/byzantine/producer.ts";
 import { DEFAULT_WORKLOAD } from "../../tools/sim/profile.ts";
 import { runSimulation } from "../../tools/sim/run.ts";
 import { Simulation } from "../../tools/sim/simulation.ts";
 import { Coverage, describeGaps } from "../../tools/sim/sweep/coverage.ts";
-import { drawnOptions, planSweep, type SweepOptions } from "../../tools/sim/sweep/plan.ts";
+import { drawRunOptions, planSweep, type SweepOptions } from "../../tools/sim/sweep/plan.ts";
 import { SWITCHES } from "../../tools/sim/sweep/switches.ts";
 
 function plan(options: Partial<SweepOptions>) {
@@ -22,7 +22,7 @@ describe.each(ENGINE_NAMES)("A sweep of %s", (engine) => {
   const runs = plan({ engine });
 
   it("begins nine seeds in ten with the newest rules, and the others with all older ones", () => {
-    const rules = runs.map((run) => drawnOptions(run).rules);
+    const rules = runs.map((run) => drawRunOptions(run).rules);
     expect(rules.filter((version) => version === RULES_VERSION)).toHaveLength(900);
     expect(new Set(rules).size).toBe(RULES_VERSION);
   });
@@ -57,7 +57,7 @@ it.each(SWITCHES)("A sweep obeys --$flag, with rules that allow it", ({ name, ru
   for (const isOn of [false, true])
     for (const run of plan({ ...given, ...(name === "disputes" && { changes: false }), [name]: isOn })) {
       expect(run[name]).toBe(isOn);
-      if (isOn) expect(drawnOptions(run).rules).toBeGreaterThanOrEqual(rules);
+      if (isOn) expect(drawRunOptions(run).rules).toBeGreaterThanOrEqual(rules);
     }
 });
 
@@ -84,7 +84,7 @@ it("Committed blocks of a run with changing terms have every term, and every lim
   });
   expect(violation).toBeUndefined();
   const { oracles, genesis } = simulation;
-  const blocks = oracles.committedBlocks(oracles.finality.height);
+  const blocks = oracles.listCommittedBlocks(oracles.finality.height);
   const limits = blocks.map(oracles.findLimits);
   for (const name of Object.keys(LIMIT_RANGES))
     expect(new Set(limits.map((each) => Math.sign(each[name] - genesis.limits[name]))).size, name).toBe(3);
@@ -108,26 +108,26 @@ it("A relentless producer has a behaviour for every turn, from the start and for
 it.each(TURN_BEHAVIOURS)("The behaviour %s forges or withholds something in every turn of its producer", (how) => {
   const simulation = new Simulation({ ...BFT, seed: 1, settings: { tenureBlocks: 2 } });
   const [node] = simulation.byzantineNodes;
-  const toolkit = simulation.toolkitOf(node);
+  const toolkit = simulation.createToolkit(node);
   // Whatever a behaviour does by chance or by its timer does not count.
   toolkit.dice.chance = () => false;
   const byzantine = new ByzantineProducer(toolkit, { now: 0, schedule: () => undefined });
   node.hostile = byzantine;
   const [turns, attacked] = [new Set<number>(), new Set<number>()];
   const noteAttack = () => attacked.add(node.replica.ledger.head.view);
-  const instead = byzantine.instead.bind(byzantine);
+  const instead = byzantine.rewriteFrame.bind(byzantine);
   // The attacks are counted and not sent, because evidence would cost the producer its later turns.
-  const say = node.say.bind(node);
-  node.say = noteAttack;
-  byzantine.instead = (lane, parts, to) => {
+  const say = node.sendFrame.bind(node);
+  node.sendFrame = noteAttack;
+  byzantine.rewriteFrame = (lane, parts, to) => {
     const frames = instead(lane, parts, to);
     if (frames.length !== 1 || frames[0] !== parts) noteAttack();
     say(to, lane, parts);
     return [];
   };
   byzantine.add({
-    stepped(_, effects) {
-      for (const { view } of produced(toolkit, effects)) turns.add(view);
+    onStep(_, effects) {
+      for (const { view } of listProducedBlocks(toolkit, effects)) turns.add(view);
     },
   });
   byzantine.begin(how, Infinity);
@@ -136,6 +136,6 @@ it.each(TURN_BEHAVIOURS)("The behaviour %s forges or withholds something in ever
   const add = mempool.add.bind(mempool);
   mempool.add = (entry, ...rest) => (entry.source === node.key ? void noteAttack() : add(entry, ...rest));
   simulation.beginWorkload();
-  simulation.until("the producer begins its sixth turn", () => turns.size === 6, 20_000);
+  simulation.runUntil("the producer begins its sixth turn", () => turns.size === 6, 20_000);
   expect([...turns].slice(0, -1).filter((view) => !attacked.has(view))).toEqual([]);
 });

@@ -2,9 +2,14 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, test, vi } from "vitest";
-import { checkFree } from "../../src/directory/directory.ts";
+import { checkDirectoryEmpty } from "../../src/directory/directory.ts";
 import { toStorageError } from "../../src/storage/errors.ts";
-import { cgroupLimitBytes, memoryLimitBytes, memoryRoomBytes, scaledToMemory } from "../../src/system/processLimits.ts";
+import {
+  readCgroupLimitBytes,
+  getMemoryLimitBytes,
+  getAvailableMemoryBytes,
+  scaleToMemory,
+} from "../../src/system/processLimits.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 const MIB = 2 ** 20;
@@ -13,26 +18,26 @@ afterEach(() => void vi.restoreAllMocks());
 test("Sizes follow the limit of the process, and not the memory of the machine", () => {
   vi.spyOn(process, "constrainedMemory").mockReturnValue(256 * MIB);
   vi.spyOn(process.memoryUsage, "rss").mockReturnValue(200 * MIB);
-  expect([memoryLimitBytes(), memoryRoomBytes(), scaledToMemory(100)]).toEqual([256 * MIB, 56 * MIB, 25]);
-  expect([1024, 2048, 65_536].map((limit) => scaledToMemory(100, limit * MIB))).toEqual([50, 100, 100]);
+  expect([getMemoryLimitBytes(), getAvailableMemoryBytes(), scaleToMemory(100)]).toEqual([256 * MIB, 56 * MIB, 25]);
+  expect([1024, 2048, 65_536].map((limit) => scaleToMemory(100, limit * MIB))).toEqual([50, 100, 100]);
 });
 
 test("A volume that has only lost+found is free for a node", () => {
   const volume = scratchDirectory();
   mkdirSync(join(volume, "lost+found"));
-  expect(checkFree(volume).ok).toBe(true);
+  expect(checkDirectoryEmpty(volume).ok).toBe(true);
   mkdirSync(join(volume, "photos"));
-  expect(checkFree(volume).ok).toBe(false);
+  expect(checkDirectoryEmpty(volume).ok).toBe(false);
 });
 
 test("The limit of a cgroup above the process's own counts, too", () => {
   const root = scratchDirectory();
-  expect(cgroupLimitBytes(root)).toBe(Number.POSITIVE_INFINITY);
+  expect(readCgroupLimitBytes(root)).toBe(Number.POSITIVE_INFINITY);
   for (const folder of ["proc/self", "sys/fs/cgroup/pod/node"]) mkdirSync(join(root, folder), { recursive: true });
   writeFileSync(join(root, "proc/self/cgroup"), "0::/pod/node\n");
   writeFileSync(join(root, "sys/fs/cgroup/pod/node/memory.max"), "max\n");
   writeFileSync(join(root, "sys/fs/cgroup/pod/memory.max"), `${300 * MIB}\n`);
-  expect(cgroupLimitBytes(root)).toBe(300 * MIB);
+  expect(readCgroupLimitBytes(root)).toBe(300 * MIB);
 });
 
 test("A native module that does not load is not reported as a bad disk", () => {

@@ -4,7 +4,7 @@ import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { afterEach, expect, test, vi } from "vitest";
 import { syncDirectory, syncDirectoryInBackground, syncFile } from "../../src/system/diskSync.ts";
-import { writeWhole } from "../../src/system/wholeFile.ts";
+import { writeAtomically } from "../../src/system/atomicFile.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 const { platform } = process;
@@ -36,7 +36,7 @@ test.each([
   const dir = scratchDirectory();
   const file = join(dir, "file");
   const synced = pretend(system);
-  writeWhole(file, "content");
+  writeAtomically(file, "content");
   expect(synced.splice(0)).toEqual(expected);
   syncFile(file);
   syncDirectory(dir);

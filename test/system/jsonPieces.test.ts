@@ -2,12 +2,12 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { jsonLines, jsonMembers } from "../../src/system/jsonPieces.ts";
+import { readJsonLines, readJsonMembers } from "../../src/system/jsonPieces.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 const file = join(scratchDirectory(), "state.json");
 
-function cut(content: string | Uint8Array, how = jsonMembers, maxLength = 1e6) {
+function cut(content: string | Uint8Array, how = readJsonMembers, maxLength = 1e6) {
   writeFileSync(file, content);
   return [...how(file, maxLength)];
 }
@@ -33,7 +33,7 @@ test("The members of an object are those that JSON.parse finds, wherever a chunk
 
 test("Pieces have the numbers of their lines", () => {
   expect(cut('{\n"a": [\n1],\n\n"b": 2}').map(({ line }) => line)).toEqual([2, 5]);
-  expect(cut("1\r\n\n2", jsonLines).map(({ line }) => line)).toEqual([1, 3]);
+  expect(cut("1\r\n\n2", readJsonLines).map(({ line }) => line)).toEqual([1, 3]);
 });
 
 test.each([

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { readMessages, withLength } from "../../src/system/messageStream.ts";
+import { readMessages, withLengthPrefix } from "../../src/system/messageStream.ts";
 
 async function* chunksOf(bytes: Uint8Array, size: number): AsyncGenerator<Uint8Array> {
   for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
@@ -14,7 +14,7 @@ async function read(bytes: Uint8Array, size = bytes.length, maxBytes = 1_000): P
   return lengths;
 }
 
-const message = (length: number): Uint8Array => withLength(new Uint8Array(length).fill(length));
+const message = (length: number): Uint8Array => withLengthPrefix(new Uint8Array(length).fill(length));
 
 describe("Stream of messages", () => {
   const lengths = [3, 0, 127, 128, 1, 300];

@@ -5,10 +5,10 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { createNodeDirectory } from "../../src/directory/directory.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
-import { newGenesis } from "../../src/directory/newGenesis.ts";
+import { createGenesisFile } from "../../src/directory/newGenesis.ts";
 import { acquireLock } from "../../src/storage/lock.ts";
-import { orFail } from "../../src/system/failure.ts";
-import { writeWhole } from "../../src/system/wholeFile.ts";
+import { unwrapOrFail } from "../../src/system/failure.ts";
+import { writeAtomically } from "../../src/system/atomicFile.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 const isRoot = process.getuid?.() === 0;
@@ -18,7 +18,9 @@ const root = scratchDirectory();
 function makeNode(dir: string, isPrivate: boolean): string {
   const key = generateNodeKey();
   const producers = [{ name: "north", key: key.publicKey, address: "127.0.0.1:1" }];
-  const genesis = orFail(newGenesis({ name: "c", time: 0, engine: "raft", producers, rules: 6, isPrivate }));
+  const genesis = unwrapOrFail(
+    createGenesisFile({ name: "c", time: 0, engine: "raft", producers, rules: 6, isPrivate }),
+  );
   expect(createNodeDirectory(dir, { genesis, key, settings: {} }).ok).toBe(true);
   return dir;
 }
@@ -40,7 +42,7 @@ test.skipIf(process.platform === "win32")("The directory of a private chain is c
 test.skipIf(!isRoot)("All that root makes in the directory of a service belongs to the service", async () => {
   const home = homeOfService("home");
   const dir = makeNode(join(home, "nodes", "north"), true);
-  writeWhole(join(dir, "followers.json"), "{}");
+  writeAtomically(join(dir, "followers.json"), "{}");
   expect(statSync(join(dir, "followers.json")).uid).toBe(SERVICE);
   const lock = acquireLock(dir);
   writeFileSync(join(dir, "state.db"), "");
@@ -59,7 +61,7 @@ test.skipIf(!isRoot)("Root gives away no file outside the directory to which a l
   symlinkSync(outside, join(dir, "folder"));
   symlinkSync(soft, join(dir, "followers.json.cairn-new"));
   linkSync(hard, join(dir, "hard"));
-  writeWhole(join(dir, "followers.json"), "{}");
+  writeAtomically(join(dir, "followers.json"), "{}");
   acquireLock(dir).release();
   expect([outside, soft, hard].map((path) => statSync(path).uid)).toEqual([0, 0, 0]);
   expect(readFileSync(soft, "utf8")).toBe("kept");

@@ -3,17 +3,17 @@ import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import {
   decodeText,
-  jsonFault,
+  describeJsonSyntaxError,
   readBytes,
   readLossyText,
   readJson,
   readPackageJson,
 } from "../../src/system/textFile.ts";
 import { parseJsonText } from "../../base/jsonText.ts";
-import { jsonFileText } from "../../src/system/wholeFile.ts";
+import { formatJsonFile } from "../../src/system/atomicFile.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
-import { encodePacked, isPackedFile, plainText, readPacked } from "../../src/application/loading/packedFile.ts";
-import { orFail } from "../../src/system/failure.ts";
+import { encodePacked, isPackedFile, normalizeText, readPacked } from "../../src/application/loading/packedFile.ts";
+import { unwrapOrFail } from "../../src/system/failure.ts";
 import { SAVED_FORMS } from "./savedText.ts";
 
 const TEXT = '{"city": "Zürich 🏔"}\n';
@@ -44,7 +44,7 @@ test("The reason why text is not JSON has one line", () => {
     try {
       return JSON.parse(text) as never;
     } catch (error) {
-      return jsonFault(error);
+      return describeJsonSyntaxError(error);
     }
   };
   expect(fault("```json\n{}\n```")).toMatch(/^is not JSON: Unexpected token '`'.*$/);
@@ -73,9 +73,9 @@ test("Equal names in different objects, and text that looks like a name, are no 
 });
 
 test("JSON is indented only if it stays within the limit of its reader", () => {
-  expect(jsonFileText([1, 2], 100)).toBe("[\n  1,\n  2\n]\n");
-  expect(jsonFileText([1, 2], 6)).toBe("[1,2]\n");
-  expect(() => jsonFileText([1, 2], 5)).toThrow("it is larger than 5 bytes");
+  expect(formatJsonFile([1, 2], 100)).toBe("[\n  1,\n  2\n]\n");
+  expect(formatJsonFile([1, 2], 6)).toBe("[1,2]\n");
+  expect(() => formatJsonFile([1, 2], 5)).toThrow("it is larger than 5 bytes");
 });
 
 test("A package.json may repeat comments, and any name unless it has settings for Cairn", () => {
@@ -92,9 +92,9 @@ test.each(SAVED_FORMS)("Source files and packed applications are read when they 
   const file = join(scratchDirectory(), "code");
   const modules = [{ path: "a.js", imports: {}, text: "export default 'ü';\n" }];
   writeFileSync(file, save(modules[0]!.text));
-  expect(plainText(readLossyText(file))).toBe(modules[0]!.text);
+  expect(normalizeText(readLossyText(file))).toBe(modules[0]!.text);
   expect(isPackedFile(file)).toBe(false);
-  const packed = orFail(encodePacked({ name: "a", version: 1, entry: "a.js", isIsolated: false, modules }));
+  const packed = unwrapOrFail(encodePacked({ name: "a", version: 1, entry: "a.js", isIsolated: false, modules }));
   writeFileSync(file, save(Buffer.from(packed.bytes).toString()));
-  expect([isPackedFile(file), orFail(readPacked(file)).code]).toEqual([true, packed.code]);
+  expect([isPackedFile(file), unwrapOrFail(readPacked(file)).code]).toEqual([true, packed.code]);
 });

@@ -5,7 +5,7 @@
  */
 import { createHash } from "node:crypto";
 import { ed25519, ED25519_TORSION_SUBGROUP } from "@noble/curves/ed25519.js";
-import { concatBytes, hexBytes, toHex, utf8 } from "../../base/bytes.ts";
+import { concatBytes, fromTrustedHex, toHex, utf8 } from "../../base/bytes.ts";
 
 export interface SignatureVector {
   readonly name: string;
@@ -47,7 +47,7 @@ function signed(parts: Parts): Pick<SignatureVector, "key" | "message" | "signat
   const first = parts.signatureAs ?? Point.BASE.multiplyUnsafe(nonce).add(inSignature).toHex();
   for (let i = 0; ; i++) {
     const message = utf8(`message ${i}`);
-    const hash = littleEndian(sha512(concatBytes(hexBytes(first), hexBytes(key), message))) % ORDER;
+    const hash = littleEndian(sha512(concatBytes(fromTrustedHex(first), fromTrustedHex(key), message))) % ORDER;
     if (inSignature.add(inKey.multiplyUnsafe(hash % 8n)).equals(NEUTRAL) !== isEqual) continue;
     return { key, message: toHex(message), signature: first + scalarHex((nonce + hash * secret) % ORDER) };
   }
@@ -69,7 +69,7 @@ export function signatureVectors(): SignatureVector[] {
     },
   ];
   const { signature, ...rest } = signed({});
-  const scalar = littleEndian(hexBytes(signature.slice(64)));
+  const scalar = littleEndian(fromTrustedHex(signature.slice(64)));
   const tooLarge = signature.slice(0, 64) + scalarHex(scalar + ORDER);
   vectors.push({ name: "S is not below the order of the group", ...rest, signature: tooLarge, fault: "signature" });
   for (const point of SMALL) {
@@ -111,5 +111,5 @@ function littleEndian(bytes: Uint8Array): bigint {
 }
 
 function scalarHex(scalar: bigint): string {
-  return toHex(hexBytes(scalar.toString(16).padStart(64, "0")).slice().reverse());
+  return toHex(fromTrustedHex(scalar.toString(16).padStart(64, "0")).slice().reverse());
 }

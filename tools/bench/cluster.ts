@@ -3,8 +3,8 @@ import { join } from "node:path";
 import { HARD_LIMITS } from "../../chain/constants.ts";
 import type { EngineName } from "../../chain/genesis.ts";
 import { NetworkProcesses, type NodeProcess, withNetworkFrom } from "../network/processes.ts";
-import { usageOf } from "../network/usage.ts";
-import { sumOf } from "./common.ts";
+import { readUsage } from "../network/usage.ts";
+import { sumBy } from "./statistics.ts";
 import { makeProject } from "./project.ts";
 
 export interface ClusterPlan {
@@ -40,6 +40,6 @@ export function withCluster<T>(
 }
 
 /** CPU time that all nodes have used, seconds. */
-export function processorSeconds({ nodes }: NetworkProcesses): number {
-  return sumOf(nodes, (node) => usageOf(node).processorSeconds);
+export function sumCpuSeconds({ nodes }: NetworkProcesses): number {
+  return sumBy(nodes, (node) => readUsage(node).processorSeconds);
 }

@@ -25,7 +25,7 @@ interface Benchmark {
   readonly about?: string;
 }
 
-const OTHERS: Readonly<Record<string, Benchmark>> = {
+const SUBCOMMANDS: Readonly<Record<string, Benchmark>> = {
   accounts: { run: runAccounts },
   broadcast: { run: runBroadcast, about: "copies and bytes of a block on the wire" },
   burst: { run: runBurst, about: "thousands of operations of an application at once" },
@@ -50,7 +50,7 @@ const OTHERS: Readonly<Record<string, Benchmark>> = {
 
 const HELP = `
 Other benchmarks (each has --help):
-${Object.entries(OTHERS)
+${Object.entries(SUBCOMMANDS)
   .flatMap(([name, { about }]) => (about === undefined ? [] : `  cairn bench ${name.padEnd(11)}${about}`))
   .join("\n")}
 
@@ -62,6 +62,6 @@ Examples:
 
 /** Runs `cairn bench`. @returns the exit status */
 export async function run(argv: readonly string[]): Promise<number> {
-  const other = Object.hasOwn(OTHERS, argv[0] ?? "") ? OTHERS[argv[0] ?? ""] : undefined;
+  const other = Object.hasOwn(SUBCOMMANDS, argv[0] ?? "") ? SUBCOMMANDS[argv[0] ?? ""] : undefined;
   return await (other === undefined ? runRates(argv, HELP) : other.run(argv.slice(1)));
 }

@@ -7,11 +7,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { Command } from "@commander-js/extra-typings";
 import { type NetworkProcesses, type NodeProcess, poll, withNetwork } from "../network/processes.ts";
-import { ioBytes } from "../network/usage.ts";
-import { round } from "./common.ts";
+import { readIoBytes } from "../network/usage.ts";
+import { round } from "./statistics.ts";
 import { duration, flag, integer } from "./flags.ts";
 import { defineBenchmark, formatCells } from "./runner.ts";
-import { emptyTimes, nameOf, purposes, type Times, timesOf } from "./purposes.ts";
+import { createEmptyTimes, getPurposeLabel, listPurposes, type CpuTimes, computeCpuTimes } from "./cpuBreakdown.ts";
 import { measureThroughput, type ThroughputSettings } from "./throughput.ts";
 
 interface Counts {
@@ -26,11 +26,11 @@ interface Counts {
 const PROFILED_NODE = fileURLToPath(new URL(`./profiledNode.${import.meta.url.slice(-2)}`, import.meta.url));
 const PROFILE_MS = 60_000;
 /** Wait before a measurement, ms, in which the databases finish the last load and the profilers start. */
-const SETTLES_MS = 4_000;
+const SETTLE_MS = 4_000;
 
-type Kind = Pick<ThroughputSettings, "inFlight" | "requests">;
+type WriteKind = Pick<ThroughputSettings, "inFlight" | "requests">;
 /** The measured kinds of writes. In the first kind each write has its own block. */
-const KINDS: readonly (Kind & { readonly name: string })[] = [
+const WRITE_KINDS: readonly (WriteKind & { readonly name: string })[] = [
   { name: "alone", inFlight: 1, requests: "single" },
   { name: "a request each", inFlight: 256, requests: "single" },
   { name: "joined", inFlight: 1_024, requests: "batch" },
@@ -60,7 +60,7 @@ export const run = defineBenchmark(makeCommand, ({ engine, producers, seconds, w
   withNetwork({ producers, followers: 0, basePort, engine }, async (network) => {
     await Promise.all(network.nodes.map((node) => node.start([], PROFILED_NODE)));
     const cost = await measure(network, seconds, warmUp);
-    return { json: { engine, ...cost }, isCompact: true, lines: textOf(cost) };
+    return { json: { engine, ...cost }, isCompact: true, lines: formatCost(cost) };
   }),
 );
 
@@ -73,12 +73,12 @@ interface NodeCost {
   readonly writtenKb: number | undefined;
 }
 
-interface WriteCost extends Kind {
+interface WriteCost extends WriteKind {
   readonly name: string;
   readonly perSecond: number;
   readonly p50Ms: number;
   /** CPU time of all nodes for one write, µs. */
-  readonly nodesUs: Times;
+  readonly nodesUs: CpuTimes;
   /** CPU time of the client for one write, µs. */
   readonly clientUs: number;
 }
@@ -93,28 +93,30 @@ interface Cost {
 
 async function measure(network: NetworkProcesses, seconds: number, warmUp: number): Promise<Cost> {
   const leader = await network.awaitLeader();
-  const load = (kind: Kind, during: number) =>
+  const load = (kind: WriteKind, during: number) =>
     measureThroughput(leader.url, { ...kind, seconds: during, shape: { bytes: 256, keys: "sequential" } });
-  for (const kind of KINDS) if (warmUp > 0) await load(kind, warmUp / KINDS.length);
+  for (const kind of WRITE_KINDS) if (warmUp > 0) await load(kind, warmUp / WRITE_KINDS.length);
   const writes: WriteCost[] = [];
   let nodes: NodeCost[] = [];
-  for (const { name, ...kind } of KINDS) {
-    await network.awaitEqual();
+  for (const { name, ...kind } of WRITE_KINDS) {
+    await network.awaitConvergence();
     for (const node of network.nodes) node.signal("SIGUSR2");
-    await sleep(SETTLES_MS);
-    const before = await Promise.all(network.nodes.map(countsOf));
+    await sleep(SETTLE_MS);
+    const before = await Promise.all(network.nodes.map(readCounters));
     const clientBefore = process.cpuUsage();
     const { irreversible, transactionsPerSecond, p50Ms } = await load(kind, seconds);
     const { user, system } = process.cpuUsage(clientBefore);
-    const after = await Promise.all(network.nodes.map(countsOf));
-    const profiles = await Promise.all(network.nodes.map(profileOf));
+    const after = await Promise.all(network.nodes.map(readCounters));
+    const profiles = await Promise.all(network.nodes.map(collectProfile));
     if (writes.length === 0)
-      nodes = network.nodes.map((node, i) => costOf(node, node === leader, before[i] as Counts, after[i] as Counts));
-    const times = emptyTimes();
+      nodes = network.nodes.map((node, i) =>
+        computeNodeCost(node, node === leader, before[i] as Counts, after[i] as Counts),
+      );
+    const times = createEmptyTimes();
     profiles.forEach((profile, i) => {
       const busy = 1_000 * ((after[i] as Counts).processorMs - (before[i] as Counts).processorMs);
       const main = Object.values(profile).reduce((sum, each) => sum + each, 0);
-      for (const purpose of purposes()) times[purpose] += profile[purpose] / irreversible;
+      for (const purpose of listPurposes()) times[purpose] += profile[purpose] / irreversible;
       times.threads += Math.max(0, busy - main) / irreversible;
     });
     const clientUs = (user + system) / irreversible;
@@ -125,16 +127,16 @@ async function measure(network: NetworkProcesses, seconds: number, warmUp: numbe
 }
 
 /** Stops a node's profiler, and returns its CPU time by purpose. */
-async function profileOf(node: NodeProcess): Promise<Times> {
+async function collectProfile(node: NodeProcess): Promise<CpuTimes> {
   const file = `${node.node.dir}.cpuprofile`;
   node.signal("SIGUSR2");
   await poll(`a profile of ${node.node.name}`, PROFILE_MS, async () => existsSync(file) || undefined);
   const written = JSON.parse(readFileSync(file, "utf8"));
   rmSync(file);
-  return timesOf(written);
+  return computeCpuTimes(written);
 }
 
-function costOf(node: NodeProcess, leads: boolean, from: Counts, to: Counts): NodeCost {
+function computeNodeCost(node: NodeProcess, leads: boolean, from: Counts, to: Counts): NodeCost {
   const each = (a: number, b: number, digits: number): number => round((b - a) / (to.blocks - from.blocks), digits);
   const isTold = from.writtenBytes !== undefined && to.writtenBytes !== undefined;
   return {
@@ -147,7 +149,7 @@ function costOf(node: NodeProcess, leads: boolean, from: Counts, to: Counts): No
   };
 }
 
-async function countsOf(node: NodeProcess): Promise<Counts> {
+async function readCounters(node: NodeProcess): Promise<Counts> {
   const text = await (await fetch(`${node.url}/metrics`)).text();
   const sum = (name: string): number =>
     [...text.matchAll(new RegExp(`^${name} (\\S+)$`, "gm"))].reduce((total, [, value]) => total + Number(value), 0);
@@ -156,11 +158,11 @@ async function countsOf(node: NodeProcess): Promise<Counts> {
     processorMs: 1_000 * sum("cairn_process_cpu_seconds_total"),
     frames: sum('cairn_p2p_lane_frames_total\\{[^}]*direction="out"[^}]*\\}'),
     syncs: sum("cairn_storage_fsync_seconds_count"),
-    writtenBytes: ioBytes(node.pid, "wchar"),
+    writtenBytes: readIoBytes(node.pid, "wchar"),
   };
 }
 
-function textOf({ medianMs, blocksPerSecond, nodes, writes }: Cost): string[] {
+function formatCost({ medianMs, blocksPerSecond, nodes, writes }: Cost): string[] {
   const perNode = nodes.map(({ node, leads, processorMs, frames, syncs, writtenKb }) => {
     const written = writtenKb === undefined ? "" : `, ${writtenKb} kB written`;
     const name = `${node}${leads ? " (leads)" : ""}`.padEnd(16);
@@ -170,9 +172,11 @@ function textOf({ medianMs, blocksPerSecond, nodes, writes }: Cost): string[] {
   const total = ({ nodesUs, clientUs }: WriteCost): number =>
     Object.values(nodesUs).reduce((sum, each) => sum + each, clientUs);
   const rows = [
-    ...purposes().map((purpose) => row(nameOf(purpose), ({ nodesUs }) => amount(nodesUs[purpose]))),
-    row("client", ({ clientUs }) => amount(clientUs)),
-    row("**all**", (write) => amount(total(write))),
+    ...listPurposes().map((purpose) =>
+      row(getPurposeLabel(purpose), ({ nodesUs }) => roundMicroseconds(nodesUs[purpose])),
+    ),
+    row("client", ({ clientUs }) => roundMicroseconds(clientUs)),
+    row("**all**", (write) => roundMicroseconds(total(write))),
     row("writes in flight", ({ inFlight }) => inFlight),
     row("writes per second", ({ perSecond }) => perSecond),
   ];
@@ -184,6 +188,6 @@ function textOf({ medianMs, blocksPerSecond, nodes, writes }: Cost): string[] {
   ];
 }
 
-function amount(microseconds: number): number {
+function roundMicroseconds(microseconds: number): number {
   return round(microseconds, microseconds < 10 ? 1 : 0);
 }

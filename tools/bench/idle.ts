@@ -6,12 +6,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "@commander-js/extra-typings";
 import { LoadClient, makeTransaction } from "../network/load.ts";
 import { type NetworkProcesses, withNetwork } from "../network/processes.ts";
-import { type Usage, usageOf } from "../network/usage.ts";
-import { quantile, round } from "./common.ts";
+import { type Usage, readUsage } from "../network/usage.ts";
+import { quantile, round } from "./statistics.ts";
 import { duration, flag, integer } from "./flags.ts";
 import { defineBenchmark } from "./runner.ts";
 
-interface Start {
+interface StartupTimes {
   /** Time until a write is irreversible, ms. */
   readonly writesAfterMs: number;
   /** CPU time of a node until then, ms. */
@@ -19,7 +19,7 @@ interface Start {
 }
 
 const WRITE = { bytes: 256, keys: "sequential" } as const;
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 function makeCommand() {
   return new Command("bench idle")
@@ -39,14 +39,14 @@ function makeCommand() {
 }
 
 export const run = defineBenchmark(makeCommand, async ({ engine, producers, starts, rest, seconds, basePort }) => {
-  const measured: Start[] = [];
+  const measured: StartupTimes[] = [];
   let idle: readonly Usage[] = [];
   while (measured.length < starts)
     await withNetwork({ producers, followers: 0, basePort, engine }, async (network) => {
-      measured.push(await start(network));
-      if (measured.length === starts) idle = await rested(network, rest, seconds);
+      measured.push(await measureStartup(network));
+      if (measured.length === starts) idle = await measureIdleUsage(network, rest, seconds);
     });
-  const median = (of: (each: Start) => number): number => Math.round(quantile(measured.map(of), 0.5));
+  const median = (of: (each: StartupTimes) => number): number => Math.round(quantile(measured.map(of), 0.5));
   const each = (of: (usage: Usage) => number): string => idle.map(of).join(" ");
   const lines = [
     `start: writes after ${median(({ writesAfterMs }) => writesAfterMs)} ms, ` +
@@ -57,24 +57,24 @@ export const run = defineBenchmark(makeCommand, async ({ engine, producers, star
   return { lines };
 });
 
-async function start(network: NetworkProcesses): Promise<Start> {
+async function measureStartup(network: NetworkProcesses): Promise<StartupTimes> {
   const begun = performance.now();
   await network.startAll(["--log-level", "warn"]);
   const client = new LoadClient((network.nodes[0] as NetworkProcesses["nodes"][number]).url, { comesAgain: true });
-  await client.single(makeTransaction(WRITE, Date.now()), "irreversible", PATIENCE_MS);
+  await client.submitOne(makeTransaction(WRITE, Date.now()), "irreversible", TIMEOUT_MS);
   const writesAfterMs = performance.now() - begun;
   client.close();
-  const used = network.nodes.reduce((sum, node) => sum + usageOf(node).processorSeconds, 0);
+  const used = network.nodes.reduce((sum, node) => sum + readUsage(node).processorSeconds, 0);
   return { writesAfterMs, processorMs: (1_000 * used) / network.nodes.length };
 }
 
 /** Lets the nodes rest, and then measures each node's CPU time and memory while it is idle. */
-async function rested(network: NetworkProcesses, restSeconds: number, seconds: number): Promise<Usage[]> {
+async function measureIdleUsage(network: NetworkProcesses, restSeconds: number, seconds: number): Promise<Usage[]> {
   await sleep(1_000 * restSeconds);
-  const before = network.nodes.map(usageOf);
+  const before = network.nodes.map(readUsage);
   await sleep(1_000 * seconds);
   return network.nodes.map((node, index) => {
-    const usage = usageOf(node);
+    const usage = readUsage(node);
     return { ...usage, processorSeconds: usage.processorSeconds - (before[index] as Usage).processorSeconds };
   });
 }

@@ -18,14 +18,14 @@ import {
   type LinkLimits,
   type PeerKey,
 } from "../../net/link/index.ts";
-import { medianOf, quantile, round } from "./common.ts";
+import { medianBy, quantile, round } from "./statistics.ts";
 import { duration, flag, type FlagsOf, integer } from "./flags.ts";
 import { defineBenchmark, formatRows, repeatInTurns } from "./runner.ts";
 
 const FIGURES = ["p50Ms", "p90Ms", "p99Ms", "bulkMegabytesPerSecond"] as const;
 type Figure = (typeof FIGURES)[number];
 
-interface Measured {
+interface ModeResult {
   readonly mode: string;
   readonly bulk: Mode["bulk"];
   readonly median: Readonly<Record<Figure, number>>;
@@ -68,9 +68,9 @@ export const run = defineBenchmark(makeCommand, async (flags) => {
   const modes = MODES.filter(({ name }) => flags.only?.includes(name) ?? true);
   const measure = (mode: Mode): Promise<LanesRow> => measureLanes(mode, flags.seconds, flags.rtt);
   const all = await repeatInTurns(modes, flags.repeat, ({ name }) => name, measure);
-  const rows = [...all].map(([{ name, bulk }, runs]): Measured => {
-    const medians = FIGURES.map((figure) => [figure, medianOf(runs, (run) => run[figure])]);
-    return { mode: name, bulk, median: Object.fromEntries(medians) as Measured["median"], runs };
+  const rows = [...all].map(([{ name, bulk }, runs]): ModeResult => {
+    const medians = FIGURES.map((figure) => [figure, medianBy(runs, (run) => run[figure])]);
+    return { mode: name, bulk, median: Object.fromEntries(medians) as ModeResult["median"], runs };
   });
   return { json: { settings: flags, rows }, lines: formatReport(flags, rows) };
 });
@@ -81,10 +81,10 @@ function parseModes(text: string): string[] {
   throw new InvalidArgumentError(`unknown mode. The modes are: ${MODES.map(({ name }) => name).join("; ")}`);
 }
 
-function formatReport({ seconds, repeat, rtt }: Flags, rows: readonly Measured[]): string[] {
-  const formatSpread = ({ median, runs }: Measured, figure: Figure): string =>
+function formatReport({ seconds, repeat, rtt }: Flags, rows: readonly ModeResult[]): string[] {
+  const formatSpread = ({ median, runs }: ModeResult, figure: Figure): string =>
     `${median[figure]} (${runs.map((each) => each[figure]).join(" ")})`;
-  const listPauses = ({ runs }: Measured, pause: keyof Pauses): number[] =>
+  const listPauses = ({ runs }: ModeResult, pause: keyof Pauses): number[] =>
     runs.map(({ sender, receiver }) => Math.max(sender[pause], receiver[pause]));
   return [
     `${repeat} x ${seconds} s for each mode, round trip of the proxy ${rtt} ms; medians, with all values in parentheses`,
@@ -97,13 +97,13 @@ function formatReport({ seconds, repeat, rtt }: Flags, rows: readonly Measured[]
       "longest garbage collection ms": (row) => Math.max(...listPauses(row, "longestCollectionMs")),
       "event-loop delay p99 ms": (row) => round(quantile(listPauses(row, "loopDelayP99Ms"), 0.5)),
     }),
-    ...verdict(rows),
+    ...describeVerdict(rows),
   ];
 }
 
 /** Compares the results with the goals of the lanes: urgent messages hardly wait for bulk transfer. */
-function verdict(rows: readonly Measured[]): string[] {
-  const named = (mode: string): Measured["median"] | undefined => rows.find((row) => row.mode === mode)?.median;
+function describeVerdict(rows: readonly ModeResult[]): string[] {
+  const named = (mode: string): ModeResult["median"] | undefined => rows.find((row) => row.mode === mode)?.median;
   const [idle, unpaced, paced, limited] = ["idle", "unpaced", "paced", "paced, 100 MB/s"].map(named);
   if (idle === undefined || unpaced === undefined || paced === undefined || limited === undefined) return [];
   return [
@@ -132,14 +132,14 @@ const UNPACED: Partial<LinkLimits> = {
 
 /** Size of a window that does not grow with the round trip, like the default window of yamux. */
 const FIXED_BYTES = 256 * 1024;
-const FIXED: Partial<LinkLimits> = {
+const FIXED_WINDOW: Partial<LinkLimits> = {
   credit: { ...DEFAULT_LIMITS.credit, floorBytes: FIXED_BYTES, maxBytes: FIXED_BYTES },
 };
 
 const MODES: readonly Mode[] = [
   { name: "idle", limits: {}, bulk: "none" },
   { name: "unpaced", limits: UNPACED, bulk: "full" },
-  { name: "fixed 256 KiB", limits: FIXED, bulk: "full" },
+  { name: "fixed 256 KiB", limits: FIXED_WINDOW, bulk: "full" },
   { name: "paced", limits: {}, bulk: "full" },
   { name: "paced, 100 MB/s", limits: {}, bulk: 100 },
 ];
@@ -169,23 +169,23 @@ interface LanesRow {
 
 async function measureLanes(mode: Mode, seconds: number, roundTripMs: number): Promise<LanesRow> {
   const children: ChildProcess[] = [];
-  const source = await Source.start(mode);
+  const source = await TrafficSource.start(mode);
   try {
     let port = source.port;
-    if (roundTripMs > 0) port = Number(await started(children, ["proxy", `${port}`, `${roundTripMs / 2}`]));
-    await started(children, ["echo", `127.0.0.1:${port}`, JSON.stringify(mode.limits)]);
+    if (roundTripMs > 0) port = Number(await spawnChild(children, ["proxy", `${port}`, `${roundTripMs / 2}`]));
+    await spawnChild(children, ["echo", `127.0.0.1:${port}`, JSON.stringify(mode.limits)]);
     return await source.measure(seconds, roundTripMs);
   } finally {
     await source.stop();
     for (const child of children) child.stdin?.end();
-    await Promise.all(children.map((child) => ended(child)));
+    await Promise.all(children.map((child) => waitForExit(child)));
   }
 }
 
 const THIS_FILE = fileURLToPath(import.meta.url);
 
 /** Starts this file in another process, and waits for its first line. */
-async function started(children: ChildProcess[], argv: readonly string[]): Promise<string> {
+async function spawnChild(children: ChildProcess[], argv: readonly string[]): Promise<string> {
   const child = spawn(process.execPath, [...process.execArgv, THIS_FILE, ...argv], {
     stdio: ["pipe", "pipe", "inherit"],
   });
@@ -198,12 +198,12 @@ async function started(children: ChildProcess[], argv: readonly string[]): Promi
   });
 }
 
-function ended(child: ChildProcess): Promise<void> {
+function waitForExit(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null) return Promise.resolve();
   return new Promise((resolve) => child.once("exit", () => resolve()));
 }
 
-class Source {
+class TrafficSource {
   readonly #mode: Mode;
   readonly #pauses = watchPauses();
   readonly #payload = new Uint8Array(BULK_FRAME_BYTES).fill(7);
@@ -219,18 +219,18 @@ class Source {
     this.#mode = mode;
   }
 
-  static async start(mode: Mode): Promise<Source> {
-    const source = new Source(mode);
+  static async start(mode: Mode): Promise<TrafficSource> {
+    const source = new TrafficSource(mode);
     source.#links = await LinkLayer.start(
       {
-        privateKeySeed: seedOf(1),
+        privateKeySeed: makeKeySeed(1),
         listen: "127.0.0.1:0",
-        init: () => initOf("source"),
+        getInit: () => makeInit("source"),
         maxPeers: 4,
         log: () => {},
         limits: mode.limits,
       },
-      source.#events(),
+      source.#createLinkEvents(),
     );
     return source;
   }
@@ -249,20 +249,20 @@ class Source {
   }
 
   async measure(seconds: number, roundTripMs: number): Promise<LanesRow> {
-    const peer = this.#peer ?? (await this.#linkUp());
+    const peer = this.#peer ?? (await this.#waitForLink());
     const stopBulk = this.#startBulk(peer);
     // The window needs some round trips to reach its size.
-    await this.#echoes(peer, WARM_UP_MS + 40 * roundTripMs);
-    await this.#pausesThere(peer);
-    this.#pauses.take();
-    const waitsBefore = this.#layer.stats().lanes.bulk.creditWaits;
+    await this.#measureRoundTrips(peer, WARM_UP_MS + 40 * roundTripMs);
+    await this.#fetchPeerPauses(peer);
+    this.#pauses.drain();
+    const waitsBefore = this.#layer.getStats().lanes.bulk.creditWaits;
     this.#sentBytes = 0;
     const startedAt = performance.now();
-    const samples = await this.#echoes(peer, seconds * 1000);
+    const samples = await this.#measureRoundTrips(peer, seconds * 1000);
     const megabytes = this.#sentBytes / 1e6;
     const elapsedSeconds = (performance.now() - startedAt) / 1000;
     stopBulk();
-    const creditWaits = this.#layer.stats().lanes.bulk.creditWaits - waitsBefore;
+    const creditWaits = this.#layer.getStats().lanes.bulk.creditWaits - waitsBefore;
     return {
       echoes: samples.length,
       p50Ms: round(quantile(samples, 0.5), 3),
@@ -270,12 +270,12 @@ class Source {
       p99Ms: round(quantile(samples, 0.99), 3),
       bulkMegabytesPerSecond: round(megabytes / elapsedSeconds, 1),
       creditWaits,
-      sender: this.#pauses.take(),
-      receiver: await this.#pausesThere(peer),
+      sender: this.#pauses.drain(),
+      receiver: await this.#fetchPeerPauses(peer),
     };
   }
 
-  #linkUp(): Promise<PeerKey> {
+  #waitForLink(): Promise<PeerKey> {
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => reject(new Error("the processes of the benchmark did not connect")), START_MS);
       this.#up = () => {
@@ -285,26 +285,26 @@ class Source {
     });
   }
 
-  #events(): LinkEvents {
+  #createLinkEvents(): LinkEvents {
     return {
-      up: (peer) => {
+      onLinkUp: (peer) => {
         this.#peer = peer;
         this.#up?.();
       },
-      down: (_peer, reason, detail) => {
+      onLinkDown: (_peer, reason, detail) => {
         if (reason !== "shutdown") process.stderr.write(`the link of the benchmark broke: ${reason} ${detail}\n`);
       },
-      message: (_peer, lane, payload) => {
+      onMessage: (_peer, lane, payload) => {
         if (lane === "urgent") this.#echoed?.(performance.now());
         else this.#told?.(Buffer.from(payload).toString());
       },
-      drained: (peer, lane, bytes) => {
+      onDrained: (peer, lane, bytes) => {
         if (lane !== "bulk") return;
         this.#queuedBytes -= bytes;
         this.#sentBytes += bytes;
-        if (this.#mode.bulk === "full") this.#fill(peer);
+        if (this.#mode.bulk === "full") this.#fillBulkQueue(peer);
       },
-      refused: (_peer, reason, detail) => process.stderr.write(`refused: ${reason} ${detail}\n`),
+      onRefused: (_peer, reason, detail) => process.stderr.write(`refused: ${reason} ${detail}\n`),
     };
   }
 
@@ -313,7 +313,7 @@ class Source {
     const { bulk } = this.#mode;
     if (bulk === "none") return () => {};
     if (bulk === "full") {
-      this.#fill(peer);
+      this.#fillBulkQueue(peer);
       return () => {};
     }
     let lastMs = performance.now();
@@ -330,7 +330,7 @@ class Source {
     return () => clearInterval(timer);
   }
 
-  #fill(peer: PeerKey): void {
+  #fillBulkQueue(peer: PeerKey): void {
     while (this.#queuedBytes < BULK_QUEUED_BYTES) this.#send(peer, this.#payload);
   }
 
@@ -343,7 +343,7 @@ class Source {
    * Sends one message after the other for this time.
    * @returns their round trips, ms
    */
-  async #echoes(peer: PeerKey, ms: number): Promise<number[]> {
+  async #measureRoundTrips(peer: PeerKey, ms: number): Promise<number[]> {
     const samples: number[] = [];
     const message = new Uint8Array(ECHO_BYTES);
     for (const untilMs = performance.now() + ms; performance.now() < untilMs;) {
@@ -358,7 +358,7 @@ class Source {
     return samples;
   }
 
-  async #pausesThere(peer: PeerKey): Promise<Pauses> {
+  async #fetchPeerPauses(peer: PeerKey): Promise<Pauses> {
     const text = await new Promise<string>((resolve) => {
       this.#told = resolve;
       this.#layer.send(peer, "urgent", [new Uint8Array(0)]);
@@ -378,15 +378,15 @@ const pausesSchema = z.strictObject({
 });
 type Pauses = z.infer<typeof pausesSchema>;
 
-interface PauseWatch {
+interface PauseMonitor {
   /** Returns the pauses since the last call. */
-  take(): Pauses;
+  drain(): Pauses;
 }
 
 /** Interval of the timer whose delay is measured, ms. */
 const RESOLUTION_MS = 1;
 
-function watchPauses(): PauseWatch {
+function watchPauses(): PauseMonitor {
   let collectionsMs: number[] = [];
   new PerformanceObserver((list) => {
     for (const { duration } of list.getEntries()) collectionsMs.push(duration);
@@ -394,7 +394,7 @@ function watchPauses(): PauseWatch {
   const delay = monitorEventLoopDelay({ resolution: RESOLUTION_MS });
   delay.enable();
   return {
-    take() {
+    drain() {
       const pauses: Pauses = {
         collections: collectionsMs.length,
         longestCollectionMs: round(Math.max(0, ...collectionsMs)),
@@ -411,11 +411,11 @@ function watchPauses(): PauseWatch {
 
 // Identities of the two processes.
 
-function seedOf(number: number): Uint8Array {
+function makeKeySeed(number: number): Uint8Array {
   return new Uint8Array(32).fill(number);
 }
 
-function initOf(name: string): Init {
+function makeInit(name: string): Init {
   return {
     versionMajor: 1,
     versionMinor: 0,
@@ -437,40 +437,40 @@ function initOf(name: string): Init {
 /** Largest number of bytes that the proxy holds back in each direction. It is more than any measured link needs. */
 const PROXY_BYTES = 256 * 1024 * 1024;
 
-async function echo(target: string, limits: object): Promise<void> {
+async function runEchoPeer(target: string, limits: object): Promise<void> {
   const pauses = watchPauses();
   const links = await LinkLayer.start(
     {
-      privateKeySeed: seedOf(2),
+      privateKeySeed: makeKeySeed(2),
       listen: "127.0.0.1:0",
-      init: () => initOf("sink"),
+      getInit: () => makeInit("sink"),
       maxPeers: 4,
       log: () => {},
       limits,
     },
     {
-      up: () => process.stdout.write("up\n"),
-      down: () => process.exit(0),
-      message: (peer, lane, payload) => {
+      onLinkUp: () => process.stdout.write("up\n"),
+      onLinkDown: () => process.exit(0),
+      onMessage: (peer, lane, payload) => {
         // An empty message asks for the pauses of this process.
         if (lane === "urgent" && payload.length === 0)
-          links.send(peer, "chain", [Buffer.from(JSON.stringify(pauses.take()))]);
+          links.send(peer, "chain", [Buffer.from(JSON.stringify(pauses.drain()))]);
         else if (lane === "urgent") links.send(peer, "urgent", [payload]);
       },
-      drained: () => {},
-      refused: (_peer, reason, detail) => process.stderr.write(`refused: ${reason} ${detail}\n`),
+      onDrained: () => {},
+      onRefused: (_peer, reason, detail) => process.stderr.write(`refused: ${reason} ${detail}\n`),
     },
   );
   links.setTarget(target);
 }
 
 /** Listens on a free port, and delays both directions by `oneWayMs`. */
-function proxy(targetPort: number, oneWayMs: number): void {
+function startDelayProxy(targetPort: number, oneWayMs: number): void {
   const server = createServer((near) => {
     const far = connect(targetPort, "127.0.0.1");
     for (const socket of [near, far]) socket.setNoDelay(true);
-    delay(near, far, oneWayMs);
-    delay(far, near, oneWayMs);
+    pipeWithDelay(near, far, oneWayMs);
+    pipeWithDelay(far, near, oneWayMs);
   });
   server.listen(0, "127.0.0.1", () => {
     const address = server.address();
@@ -478,7 +478,7 @@ function proxy(targetPort: number, oneWayMs: number): void {
   });
 }
 
-function delay(from: Socket, to: Socket, ms: number): void {
+function pipeWithDelay(from: Socket, to: Socket, ms: number): void {
   const held: { readonly data: Buffer; readonly due: number }[] = [];
   let heldBytes = 0;
   const release = (): void => {
@@ -504,6 +504,6 @@ function delay(from: Socket, to: Socket, ms: number): void {
 if (process.argv[1] === THIS_FILE) {
   process.stdin.resume().once("end", () => process.exit(0));
   const [role, ...rest] = process.argv.slice(2);
-  if (role === "proxy") proxy(Number(rest[0]), Number(rest[1]));
-  else void echo(String(rest[0]), JSON.parse(String(rest[1])));
+  if (role === "proxy") startDelayProxy(Number(rest[0]), Number(rest[1]));
+  else void runEchoPeer(String(rest[0]), JSON.parse(String(rest[1])));
 }

@@ -8,7 +8,7 @@ import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import Database from "better-sqlite3";
 import { sha256 } from "../../base/hash.ts";
-import { quantile } from "./common.ts";
+import { quantile } from "./statistics.ts";
 
 export interface Limits {
   readonly fsyncMs: { readonly p50: number; readonly p99: number };
@@ -26,23 +26,23 @@ export async function measureLimits(scratch: string): Promise<Limits> {
   const signature = sign(null, digest, pair.privateKey);
   const input = randomBytes(256);
   return {
-    fsyncMs: fsyncMs(scratch),
-    sha256Of256BytesPerSecond: perSecond(200_000, () => sha256(input)),
-    ed25519VerifiesPerSecond: perSecond(5_000, () => verify(null, digest, pair.publicKey, signature)),
-    ed25519SignsPerSecond: perSecond(5_000, () => sign(null, digest, pair.privateKey)),
-    ...(await loopback()),
-    sqliteRandomInsertsPerSecond: sqliteInserts(scratch),
+    fsyncMs: measureFsyncMs(scratch),
+    sha256Of256BytesPerSecond: measureRate(200_000, () => sha256(input)),
+    ed25519VerifiesPerSecond: measureRate(5_000, () => verify(null, digest, pair.publicKey, signature)),
+    ed25519SignsPerSecond: measureRate(5_000, () => sign(null, digest, pair.privateKey)),
+    ...(await measureLoopback()),
+    sqliteRandomInsertsPerSecond: measureSqliteInserts(scratch),
   };
 }
 
-function perSecond(times: number, what: () => unknown): number {
+function measureRate(times: number, what: () => unknown): number {
   for (let i = 0; i < times / 10; i++) what();
   const started = performance.now();
   for (let i = 0; i < times; i++) what();
   return Math.round((times * 1000) / (performance.now() - started));
 }
 
-function fsyncMs(dir: string): { p50: number; p99: number } {
+function measureFsyncMs(dir: string): { p50: number; p99: number } {
   const file = openSync(join(dir, "fsync"), "w");
   const page = Buffer.alloc(4096);
   const times: number[] = [];
@@ -56,7 +56,7 @@ function fsyncMs(dir: string): { p50: number; p99: number } {
   return { p50: quantile(times, 0.5), p99: quantile(times, 0.99) };
 }
 
-async function loopback(): Promise<{ loopbackMegabytesPerSecond: number; loopbackRoundTripMs: number }> {
+async function measureLoopback(): Promise<{ loopbackMegabytesPerSecond: number; loopbackRoundTripMs: number }> {
   const total = 256 * 1024 * 1024;
   const server = createServer((socket) => {
     let received = 0;
@@ -91,7 +91,7 @@ async function loopback(): Promise<{ loopbackMegabytesPerSecond: number; loopbac
   return { loopbackMegabytesPerSecond: Math.round(total / 1e6 / seconds), loopbackRoundTripMs: quantile(trips, 0.5) };
 }
 
-function sqliteInserts(dir: string): number {
+function measureSqliteInserts(dir: string): number {
   const database = new Database(join(dir, "limits.db"));
   database.pragma("journal_mode = WAL");
   database.pragma("synchronous = NORMAL");

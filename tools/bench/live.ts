@@ -6,9 +6,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "@commander-js/extra-typings";
 import { CairnClient } from "../../src/client/index.ts";
 import { type NodeProcess, poll } from "../network/processes.ts";
-import { usageOf } from "../network/usage.ts";
+import { readUsage } from "../network/usage.ts";
 import { withCluster } from "./cluster.ts";
-import { round } from "./common.ts";
+import { round } from "./statistics.ts";
 import { flag, type FlagsOf, integer } from "./flags.ts";
 import { defineBenchmark, formatRows, type Report } from "./runner.ts";
 
@@ -33,9 +33,9 @@ interface Board {
 
 const TICK_MS = 5;
 const WARM_UP_SECONDS = 3;
-const PATIENCE_MS = 120_000;
+const TIMEOUT_MS = 120_000;
 /** Visitors that arrive together. */
-const ARRIVING = 50;
+const VISITOR_BATCH_SIZE = 50;
 
 function makeCommand() {
   return new Command("bench live")
@@ -86,9 +86,9 @@ async function measure(node: NodeProcess, flags: Flags): Promise<Report> {
       };
       const { live } = new CairnClient(node.url, { platform: { fetch: counting } }).for<Board>("board");
       live.row({ id: visitor % rows }, show, { onError: () => errors++, signal: stop.signal });
-      if (visitor % ARRIVING === ARRIVING - 1) await sleep(ARRIVING);
+      if (visitor % VISITOR_BATCH_SIZE === VISITOR_BATCH_SIZE - 1) await sleep(VISITOR_BATCH_SIZE);
     }
-    await poll("the first answers", PATIENCE_MS, async () => shown.size === visitors || undefined);
+    await poll("the first answers", TIMEOUT_MS, async () => shown.size === visitors || undefined);
     polls = 0;
     const beside = await writeSteadily(node, writer, flags);
     const newest: number[] = [];
@@ -120,7 +120,7 @@ async function writeSteadily(
   writer: { readonly submit: { set(input: { id: number; at: number }): Promise<unknown> } },
   { writes, seconds, rows }: Flags,
 ) {
-  const [began, before] = [performance.now(), usageOf(node)];
+  const [began, before] = [performance.now(), readUsage(node)];
   const all: Promise<unknown>[] = [];
   for (; all.length < writes * seconds; await sleep(TICK_MS)) {
     const due = Math.min(writes * seconds, (writes * (performance.now() - began)) / 1_000);
@@ -131,7 +131,7 @@ async function writeSteadily(
     }
   }
   await Promise.all(all);
-  const [taken, after] = [(performance.now() - began) / 1_000, usageOf(node)];
+  const [taken, after] = [(performance.now() - began) / 1_000, readUsage(node)];
   return {
     rate: round(all.length / taken, 0),
     processorPercent: round((100 * (after.processorSeconds - before.processorSeconds)) / taken, 0),

@@ -59,6 +59,6 @@ export interface Order {
 }
 
 /** The operation of the order with this number. @param to key or name of the recipient */
-export function orderOf(n: number, to: string): { readonly order: Order } {
+export function makeOrder(n: number, to: string): { readonly order: Order } {
   return { order: { id: `order ${n}`, goods: `goods ${n % 10}`, quantity: 1 + (n % 7), to } };
 }

@@ -5,7 +5,7 @@
 import { renameSync, writeFileSync } from "node:fs";
 import { Session } from "node:inspector/promises";
 import { readDirectory, serveNode } from "../network/serveNode.ts";
-import type { WrittenProfile } from "./purposes.ts";
+import type { WrittenProfile } from "./cpuBreakdown.ts";
 
 const dir = process.argv[3] ?? "";
 const session = new Session();
@@ -16,8 +16,8 @@ let begun = 0;
 process.on("SIGUSR2", () => {
   isRunning = !isRunning;
   // Timing begins after the profiler has started, because V8 first scans all loaded code.
-  if (isRunning) return void session.post("Profiler.start").then(() => (begun = threadTime()));
-  const mainThreadUs = threadTime() - begun;
+  if (isRunning) return void session.post("Profiler.start").then(() => (begun = readThreadCpuUs()));
+  const mainThreadUs = readThreadCpuUs() - begun;
   return void session.post("Profiler.stop").then(({ profile }) => {
     const file = `${dir}.cpuprofile`;
     const written: WrittenProfile = { profile, mainThreadUs };
@@ -28,7 +28,7 @@ process.on("SIGUSR2", () => {
 });
 
 /** CPU time of this thread, µs. */
-function threadTime(): number {
+function readThreadCpuUs(): number {
   const { user, system } = process.threadCpuUsage();
   return user + system;
 }

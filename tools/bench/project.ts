@@ -5,7 +5,7 @@ import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import { toHex } from "../../base/bytes.ts";
 import { NONCE_BYTES } from "../../chain/constants.ts";
-import { transactionId, unsignedOf } from "../../chain/block/transaction.ts";
+import { computeTransactionId, prepareForSigning } from "../../chain/block/transaction.ts";
 import { encodePayload } from "../../src/application/json.ts";
 import type { ChosenApplication } from "../../src/directory/chosenApplication.ts";
 import { loadApplication } from "../../src/application/loading/loadApplication.ts";
@@ -58,7 +58,7 @@ export function signPayload(
   expiresAt: number,
 ): PreparedTransaction {
   const content = { payload, nonce: randomBytes(NONCE_BYTES), expiresAt };
-  const { digest, encode } = unsignedOf(chainId, content, key.publicKey);
+  const { digest, encode } = prepareForSigning(chainId, content, key.publicKey);
   const bytes = encode(key.sign(digest));
-  return { id: toHex(transactionId(bytes)), bytes, expiresAt };
+  return { id: toHex(computeTransactionId(bytes)), bytes, expiresAt };
 }

@@ -6,10 +6,10 @@
 import { type ClientRequest, get } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "@commander-js/extra-typings";
-import { fill, LoadClient, makeTransaction } from "../network/load.ts";
+import { fillWithWrites, LoadClient, makeTransaction } from "../network/load.ts";
 import { type NetworkProcesses, type NodeProcess, poll, withNetwork } from "../network/processes.ts";
-import { usageOf, usageText } from "../network/usage.ts";
-import { round } from "./common.ts";
+import { readUsage, formatUsage } from "../network/usage.ts";
+import { round } from "./statistics.ts";
 import { flag, type FlagsOf, integer } from "./flags.ts";
 import { defineBenchmark } from "./runner.ts";
 
@@ -45,16 +45,16 @@ export const run = defineBenchmark(makeCommand, (flags) =>
 );
 
 async function measureStreams(network: NetworkProcesses, { streamsLoad, streams, seconds }: Flags): Promise<string> {
-  const leader = await settled(network);
-  const alone = await underLoad(leader, streamsLoad, seconds, async () => undefined);
-  await settled(network);
+  const leader = await waitForSettledLeader(network);
+  const alone = await runUnderLoad(leader, streamsLoad, seconds, async () => undefined);
+  await waitForSettledLeader(network);
   const readers = Array.from({ length: streams }, () => new StreamReader(leader.url));
   await poll("streams", OPEN_MS, async () => readers.every(({ isOpen }) => isOpen) || undefined);
   let behind = 0;
   // The measurement ends when all readers have all blocks. Otherwise a slow machine would seem to need less time.
-  const read = await underLoad(leader, streamsLoad, seconds, async (until) => {
+  const read = await runUnderLoad(leader, streamsLoad, seconds, async (until) => {
     for (let left = 1; left > 0 || performance.now() < until; await sleep(SAMPLE_MS)) {
-      const { height } = (await leader.status()).irreversible;
+      const { height } = (await leader.fetchStatus()).irreversible;
       left = Math.max(...readers.map((reader) => (reader.hasEnded ? 0 : height - reader.height)));
       if (readers.every((reader) => reader.blocks > 0)) behind = Math.max(behind, left);
     }
@@ -71,9 +71,9 @@ async function measureStreams(network: NetworkProcesses, { streamsLoad, streams,
 }
 
 async function measurePages(network: NetworkProcesses, { pagesLoad, seconds, keys }: Flags): Promise<string> {
-  if (keys > 0) await fill((await settled(network)).url, keys, "sequential");
-  const alone = await underLoad(await settled(network), pagesLoad, seconds, async () => undefined);
-  const leader = await settled(network);
+  if (keys > 0) await fillWithWrites((await waitForSettledLeader(network)).url, keys, "sequential");
+  const alone = await runUnderLoad(await waitForSettledLeader(network), pagesLoad, seconds, async () => undefined);
+  const leader = await waitForSettledLeader(network);
   let pages = 0;
   let slowestMs = 0;
   const list = async (until: number): Promise<void> => {
@@ -86,18 +86,18 @@ async function measurePages(network: NetworkProcesses, { pagesLoad, seconds, key
       slowestMs = Math.max(slowestMs, performance.now() - asked);
     }
   };
-  const read = await underLoad(leader, pagesLoad, seconds, list, true);
+  const read = await runUnderLoad(leader, pagesLoad, seconds, list, true);
   const each = read.cpuSeconds / pages - (alone.cpuSeconds / alone.seconds) * (read.seconds / pages);
   return (
     `pages of ${PAGE_KEYS} keys with ${read.taken} tx/s: ${pages} in ${round(read.seconds, 1)} s, ` +
     `${round(each * 1_000, 1)} ms of CPU time each, slowest ${round(slowestMs, 0)} ms, ` +
-    `${read.views} changes of the leader (${alone.views} without readers); ${usageText(network.nodes.map(usageOf))}`
+    `${read.views} changes of the leader (${alone.views} without readers); ${formatUsage(network.nodes.map(readUsage))}`
   );
 }
 
 /** Waits until all nodes have finished their work, and returns the leader. */
-async function settled(network: NetworkProcesses): Promise<NodeProcess> {
-  await network.awaitEqual();
+async function waitForSettledLeader(network: NetworkProcesses): Promise<NodeProcess> {
+  await network.awaitConvergence();
   return network.awaitLeader();
 }
 
@@ -116,7 +116,7 @@ interface Load {
  * Sends a number of transactions per second to a node while `work` runs.
  * @param untilDone whether the load goes on until `work` is done, even after `seconds`
  */
-async function underLoad(
+async function runUnderLoad(
   node: NodeProcess,
   rate: number,
   seconds: number,
@@ -124,15 +124,15 @@ async function underLoad(
   untilDone = false,
 ): Promise<Load> {
   const client = new LoadClient(node.url);
-  const { view } = (await node.status()).consensus;
-  const cpuBefore = await cpuSeconds(node);
+  const { view } = (await node.fetchStatus()).consensus;
+  const cpuBefore = await fetchCpuSeconds(node);
   const started = performance.now();
   const until = started + seconds * 1_000;
   let taken = 0;
   const send = async (count: number): Promise<void> => {
     const batch = Array.from({ length: count }, () => makeTransaction(SHAPE, Date.now()));
     // Transactions that a node refuses during a change of the leader are not sent again, and do not count.
-    const results = await client.batch(batch, "accepted", ACCEPT_MS).catch(() => []);
+    const results = await client.submitBatch(batch, "accepted", ACCEPT_MS).catch(() => []);
     taken += results.filter(({ status }) => status === "accepted").length;
   };
   let isDone = !untilDone;
@@ -147,13 +147,13 @@ async function underLoad(
   client.close();
   return {
     seconds: (performance.now() - started) / 1_000,
-    cpuSeconds: (await cpuSeconds(node)) - cpuBefore,
+    cpuSeconds: (await fetchCpuSeconds(node)) - cpuBefore,
     taken: Math.round(taken / loadSeconds),
-    views: (await node.status()).consensus.view - view,
+    views: (await node.fetchStatus()).consensus.view - view,
   };
 }
 
-async function cpuSeconds(node: NodeProcess): Promise<number> {
+async function fetchCpuSeconds(node: NodeProcess): Promise<number> {
   const text = await (await fetch(`${node.url}/metrics`)).text();
   return Number(/^cairn_process_cpu_seconds_total (\S+)/m.exec(text)?.[1]);
 }
@@ -173,7 +173,7 @@ class StreamReader {
   constructor(url: string) {
     this.#request = get(`${url}/v1/stream`, { agent: false }, (response) => {
       this.isOpen = true;
-      response.on("data", (chunk: Buffer) => this.#take(chunk));
+      response.on("data", (chunk: Buffer) => this.#onChunk(chunk));
       response.on("error", () => undefined);
       response.on("close", () => (this.hasEnded = true));
     });
@@ -185,7 +185,7 @@ class StreamReader {
   }
 
   /** Counts the ids. An id is at the start of a chunk or after an empty line. */
-  #take(chunk: Buffer): void {
+  #onChunk(chunk: Buffer): void {
     let at = chunk.subarray(0, ID.length).equals(ID) ? 0 : chunk.indexOf(NEXT_ID);
     for (; at !== -1; at = chunk.indexOf(NEXT_ID, at + 1)) {
       const start = chunk.indexOf(ID, at) + ID.length;

@@ -1,9 +1,9 @@
 /** The frame of every benchmark: it parses the flags, repeats the measurements, and prints the report. */
 import { availableParallelism, cpus } from "node:os";
 import { CommanderError, type CommandUnknownOpts } from "@commander-js/extra-typings";
-import { makeScratch, removeScratch } from "../../src/inspect/scratch.ts";
-import { memoryLimitBytes } from "../../src/system/processLimits.ts";
-import { note } from "../script.ts";
+import { makeScratchDir, removeScratchDir } from "../../src/inspect/scratch.ts";
+import { getMemoryLimitBytes } from "../../src/system/processLimits.ts";
+import { logProgress } from "../script.ts";
 import type { FlagsOf } from "./flags.ts";
 
 export interface Report {
@@ -32,7 +32,7 @@ export function defineBenchmark<Declare extends () => CommandUnknownOpts>(
     const machine = {
       cores: availableParallelism(),
       model: cpus()[0]?.model,
-      memoryGigabytes: Math.round(memoryLimitBytes() / 2 ** 30),
+      memoryGigabytes: Math.round(getMemoryLimitBytes() / 2 ** 30),
       node: process.version,
     };
     const isJson = command.opts()["json"] === true;
@@ -54,7 +54,7 @@ export async function repeatInTurns<Subject, Run>(
   const all = new Map<Subject, Run[]>(subjects.map((subject) => [subject, []]));
   for (let turn = 1; turn <= repeat; turn++)
     for (const [subject, runs] of all) {
-      note(`turn ${turn} of ${repeat}: ${describe(subject)}`);
+      logProgress(`turn ${turn} of ${repeat}: ${describe(subject)}`);
       runs.push(await measure(subject, all));
     }
   return all;
@@ -62,11 +62,11 @@ export async function repeatInTurns<Subject, Run>(
 
 /** Runs `work` with a temporary directory, and then removes the directory. */
 export async function withScratch<T>(work: (dir: string) => T | Promise<T>): Promise<T> {
-  const dir = makeScratch("cairn-bench-");
+  const dir = makeScratchDir("cairn-bench-");
   try {
     return await work(dir);
   } finally {
-    removeScratch(dir);
+    removeScratchDir(dir);
   }
 }
 

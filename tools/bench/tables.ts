@@ -6,7 +6,7 @@ import { Command } from "@commander-js/extra-typings";
 import { CairnClient } from "../../src/client/index.ts";
 import type { NodeProcess } from "../network/processes.ts";
 import { withCluster } from "./cluster.ts";
-import { quantile, round } from "./common.ts";
+import { quantile, round } from "./statistics.ts";
 import { flag, type FlagsOf, integer } from "./flags.ts";
 import { defineBenchmark, formatCells } from "./runner.ts";
 
@@ -29,7 +29,7 @@ export default application("lots", {
 const SMALL = 500;
 const PAGE = 20;
 /** Entries that one transaction writes, and the transactions in flight. */
-const FILLED = 250;
+const FILL_BATCH_ENTRIES = 250;
 const FILLS_IN_FLIGHT = 20;
 const PRICES_IN_FLIGHT = 2_000;
 const WARM_UP_ROUNDS = 20;
@@ -48,19 +48,19 @@ export const run = defineBenchmark(makeCommand, (flags) => {
   const plan = { engine: "raft", producers: 1, source: LOTS } as const;
   return withCluster({ ...plan, basePort: flags.basePort }, (small) =>
     withCluster({ ...plan, basePort: flags.basePort + 10 }, async (large) =>
-      measure([await fill(small, SMALL, SMALL), await fill(large, flags.entries, flags.versions)], flags),
+      measure([await fillNode(small, SMALL, SMALL), await fillNode(large, flags.entries, flags.versions)], flags),
     ),
   );
 });
 
-interface Filled {
+interface FilledNode {
   readonly url: string;
   /** Times between which the versions were written, ms. */
   readonly from: number;
   readonly to: number;
 }
 
-async function fill({ url }: NodeProcess, entries: number, versions: number): Promise<Filled> {
+async function fillNode({ url }: NodeProcess, entries: number, versions: number): Promise<FilledNode> {
   const app = new CairnClient(url).for("lots");
   const submit = async (count: number, inFlight: number, operationOf: (at: number) => object): Promise<void> => {
     for (let done = 0; done < count; done += inFlight) {
@@ -68,8 +68,8 @@ async function fill({ url }: NodeProcess, entries: number, versions: number): Pr
       await Promise.all(some.map((operation) => app.outcome(operation as never)));
     }
   };
-  await submit(Math.ceil(entries / FILLED), FILLS_IN_FLIGHT, (at) => ({
-    fill: { from: at * FILLED, to: Math.min(entries, (at + 1) * FILLED) },
+  await submit(Math.ceil(entries / FILL_BATCH_ENTRIES), FILLS_IN_FLIGHT, (at) => ({
+    fill: { from: at * FILL_BATCH_ENTRIES, to: Math.min(entries, (at + 1) * FILL_BATCH_ENTRIES) },
   }));
   await submit(PAGE, PAGE, (at) => ({ price: { cents: at } }));
   const from = Date.now();
@@ -79,25 +79,25 @@ async function fill({ url }: NodeProcess, entries: number, versions: number): Pr
   return { url, from, to: Date.now() };
 }
 
-const between = (from: number, to: number): number => Math.floor(from + Math.random() * (to - from));
+const randomBetween = (from: number, to: number): number => Math.floor(from + Math.random() * (to - from));
 
 /** Paths below `/v1/collections`. Each asks for a full page. */
-const REQUESTS: Readonly<Record<string, (node: Filled) => string>> = {
+const REQUESTS: Readonly<Record<string, (node: FilledNode) => string>> = {
   "table, first page": () => "lots?",
   "... descending": () => "lots?reverse=true",
   "... ordered by an index": () => "lots?index=owner&reverse=true",
-  "... filtered by an index": () => `lots?index=owner&value="owner${between(0, OWNERS)}"`,
+  "... filtered by an index": () => `lots?index=owner&value="owner${randomBetween(0, OWNERS)}"`,
   "history, first page": () => 'prices/history?key="wheat"',
-  "... as of a random time": ({ from, to }) => `prices/history?key="wheat"&time=${between(from, to)}`,
+  "... as of a random time": ({ from, to }) => `prices/history?key="wheat"&time=${randomBetween(from, to)}`,
 };
 
-async function measure(nodes: readonly Filled[], { entries, versions, repeat }: FlagsOf<typeof makeCommand>) {
+async function measure(nodes: readonly FilledNode[], { entries, versions, repeat }: FlagsOf<typeof makeCommand>) {
   const rows: (string | number)[][] = [];
   for (const [name, pathOf] of Object.entries(REQUESTS)) {
     const times = nodes.map((): number[] => []);
     for (let turn = -WARM_UP_ROUNDS; turn < repeat; turn++)
       for (const [at, node] of nodes.entries()) {
-        const ms = await timeOf(`${node.url}/v1/collections/${pathOf(node)}&limit=${PAGE}`);
+        const ms = await measureRequestMs(`${node.url}/v1/collections/${pathOf(node)}&limit=${PAGE}`);
         if (turn >= 0) times[at]?.push(ms);
       }
     rows.push([name, ...times.map((each) => round(quantile(each, 0.5), 1))]);
@@ -106,7 +106,7 @@ async function measure(nodes: readonly Filled[], { entries, versions, repeat }: 
   return { lines: [formatCells([`median of ${repeat}, ms`, ...sizes], rows)] };
 }
 
-async function timeOf(url: string): Promise<number> {
+async function measureRequestMs(url: string): Promise<number> {
   const began = performance.now();
   const page = (await (await fetch(url)).json()) as { readonly entries?: unknown[]; readonly versions?: unknown[] };
   const ms = performance.now() - began;

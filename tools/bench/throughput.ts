@@ -6,7 +6,7 @@ import {
   makeTransaction,
   type TransactionShape,
 } from "../network/load.ts";
-import { medianOf, quantile, round, sumOf } from "./common.ts";
+import { medianBy, quantile, round, sumBy } from "./statistics.ts";
 
 export interface ThroughputSettings {
   readonly shape: TransactionShape;
@@ -22,9 +22,9 @@ export interface ThroughputSettings {
   readonly timeoutMs?: number;
 }
 
-export type ThroughputRow = ThroughputSettings & Measured;
+export type ThroughputRow = ThroughputSettings & LoadResults;
 
-export interface Measured {
+export interface LoadResults {
   readonly irreversible: number;
   readonly transactionsPerSecond: number;
   readonly p50Ms: number;
@@ -38,15 +38,15 @@ export interface Measured {
 }
 
 /** Combines repeated runs: medians of rate and latency, the longest wait, and sums of the failures. */
-export function combineRuns(runs: readonly Measured[]): Omit<Measured, "irreversible"> {
+export function combineRuns(runs: readonly LoadResults[]): Omit<LoadResults, "irreversible"> {
   return {
-    transactionsPerSecond: medianOf(runs, (run) => run.transactionsPerSecond),
-    p50Ms: medianOf(runs, (run) => run.p50Ms),
-    p99Ms: medianOf(runs, (run) => run.p99Ms),
+    transactionsPerSecond: medianBy(runs, (run) => run.transactionsPerSecond),
+    p50Ms: medianBy(runs, (run) => run.p50Ms),
+    p99Ms: medianBy(runs, (run) => run.p99Ms),
     longestMs: Math.max(...runs.map((run) => run.longestMs)),
-    failed: sumOf(runs, (run) => run.failed),
-    expired: sumOf(runs, (run) => run.expired),
-    refused: sumOf(runs, (run) => run.refused),
+    failed: sumBy(runs, (run) => run.failed),
+    expired: sumBy(runs, (run) => run.expired),
+    refused: sumBy(runs, (run) => run.refused),
   };
 }
 
@@ -66,7 +66,7 @@ export class Tally {
   }
 
   /** Ends the measurement, and closes its clients. */
-  finish(clients: readonly LoadClient[]): Measured {
+  finish(clients: readonly LoadClient[]): LoadResults {
     const seconds = (performance.now() - this.#begunAt) / 1000;
     for (const client of clients) client.close();
     return {
@@ -81,7 +81,7 @@ export class Tally {
 }
 
 const CONNECTIONS = 4;
-const PATIENCE_MS = 20_000;
+const TIMEOUT_MS = 20_000;
 /** Largest size of a request, in bytes. It is below the limit of the node. */
 const REQUEST_BYTES = 15 * 1024 * 1024;
 
@@ -94,7 +94,7 @@ export async function measureThroughput(
   settings: ThroughputSettings,
   make: (at: number) => LoadTransaction = () => makeTransaction(settings.shape, Date.now()),
 ): Promise<ThroughputRow> {
-  const { shape, inFlight, seconds, requests, timeoutMs = PATIENCE_MS } = settings;
+  const { shape, inFlight, seconds, requests, timeoutMs = TIMEOUT_MS } = settings;
   const clients = [urls].flat().map((url) => new LoadClient(url, { comesAgain: true }));
   const most = requests === "single" ? 1 : Math.floor(REQUEST_BYTES / shape.bytes);
   const size = Math.min(most, Math.ceil(inFlight / Math.max(CONNECTIONS, 2 * clients.length)));
@@ -108,8 +108,8 @@ export async function measureThroughput(
       const sent = performance.now();
       const answer =
         requests === "single"
-          ? client.single(transactions[0] as (typeof transactions)[number], "irreversible", timeoutMs)
-          : client.batch(transactions, "irreversible", timeoutMs);
+          ? client.submitOne(transactions[0] as (typeof transactions)[number], "irreversible", timeoutMs)
+          : client.submitBatch(transactions, "irreversible", timeoutMs);
       // A transaction that found no room within the time limit counts as failed.
       const results = await answer.then((each) => [each].flat()).catch(() => []);
       tally.add(size, results, sent);

@@ -4,22 +4,22 @@
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { elementsOf } from "../../chain/block/byteList.ts";
+import { listElements } from "../../chain/block/byteList.ts";
 import type { BlockNode, Execution } from "../../chain/forkDatabase.ts";
 import { decodeChangeReceipt } from "../../chain/producers/producerChange.ts";
 import { decodeJson, encodePayload } from "../../src/application/json.ts";
-import { installedCodeOf } from "../../src/directory/findApplication.ts";
-import { generateNodeKey, type NodeKey, nodeKeyPem } from "../../src/directory/keys.ts";
+import { openInstalledCode } from "../../src/directory/findApplication.ts";
+import { generateNodeKey, type NodeKey, encodeNodeKeyPem } from "../../src/directory/keys.ts";
 import type { NetworkNode } from "../../src/directory/network.ts";
-import { orderOf } from "../bench/orders.ts";
+import { makeOrder } from "../bench/orders.ts";
 import { signPayload } from "../bench/project.ts";
 import { ChainFiller } from "../network/chainFiller.ts";
 import { openDirectory } from "../network/offlineChain.ts";
 import { Consortium, type ConsortiumOptions } from "./consortium.ts";
-import { OfflineChanges, type Unsigned } from "./offlineChanges.ts";
+import { OfflineChanges, type TransactionDraft } from "./offlineChanges.ts";
 
 /** Minimum numbers of blocks, state entries and governance changes of an aged chain. */
-export interface Age {
+export interface AgedChainSize {
   readonly blocks: number;
   readonly entries: number;
   readonly changes: number;
@@ -40,16 +40,16 @@ const EXPIRES_MS = 50_000;
  * Founds a consortium, and writes its chain into the directory of the first producer alone. The last block ends a change, so the
  * producers sign a snapshot of the next one.
  */
-export async function foundAged(
+export async function createAgedChain(
   options: ConsortiumOptions,
-  age: Age,
+  age: AgedChainSize,
   onProgress: (height: number) => void,
 ): Promise<NetworkNode[]> {
-  const consortium = await Consortium.found({ ...options, time: Date.now() - AGE_MS });
+  const consortium = await Consortium.bootstrap({ ...options, time: Date.now() - AGE_MS });
   const nodes = consortium.nodes.map(({ node }) => node);
   const { dir, genesis } = openDirectory((nodes[0] as NetworkNode).dir);
   const changes = new OfflineChanges(genesis, nodes.slice(0, options.producers));
-  const { application } = installedCodeOf(genesis.application.name, undefined, dir);
+  const { application } = openInstalledCode(genesis.application.name, undefined, dir);
   const { keys } = changes;
   const filler = await ChainFiller.open({
     dir,
@@ -61,13 +61,13 @@ export async function foundAged(
     isChecked: true,
   });
   let time = genesis.time;
-  const addBlock = async (content: readonly Unsigned[], isLast = false): Promise<BlockNode> => {
+  const addBlock = async (content: readonly TransactionDraft[], isLast = false): Promise<BlockNode> => {
     const signed = content.map(
       ({ author, payload }) => signPayload(genesis.chainId, author, payload, time + EXPIRES_MS).bytes,
     );
-    const block = filler.make(0, () => signed, ++time);
+    const block = filler.makeBlock(0, () => signed, ++time);
     requireSuccess(block);
-    await filler.finish([block], isLast);
+    await filler.commitBlocks([block], isLast);
     onProgress(block.height);
     return block;
   };
@@ -76,7 +76,7 @@ export async function foundAged(
     await addBlock(organisations.map(addBuyer));
     for (let number = 1; number <= age.blocks; number++) {
       time = genesis.time + Math.floor((AGE_MS / age.blocks) * number);
-      let head = await addBlock([makeWork(organisations, age, number)]);
+      let head = await addBlock([makeBlockTransaction(organisations, age, number)]);
       while (changes.count < Math.floor((age.changes * number) / age.blocks)) {
         for (const each of changes.propose(head.setsAfter.current)) head = await addBlock([each]);
         head = await addBlock([], changes.count === age.changes);
@@ -87,19 +87,19 @@ export async function foundAged(
   }
   return nodes.map((node, index) => {
     const key = changes.seats[index]?.key;
-    if (key !== undefined) writeFileSync(join(node.dir, "node.key"), nodeKeyPem(key));
+    if (key !== undefined) writeFileSync(join(node.dir, "node.key"), encodeNodeKeyPem(key));
     return { ...node, key: key?.publicKey ?? node.key };
   });
 }
 
 function requireSuccess({ height, execution }: BlockNode): void {
-  for (const bytes of elementsOf((execution as Execution).receipts)) {
+  for (const bytes of listElements((execution as Execution).receipts)) {
     const receipt = decodeChangeReceipt(bytes) ?? (decodeJson(bytes) as { readonly ok: boolean });
     if (!receipt.ok) throw new Error(`a transaction of block ${height} has failed: ${JSON.stringify(receipt)}`);
   }
 }
 
-function addBuyer({ admin, buyer }: Organisation): Unsigned {
+function addBuyer({ admin, buyer }: Organisation): TransactionDraft {
   return {
     author: admin,
     payload: encodePayload({ addAccount: { name: "buyer", roles: ["buyer"], key: buyer.publicKey } }),
@@ -107,13 +107,17 @@ function addBuyer({ admin, buyer }: Organisation): Unsigned {
 }
 
 /** Makes the orders that are due in a block. If there are none, an article is registered again, which adds no entry. */
-function makeWork(organisations: readonly Organisation[], { blocks, entries }: Age, number: number): Unsigned {
+function makeBlockTransaction(
+  organisations: readonly Organisation[],
+  { blocks, entries }: AgedChainSize,
+  number: number,
+): TransactionDraft {
   const pick = (turn: number): Organisation => organisations[turn % organisations.length] as Organisation;
   const countOrders = (upTo: number): number => Math.ceil((entries * upTo) / blocks / ENTRIES_PER_ORDER);
   const first = countOrders(number - 1);
   const orders = Array.from({ length: countOrders(number) - first }, (_, index) => ({
     order: {
-      ...orderOf(first + index, `${pick(first + 1).name}/buyer`).order,
+      ...makeOrder(first + index, `${pick(first + 1).name}/buyer`).order,
       id: `past ${first + index}`,
       padding: "",
     },

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import { CairnClient, type PreparedTransaction } from "../../src/client/index.ts";
 import { generateNodeKey, type NodeKey } from "../../src/directory/keys.ts";
 import { BLOCKS_LIMIT } from "../../src/directory/limits.ts";
-import { orderOf } from "../bench/orders.ts";
+import { makeOrder } from "../bench/orders.ts";
 import { signOperations } from "../bench/project.ts";
 import type { NodeProcess } from "../network/processes.ts";
 import type { Consortium } from "./consortium.ts";
@@ -26,7 +26,7 @@ export class Buyers {
   readonly #chainId: string;
   readonly #buyers: readonly Buyer[];
   /** The number of each signed order, by the id of its transaction. */
-  readonly #signed = new Map<string, number>();
+  readonly #orderNumbersById = new Map<string, number>();
 
   private constructor(chainId: string, buyers: readonly Buyer[]) {
     this.#chainId = chainId;
@@ -35,7 +35,7 @@ export class Buyers {
 
   /** Lets an administrator of each organisation add a buyer's account, and waits until these running nodes have them. */
   static async register(consortium: Consortium, nodes = consortium.nodes): Promise<Buyers> {
-    const { chainId } = await (await consortium.awaitLeader(timeoutMs)).status();
+    const { chainId } = await (await consortium.awaitLeader(timeoutMs)).fetchStatus();
     const client = new CairnClient(nodes.map(({ url }) => url));
     const buyers = consortium.readOrganisations().map(async ({ name, admin }): Promise<Buyer> => {
       const key = generateNodeKey();
@@ -50,11 +50,11 @@ export class Buyers {
 
   /** Signs a new order, padded to about `bytes`. The buyers take turns, and orders succeed in any sequence. */
   signOrder({ bytes = 0, expiresInMs }: { bytes?: number; expiresInMs?: number } = {}): PreparedTransaction {
-    const number = this.#signed.size;
+    const number = this.#orderNumbersById.size;
     const { buyer, order } = this.#describeOrder(number);
     const padding = ".".repeat(Math.max(0, bytes - ORDER_BYTES));
     const transaction = signOperations(this.#chainId, buyer.key, { order: { ...order, padding } }, expiresInMs);
-    this.#signed.set(transaction.id, number);
+    this.#orderNumbersById.set(transaction.id, number);
     return transaction;
   }
 
@@ -63,7 +63,7 @@ export class Buyers {
    * @param acknowledged least number of orders that each node must have
    */
   async findFaults(nodes: readonly NodeProcess[], acknowledged: number): Promise<string[]> {
-    const heights = await Promise.all(nodes.map(async (node) => (await node.status()).irreversible.height));
+    const heights = await Promise.all(nodes.map(async (node) => (await node.fetchStatus()).irreversible.height));
     const faults: string[] = [];
     for (const each of nodes) {
       const { name, url } = each.node;
@@ -76,7 +76,7 @@ export class Buyers {
       const numbers = await this.#readOrders(client, height);
       if (numbers.size < acknowledged)
         faults.push(`${name} has ${numbers.size} of ${acknowledged} acknowledged orders`);
-      const expected = this.#addUp(numbers);
+      const expected = this.#sumOrders(numbers);
       if (!isDeepStrictEqual(result, expected))
         faults.push(
           `${name} has the sums ${JSON.stringify(result)} at block ${height}, not ${JSON.stringify(expected)}`,
@@ -93,7 +93,7 @@ export class Buyers {
 
   #describeOrder(number: number) {
     const pickBuyer = (turn: number): Buyer => this.#buyers[turn % this.#buyers.length] as Buyer;
-    return { buyer: pickBuyer(number), ...orderOf(number, pickBuyer(number + 1).name) };
+    return { buyer: pickBuyer(number), ...makeOrder(number, pickBuyer(number + 1).name) };
   }
 
   /** Returns the numbers of the orders in the blocks up to a height. */
@@ -102,7 +102,7 @@ export class Buyers {
     for (let from: number | null = 1; from !== null && from <= last;) {
       const page = await client.blocks(from, Math.min(BLOCKS_LIMIT, last - from + 1), { timeoutMs });
       for (const { id } of page.blocks.flatMap(({ transactions }) => transactions ?? [])) {
-        const number = this.#signed.get(id);
+        const number = this.#orderNumbersById.get(id);
         if (number !== undefined) numbers.add(number);
       }
       from = page.next;
@@ -110,7 +110,7 @@ export class Buyers {
     return numbers;
   }
 
-  #addUp(numbers: Iterable<number>): Sums {
+  #sumOrders(numbers: Iterable<number>): Sums {
     const sums: Sums = {};
     for (const number of numbers) {
       const { buyer, order } = this.#describeOrder(number);

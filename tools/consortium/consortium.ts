@@ -5,7 +5,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type NodeKey, readNodeKey } from "../../src/directory/keys.ts";
-import { type NetworkNode, nodePorts } from "../../src/directory/network.ts";
+import { type NetworkNode, computeNodePorts } from "../../src/directory/network.ts";
 import { ORDERS_WITH_ACCOUNTS } from "../bench/orders.ts";
 import { PACKAGE, writeProject } from "../bench/project.ts";
 import { NetworkProcesses, NodeProcess, runProgram, withNetworkFrom } from "../network/processes.ts";
@@ -38,18 +38,18 @@ export interface ConsortiumOptions {
 }
 
 /** Runs a command in a folder. */
-type Run = (cwd: string, ...words: string[]) => Promise<unknown>;
+type CommandRunner = (cwd: string, ...words: string[]) => Promise<unknown>;
 
-const PACKED = "application.cairn";
+const PACKED_FILE = "application.cairn";
 const FOUNDER_FLAGS = ["--governance-key", "governance", "--admin", "ann", "--admin", "bob"];
 /** Timeout of a command, ms. It is long enough for a busy machine. */
 const COMMAND_TIMEOUT_MS = 180_000;
 
 export class Consortium extends NetworkProcesses {
   /** Founds the chain and creates the members' directories, without starting the nodes. */
-  static async found(options: ConsortiumOptions): Promise<Consortium> {
+  static async bootstrap(options: ConsortiumOptions): Promise<Consortium> {
     const { dir, producers, followers, checkout = PACKAGE, command = join(checkout, "bin", "cairn.js") } = options;
-    const run: Run = (cwd, ...words) =>
+    const run: CommandRunner = (cwd, ...words) =>
       runProgram(process.execPath, [command, ...words], { cwd, withinMs: COMMAND_TIMEOUT_MS });
     const nodes = await Promise.all(
       Array.from({ length: producers + followers }, (_, index) => createMember(options, index, run)),
@@ -59,11 +59,20 @@ export class Consortium extends NetworkProcesses {
     const { source = ORDERS_WITH_ACCOUNTS, isTrusted = false } = options;
     const module = options.module ?? writeProject(dir, source, checkout);
     const state = options.initialStateFile === undefined ? [] : ["--initial-state", options.initialStateFile];
-    await run(dir, "pack", module, "--out", PACKED, ...(isTrusted ? ["--trusted"] : []));
-    await run(dir, "found", ...files.slice(0, producers), "--name", "consortium", "--application", PACKED, ...state);
+    await run(dir, "pack", module, "--out", PACKED_FILE, ...(isTrusted ? ["--trusted"] : []));
+    await run(
+      dir,
+      "found",
+      ...files.slice(0, producers),
+      "--name",
+      "consortium",
+      "--application",
+      PACKED_FILE,
+      ...state,
+    );
     if (options.time !== undefined) backdateGenesis(join(dir, "genesis.json"), options.time);
-    options.onFounded?.(join(dir, "genesis.json"), join(dir, PACKED));
-    const consent = ["genesis.json", "--yes", ...(isTrusted ? ["--application", PACKED] : [])];
+    options.onFounded?.(join(dir, "genesis.json"), join(dir, PACKED_FILE));
+    const consent = ["genesis.json", "--yes", ...(isTrusted ? ["--application", PACKED_FILE] : [])];
     await Promise.all(
       nodes.map((node) => run(dir, "join", node.dir, ...consent, ...(node.role === "follower" ? ["--follower"] : []))),
     );
@@ -85,17 +94,17 @@ export function withConsortium<T>(
   options: Omit<ConsortiumOptions, "dir">,
   work: (consortium: Consortium) => Promise<T>,
 ): Promise<T> {
-  return withNetworkFrom((dir) => Consortium.found({ ...options, dir }), work);
+  return withNetworkFrom((dir) => Consortium.bootstrap({ ...options, dir }), work);
 }
 
 function backdateGenesis(file: string, time: number): void {
   writeFileSync(file, JSON.stringify({ ...(JSON.parse(readFileSync(file, "utf8")) as object), time }));
 }
 
-async function createMember(options: ConsortiumOptions, index: number, run: Run): Promise<NetworkNode> {
+async function createMember(options: ConsortiumOptions, index: number, run: CommandRunner): Promise<NetworkNode> {
   const name = `node${index}`;
   const role = index < options.producers ? "producer" : "follower";
-  const { peers, http } = nodePorts(options.basePort, index);
+  const { peers, http } = computeNodePorts(options.basePort, index);
   const address = `127.0.0.1:${peers}`;
   const home = join(options.dir, name);
   const dir = join(home, "node");

@@ -25,12 +25,12 @@ ${ORDERS_WITH_ACCOUNTS.trimEnd().slice(0, -1)}
 `;
 
 /** Names a file of the people of a member: `ann.key`, `bob.key`, or its secret encryption key `secret.agekey`. */
-export function locateKey({ node }: NodeProcess, name: string): string {
+export function getKeyPath({ node }: NodeProcess, name: string): string {
   return join(node.dir, "..", name);
 }
 
 /** Starts the nodes, each as the holder of its own organisation's documents. */
-export async function startHolders(consortium: Consortium, flags: readonly string[] = []): Promise<void> {
+export async function startDocumentNodes(consortium: Consortium, flags: readonly string[] = []): Promise<void> {
   for (const { node } of consortium.nodes) {
     const file = join(node.dir, CONFIG_FILE);
     writeFileSync(file, withSettings(readFileSync(file, "utf8"), { "documents.organisations": [node.name] }));
@@ -39,18 +39,18 @@ export async function startHolders(consortium: Consortium, flags: readonly strin
   await consortium.awaitLeader(timeoutMs);
   for (const member of consortium.nodes) {
     const { identity, encryptionKey } = await newEncryptionKey();
-    writeFileSync(locateKey(member, "secret.agekey"), `${identity}\n`, { mode: 0o600 });
+    writeFileSync(getKeyPath(member, "secret.agekey"), `${identity}\n`, { mode: 0o600 });
     await submitApproved(member, { setEncryptionKey: { encryptionKey } });
     await submitApproved(member, { setDocumentNodes: { nodes: [member.node.key] } });
-    await poll("a holder", timeoutMs, async () => (await member.status()).documents?.current || undefined);
+    await poll("a holder", timeoutMs, async () => (await member.fetchStatus()).documents?.current || undefined);
   }
-  await consortium.awaitEqual(timeoutMs);
+  await consortium.awaitConvergence(timeoutMs);
 }
 
 /** Submits an operation as a member's first administrator. The second one approves it if it waits. */
 export async function submitApproved(member: NodeProcess, operation: object, signer = "ann.key"): Promise<void> {
-  const { chainId } = await member.status();
-  const transaction = signOperations(chainId, readKey(locateKey(member, signer)), operation);
+  const { chainId } = await member.fetchStatus();
+  const transaction = signOperations(chainId, readKey(getKeyPath(member, signer)), operation);
   const outcome = await new CairnClient(member.url).submit(transaction, { timeoutMs });
   if (outcome.status !== "irreversible") throw new Error(`an operation has failed: ${JSON.stringify(outcome)}`);
   const { result } = outcome.receipt as { readonly result?: { readonly status?: string; readonly request?: string } };

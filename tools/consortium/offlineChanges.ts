@@ -1,14 +1,14 @@
 /** The changes of an aged chain. Of 100, five upgrade the application, two replace a producer, and the others set a limit. */
 import { join } from "node:path";
-import { CLAUSE, clausesText } from "../../chain/producers/clauses.ts";
+import { CLAUSE, formatClauses } from "../../chain/producers/clauses.ts";
 import type { Configuration } from "../../chain/producers/configuration.ts";
 import {
-  approvalDigest,
+  computeApprovalDigest,
   encodeConfirmation,
   encodeProducerChange,
   type ProducerProposal,
 } from "../../chain/producers/producerChange.ts";
-import { quorumSize } from "../../chain/producers/producerSets.ts";
+import { computeQuorumSize } from "../../chain/producers/producerSets.ts";
 import { encodePacked, type Packed } from "../../src/application/loading/packedFile.ts";
 import { findCode, writeCode } from "../../src/directory/codeFiles.ts";
 import type { GenesisFile } from "../../src/directory/genesisFile.ts";
@@ -16,12 +16,12 @@ import { generateNodeKey, type NodeKey } from "../../src/directory/keys.ts";
 import type { NetworkNode } from "../../src/directory/network.ts";
 import { readKey } from "./consortium.ts";
 
-export interface Unsigned {
+export interface TransactionDraft {
   readonly author: NodeKey;
   readonly payload: Uint8Array;
 }
 
-interface Seat {
+interface ProducerSeat {
   readonly node: NetworkNode;
   readonly governanceKey: NodeKey;
   key: NodeKey;
@@ -29,12 +29,12 @@ interface Seat {
 
 export class OfflineChanges {
   /** The producers after the last change. */
-  readonly seats: readonly Seat[];
+  readonly seats: readonly ProducerSeat[];
   /** The keys of all present and former producers. */
   readonly keys: NodeKey[];
   count = 0;
   readonly #chainId: string;
-  readonly #first: Seat;
+  readonly #first: ProducerSeat;
   #packed: Packed;
   #blockTransactions = 10_000;
 
@@ -46,12 +46,12 @@ export class OfflineChanges {
     }));
     this.keys = this.seats.map(({ key }) => key);
     this.#chainId = genesis.chainId;
-    this.#first = this.seats[0] as Seat;
+    this.#first = this.seats[0] as ProducerSeat;
     this.#packed = findCode(this.#first.node.dir, genesis.terms.code ?? "") as Packed;
   }
 
   /** Returns the transactions of the next change, one for each block. */
-  propose(current: Configuration): Unsigned[] {
+  propose(current: Configuration): TransactionDraft[] {
     const changes = ++this.count;
     if (changes % 20 === 1) return [this.#approve(current, this.#upgrade())];
     if (changes % 50 !== 2) {
@@ -59,7 +59,7 @@ export class OfflineChanges {
       return [this.#approve(current)];
     }
     const key = generateNodeKey();
-    (this.seats.at(-1) as Seat).key = key;
+    (this.seats.at(-1) as ProducerSeat).key = key;
     this.keys.push(key);
     const payload = encodeConfirmation(current, { changes, producers: [], left: [] });
     return [this.#approve(current), { author: key, payload }];
@@ -79,20 +79,20 @@ export class OfflineChanges {
     return { applicationVersion: version, code: packed.value.code };
   }
 
-  #approve(current: Configuration, more: Partial<ProducerProposal> = {}): Unsigned {
+  #approve(current: Configuration, more: Partial<ProducerProposal> = {}): TransactionDraft {
     const proposal = {
       base: current.hash,
       changesBefore: this.count - 1,
       producers: this.seats.map(({ node: { name, address }, key }) => ({ name, address, key: key.publicKey })),
-      clauses: clausesText([
+      clauses: formatClauses([
         ...this.seats.map((each) => [CLAUSE.governanceKey + each.key.publicKey, each.governanceKey.publicKey] as const),
         [`${CLAUSE.limit}blockTransactions`, String(this.#blockTransactions)],
       ]),
       ...more,
     };
-    const digest = approvalDigest(this.#chainId, proposal);
+    const digest = computeApprovalDigest(this.#chainId, proposal);
     const approvals = this.seats
-      .slice(0, quorumSize("bft", current))
+      .slice(0, computeQuorumSize("bft", current))
       .map(({ governanceKey }) => ({ producer: governanceKey.publicKey, signature: governanceKey.sign(digest) }));
     return { author: this.#first.key, payload: encodeProducerChange({ proposal, approvals }) };
   }

@@ -6,7 +6,7 @@ import { copyFileSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import type { BlockNode } from "../../chain/forkDatabase.ts";
 import { readNodeDirectory, type NodeDirectory } from "../../src/directory/directory.ts";
-import { ChainFiller, type Filling } from "./chainFiller.ts";
+import { ChainFiller, type ChainFillerOptions } from "./chainFiller.ts";
 import { makeTransaction } from "./load.ts";
 
 export interface OfflineChainOptions {
@@ -18,20 +18,20 @@ export interface OfflineChainOptions {
   readonly transactionsPerBlock: number;
   readonly transactionBytes: number;
   /** Makes a transaction for a block; the default puts a value under a new key. */
-  readonly transaction?: Filling["transaction"];
-  readonly note: (text: string) => void;
+  readonly transaction?: ChainFillerOptions["transaction"];
+  readonly onProgress: (text: string) => void;
 }
 
 /** Time from one block to the next, ms. The genesis must be old enough for all blocks. */
 export const BLOCK_INTERVAL_MS = 2;
 /** Number of blocks that become irreversible, and are written, together. */
-const RUN_BLOCKS = 250;
+const BATCH_BLOCKS = 250;
 
 /** Leaves each directory as if its node had been stopped at height `blocks`. */
 export async function fillOffline(options: OfflineChainOptions): Promise<void> {
   const directories = options.producers.map(openDirectory);
   const [first] = directories as [NodeDirectory, ...NodeDirectory[]];
-  const { blocks, transactionsPerBlock, transactionBytes: bytes, note } = options;
+  const { blocks, transactionsPerBlock, transactionBytes: bytes, onProgress: note } = options;
   const filler = await ChainFiller.open({
     dir: first.dir,
     genesis: first.genesis,
@@ -43,9 +43,9 @@ export async function fillOffline(options: OfflineChainOptions): Promise<void> {
   const began = performance.now();
   for (let made = 0; made < blocks;) {
     const run: BlockNode[] = [];
-    for (; run.length < RUN_BLOCKS && made < blocks; made++) run.push(filler.make(transactionsPerBlock));
-    await filler.finish(run, made === blocks);
-    if (made % (RUN_BLOCKS * 40) === 0)
+    for (; run.length < BATCH_BLOCKS && made < blocks; made++) run.push(filler.makeBlock(transactionsPerBlock));
+    await filler.commitBlocks(run, made === blocks);
+    if (made % (BATCH_BLOCKS * 40) === 0)
       note(`${made} blocks, ${Math.round((made * transactionsPerBlock * 1000) / (performance.now() - began))} tx/s`);
   }
   await filler.close();

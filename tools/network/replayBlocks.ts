@@ -3,8 +3,8 @@
  * its own: other ones, at other times, or in other pieces.
  */
 import type { Block } from "../../chain/block/block.ts";
-import { elementsOf } from "../../chain/block/byteList.ts";
-import { scheduledTimeOf } from "../../chain/block/scheduledCall.ts";
+import { listElements } from "../../chain/block/byteList.ts";
+import { getScheduledTime } from "../../chain/block/scheduledCall.ts";
 import { decodeTransaction } from "../../chain/block/transaction.ts";
 import type { TransactionRefusal } from "../../chain/execution/execution.ts";
 import { isFailure } from "../../chain/execution/failure.ts";
@@ -13,16 +13,20 @@ import { CALL_BLOCKS_MAX } from "../../src/node/devClock.ts";
 import type { ChainFiller } from "./chainFiller.ts";
 
 /** Number of blocks that are written together. */
-const RUN_BLOCKS = 250;
+const BATCH_BLOCKS = 250;
 /** Refusals after which a transaction is tried again in the next block. */
-const NO_ROOM: readonly TransactionRefusal["code"][] = ["BLOCK_FULL", "DUPLICATE_WINDOW_FULL", "CALL_LEFT_OUT"];
+const BLOCK_FULL_REFUSALS: readonly TransactionRefusal["code"][] = [
+  "BLOCK_FULL",
+  "DUPLICATE_WINDOW_FULL",
+  "CALL_LEFT_OUT",
+];
 
 export class BlockReplay {
   readonly submitted = { count: 0, failed: 0 };
   readonly calls = { count: 0, failed: 0 };
   readonly #filler: ChainFiller;
   /** The blocks that are not written yet. */
-  #run: BlockNode[] = [];
+  #unwrittenBlocks: BlockNode[] = [];
   #addedBlocks = 0;
 
   constructor(filler: ChainFiller) {
@@ -33,8 +37,8 @@ export class BlockReplay {
    * Replays one old block as at least one new block, because a client refuses a chain that is shorter than at its last
    * write.
    */
-  async repeat({ header, transactions }: Block): Promise<void> {
-    const all = [...elementsOf(transactions)];
+  async replayBlock({ header, transactions }: Block): Promise<void> {
+    const all = [...listElements(transactions)];
     const times = all.map(findScheduledTime);
     // A call that the old block has run keeps its place, so unchanged code gives the same heights and times.
     await this.#runCallsBefore(times.reduce<number>((first, time = first) => Math.min(first, time), header.time));
@@ -44,13 +48,13 @@ export class BlockReplay {
   }
 
   async end(): Promise<void> {
-    if (this.#run.length > 0) await this.#filler.finish(this.#run, true);
+    if (this.#unwrittenBlocks.length > 0) await this.#filler.commitBlocks(this.#unwrittenBlocks, true);
   }
 
   async #runCallsBefore(time: number): Promise<void> {
     for (; this.#addedBlocks < CALL_BLOCKS_MAX; this.#addedBlocks++) {
       const { head, nextCallTime } = this.#filler.ledger;
-      if (isChanging(head) || Math.max(nextCallTime, head.block.header.time + 1) >= time) return;
+      if (isChangingProducers(head) || Math.max(nextCallTime, head.block.header.time + 1) >= time) return;
       await this.#addBlock(nextCallTime, []);
     }
   }
@@ -59,16 +63,17 @@ export class BlockReplay {
   async #addBlock(time: number, submitted: readonly Uint8Array[]): Promise<Uint8Array[]> {
     const { head } = this.#filler.ledger;
     // An upgrade ends only when its block is irreversible, and the next transactions need its version.
-    if (this.#run.length === RUN_BLOCKS || isChanging(head)) await this.#filler.finish(this.#run.splice(0), false);
+    if (this.#unwrittenBlocks.length === BATCH_BLOCKS || isChangingProducers(head))
+      await this.#filler.commitBlocks(this.#unwrittenBlocks.splice(0), false);
     let taken = 0;
-    const node = this.#filler.build(Math.max(time, head.block.header.time + 1), (push) => {
+    const node = this.#filler.buildBlock(Math.max(time, head.block.header.time + 1), (push) => {
       for (const bytes of submitted) {
-        if (!push(bytes, NO_ROOM)) return;
+        if (!push(bytes, BLOCK_FULL_REFUSALS)) return;
         taken++;
       }
     });
-    this.#run.push(node);
-    const receipts = [...elementsOf((node.execution as Execution).receipts)];
+    this.#unwrittenBlocks.push(node);
+    const receipts = [...listElements((node.execution as Execution).receipts)];
     for (const [index, receipt] of receipts.entries()) {
       const counts = index < receipts.length - taken ? this.calls : this.submitted;
       counts.count++;
@@ -78,11 +83,11 @@ export class BlockReplay {
   }
 }
 
-function isChanging({ setsAfter }: BlockNode): boolean {
+function isChangingProducers({ setsAfter }: BlockNode): boolean {
   return setsAfter.next !== undefined;
 }
 
 function findScheduledTime(bytes: Uint8Array): number | undefined {
   const decoded = decodeTransaction(bytes);
-  return decoded.ok ? scheduledTimeOf(decoded.value) : undefined;
+  return decoded.ok ? getScheduledTime(decoded.value) : undefined;
 }

@@ -11,13 +11,13 @@ export interface Usage {
   readonly diskMegabytes: number;
 }
 
-const TICKS_A_SECOND = 100;
+const TICKS_PER_SECOND = 100;
 
-export function usageOf({ pid, node }: NodeProcess): Usage {
+export function readUsage({ pid, node }: NodeProcess): Usage {
   return {
-    residentMegabytes: residentMegabytesOf(pid),
-    mostResidentMegabytes: residentMegabytesOf(pid, "VmHWM"),
-    processorSeconds: processorSecondsOf(pid),
+    residentMegabytes: readResidentMegabytes(pid),
+    mostResidentMegabytes: readResidentMegabytes(pid, "VmHWM"),
+    processorSeconds: readCpuSeconds(pid),
     diskMegabytes: Math.round(
       readdirSync(node.dir).reduce((sum, name) => sum + statSync(join(node.dir, name)).size, 0) / 1e6,
     ),
@@ -25,24 +25,24 @@ export function usageOf({ pid, node }: NodeProcess): Usage {
 }
 
 /** Resident memory of a process: at present, or with "VmHWM" the most since its start. */
-export function residentMegabytesOf(pid: number | undefined, field: "VmRSS" | "VmHWM" = "VmRSS"): number {
-  return Math.round(Number(new RegExp(`^${field}:\\s+(\\d+)`, "m").exec(ofProcess(pid, "status"))?.[1] ?? 0) / 1024);
+export function readResidentMegabytes(pid: number | undefined, field: "VmRSS" | "VmHWM" = "VmRSS"): number {
+  return Math.round(Number(new RegExp(`^${field}:\\s+(\\d+)`, "m").exec(readProcFile(pid, "status"))?.[1] ?? 0) / 1024);
 }
 
 /** CPU time of a process with all its threads, or of its children that have ended. */
-export function processorSecondsOf(pid: number | undefined, whose: "own" | "endedChildren" = "own"): number {
+export function readCpuSeconds(pid: number | undefined, whose: "own" | "endedChildren" = "own"): number {
   // The name of the process may contain anything. Behind it user time is the 12th field, and system time the next.
   const first = whose === "own" ? 11 : 13;
   const times =
-    ofProcess(pid, "stat")
+    readProcFile(pid, "stat")
       .split(") ")[1]
       ?.split(" ")
       .slice(first, first + 2) ?? [];
-  return times.reduce((sum, ticks) => sum + Number(ticks), 0) / TICKS_A_SECOND;
+  return times.reduce((sum, ticks) => sum + Number(ticks), 0) / TICKS_PER_SECOND;
 }
 
 /** Formats the usage of several nodes as one line. */
-export function usageText(usages: readonly Usage[]): string {
+export function formatUsage(usages: readonly Usage[]): string {
   const all = (of: (usage: Usage) => number): string => usages.map(of).join(" ");
   return (
     `resident MB ${all((each) => each.residentMegabytes)}, at most ${all((each) => each.mostResidentMegabytes)}; ` +
@@ -51,12 +51,12 @@ export function usageText(usages: readonly Usage[]): string {
 }
 
 /** A counter of /proc/PID/io, in bytes. Undefined where the system does not tell. */
-export function ioBytes(pid: number | undefined, counter: "wchar" | "write_bytes"): number | undefined {
-  const value = new RegExp(`^${counter}: (\\d+)$`, "m").exec(ofProcess(pid, "io"))?.[1];
+export function readIoBytes(pid: number | undefined, counter: "wchar" | "write_bytes"): number | undefined {
+  const value = new RegExp(`^${counter}: (\\d+)$`, "m").exec(readProcFile(pid, "io"))?.[1];
   return value === undefined ? undefined : Number(value);
 }
 
-function ofProcess(pid: number | undefined, name: string): string {
+function readProcFile(pid: number | undefined, name: string): string {
   try {
     return readFileSync(`/proc/${pid}/${name}`, "utf8");
   } catch {

@@ -4,9 +4,9 @@
  */
 import { BEHAVIOUR_NAMES, ByzantineProducer } from "./byzantine/producer.ts";
 import type { FaultProfile } from "./profile.ts";
-import { type Codec, directions, exactMs, flag, node, nodeList, oneOf, type Value, wholeNumber } from "./valueTexts.ts";
+import { type Codec, directions, exactMs, flag, node, nodeList, oneOf, type Value, wholeNumber } from "./urlCodecs.ts";
 import { type Damage, DAMAGES } from "./world/damage.ts";
-import type { Dice } from "./world/dice.ts";
+import type { SeededRandom } from "./world/seededRandom.ts";
 import type { EventQueue } from "./world/eventQueue.ts";
 import type { Network } from "./world/network.ts";
 import type { SimulatedNode } from "./world/simulatedNode.ts";
@@ -17,28 +17,28 @@ export interface FaultHost {
   readonly nodes: readonly SimulatedNode[];
   /** The Byzantine producer that attacks in each of its turns. */
   readonly relentless: SimulatedNode | undefined;
-  node(index: number): SimulatedNode;
+  getNode(index: number): SimulatedNode;
   crash(node: SimulatedNode, silent: boolean): void;
   start(node: SimulatedNode): void;
   /**
    * Says whether a node may break its promises, for example because it forgets them while the only nodes that know them
    * are down.
    */
-  mayContradict(node: SimulatedNode): boolean;
-  runTwice(node: SimulatedNode, durationMs: number): void;
+  mayBreakPromises(node: SimulatedNode): boolean;
+  startDuplicate(node: SimulatedNode, durationMs: number): void;
   /** Proposes the next version of the rules at a node. */
   upgrade(node: SimulatedNode): void;
   /** Called when a node has lost its disk or got an older one. The node has then forgotten promises and answers. */
-  damaged(node: SimulatedNode, damage: Damage): void;
+  onDiskDamage(node: SimulatedNode, damage: Damage): void;
   /** Called when the last fault is over. */
-  healed(): void;
-  note(what: string): void;
+  onHeal(): void;
+  logEvent(what: string): void;
 }
 
 /** Longest time until a node that is to crash during its next step crashes anyway, ms. */
-const DIES_WITHIN_MS = 300;
+const CRASH_DEADLINE_MS = 300;
 /** Time that a node has to hand over before it is stopped, ms. */
-const HANDS_OVER_MS = 200;
+const HANDOVER_MS = 200;
 const YEAR_MS = 365 * 24 * 3_600_000;
 export const CLOCK_JUMP_MAX_MS = 366 * 24 * 3_600_000;
 
@@ -48,15 +48,15 @@ export interface FaultTarget extends FaultHost {
   /** For each node, the number of the process (`life`) that was last asked to stop. */
   readonly stoppingLives: Map<SimulatedNode, number>;
   /** Calls `act` later, unless the network has healed by then. */
-  after(ms: number, act: () => void): void;
+  schedule(ms: number, act: () => void): void;
 }
 
 /** One way to draw faults. */
 export interface FaultSource<Fields> {
   /** Returns the mean interval between draws. Infinity means never. */
-  readonly everyMs: (profile: FaultProfile) => number;
+  readonly getMeanIntervalMs: (profile: FaultProfile) => number;
   /** Returns no fault when no node can be hit. */
-  readonly draw: (run: FaultTarget, dice: Dice) => readonly Fields[];
+  readonly draw: (run: FaultTarget, dice: SeededRandom) => readonly Fields[];
 }
 
 export interface FaultKind<Fields> {
@@ -76,7 +76,7 @@ function defineKind<Fields extends Record<string, Value>>(
 }
 
 /** Defines a fault that hits one node for some time, as often and as long as this member of the profile says. */
-function defineLasting(
+function defineTimedFault(
   rate: "clog" | "pause" | "migration" | "diskFull" | "readErrors" | "secondProcess",
   describe: (node: number) => string,
   inject: (node: SimulatedNode, durationMs: number, run: FaultTarget) => void,
@@ -86,10 +86,10 @@ function defineLasting(
     { node, durationMs: exactMs },
     {
       describe: ({ node, durationMs }) => `${describe(node)} for ${formatMs(durationMs)}`,
-      inject: (run, { node, durationMs }) => inject(run.node(node), durationMs, run),
+      inject: (run, { node, durationMs }) => inject(run.getNode(node), durationMs, run),
       sources: {
         [rate]: {
-          everyMs: (profile) => profile[rate].everyMs,
+          getMeanIntervalMs: (profile) => profile[rate].everyMs,
           draw: (run, dice) =>
             pick(run, dice).map(({ index }) => ({
               node: index,
@@ -108,16 +108,16 @@ function defineLasting(
  * - `reject`: they reject the head of a node, and accept it again with a restart.
  * - `upgrade`: they propose the next version of the rules.
  */
-type Operation = keyof typeof OPERATIONS;
+type OperatorAction = keyof typeof OPERATOR_ACTIONS;
 
-export const OPERATIONS = {
+export const OPERATOR_ACTIONS = {
   passLead: "has to pass its lead on",
   stop: "is stopped as planned",
   reject: "rejects its head",
   upgrade: "gets a proposal of newer rules",
 } as const;
 
-const OPERATION_NAMES = Object.keys(OPERATIONS) as Operation[];
+const OPERATOR_ACTION_NAMES = Object.keys(OPERATOR_ACTIONS) as OperatorAction[];
 
 export const FAULT_KINDS = {
   crash: defineKind(
@@ -145,13 +145,13 @@ export const FAULT_KINDS = {
           .join(", "),
       inject(run, fault) {
         if (fault.aloneMs === 0) return crashNode(run, fault);
-        cutLinks(run, isolate(run, fault.node), fault.aloneMs + 500);
-        run.after(fault.aloneMs, () => crashNode(run, fault));
+        cutLinks(run, listNodeDirections(run, fault.node), fault.aloneMs + 500);
+        run.schedule(fault.aloneMs, () => crashNode(run, fault));
       },
       sources: {
-        crash: { everyMs: ({ crash }) => crash.everyMs, draw: drawCrash },
-        blackout: { everyMs: ({ blackout }) => blackout.everyMs, draw: drawBlackout },
-        restore: { everyMs: ({ restore }) => restore.everyMs, draw: drawRestore },
+        crash: { getMeanIntervalMs: ({ crash }) => crash.everyMs, draw: drawCrash },
+        blackout: { getMeanIntervalMs: ({ blackout }) => blackout.everyMs, draw: drawBlackout },
+        restore: { getMeanIntervalMs: ({ restore }) => restore.everyMs, draw: drawRestore },
       },
     },
   ),
@@ -162,7 +162,7 @@ export const FAULT_KINDS = {
       describe: ({ pairs, durationMs }) =>
         `partition ${pairs.map((pair) => pair.join(">")).join(" ")} for ${formatMs(durationMs)}`,
       inject: (run, { pairs, durationMs }) => cutLinks(run, pairs, durationMs),
-      sources: { partition: { everyMs: ({ partition }) => partition.everyMs, draw: drawPartition } },
+      sources: { partition: { getMeanIntervalMs: ({ partition }) => partition.everyMs, draw: drawPartition } },
     },
   ),
   /** Links break, and both ends know it at once. */
@@ -173,46 +173,46 @@ export const FAULT_KINDS = {
       inject({ network }, { node, peers }) {
         for (const peer of peers) network.breakLink(node, peer);
       },
-      sources: { linkBreak: { everyMs: ({ linkBreak }) => linkBreak.everyMs, draw: drawBrokenLinks } },
+      sources: { linkBreak: { getMeanIntervalMs: ({ linkBreak }) => linkBreak.everyMs, draw: drawBrokenLinks } },
     },
   ),
-  clog: defineLasting(
+  clog: defineTimedFault(
     "clog",
     (node) => `only urgent messages reach node ${node}`,
     ({ index }, ms, run) => {
       run.network.clog(index);
-      run.after(ms, () => run.network.unclog(index));
+      run.schedule(ms, () => run.network.unclog(index));
     },
     ({ nodes }, dice) => [dice.pick(nodes)],
   ),
   /** The process stands still with its links up, as in a long garbage collection. */
-  pause: defineLasting(
+  pause: defineTimedFault(
     "pause",
     (node) => `node ${node} pauses`,
     (node, ms) => node.pause(ms),
   ),
   /** The node's virtual machine moves to another host. The process and its monotonic time stand still meanwhile. */
-  migrate: defineLasting(
+  migrate: defineTimedFault(
     "migration",
     (node) => `the machine of node ${node} moves`,
     (node, ms) => node.migrate(ms),
   ),
   /** A second process starts from a copy of a producer's directory. It is always the same producer. */
-  secondProcess: defineLasting(
+  secondProcess: defineTimedFault(
     "secondProcess",
     (node) => `a second process with the key of node ${node} runs`,
-    (node, ms, run) => run.runTwice(node, ms),
-    (run) => run.nodes.filter((each) => each.isProducer && each.mayFail && run.mayContradict(each)).slice(0, 1),
+    (node, ms, run) => run.startDuplicate(node, ms),
+    (run) => run.nodes.filter((each) => each.isProducer && each.mayFail && run.mayBreakPromises(each)).slice(0, 1),
   ),
   slow: defineKind(
     { node, durationMs: exactMs, stepMs: exactMs },
     {
       describe: ({ node, stepMs, durationMs }) =>
         `node ${node} takes ${formatMs(stepMs)} a step for ${formatMs(durationMs)}`,
-      inject: (run, { node, stepMs, durationMs }) => run.node(node).slowDown(stepMs, durationMs),
+      inject: (run, { node, stepMs, durationMs }) => run.getNode(node).slowDown(stepMs, durationMs),
       sources: {
         slow: {
-          everyMs: ({ slow }) => slow.everyMs,
+          getMeanIntervalMs: ({ slow }) => slow.everyMs,
           draw: (run, dice) =>
             pickVictim(run, dice).map(({ index }) => ({
               node: index,
@@ -223,13 +223,13 @@ export const FAULT_KINDS = {
       },
     },
   ),
-  diskFull: defineLasting(
+  diskFull: defineTimedFault(
     "diskFull",
     (node) => `the disk of node ${node} is full`,
     (node, ms) => node.fillDisk(ms),
   ),
   /** Irreversible blocks cannot be read, so they count as missing. */
-  readErrors: defineLasting(
+  readErrors: defineTimedFault(
     "readErrors",
     (node) => `the disk of node ${node} does not read`,
     (node, ms) => node.failReads(ms),
@@ -238,23 +238,23 @@ export const FAULT_KINDS = {
     { node, jumpMs: wholeNumber(-CLOCK_JUMP_MAX_MS, CLOCK_JUMP_MAX_MS) },
     {
       describe: ({ node, jumpMs }) => `the clock of node ${node} jumps by ${formatMs(jumpMs)}`,
-      inject: (run, { node, jumpMs }) => run.node(node).jumpClock(jumpMs),
-      sources: { clock: { everyMs: ({ clock }) => clock.jumpEveryMs, draw: drawClockJump } },
+      inject: (run, { node, jumpMs }) => run.getNode(node).jumpClock(jumpMs),
+      sources: { clock: { getMeanIntervalMs: ({ clock }) => clock.jumpEveryMs, draw: drawClockJump } },
     },
   ),
   /** An operator does something to a healthy node. `durationMs` is the time until it is undone. */
   operate: defineKind(
-    { node, how: oneOf(OPERATION_NAMES), durationMs: exactMs },
+    { node, how: oneOf(OPERATOR_ACTION_NAMES), durationMs: exactMs },
     {
-      describe: ({ node, how, durationMs }) => `node ${node} ${OPERATIONS[how]} for ${formatMs(durationMs)}`,
-      inject: (run, { node, how, durationMs }) => operateNode(run, run.node(node), how, durationMs),
+      describe: ({ node, how, durationMs }) => `node ${node} ${OPERATOR_ACTIONS[how]} for ${formatMs(durationMs)}`,
+      inject: (run, { node, how, durationMs }) => applyOperatorAction(run, run.getNode(node), how, durationMs),
       sources: {
         operators: {
-          everyMs: ({ operators }) => operators?.everyMs ?? Infinity,
+          getMeanIntervalMs: ({ operators }) => operators?.everyMs ?? Infinity,
           draw: (run, dice) =>
             pickVictim(run, dice).map(({ index }) => ({
               node: index,
-              how: dice.pick(OPERATION_NAMES),
+              how: dice.pick(OPERATOR_ACTION_NAMES),
               durationMs: dice.interval(run.profile.operators?.durationMs ?? 0),
             })),
         },
@@ -268,7 +268,7 @@ export const FAULT_KINDS = {
       describe: ({ node, how, durationMs }) =>
         `node ${node} is Byzantine: ${how} for ${durationMs === Infinity ? "good" : formatMs(durationMs)}`,
       inject(run, { node, how, durationMs }) {
-        const { hostile } = run.node(node);
+        const { hostile } = run.getNode(node);
         if (hostile instanceof ByzantineProducer) hostile.begin(how, durationMs);
       },
       sources: {},
@@ -281,9 +281,9 @@ function formatMs(ms: number): string {
 }
 
 /** Picks one running node, if there is any. Half of the time it is a leader, whose faults have the most consequences. */
-function pickVictim({ nodes }: FaultTarget, dice: Dice): SimulatedNode[] {
+function pickVictim({ nodes }: FaultTarget, dice: SeededRandom): SimulatedNode[] {
   const up = nodes.filter(({ isUp }) => isUp);
-  const leaders = up.filter(({ replica }) => replica.status().engine.status === "leader");
+  const leaders = up.filter(({ replica }) => replica.getStatus().engine.status === "leader");
   return up.length === 0 ? [] : [dice.pick(leaders.length > 0 && dice.chance(0.5) ? leaders : up)];
 }
 
@@ -291,7 +291,7 @@ function pickVictim({ nodes }: FaultTarget, dice: Dice): SimulatedNode[] {
 
 const PLAIN_CRASH = { midStep: false, aloneMs: 0, damage: "none" } as const;
 
-function drawCrash(run: FaultTarget, dice: Dice) {
+function drawCrash(run: FaultTarget, dice: SeededRandom) {
   const { crash } = run.profile;
   return pickVictim(run, dice).map((node) => ({
     node: node.index,
@@ -308,7 +308,7 @@ function drawCrash(run: FaultTarget, dice: Dice) {
  * Draws what a crashed disk loses. Only a minority of the producers may lose promises, because no engine tolerates
  * more. Followers may lose everything.
  */
-function drawDamage(node: SimulatedNode, profile: FaultProfile, dice: Dice): Damage {
+function drawDamage(node: SimulatedNode, profile: FaultProfile, dice: SeededRandom): Damage {
   if (!node.mayFail) return "none";
   const { block, record, disk, journal = 0 } = profile.damage;
   if (dice.chance(block)) return "block";
@@ -318,7 +318,7 @@ function drawDamage(node: SimulatedNode, profile: FaultProfile, dice: Dice): Dam
   return dice.chance(journal) ? "journal" : "none";
 }
 
-function drawBlackout({ nodes, profile }: FaultTarget, dice: Dice) {
+function drawBlackout({ nodes, profile }: FaultTarget, dice: SeededRandom) {
   return nodes
     .filter(({ isUp }) => isUp)
     .map(({ index }) => ({
@@ -333,9 +333,9 @@ function drawBlackout({ nodes, profile }: FaultTarget, dice: Dice) {
  * Draws a node that restarts from a backup or from another old state. It is always the same honest producer, or any
  * follower, because a restored producer does not vote any more.
  */
-function drawRestore(run: FaultTarget, dice: Dice) {
+function drawRestore(run: FaultTarget, dice: SeededRandom) {
   const { amidFaults = false, damages = ["backup"] } = run.profile.restore;
-  const failing = run.nodes.filter((node) => node.mayFail && (!amidFaults || run.mayContradict(node)));
+  const failing = run.nodes.filter((node) => node.mayFail && (!amidFaults || run.mayBreakPromises(node)));
   const producer = failing.find((node) => node.isProducer && node.hostile === undefined);
   const candidates = failing.filter((node) => node === producer || !node.isProducer);
   if (candidates.length === 0) return [];
@@ -346,7 +346,7 @@ function drawRestore(run: FaultTarget, dice: Dice) {
 
 function crashNode(run: FaultTarget, fault: ReturnType<typeof drawCrash>[number]): void {
   const { silent, midStep, downMs, damage } = fault;
-  const node = run.node(fault.node);
+  const node = run.getNode(fault.node);
   if (!node.isUp) return;
   const { life } = node;
   const die = (): void => {
@@ -354,33 +354,33 @@ function crashNode(run: FaultTarget, fault: ReturnType<typeof drawCrash>[number]
     // The node may have been restarted after another crash. The disk of a running node is never replaced.
     if (damage !== "none" && !node.isUp) {
       node.damageDisk(damage);
-      run.damaged(node, damage);
+      run.onDiskDamage(node, damage);
     }
     startLater(run, node, downMs);
   };
   if (!midStep) return die();
   node.dying = silent ? "silently" : "heard";
-  run.after(DIES_WITHIN_MS, die);
+  run.schedule(CRASH_DEADLINE_MS, die);
 }
 
 function startLater(run: FaultTarget, node: SimulatedNode, ms: number): void {
-  run.after(ms, () => {
+  run.schedule(ms, () => {
     if (!node.isUp) run.start(node);
   });
 }
 
-function operateNode(run: FaultTarget, node: SimulatedNode, how: Operation, durationMs: number): void {
+function applyOperatorAction(run: FaultTarget, node: SimulatedNode, how: OperatorAction, durationMs: number): void {
   if (!node.isUp) return;
   if (how === "passLead") return node.step({ kind: "passLead" });
   if (how === "upgrade") return run.upgrade(node);
   if (how === "reject") {
-    node.reject();
-    return run.after(durationMs, () => acceptRejected(run, node));
+    node.rejectHead();
+    return run.schedule(durationMs, () => acceptRejected(run, node));
   }
   node.step({ kind: "handOver" });
   const { life } = node;
   run.stoppingLives.set(node, life);
-  run.after(HANDS_OVER_MS, () => {
+  run.schedule(HANDOVER_MS, () => {
     if (node.life !== life) return;
     run.crash(node, false);
     startLater(run, node, durationMs);
@@ -389,13 +389,13 @@ function operateNode(run: FaultTarget, node: SimulatedNode, how: Operation, dura
 
 /** Accepts the blocks again that the operator of a node has rejected. They count after a restart. */
 export function acceptRejected(run: FaultHost, node: SimulatedNode): void {
-  if (!node.accept() || !node.isUp) return;
+  if (!node.clearRejections() || !node.isUp) return;
   run.crash(node, false);
   run.start(node);
 }
 
 /** Sets one clock wrong: the clock of any node by seconds, or the clock of one failing producer by a year. */
-function drawClockJump({ nodes, profile }: FaultTarget, dice: Dice) {
+function drawClockJump({ nodes, profile }: FaultTarget, dice: SeededRandom) {
   const { jumpMs, yearAhead } = profile.clock;
   const failing = nodes.find((node) => node.mayFail && node.isProducer);
   if (failing !== undefined && dice.chance(yearAhead)) return [{ node: failing.index, jumpMs: YEAR_MS }];
@@ -406,7 +406,7 @@ function drawClockJump({ nodes, profile }: FaultTarget, dice: Dice) {
 
 type Pair = readonly [number, number];
 
-function drawPartition(run: FaultTarget, dice: Dice) {
+function drawPartition(run: FaultTarget, dice: SeededRandom) {
   if (run.nodes.length < 2) return [];
   const order = dice.shuffled(run.nodes.map(({ index }) => index)) as [number, ...number[]];
   const half = dice.integer(1, order.length - 1);
@@ -414,9 +414,9 @@ function drawPartition(run: FaultTarget, dice: Dice) {
   const end = dice.below(2);
   const shapes = [
     pairBothWays(order.slice(0, half), order.slice(half)),
-    isolate(run, victim),
+    listNodeDirections(run, victim),
     // The node receives and is not heard, or it sends and hears nothing.
-    isolate(run, victim).filter((pair) => pair[end] === victim),
+    listNodeDirections(run, victim).filter((pair) => pair[end] === victim),
     // Two neighbours lose their link, and can still talk to the rest.
     pairBothWays([order[0]], dice.shuffled(listNeighbours(run, order[0])).slice(0, 1)),
   ];
@@ -424,7 +424,7 @@ function drawPartition(run: FaultTarget, dice: Dice) {
   return [{ pairs, durationMs: dice.interval(run.profile.partition.durationMs) }];
 }
 
-function drawBrokenLinks(run: FaultTarget, dice: Dice) {
+function drawBrokenLinks(run: FaultTarget, dice: SeededRandom) {
   const node = pickVictim(run, dice)[0]?.index ?? 0;
   const neighbours = listNeighbours(run, node);
   if (neighbours.length === 0) return [];
@@ -433,13 +433,13 @@ function drawBrokenLinks(run: FaultTarget, dice: Dice) {
 
 function cutLinks(run: FaultTarget, pairs: readonly Pair[], durationMs: number): void {
   for (const [from, to] of pairs) run.network.block(from, to);
-  run.after(durationMs, () => {
+  run.schedule(durationMs, () => {
     for (const [from, to] of pairs) run.network.unblock(from, to);
   });
 }
 
 /** Returns both directions of all links of a node. */
-function isolate(run: FaultTarget, one: number): Pair[] {
+function listNodeDirections(run: FaultTarget, one: number): Pair[] {
   return pairBothWays([one], listNeighbours(run, one));
 }
 

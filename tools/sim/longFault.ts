@@ -5,7 +5,7 @@
 import { UNCOMMITTED_VIEWS_MAX } from "../../consensus/sync/constants.ts";
 import type { Coroutine, Simulation } from "./simulation.ts";
 import { RuleBroken } from "./violation.ts";
-import { Dice } from "./world/dice.ts";
+import { SeededRandom } from "./world/seededRandom.ts";
 import type { SimulatedNode } from "./world/simulatedNode.ts";
 
 const SHORTEST_MS = 600_000;
@@ -16,41 +16,41 @@ const LONGEST_MS = 24 * 3_600_000;
  */
 const STEPS_MAX = 100_000;
 /** Time at the end of a fault in which the processes run in any case, ms. */
-const LAST_MS = 30_000;
+const FINAL_PHASE_MS = 30_000;
 /** Interval of the transactions during the fault, ms. */
 const WRITE_EVERY_MS = 30_000;
 const SETTLED_MS = 120_000;
 /** Number of proposals until one begins a change, and the time for each, ms. */
-const PROPOSALS = 6;
-const BEGINS_MS = 2_000;
+const PROPOSAL_ATTEMPTS = 6;
+const PROPOSAL_TIMEOUT_MS = 2_000;
 /** Share of the faults in runs with changes of the producers that strike during such a change. */
 const CHANGING_SHARE = 0.75;
 
 /** Injects a long fault. @returns a function that ends the fault */
-type Strike = (simulation: Simulation, victims: readonly SimulatedNode[], durationMs: number) => () => void;
+type FaultInjector = (simulation: Simulation, victims: readonly SimulatedNode[], durationMs: number) => () => void;
 
-const deaf: Strike = ({ network }, victims) => {
+const clogLinks: FaultInjector = ({ network }, victims) => {
   for (const { index } of victims) network.clog(index);
   return () => victims.forEach(({ index }) => network.unclog(index));
 };
 
-const STRIKES: Readonly<Record<string, Strike>> = {
-  "get only urgent messages": deaf,
+const FAULT_INJECTORS: Readonly<Record<string, FaultInjector>> = {
+  "get only urgent messages": clogLinks,
   "are down": (simulation, victims) => {
     for (const { index } of victims) simulation.crash(index, true);
     return () => victims.forEach(({ index }) => simulation.start(index));
   },
-  "are cut off": (simulation, victims) => cut(simulation, victims, true),
-  "are not heard": (simulation, victims) => cut(simulation, victims, false),
+  "are cut off": (simulation, victims) => cutLinks(simulation, victims, true),
+  "are not heard": (simulation, victims) => cutLinks(simulation, victims, false),
   "have full disks": (_, victims, durationMs) => {
     for (const node of victims) node.fillDisk(durationMs);
     return () => undefined;
   },
 };
 /** Views change only while votes travel, so the fault that passes urgent messages is drawn most often. */
-const KINDS = [...Object.keys(STRIKES), ...Array<string>(3).fill("get only urgent messages")];
+const KINDS = [...Object.keys(FAULT_INJECTORS), ...Array<string>(3).fill("get only urgent messages")];
 
-function cut({ network, nodes }: Simulation, victims: readonly SimulatedNode[], isBothWays: boolean): () => void {
+function cutLinks({ network, nodes }: Simulation, victims: readonly SimulatedNode[], isBothWays: boolean): () => void {
   const pairs = victims
     .flatMap((a) => nodes.filter((b) => !victims.includes(b)).map((b) => [a.index, b.index] as const))
     .flatMap(([a, b]) => (isBothWays ? [[a, b] as const, [b, a] as const] : [[a, b] as const]))
@@ -63,14 +63,14 @@ function cut({ network, nodes }: Simulation, victims: readonly SimulatedNode[], 
  * Lets a fault strike any number of these nodes, and ends it much later. Throws RuleBroken when uncommitted blocks pile
  * up meanwhile.
  */
-export function* sufferLongFault(simulation: Simulation, core: readonly SimulatedNode[]): Coroutine<void> {
-  const dice = Dice.stream(simulation.seed, "long fault");
+export function* runLongFault(simulation: Simulation, core: readonly SimulatedNode[]): Coroutine<void> {
+  const dice = SeededRandom.stream(simulation.seed, "long fault");
   const durationMs = Math.round(SHORTEST_MS * (LONGEST_MS / SHORTEST_MS) ** dice.between(0, 1));
   const kind = dice.pick(KINDS);
   const victims = dice.shuffled(core).slice(0, dice.integer(1, Math.max(1, core.length - 1)));
   if (simulation.changes && dice.chance(CHANGING_SHARE)) yield* beginChange(simulation, core, dice);
-  simulation.note(`nodes ${victims.map(({ index }) => index).join(",")} ${kind} for ${durationMs} ms`);
-  const end = (STRIKES[kind] as Strike)(simulation, victims, durationMs);
+  simulation.logEvent(`nodes ${victims.map(({ index }) => index).join(",")} ${kind} for ${durationMs} ms`);
+  const end = (FAULT_INJECTORS[kind] as FaultInjector)(simulation, victims, durationMs);
   const began = simulation.nowMs;
   const endMs = began + durationMs;
   const lastStep = simulation.oracles.steps + STEPS_MAX;
@@ -80,43 +80,43 @@ export function* sufferLongFault(simulation: Simulation, core: readonly Simulate
   while (simulation.nowMs < endMs - 1) {
     const leftMs = endMs - simulation.nowMs;
     const lastedMs = simulation.nowMs - began;
-    if (lastedMs >= SHORTEST_MS && leftMs > 2 * LAST_MS && simulation.oracles.steps >= lastStep) {
-      for (const node of simulation.nodes) node.pause(leftMs - LAST_MS);
-      yield* simulation.advancing(leftMs - LAST_MS + 1);
+    if (lastedMs >= SHORTEST_MS && leftMs > 2 * FINAL_PHASE_MS && simulation.oracles.steps >= lastStep) {
+      for (const node of simulation.nodes) node.pause(leftMs - FINAL_PHASE_MS);
+      yield* simulation.sleep(leftMs - FINAL_PHASE_MS + 1);
       continue;
     }
     const taking = core.filter((node) => node.isUp && node.replica.isTimeKnown);
-    if (taking.length > 0) simulation.workload.submitLasting(dice.pick(taking));
-    yield* simulation.advancing(Math.min(leftMs, WRITE_EVERY_MS));
-    if (isMesh && lastedMs >= SETTLED_MS) assertNoGain(core, (settled ??= core.map(uncommittedAt)));
+    if (taking.length > 0) simulation.workload.submitLongLived(dice.pick(taking));
+    yield* simulation.sleep(Math.min(leftMs, WRITE_EVERY_MS));
+    if (isMesh && lastedMs >= SETTLED_MS) assertNoBacklogGrowth(core, (settled ??= core.map(countUncommittedBlocks)));
   }
-  simulation.note("the long fault ends");
+  simulation.logEvent("the long fault ends");
   end();
 }
 
 /** Proposes producer sets until a node has the block that begins a change. */
-function* beginChange(simulation: Simulation, core: readonly SimulatedNode[], dice: Dice): Coroutine<void> {
+function* beginChange(simulation: Simulation, core: readonly SimulatedNode[], dice: SeededRandom): Coroutine<void> {
   const hasBegun = (): boolean => core.some(({ replica }) => replica.ledger.head.setsAfter.next !== undefined);
-  for (let tries = 0; tries < PROPOSALS && !hasBegun(); tries++) {
-    simulation.changeSomehow(dice.pick(core));
-    const until = simulation.queue.now + 1000 * BEGINS_MS;
+  for (let tries = 0; tries < PROPOSAL_ATTEMPTS && !hasBegun(); tries++) {
+    simulation.proposeRandomChange(dice.pick(core));
+    const until = simulation.queue.now + 1000 * PROPOSAL_TIMEOUT_MS;
     while (!hasBegun() && (yield until));
   }
 }
 
-function uncommittedAt(node: SimulatedNode): number {
+function countUncommittedBlocks(node: SimulatedNode): number {
   if (!node.isUp) return 0;
   const { ledger } = node.replica;
   // Under BFT each view that commits nothing leaves a branch behind (docs/limits.md).
   if (node.engine === "bft") return ledger.head.height - ledger.committed.height;
-  return [...ledger.nodes()].filter(({ height }) => height > ledger.committed.height).length;
+  return [...ledger.listNodes()].filter(({ height }) => height > ledger.committed.height).length;
 }
 
-function assertNoGain(nodes: readonly SimulatedNode[], before: readonly number[]): void {
+function assertNoBacklogGrowth(nodes: readonly SimulatedNode[], before: readonly number[]): void {
   // Each leader may still open some views on a branch of its own, and a follower may get all branches.
   const gainMax = (nodes.length + 1) * UNCOMMITTED_VIEWS_MAX;
   for (const [at, node] of nodes.entries()) {
-    const [first, now] = [before[at] as number, uncommittedAt(node)];
+    const [first, now] = [before[at] as number, countUncommittedBlocks(node)];
     if (now <= first + gainMax) continue;
     const detail = `${first} uncommitted blocks have become ${now}`;
     throw new RuleBroken("bounds", "nothing grows for as long as a fault lasts", detail, [node.index]);

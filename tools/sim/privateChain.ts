@@ -4,10 +4,10 @@
  * one outsider. One node is away for most of the run, and may come back with nothing but the genesis.
  */
 import { isMember } from "../../chain/producers/producerSets.ts";
-import { termsOf } from "../../chain/producers/terms.ts";
+import { getTermsInForce } from "../../chain/producers/terms.ts";
 import type { Coroutine, Simulation } from "./simulation.ts";
 import { RuleBroken } from "./violation.ts";
-import { Dice } from "./world/dice.ts";
+import { SeededRandom } from "./world/seededRandom.ts";
 import type { Gates } from "./world/gates.ts";
 import type { SimulatedNode } from "./world/simulatedNode.ts";
 
@@ -16,7 +16,7 @@ const UNLISTED_SHARE = 0.6;
 /** Share of the runs in which the outsider is admitted at first, and revoked later. */
 const REVOKED_SHARE = 0.3;
 /** Share of the runs in which a node is away until the faults end. */
-const AWAY_SHARE = 0.6;
+const OFFLINE_SHARE = 0.6;
 /** Interval of the proposals that close a chain which began open, ms. Other changes may overtake them. */
 const CLOSE_EVERY_MS = 700;
 
@@ -30,7 +30,7 @@ export class PrivateChain {
     this.#simulation = simulation;
     this.#gates = gates;
     const { nodes, network, queue, seed } = simulation;
-    const dice = Dice.stream(seed, "admissions");
+    const dice = SeededRandom.stream(seed, "admissions");
     // In a sparse network a node without links cuts others off.
     const isMesh = nodes.every((a) => nodes.every((b) => a === b || network.isWired(a.index, b.index)));
     const outsider = isMesh ? nodes.find(({ isProducer }) => !isProducer) : undefined;
@@ -41,15 +41,15 @@ export class PrivateChain {
     const sometime = (run: () => void): void => queue.schedule(1_000 * dice.between(0, durationMs / 2), run);
     const sound = nodes.find((node) => node.isProducer && !node.mayFail);
     if (outsider !== undefined && sound !== undefined && dice.chance(REVOKED_SHARE)) {
-      gates.decide(sound.index, [outsider.index], true);
-      sometime(() => gates.decide(sound.index, [outsider.index], false));
+      gates.setAdmission(sound.index, [outsider.index], true);
+      sometime(() => gates.setAdmission(sound.index, [outsider.index], false));
     }
     const absent = failing.filter((node) => node !== simulation.relentless);
-    if (absent.length > 0 && dice.chance(AWAY_SHARE)) {
+    if (absent.length > 0 && dice.chance(OFFLINE_SHARE)) {
       const { index } = dice.pick(absent);
       queue.schedule(1_000 * dice.between(0, durationMs / 8), () => simulation.crash(index));
     }
-    if (simulation.genesis.terms?.private !== true) sometime(() => this.#close(dice));
+    if (simulation.genesis.terms?.private !== true) sometime(() => this.#proposePrivate(dice));
   }
 
   /**
@@ -62,23 +62,23 @@ export class PrivateChain {
     const { height } = finality;
     const isAdmitted = (node: SimulatedNode): boolean =>
       !this.#unlisted.includes(node) ||
-      isMember(producerSets.of(finality.idAt(finality.height) as string).following, node.key);
+      isMember(producerSets.getSets(finality.getBlockId(finality.height) as string).following, node.key);
     const isBehind = (node: SimulatedNode): boolean =>
       (!node.isUp || node.replica.ledger.irreversible.height < height) && isAdmitted(node);
     const haveCaughtUp = (): boolean => {
       const behind = nodes.filter(isBehind);
-      for (const node of behind) node.followAdvice();
+      for (const node of behind) node.enableSnapshotsIfAdvised();
       return behind.length === 0;
     };
-    yield* simulation.awaiting("admitted nodes catch up", haveCaughtUp, boundMs);
+    yield* simulation.waitUntil("admitted nodes catch up", haveCaughtUp, boundMs);
     this.#admit(this.#unlisted);
   }
 
   /** Throws RuleBroken when the outsider has a link with one of these nodes, which are at rest. */
-  assertOutside(nodes: readonly SimulatedNode[]): void {
+  assertOutsiderUnlinked(nodes: readonly SimulatedNode[]): void {
     const { outsider, network } = this.#simulation;
     const linked =
-      outsider && nodes.find((node) => this.#isClosed(node) && network.isLinked(node.index, outsider.index));
+      outsider && nodes.find((node) => this.#isPrivate(node) && network.isLinked(node.index, outsider.index));
     if (outsider === undefined || linked === undefined) return;
     const indices = [linked.index, outsider.index];
     throw new RuleBroken("admission", "a revoked follower loses all its links", indices.join(" and "), indices);
@@ -86,19 +86,19 @@ export class PrivateChain {
 
   #admit(followers: readonly SimulatedNode[]): void {
     const indices = followers.map(({ index }) => index);
-    for (const { index } of this.#simulation.nodes) this.#gates.decide(index, indices, true);
+    for (const { index } of this.#simulation.nodes) this.#gates.setAdmission(index, indices, true);
   }
 
-  #isClosed({ replica }: SimulatedNode): boolean {
-    return termsOf(replica.ledger.irreversible.setsAfter.current, this.#simulation.genesis.terms).private;
+  #isPrivate({ replica }: SimulatedNode): boolean {
+    return getTermsInForce(replica.ledger.irreversible.setsAfter.current, this.#simulation.genesis.terms).private;
   }
 
-  #close(dice: Dice): void {
+  #proposePrivate(dice: SeededRandom): void {
     const simulation = this.#simulation;
     const { queue, honest, faults } = simulation;
     const awake = honest.filter((node) => node.isUp && node.pausedUntil <= queue.now);
-    if (faults.isOver || awake.some((node) => this.#isClosed(node))) return;
+    if (faults.isOver || awake.some((node) => this.#isPrivate(node))) return;
     if (awake.length > 0) simulation.proposePrivate(dice.pick(awake).index, true);
-    queue.schedule(queue.now + 1_000 * CLOSE_EVERY_MS, () => this.#close(dice));
+    queue.schedule(queue.now + 1_000 * CLOSE_EVERY_MS, () => this.#proposePrivate(dice));
   }
 }

@@ -28,7 +28,7 @@ export function describeFault({ atUs, fault }: ScheduledFault): string {
 }
 
 /** Says whether a fault concerns only nodes with an index below `count`. */
-export function concernsOnly(fault: Fault, count: number): boolean {
+export function involvesOnlyNodesBelow(fault: Fault, count: number): boolean {
   if (fault.kind === "partition") return fault.pairs.every(([from, to]) => from < count && to < count);
   return fault.node < count && (fault.kind !== "breakLinks" || fault.peers.every((peer) => peer < count));
 }

@@ -1,21 +1,21 @@
 /** The producers of a drawn run change the chain's terms while faults strike. The last terms stay in force. */
 import { utf8 } from "../../base/bytes.ts";
 import { sha256Hex } from "../../base/hash.ts";
-import { lengthDelimitedBytes } from "../../chain/block/scan.ts";
+import { countDelimitedBytes } from "../../chain/block/scan.ts";
 import { GENESIS_DEFAULTS, LIMIT_RANGES } from "../../chain/constants.ts";
 import { type ChainLimits, PRODUCER_APPROVALS } from "../../chain/genesis.ts";
 import { CAP_MAX, encodeCap } from "../../chain/producers/caps.ts";
-import { proposableRange } from "../../chain/producers/clauseRules.ts";
-import { CLAUSE, clausesText } from "../../chain/producers/clauses.ts";
+import { getProposableRange } from "../../chain/producers/clauseRules.ts";
+import { CLAUSE, formatClauses } from "../../chain/producers/clauses.ts";
 import type { Terms } from "../../chain/producers/terms.ts";
 import { CAP_RULES } from "../../chain/versions.ts";
 import type { Simulation } from "./simulation.ts";
-import { Dice } from "./world/dice.ts";
+import { SeededRandom } from "./world/seededRandom.ts";
 
 /** Mean interval between proposals, ms. Each change ends the leader's turn and all open proposals. */
 const PROPOSE_EVERY_MS = 2_500;
 /** Share of the proposals that name a given clause. The others return to the value of the genesis. */
-const NAMED_SHARE = 0.5;
+const CLAUSE_SHARE = 0.5;
 /** Share of the proposals that open a private chain, until the next change closes it. */
 const OPENING_SHARE = 0.1;
 /** Share of the producers that a proposal caps. */
@@ -23,7 +23,7 @@ const CAPPED_SHARE = 0.3;
 
 export function beginTermChanges(simulation: Simulation): void {
   const { queue, faults, seed } = simulation;
-  const dice = Dice.stream(seed, "next terms");
+  const dice = SeededRandom.stream(seed, "next terms");
   const proposeAfter = (ms: number): void =>
     queue.schedule(queue.now + 1_000 * ms, () => {
       if (faults.isOver) return;
@@ -39,30 +39,30 @@ export function beginTermChanges(simulation: Simulation): void {
   proposeAfter(dice.interval(PROPOSE_EVERY_MS / 4));
 }
 
-function drawTerms(simulation: Simulation, producers: readonly string[], dice: Dice): Terms {
+function drawTerms(simulation: Simulation, producers: readonly string[], dice: SeededRandom): Terms {
   const { keys, outsider, gates, drawn } = simulation;
   const others: (readonly [string, string])[] = [
-    ...producers.map((key) => [CLAUSE.governanceKey + key, keys.makeKey(`governance ${dice.seed()}`)] as const),
+    ...producers.map((key) => [CLAUSE.governanceKey + key, keys.makeKey(`governance ${dice.nextSeed()}`)] as const),
     [CLAUSE.barred + (outsider?.key ?? keys.makeKey("stranger")), ""],
-    [CLAUSE.revision, `${dice.seed()}`],
+    [CLAUSE.revision, `${dice.nextSeed()}`],
   ];
   const limits = Object.entries(drawLimits(simulation, dice))
     .filter(([name, value]) => value !== simulation.genesis.limits[name as keyof ChainLimits])
     .map(([name, value]) => [CLAUSE.limit + name, `${value}`] as const);
-  const named = others.filter(() => dice.chance(NAMED_SHARE));
+  const named = others.filter(() => dice.chance(CLAUSE_SHARE));
   const isPrivate = gates !== undefined && !dice.chance(OPENING_SHARE);
   return {
-    clauses: clausesText([...limits, ...named, ...(isPrivate ? drawCaps(simulation, producers) : [])]),
+    clauses: formatClauses([...limits, ...named, ...(isPrivate ? drawCaps(simulation, producers) : [])]),
     ...(gates && { private: isPrivate }),
     // With gossip, the proposers name code and hand its file to nodes.
-    ...(!drawn.hasGossip && dice.chance(NAMED_SHARE) && { code: sha256Hex(utf8(`code ${dice.seed()}`)) }),
+    ...(!drawn.hasGossip && dice.chance(CLAUSE_SHARE) && { code: sha256Hex(utf8(`code ${dice.nextSeed()}`)) }),
   };
 }
 
 /** Draws caps that bind at times, or never. The run's other proposals name no clauses, so they could not remove a capped producer. */
 function drawCaps({ genesis, changes, seed, queue }: Simulation, producers: readonly string[]): [string, string][] {
   if (changes || genesis.versions.rules < CAP_RULES) return [];
-  const dice = Dice.stream(seed, `caps ${queue.now}`);
+  const dice = SeededRandom.stream(seed, `caps ${queue.now}`);
   return producers.flatMap((key, account): [string, string][] => {
     const cap = { account, stepsPerSecond: dice.pick([2_000_000, CAP_MAX]), bytesPerDay: dice.pick([null, CAP_MAX]) };
     return dice.chance(CAPPED_SHARE) ? [[CLAUSE.cap + key, encodeCap(cap)]] : [];
@@ -70,23 +70,23 @@ function drawCaps({ genesis, changes, seed, queue }: Simulation, producers: read
 }
 
 /** Draws limits at both ends of what a proposal may bring, and near those of the genesis. */
-function drawLimits({ genesis, hasByzantine }: Simulation, dice: Dice): ChainLimits {
+function drawLimits({ genesis, hasByzantine }: Simulation, dice: SeededRandom): ChainLimits {
   const first = genesis.limits;
   const limits = { ...first };
   for (const name of Object.keys(LIMIT_RANGES) as (keyof typeof LIMIT_RANGES)[]) {
-    const [min, max] = proposableRange(name, first[name]);
-    if (dice.chance(NAMED_SHARE))
+    const [min, max] = getProposableRange(name, first[name]);
+    if (dice.chance(CLAUSE_SHARE))
       limits[name] = dice.pick([min, max, dice.integer(min, Math.min(max, 2 * first[name]))]);
   }
   return {
     ...limits,
-    blockBytes: Math.max(limits.blockBytes, lengthDelimitedBytes(limits.transactionBytes)),
+    blockBytes: Math.max(limits.blockBytes, countDelimitedBytes(limits.transactionBytes)),
     // The tiny window of scarce storage holds only the transactions of its own short lifetime.
     duplicateWindowCount: Math.max(
       limits.duplicateWindowCount,
-      proposableRange("duplicateWindowCount", GENESIS_DEFAULTS.duplicateWindowCount)[0],
+      getProposableRange("duplicateWindowCount", GENESIS_DEFAULTS.duplicateWindowCount)[0],
     ),
-    signaturesRequired: dice.chance(NAMED_SHARE),
+    signaturesRequired: dice.chance(CLAUSE_SHARE),
     // A Byzantine producer that decides alone owns the chain.
     producerApproval: hasByzantine ? first.producerApproval : dice.pick(PRODUCER_APPROVALS),
   };

@@ -2,7 +2,7 @@
  * The pace at which a leader runs calls without priority [Q3]. Each node derives it from the blocks that it has executed, so it
  * outlasts a change of the leader. No block's validity depends on it.
  */
-import { STEPS_A_MS } from "../isolation.ts";
+import { STEPS_PER_MS } from "../isolation.ts";
 import type { Tier } from "./lanes.ts";
 import { SCHEDULE_LIMITS } from "./limits.ts";
 
@@ -25,13 +25,13 @@ const BUSY_MS = 1_000;
  * Minimum time between two blocks with paced calls, ms. Light calls that never end would otherwise fill the disks with
  * blocks.
  */
-const REST_MIN_MS = 20;
+const PACED_INTERVAL_MIN_MS = 20;
 
 /**
  * Steps of paced calls after which a leader begins no other in the block, so that no transaction waits long behind
  * them.
  */
-export const PACED_BLOCK_STEPS = 50 * STEPS_A_MS;
+export const PACED_BLOCK_STEPS = 50 * STEPS_PER_MS;
 
 /** The pacing state of calls without priority. All times are block times, ms. */
 export interface CallPace {
@@ -70,16 +70,16 @@ export function advancePace(before: CallPace, work: BlockWork): CallPace {
   const { height, time, steps, tier } = work;
   const pacedSteps = steps.chain + steps.parties;
   const owedSteps = Math.max(0, (tier === undefined ? before.owedSteps : pacedSteps + 1) - work.otherSteps);
-  const doneAt = time + Math.max(REST_MIN_MS, Math.ceil(pacedSteps / STEPS_A_MS));
+  const doneAt = time + Math.max(PACED_INTERVAL_MIN_MS, Math.ceil(pacedSteps / STEPS_PER_MS));
   const last = tier === undefined ? before.last : { height, tier, doneAt };
   const stallMs = measureStall(before, work);
   const busyUntil = work.hasSubmitted || stallMs > 0 ? time + BUSY_MS : before.busyUntil;
   const load =
-    before.load * Math.max(0, 1 - (time - work.parentTime) / LOAD_MS) + work.otherSteps / STEPS_A_MS / LOAD_MS;
+    before.load * Math.max(0, 1 - (time - work.parentTime) / LOAD_MS) + work.otherSteps / STEPS_PER_MS / LOAD_MS;
   if (time >= busyUntil) return { ...before, load, owedSteps, last };
   const advance = (each: PacedTier, share: number): number => {
     const from = Math.max(before.usedUntil[each] + stallMs, time - BURST_MS);
-    return Math.min(from + steps[each] / (share * STEPS_A_MS), time + AHEAD_MAX_MS);
+    return Math.min(from + steps[each] / (share * STEPS_PER_MS), time + AHEAD_MAX_MS);
   };
   const parties = advance("parties", PARTIES_SHARE / (1 + Math.min(1, load / HIGH_LOAD)));
   return { usedUntil: { chain: advance("chain", CHAIN_SHARE), parties }, busyUntil, load, owedSteps, last };
@@ -91,7 +91,7 @@ export function advancePace(before: CallPace, work: BlockWork): CallPace {
  */
 function measureStall({ last, busyUntil }: CallPace, { height, time, parentTime }: BlockWork): number {
   if (last?.height !== height - 1 || busyUntil <= parentTime) return 0;
-  const isOverlong = (last.doneAt - parentTime) * STEPS_A_MS > PACED_BLOCK_STEPS + SCHEDULE_LIMITS.stepsMax;
+  const isOverlong = (last.doneAt - parentTime) * STEPS_PER_MS > PACED_BLOCK_STEPS + SCHEDULE_LIMITS.stepsMax;
   return isOverlong && time > last.doneAt + BUSY_MS ? time - parentTime : 0;
 }
 

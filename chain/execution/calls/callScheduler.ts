@@ -3,29 +3,29 @@
  * must not change.
  */
 import { utf8 } from "../../../base/bytes.ts";
-import { SCHEDULED_TIME_MAX, scheduledNonce, timeInNonce } from "../../block/scheduledCall.ts";
+import { SCHEDULED_TIME_MAX, encodeScheduledNonce, readNonceTime } from "../../block/scheduledCall.ts";
 import type { ChainLimits } from "../../genesis.ts";
 import type { ApplicationRefusal, CallTerms, Scheduler, StateAccess } from "../application.ts";
-import { dismissFailedCall } from "../failedCalls.ts";
-import { callWithKey, CHAIN_PARTY, describeRunningCall, isCallKind, type WaitingCall } from "../schedule.ts";
+import { removeFailedCall } from "../failedCalls.ts";
+import { findCallByKey, CHAIN_PARTY, toRunningCall, isCallKind, type WaitingCall } from "../schedule.ts";
 import { placeByCredit } from "./creditPlacement.ts";
-import { dequeueCall, enqueueCall, type Moment } from "./lanes.ts";
+import { dequeueCall, enqueueCall, type ScheduleChangeContext } from "./lanes.ts";
 import { ENVELOPE_BYTES, findPayloadBytesMax, SCHEDULE_LIMITS } from "./limits.ts";
 import { placeCall } from "./placement.ts";
-import { bookingOf, freeRoom, takeRoom } from "./scheduleRoom.ts";
+import { computeReservedSteps, releaseCapacity, reserveCapacity } from "./scheduleCapacity.ts";
 
 /** Operations on the state that each method takes from the budget of a transaction. */
-const OPERATIONS = 15;
+const OPERATIONS_PER_METHOD = 15;
 /** The index in the nonces of a migration's calls. No transaction has it. */
 const MIGRATION_INDEX = 0xffff;
 
-export const NOT_ISOLATED: ApplicationRefusal = {
+export const NOT_ISOLATED_REFUSAL: ApplicationRefusal = {
   code: "NOT_ISOLATED",
   message: "with several producers, only isolated code has scheduled calls; pack the application without --trusted",
 };
 
 /** The block in which calls are scheduled. Its height is the one that the application sees. */
-export interface SchedulerSetting extends Omit<Moment, "index"> {
+export interface SchedulerContext extends Omit<ScheduleChangeContext, "index"> {
   readonly state: StateAccess;
   readonly limits: ChainLimits;
   /** False if producers could disagree on the result of a call. No call is scheduled then, and each due one fails [Q6]. */
@@ -47,12 +47,12 @@ interface Caller {
 }
 
 export class CallScheduler {
-  readonly #setting: SchedulerSetting;
+  readonly #setting: SchedulerContext;
   #caller: Caller = { index: MIGRATION_INDEX };
   /** Number of calls that the caller has scheduled. */
   #ordinal = 0;
   /** Whether the transaction has not changed the schedule yet, so that a rollback leaves the same capacity. */
-  #isUntouched = true;
+  #isScheduleUnchanged = true;
   /** The next run of a repeating call, which stays scheduled even if the current run fails. */
   #repetition: WaitingCall | undefined;
 
@@ -63,19 +63,19 @@ export class CallScheduler {
     retry: (key) => this.#retry(key),
   };
 
-  constructor(setting: SchedulerSetting) {
+  constructor(setting: SchedulerContext) {
     this.#setting = setting;
   }
 
   begin(caller: Caller): void {
     this.#caller = caller;
     this.#ordinal = 0;
-    this.#isUntouched = true;
+    this.#isScheduleUnchanged = true;
     this.#repetition = undefined;
   }
 
   /** @returns a function that sets the number of the caller's calls back to the present one */
-  saveCount(): () => void {
+  saveCallCount(): () => void {
     const ordinal = this.#ordinal;
     return () => void (this.#ordinal = ordinal);
   }
@@ -85,16 +85,16 @@ export class CallScheduler {
    * @returns the call as its failure is kept; undefined if a call waits under that key
    */
   onCallFailed(call: WaitingCall): WaitingCall | undefined {
-    const { plannedAt } = describeRunningCall(call);
+    const { plannedAt } = toRunningCall(call);
     if (this.#repetition === undefined) return { ...call, plannedAt };
     this.#ordinal = 0;
     this.#add(this.#repetition);
     const key = `${call.key}@${plannedAt}`;
-    dismissFailedCall(this.#setting.state, key);
-    return callWithKey(this.#setting.state, key) ? undefined : { ...call, key, plannedAt, hasRepeated: true };
+    removeFailedCall(this.#setting.state, key);
+    return findCallByKey(this.#setting.state, key) ? undefined : { ...call, key, plannedAt, hasRepeated: true };
   }
 
-  get #origin(): Moment & { readonly ordinal: number } {
+  get #origin(): ScheduleChangeContext & { readonly ordinal: number } {
     const { height, time, capWaitsMs } = this.#setting;
     return { height, time, capWaitsMs, index: this.#caller.index, ordinal: this.#ordinal };
   }
@@ -106,43 +106,47 @@ export class CallScheduler {
     const { steps = SCHEDULE_LIMITS.steps, kind } = terms;
     const inherited = index === MIGRATION_INDEX ? CHAIN_PARTY : parent?.party;
     const party = inherited ?? terms.party ?? author;
-    charge(OPERATIONS, key.length + payload.length);
-    if (!runsCalls) return NOT_ISOLATED;
-    if (party !== "" && !isKey(party)) return invalid(`its party must be text of at most ${keyBytes} bytes`);
-    if (hasShares && party === CHAIN_PARTY && inherited === undefined) return invalid(`its party cannot be ${party}`);
+    charge(OPERATIONS_PER_METHOD, key.length + payload.length);
+    if (!runsCalls) return NOT_ISOLATED_REFUSAL;
+    if (party !== "" && !isValidCallKey(party))
+      return makeInvalidRefusal(`its party must be text of at most ${keyBytes} bytes`);
+    if (hasShares && party === CHAIN_PARTY && inherited === undefined)
+      return makeInvalidRefusal(`its party cannot be ${party}`);
     if (hasShares && kind !== undefined && !isCallKind(kind))
-      return invalid("its kind must be deadline, flexible or background");
+      return makeInvalidRefusal("its kind must be deadline, flexible or background");
     if (!Number.isInteger(steps) || steps < stepsMin || steps > stepsMax)
-      return invalid(`its steps must be a whole number from ${stepsMin} to ${stepsMax}`);
-    if (!isKey(key)) return invalid(`its key must be text of 1 to ${keyBytes} bytes`);
-    if (!(at <= SCHEDULED_TIME_MAX)) return invalid("its time must be milliseconds since the epoch");
+      return makeInvalidRefusal(`its steps must be a whole number from ${stepsMin} to ${stepsMax}`);
+    if (!isValidCallKey(key)) return makeInvalidRefusal(`its key must be text of 1 to ${keyBytes} bytes`);
+    if (!(at <= SCHEDULED_TIME_MAX)) return makeInvalidRefusal("its time must be milliseconds since the epoch");
     // A payload that is not a JSON object could be one of the chain's own, such as a change of the producers.
-    if (!payload.startsWith("{")) return invalid("it must be an operation");
+    if (!payload.startsWith("{")) return makeInvalidRefusal("it must be an operation");
     const [bytes, bytesMax] = [utf8(payload).length, findPayloadBytesMax(limits)];
-    if (bytes > bytesMax) return invalid(`it may have at most ${bytesMax} bytes`);
-    if (this.#ordinal === transactionCalls) return tooMany(`a transaction schedules at most ${transactionCalls} calls`);
-    const replaced = callWithKey(state, key);
-    if (replaced !== undefined) freeRoom(state, replaced);
+    if (bytes > bytesMax) return makeInvalidRefusal(`it may have at most ${bytesMax} bytes`);
+    if (this.#ordinal === transactionCalls)
+      return makeTooManyRefusal(`a transaction schedules at most ${transactionCalls} calls`);
+    const replaced = findCallByKey(state, key);
+    if (replaced !== undefined) releaseCapacity(state, replaced);
     const call = {
       key,
       payload,
       kind,
       steps,
-      booked: bookingOf(steps, bytes + ENVELOPE_BYTES, limits),
+      booked: computeReservedSteps(steps, bytes + ENVELOPE_BYTES, limits),
       party,
       account,
     };
     const placed = (hasShares ? placeCall : placeByCredit)(state, { call, at, origin: this.#origin, parent });
     if (!placed.ok) {
-      if (replaced !== undefined) takeRoom(state, replaced);
-      return tooMany(placed.error);
+      if (replaced !== undefined) reserveCapacity(state, replaced);
+      return makeTooManyRefusal(placed.error);
     }
     if (replaced !== undefined) dequeueCall(state, replaced, this.#origin);
-    else if (hasShares) dismissFailedCall(state, key);
+    else if (hasShares) removeFailedCall(state, key);
     const plannedAt = Math.max(0, Math.ceil(at));
-    const isLate = placed.value.kind === "flexible" && plannedAt < timeInNonce(placed.value.nonce);
+    const isLate = placed.value.kind === "flexible" && plannedAt < readNonceTime(placed.value.nonce);
     const added = isLate ? { ...placed.value, plannedAt } : placed.value;
-    const repeats = terms.repeats === true && added.kind === "flexible" && key === parent?.key && this.#isUntouched;
+    const repeats =
+      terms.repeats === true && added.kind === "flexible" && key === parent?.key && this.#isScheduleUnchanged;
     if (repeats) this.#repetition = added;
     this.#add(added);
     return undefined;
@@ -150,15 +154,15 @@ export class CallScheduler {
 
   #cancel(key: string): boolean {
     const { state, charge, hasShares } = this.#setting;
-    charge(OPERATIONS, key.length);
+    charge(OPERATIONS_PER_METHOD, key.length);
     // The key of a failed repetition can be longer than those that `schedule` takes.
-    if (!(hasShares ? key.isWellFormed() : isKey(key))) return false;
-    if (hasShares) dismissFailedCall(state, key);
-    const call = callWithKey(state, key);
+    if (!(hasShares ? key.isWellFormed() : isValidCallKey(key))) return false;
+    if (hasShares) removeFailedCall(state, key);
+    const call = findCallByKey(state, key);
     if (call === undefined) return false;
     dequeueCall(state, call, this.#origin);
-    freeRoom(state, call);
-    this.#isUntouched = false;
+    releaseCapacity(state, call);
+    this.#isScheduleUnchanged = false;
     return true;
   }
 
@@ -167,35 +171,35 @@ export class CallScheduler {
     const { state, time, charge, hasShares } = this.#setting;
     const { transactionCalls } = SCHEDULE_LIMITS;
     // One call too many exceeds the budget, which fails the transaction.
-    charge(this.#ordinal === transactionCalls ? Number.POSITIVE_INFINITY : OPERATIONS, key.length);
+    charge(this.#ordinal === transactionCalls ? Number.POSITIVE_INFINITY : OPERATIONS_PER_METHOD, key.length);
     const failed =
-      hasShares && key.isWellFormed() && !callWithKey(state, key) ? dismissFailedCall(state, key) : undefined;
+      hasShares && key.isWellFormed() && !findCallByKey(state, key) ? removeFailedCall(state, key) : undefined;
     if (failed === undefined) return false;
     const { payload, steps, party, places, plannedAt, hasRepeated } = failed;
     charge(0, payload.length);
     const kind = failed.kind === "background" ? "background" : "flexible";
     const account = party === CHAIN_PARTY ? undefined : (failed.account ?? this.#caller.account);
-    const nonce = scheduledNonce(time + 1, this.#origin);
+    const nonce = encodeScheduledNonce(time + 1, this.#origin);
     this.#add({ key, payload, kind, nonce, steps, booked: 0, places, party, account, plannedAt, hasRepeated });
     return true;
   }
 
   #add(call: WaitingCall): void {
-    takeRoom(this.#setting.state, call);
+    reserveCapacity(this.#setting.state, call);
     enqueueCall(this.#setting.state, call, this.#origin);
     this.#ordinal++;
-    this.#isUntouched = false;
+    this.#isScheduleUnchanged = false;
   }
 }
 
-function isKey(key: string): boolean {
+function isValidCallKey(key: string): boolean {
   return key !== "" && key.isWellFormed() && utf8(key).length <= SCHEDULE_LIMITS.keyBytes;
 }
 
-function invalid(why: string): ApplicationRefusal {
+function makeInvalidRefusal(why: string): ApplicationRefusal {
   return { code: "INVALID_SCHEDULE", message: `a scheduled call: ${why}` };
 }
 
-function tooMany(message: string): ApplicationRefusal {
+function makeTooManyRefusal(message: string): ApplicationRefusal {
   return { code: "TOO_MANY_SCHEDULED", message };
 }

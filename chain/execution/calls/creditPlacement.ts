@@ -1,17 +1,17 @@
 /** The priority, time and room that a new call gets under rules 6. The results of old blocks depend on all of it. */
 import { err, ok, type Result } from "../../../base/result.ts";
-import { scheduledNonce } from "../../block/scheduledCall.ts";
+import { encodeScheduledNonce } from "../../block/scheduledCall.ts";
 import type { StateView } from "../application.ts";
 import type { WaitingCall } from "../schedule.ts";
 import { SCHEDULE_LIMITS } from "./limits.ts";
 import type { CallRequest } from "./placement.ts";
-import { hasRoom } from "./scheduleRoom.ts";
+import { hasCapacity } from "./scheduleCapacity.ts";
 
 /** Credit of a call that a submitted transaction schedules. With its descendants, at most 128 calls have priority. */
-export const FIRST_CREDIT = 8;
+export const INITIAL_CREDIT = 8;
 
-const SECOND_IS_FULL = "the scheduler has used its share of that second; choose another second, or fewer steps";
-const QUEUE_IS_FULL = "the scheduler has used its share of the calls without priority";
+const SECOND_FULL_MESSAGE = "the scheduler has used its share of that second; choose another second, or fewer steps";
+const QUEUE_FULL_MESSAGE = "the scheduler has used its share of the calls without priority";
 
 /** Assigns a new call its priority and due time under rules 6. @returns the call, or why the schedule has no room */
 export function placeByCredit(
@@ -20,12 +20,12 @@ export function placeByCredit(
 ): Result<WaitingCall, string> {
   const place = (credit: number): WaitingCall => {
     const dueAt = Math.max(Math.ceil(at), origin.time + (credit === 0 ? SCHEDULE_LIMITS.pauseMs : 1));
-    return { ...call, kind: undefined, credit, nonce: scheduledNonce(dueAt, origin) };
+    return { ...call, kind: undefined, credit, nonce: encodeScheduledNonce(dueAt, origin) };
   };
-  const credit = parent === undefined ? FIRST_CREDIT : (parent.credit ?? 0) - origin.ordinal - 1;
-  if (credit > 0 && hasRoom(state, place(credit))) return ok(place(credit));
-  if (parent === undefined) return err(SECOND_IS_FULL);
-  if (hasRoom(state, place(0))) return ok(place(0));
+  const credit = parent === undefined ? INITIAL_CREDIT : (parent.credit ?? 0) - origin.ordinal - 1;
+  if (credit > 0 && hasCapacity(state, place(credit))) return ok(place(credit));
+  if (parent === undefined) return err(SECOND_FULL_MESSAGE);
+  if (hasCapacity(state, place(0))) return ok(place(0));
   // The first call that a running call schedules replaces it, and needs no further capacity.
-  return origin.ordinal === 0 ? ok({ ...place(0), booked: 0 }) : err(QUEUE_IS_FULL);
+  return origin.ordinal === 0 ? ok({ ...place(0), booked: 0 }) : err(QUEUE_FULL_MESSAGE);
 }

@@ -8,19 +8,27 @@
  *     PREFIX z LANE                the time until which it rests after an overlong call
  */
 import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
-import { scheduledNonce, timeInNonce } from "../../block/scheduledCall.ts";
+import { encodeScheduledNonce, readNonceTime } from "../../block/scheduledCall.ts";
 import { NONCE_BYTES } from "../../constants.ts";
 import type { StateAccess, StateView } from "../application.ts";
-import { addCall, CHAIN_PARTY, queueOf, readCall, removeCall, SCHEDULE_PREFIX, type WaitingCall } from "../schedule.ts";
+import {
+  addCall,
+  CHAIN_PARTY,
+  getCallQueue,
+  readCall,
+  removeCall,
+  SCHEDULE_PREFIX,
+  type WaitingCall,
+} from "../schedule.ts";
 import { SCHEDULE_LIMITS } from "./limits.ts";
-import { encodeText, findFirstSuffix, parseRecord, readCounter, writeRecord } from "./records.ts";
+import { encodeKeyPart, findFirstSuffix, parseRecord, readCounter, writeRecord } from "./records.ts";
 
 /** The tiers of scheduled calls: with priority, paced on the chain's own share, or paced on the parties' share. */
 export const TIERS = ["priority", "chain", "parties"] as const;
 export type Tier = (typeof TIERS)[number];
 
 /** Time and position of the transaction that changes the schedule. */
-export interface Moment {
+export interface ScheduleChangeContext {
   readonly time: number;
   readonly height: number;
   readonly index: number;
@@ -28,7 +36,7 @@ export interface Moment {
   readonly capWaitsMs?: ReadonlyMap<number, number> | undefined;
 }
 
-interface Turn {
+interface LaneTurn {
   readonly tier: Tier;
   /** Start of the lane's turn, as a call's nonce in a binary string. */
   readonly start: string;
@@ -36,19 +44,19 @@ interface Turn {
   readonly steps: number;
 }
 
-export function enqueueCall(state: StateAccess, call: WaitingCall, moment: Moment): void {
+export function enqueueCall(state: StateAccess, call: WaitingCall, moment: ScheduleChangeContext): void {
   addCall(state, call);
-  if (queueOf(call) !== 2) return;
-  const lane = nameLane(call);
+  if (getCallQueue(call) !== 2) return;
+  const lane = toLaneKey(call);
   writeRecord(state, `${SCHEDULE_PREFIX}l${lane}${toBinaryString(call.nonce)}`, 0);
   updateTurn(state, lane, moment, 0);
 }
 
 /** @param steps those that the call takes from its lane's turn; 0 if it does not run */
-export function dequeueCall(state: StateAccess, call: WaitingCall, moment: Moment, steps = 0): void {
+export function dequeueCall(state: StateAccess, call: WaitingCall, moment: ScheduleChangeContext, steps = 0): void {
   removeCall(state, call);
-  if (queueOf(call) !== 2) return;
-  const lane = nameLane(call);
+  if (getCallQueue(call) !== 2) return;
+  const lane = toLaneKey(call);
   state.delete(`${SCHEDULE_PREFIX}l${lane}${toBinaryString(call.nonce)}`);
   updateTurn(state, lane, moment, steps);
 }
@@ -57,10 +65,10 @@ export function dequeueCall(state: StateAccess, call: WaitingCall, moment: Momen
  * Suspends a party's lane after a call that far exceeded its declared steps, as a job's heavy entry can. The units are
  * coarse, so that substitute code rarely gets another result.
  */
-export function restLane(state: StateAccess, call: WaitingCall, moment: Moment, steps: number): void {
+export function suspendLane(state: StateAccess, call: WaitingCall, moment: ScheduleChangeContext, steps: number): void {
   const units = Math.floor(steps / SCHEDULE_LIMITS.blockSteps);
   if (units === 0 || call.kind !== "background" || call.party === CHAIN_PARTY) return;
-  const lane = nameLane(call);
+  const lane = toLaneKey(call);
   writeRecord(state, `${SCHEDULE_PREFIX}z${lane}`, moment.time + units * SCHEDULE_LIMITS.restMs);
   updateTurn(state, lane, moment, 0);
 }
@@ -74,14 +82,17 @@ export function findFirstTurn(state: StateView, tier: Tier): { start: string; ca
 }
 
 /** Time before which the cap of an account pays for no call, ms; 0 if it has room [M3]. */
-export function findCapRecovery({ time, capWaitsMs }: Moment, account: number | undefined): number {
+export function computeCapRecoveryTime(
+  { time, capWaitsMs }: ScheduleChangeContext,
+  account: number | undefined,
+): number {
   const waitMs = account === undefined ? 0 : (capWaitsMs?.get(account) ?? 0);
   // The added pause lets a capped member submit a transaction, for example to cancel its calls.
   return waitMs === 0 ? 0 : time + Math.min(waitMs + SCHEDULE_LIMITS.pauseMs, SCHEDULE_LIMITS.capPauseMaxMs);
 }
 
-function nameLane({ party, kind, account }: WaitingCall): string {
-  return encodeText(JSON.stringify([party, kind, account]));
+function toLaneKey({ party, kind, account }: WaitingCall): string {
+  return encodeKeyPart(JSON.stringify([party, kind, account]));
 }
 
 function findFirstCall(state: StateView, lane: string): WaitingCall | undefined {
@@ -89,10 +100,10 @@ function findFirstCall(state: StateView, lane: string): WaitingCall | undefined 
   return nonce === undefined ? undefined : readCall(state, `2${nonce}`);
 }
 
-function updateTurn(state: StateAccess, lane: string, moment: Moment, steps: number): void {
+function updateTurn(state: StateAccess, lane: string, moment: ScheduleChangeContext, steps: number): void {
   const key = `${SCHEDULE_PREFIX}u${lane}`;
-  const locate = ({ tier, start }: Turn): string => `${SCHEDULE_PREFIX}t${tier}${start}${lane}`;
-  const before = (parseRecord(state.get(key)) ?? undefined) as Turn | undefined;
+  const locate = ({ tier, start }: LaneTurn): string => `${SCHEDULE_PREFIX}t${tier}${start}${lane}`;
+  const before = (parseRecord(state.get(key)) ?? undefined) as LaneTurn | undefined;
   const first = findFirstCall(state, lane);
   const restsUntil = readCounter(state, `${SCHEDULE_PREFIX}z${lane}`);
   if (restsUntil > 0 && restsUntil <= moment.time) state.delete(`${SCHEDULE_PREFIX}z${lane}`);
@@ -104,19 +115,24 @@ function updateTurn(state: StateAccess, lane: string, moment: Moment, steps: num
   writeRecord(state, key, turn);
 }
 
-function chooseTurn(first: WaitingCall, current: Turn | undefined, moment: Moment, restsUntil: number): Turn {
+function chooseTurn(
+  first: WaitingCall,
+  current: LaneTurn | undefined,
+  moment: ScheduleChangeContext,
+  restsUntil: number,
+): LaneTurn {
   const tier = first.party === CHAIN_PARTY ? "chain" : "parties";
-  const queueAt = (time: number): Turn => {
-    return { tier, start: toBinaryString(scheduledNonce(time, { ...moment, ordinal: 0 })), steps: 0 };
+  const queueAt = (time: number): LaneTurn => {
+    return { tier, start: toBinaryString(encodeScheduledNonce(time, { ...moment, ordinal: 0 })), steps: 0 };
   };
-  const dueAt = timeInNonce(first.nonce);
-  const heldUntil = Math.max(restsUntil, findCapRecovery(moment, first.account));
+  const dueAt = readNonceTime(first.nonce);
+  const heldUntil = Math.max(restsUntil, computeCapRecoveryTime(moment, first.account));
   if (heldUntil > Math.max(dueAt, moment.time)) return queueAt(heldUntil);
   const isDue = dueAt <= moment.time;
   const start = toBinaryString(first.nonce);
   // A call that fell due behind a backlog has lost its priority, or those of many periods would claim it together.
   if (first.booked > 0 && (!isDue || current?.tier === "priority")) return { tier: "priority", start, steps: 0 };
   if (!isDue) return { tier, start, steps: 0 };
-  const hasBegun = current?.tier === tier && timeInNonce(fromBinaryString(current.start)) <= moment.time;
+  const hasBegun = current?.tier === tier && readNonceTime(fromBinaryString(current.start)) <= moment.time;
   return hasBegun && current.steps + first.steps <= SCHEDULE_LIMITS.stepsMax ? current : queueAt(moment.time);
 }

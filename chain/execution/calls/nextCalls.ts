@@ -1,6 +1,6 @@
 /** The calls that come next: the first one of each tier [Q2]. */
 import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
-import { timeInNonce } from "../../block/scheduledCall.ts";
+import { readNonceTime } from "../../block/scheduledCall.ts";
 import type { StateView } from "../application.ts";
 import { countCalls, listQueue, type WaitingCall } from "../schedule.ts";
 import { type CallPace, findResumeTime, IDLE_PACE } from "./callPace.ts";
@@ -13,18 +13,18 @@ export interface NextCall extends WaitingCall {
 }
 
 /** For each tier, the queue of its calls that belong to no lane. */
-const PLAIN_QUEUES = { priority: 0, chain: undefined, parties: 1 } as const;
+const LANELESS_QUEUES = { priority: 0, chain: undefined, parties: 1 } as const;
 
 /** Lists the first call of each tier. A state without calls costs one read, and no range. */
 function listNextCalls(state: StateView): NextCall[] {
   const counts = countCalls(state);
   return TIERS.flatMap((tier) => {
-    const queue = PLAIN_QUEUES[tier];
+    const queue = LANELESS_QUEUES[tier];
     const [call] = queue !== undefined && counts[queue] > 0 ? listQueue(state, queue, 1) : [];
     const plain = call && { call, start: toBinaryString(call.nonce) };
     const turn = counts[2] > 0 ? findFirstTurn(state, tier) : undefined;
     const first = turn === undefined || (plain !== undefined && plain.start < turn.start) ? plain : turn;
-    return first === undefined ? [] : { ...first.call, tier, readyAt: timeInNonce(fromBinaryString(first.start)) };
+    return first === undefined ? [] : { ...first.call, tier, readyAt: readNonceTime(fromBinaryString(first.start)) };
   });
 }
 
@@ -35,6 +35,6 @@ export function findDueCalls(state: StateView, time: number): NextCall[] {
 }
 
 /** Time from which a leader runs the next call, ms; Infinity if none waits. */
-export function nextCallTime(state: StateView, pace: CallPace = IDLE_PACE): number {
+export function findNextCallTime(state: StateView, pace: CallPace = IDLE_PACE): number {
   return Math.min(...listNextCalls(state).map(({ tier, readyAt }) => Math.max(readyAt, findResumeTime(pace, tier))));
 }

@@ -4,52 +4,54 @@
  */
 import { utf8 } from "../../../base/bytes.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
-import { scheduledNonce } from "../../block/scheduledCall.ts";
+import { encodeScheduledNonce } from "../../block/scheduledCall.ts";
 import type { StateView } from "../application.ts";
 import { hasPriority, type WaitingCall } from "../schedule.ts";
-import { findCapRecovery, type Moment } from "./lanes.ts";
+import { computeCapRecoveryTime, type ScheduleChangeContext } from "./lanes.ts";
 import { SCHEDULE_LIMITS } from "./limits.ts";
-import { hasRoom } from "./scheduleRoom.ts";
+import { hasCapacity } from "./scheduleCapacity.ts";
 
 export interface CallRequest {
   /** The call as the application wants it, with the steps that it would book for priority. */
   readonly call: Omit<WaitingCall, "nonce">;
   readonly at: number;
-  readonly origin: Moment & { readonly ordinal: number };
+  readonly origin: ScheduleChangeContext & { readonly ordinal: number };
   /** The running call that schedules the new one; undefined for a submitted transaction or a migration. */
   readonly parent: WaitingCall | undefined;
 }
 
-const PERIOD_IS_FULL = "the scheduler has used its share of those five seconds; choose another time, or fewer steps";
-const CAP_IS_USED = "the scheduler's member has used its cap until after that deadline; choose a later time";
-const NO_PLACE = "the scheduler has used its share of the waiting calls; cancel some, or let them run first";
+const PERIOD_FULL_MESSAGE =
+  "the scheduler has used its share of those five seconds; choose another time, or fewer steps";
+const CAP_EXHAUSTED_MESSAGE = "the scheduler's member has used its cap until after that deadline; choose a later time";
+const NO_SLOT_MESSAGE = "the scheduler has used its share of the waiting calls; cancel some, or let them run first";
 
 /** Assigns a new call its kind and due time. @returns the call, or why the schedule has no room */
 export function placeCall(state: StateView, request: CallRequest): Result<WaitingCall, string> {
   const { call: wanted, origin, parent } = request;
   const dueAt = Math.max(Math.ceil(request.at), origin.time + 1);
-  const call = { ...wanted, kind: wanted.kind ?? "deadline", nonce: scheduledNonce(dueAt, origin) };
+  const call = { ...wanted, kind: wanted.kind ?? "deadline", nonce: encodeScheduledNonce(dueAt, origin) };
   // A deadline from a submitted transaction needs no storage slot, so no backlog can block it.
-  if (call.kind === "deadline" && parent === undefined) return hasRoom(state, call) ? ok(call) : err(PERIOD_IS_FULL);
-  const places = findPlaces(state, call, request);
-  if (places === undefined) return err(NO_PLACE);
+  if (call.kind === "deadline" && parent === undefined)
+    return hasCapacity(state, call) ? ok(call) : err(PERIOD_FULL_MESSAGE);
+  const places = countRequiredSlots(state, call, request);
+  if (places === undefined) return err(NO_SLOT_MESSAGE);
   if (call.kind === "background") return ok({ ...call, places, booked: 0 });
-  const isPaid = findCapRecovery(origin, call.account) <= dueAt;
+  const isPaid = computeCapRecoveryTime(origin, call.account) <= dueAt;
   // A call without a kind cannot regain priority, or endless repetitions would use their party's deadline capacity for
   // ever.
   const hasLostPriority = wanted.kind === undefined && parent !== undefined && !hasPriority(parent);
-  if (isPaid && !hasLostPriority && hasRoom(state, call)) return ok({ ...call, places });
-  if (wanted.kind === "deadline") return err(isPaid ? PERIOD_IS_FULL : CAP_IS_USED);
+  if (isPaid && !hasLostPriority && hasCapacity(state, call)) return ok({ ...call, places });
+  if (wanted.kind === "deadline") return err(isPaid ? PERIOD_FULL_MESSAGE : CAP_EXHAUSTED_MESSAGE);
   // The pause keeps a polling call from making an idle chain busy. Code that names no kind expects it for every call.
   const pauseMs = wanted.kind === undefined || call.key === parent?.key ? SCHEDULE_LIMITS.pauseMs : 0;
-  const nonce = scheduledNonce(Math.max(dueAt, origin.time + pauseMs), origin);
+  const nonce = encodeScheduledNonce(Math.max(dueAt, origin.time + pauseMs), origin);
   return ok({ ...call, kind: "flexible", nonce, places, booked: 0 });
 }
 
 /** Counts the storage slots that a call needs; undefined if its party has too few left. */
-function findPlaces(state: StateView, call: WaitingCall, { parent, origin }: CallRequest): number | undefined {
+function countRequiredSlots(state: StateView, call: WaitingCall, { parent, origin }: CallRequest): number | undefined {
   const places = Math.ceil(utf8(call.key + call.payload).length / SCHEDULE_LIMITS.placeBytes);
-  if (hasRoom(state, { ...call, booked: 0, places })) return places;
+  if (hasCapacity(state, { ...call, booked: 0, places })) return places;
   if (parent === undefined) return undefined;
   // A call's successor inherits its slots. Otherwise a debtor could stop recurring payments by filling its own share.
   const isSuccessor = parent.kind === "background" ? call.key === parent.key : origin.ordinal === 0;

@@ -9,8 +9,8 @@ export const SCHEDULE_PREFIX = "\0cairn/schedule/";
 export const CHAIN_PARTY = "(chain)";
 
 /** Key of the entry that exists while a call with this key waits. Packed code reads it, and the failed calls. */
-export function keyOfName(key: string): string {
-  return `${SCHEDULE_PREFIX}k${encodeText(key)}`;
+export function toCallIndexKey(key: string): string {
+  return `${SCHEDULE_PREFIX}k${encodeKeyPart(key)}`;
 }
 
 /** Parses a schedule record; undefined for invalid JSON, which an application could write there under earlier rules. */
@@ -40,7 +40,7 @@ export function addToCounter(state: StateAccess, key: string, more: number): voi
 }
 
 /** Encodes text as a part of a key. */
-export function encodeText(text: string): string {
+export function encodeKeyPart(text: string): string {
   return toBinaryString(utf8(text));
 }
 

@@ -1,30 +1,30 @@
 /** Branches of the tree over the state (`stateTree.ts`). */
 import { HASH_BYTES } from "../../../base/hash.ts";
-import { type Leaves, NOWHERE, type ReadRange } from "./stateLeaves.ts";
+import { type LeafCache, UNLOADED_LEAF, type ReadRange } from "./leafCache.ts";
 
 /** Depth of the root branch, whose only child is the whole tree. */
-const ABOVE_ALL = -1;
+const ROOT_DEPTH = -1;
 export const ROOT_ID = 0;
 
 /**
  * Returns a key's radix digit at a depth, counted in pairs of bits: 0 if the key ends there, otherwise the two bits
  * plus 1. Keys sort like their digits.
  */
-export function digitOf(key: string, depth: number): number {
-  if (depth === ABOVE_ALL) return 0;
+export function getKeyDigit(key: string, depth: number): number {
+  if (depth === ROOT_DEPTH) return 0;
   const at = depth >> 2;
   return at === key.length ? 0 : 1 + ((key.charCodeAt(at) >> (6 - 2 * (depth & 3))) & 3);
 }
 export const DIGIT_MAX = 4;
 
 /** Population count of each bit mask of digits. */
-const COUNTS = Uint8Array.from({ length: 2 << DIGIT_MAX }, (_, set) => set.toString(2).replaceAll("0", "").length);
+const POPCOUNTS = Uint8Array.from({ length: 2 << DIGIT_MAX }, (_, set) => set.toString(2).replaceAll("0", "").length);
 
 /**
  * Finds the first depth at which two keys differ; Infinity if they are equal.
  * @param from length of a known common prefix, in digits
  */
-export function forkOf(a: string, b: string, from: number): number {
+export function findDivergenceDepth(a: string, b: string, from: number): number {
   const length = Math.min(a.length, b.length);
   let at = from >> 2;
   while (at < length && a.charCodeAt(at) === b.charCodeAt(at)) at++;
@@ -33,7 +33,7 @@ export function forkOf(a: string, b: string, from: number): number {
 }
 
 /** Returns the lowest key that shares the prefix of `key` up to a depth, and has `digit` there. */
-function lowestWith(key: string, depth: number, digit: number): string {
+function computeLowestKey(key: string, depth: number, digit: number): string {
   const at = depth >> 2;
   if (digit === 0) return key.slice(0, at);
   const shift = 6 - 2 * (depth & 3);
@@ -42,7 +42,7 @@ function lowestWith(key: string, depth: number, digit: number): string {
 }
 
 /** A child in the state tree: a branch, or the handle of a leaf in memory. */
-export type Part = Branch | number;
+export type BranchChild = Branch | number;
 
 /** A lazy reference to a branch in the state database. All copies of its parent share it, so it is loaded once. */
 export class StoredBranch {
@@ -78,11 +78,11 @@ export class Branch {
   /** Concatenated hashes of the children. */
   hashes = "";
   // Each child has its own field. An array would need more memory, and one more memory access per level.
-  #part0: Part | StoredBranch = NOWHERE;
-  #part1: Part | StoredBranch = NOWHERE;
-  #part2: Part | StoredBranch = NOWHERE;
-  #part3: Part | StoredBranch = NOWHERE;
-  #part4: Part | StoredBranch = NOWHERE;
+  #part0: BranchChild | StoredBranch = UNLOADED_LEAF;
+  #part1: BranchChild | StoredBranch = UNLOADED_LEAF;
+  #part2: BranchChild | StoredBranch = UNLOADED_LEAF;
+  #part3: BranchChild | StoredBranch = UNLOADED_LEAF;
+  #part4: BranchChild | StoredBranch = UNLOADED_LEAF;
 
   constructor(id: number, key: string, depth: number, size: number) {
     this.id = id;
@@ -109,12 +109,12 @@ export class Branch {
 
   /** Number of children. */
   get count(): number {
-    return COUNTS[this.digits] as number;
+    return POPCOUNTS[this.digits] as number;
   }
 
   /** Returns a child, and loads it if it is a stored branch. */
-  part(digit: number): Part {
-    const part = this.#slot(digit);
+  loadChild(digit: number): BranchChild {
+    const part = this.#getSlot(digit);
     if (!(part instanceof StoredBranch)) return part;
     part.loaded ??= part.load(part.id, this, digit);
     this.replace(digit, part.loaded);
@@ -122,12 +122,12 @@ export class Branch {
   }
 
   /** Returns a child without loading it from the database. */
-  peek(digit: number): Part | StoredBranch {
-    const part = this.#slot(digit);
+  peekChild(digit: number): BranchChild | StoredBranch {
+    const part = this.#getSlot(digit);
     return part instanceof StoredBranch ? (part.loaded ?? part) : part;
   }
 
-  #slot(digit: number): Part | StoredBranch {
+  #getSlot(digit: number): BranchChild | StoredBranch {
     if (digit === 1) return this.#part1;
     if (digit === 2) return this.#part2;
     if (digit === 3) return this.#part3;
@@ -135,7 +135,7 @@ export class Branch {
   }
 
   /** Replaces the child at a digit, without updating its hash. */
-  replace(digit: number, part: Part | StoredBranch): void {
+  replace(digit: number, part: BranchChild | StoredBranch): void {
     if (digit === 1) this.#part1 = part;
     else if (digit === 2) this.#part2 = part;
     else if (digit === 3) this.#part3 = part;
@@ -143,7 +143,7 @@ export class Branch {
     else this.#part0 = part;
   }
 
-  add(digit: number, part: Part, hash: string): void {
+  add(digit: number, part: BranchChild, hash: string): void {
     this.#putHash(digit, 0, hash);
     this.digits |= 1 << digit;
     this.replace(digit, part);
@@ -152,19 +152,19 @@ export class Branch {
   remove(digit: number): void {
     this.#putHash(digit, 1, "");
     this.digits ^= 1 << digit;
-    this.replace(digit, NOWHERE);
+    this.replace(digit, UNLOADED_LEAF);
   }
 
   #indexOf(digit: number): number {
-    return COUNTS[this.digits & ((1 << digit) - 1)] as number;
+    return POPCOUNTS[this.digits & ((1 << digit) - 1)] as number;
   }
 
-  hashOf(digit: number): string {
+  getChildHash(digit: number): string {
     const at = HASH_BYTES * this.#indexOf(digit);
     return this.hashes.slice(at, at + HASH_BYTES);
   }
 
-  setHash(digit: number, hash: string): void {
+  setChildHash(digit: number, hash: string): void {
     this.#putHash(digit, 1, hash);
   }
 
@@ -174,33 +174,33 @@ export class Branch {
   }
 
   /** Returns the handle of a leaf, which is read from the state if it is not in memory. */
-  leaf(digit: number, leaves: Leaves, range: ReadRange): number {
-    let place = leaves.find(this.part(digit) as number, this.hashes, HASH_BYTES * this.#indexOf(digit));
-    if (place === NOWHERE) place = leaves.read(this.hashOf(digit), ...this.boundsOf(digit), range);
+  loadLeaf(digit: number, leaves: LeafCache, range: ReadRange): number {
+    let place = leaves.find(this.loadChild(digit) as number, this.hashes, HASH_BYTES * this.#indexOf(digit));
+    if (place === UNLOADED_LEAF) place = leaves.read(this.getChildHash(digit), ...this.getChildKeyRange(digit), range);
     this.replace(digit, place);
     return place;
   }
 
   /** Whether a leaf is in memory and lacks a key, or all keys of a range. They must belong to this leaf. */
-  leafLacks(digit: number, leaves: Leaves, start: string, end: string | undefined): boolean {
-    const place = this.part(digit) as number;
+  leafLacks(digit: number, leaves: LeafCache, start: string, end: string | undefined): boolean {
+    const place = this.loadChild(digit) as number;
     if (!leaves.has(place, this.hashes, HASH_BYTES * this.#indexOf(digit))) return false;
     return leaves.lacks(place, start, end, Math.max(0, this.depth >> 2));
   }
 
   /** Returns the key range of a child. The end is exclusive, and undefined if the range has no upper bound. */
-  boundsOf(digit: number): [start: string, end: string | undefined] {
-    if (this.depth === ABOVE_ALL) return ["", undefined];
+  getChildKeyRange(digit: number): [start: string, end: string | undefined] {
+    if (this.depth === ROOT_DEPTH) return ["", undefined];
     let [depth, last] = [this.depth, digit];
-    while (last === DIGIT_MAX && depth > 0) last = digitOf(this.key, --depth);
-    const end = last === DIGIT_MAX ? undefined : lowestWith(this.key, depth, last + 1);
-    return [lowestWith(this.key, this.depth, digit), end];
+    while (last === DIGIT_MAX && depth > 0) last = getKeyDigit(this.key, --depth);
+    const end = last === DIGIT_MAX ? undefined : computeLowestKey(this.key, depth, last + 1);
+    return [computeLowestKey(this.key, this.depth, digit), end];
   }
 }
 
 /** Creates the root branch for a tree with this hash and number of entries. @param hash of the tree */
-export function rootOf(hash: string, size: number): Branch {
-  const root = new Branch(ROOT_ID, "", ABOVE_ALL, size);
-  root.add(0, NOWHERE, hash);
+export function createRootBranch(hash: string, size: number): Branch {
+  const root = new Branch(ROOT_ID, "", ROOT_DEPTH, size);
+  root.add(0, UNLOADED_LEAF, hash);
   return root;
 }

@@ -1,73 +1,77 @@
 /** Builds the tree over entries that come in the order of their keys. Each entry and each branch is hashed once. */
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import { TREE_WIDTH } from "./prunedTree.ts";
-import { Branch, digitOf, forkOf, rootOf } from "./stateBranch.ts";
-import { hashOfEntry, hashOfNode, type Leaves, NOWHERE } from "./stateLeaves.ts";
+import { Branch, getKeyDigit, findDivergenceDepth, createRootBranch } from "./stateBranch.ts";
+import { hashEntry, hashBranch, type LeafCache, UNLOADED_LEAF } from "./leafCache.ts";
 
 /** A branch, or entries that fit into a leaf, with their hashes. */
 type Subtree = Pick<Branch, "key" | "size" | "hashes">;
 
 /** Subtrees whose keys differ first at one depth. */
-interface Fork {
+interface OpenBranch {
   readonly depth: number;
   readonly parts: Subtree[];
 }
 
 export class TreeBuilder {
-  readonly #leaves: Leaves;
+  readonly #leaves: LeafCache;
   /** The unfinished branches on the path to the last entry. */
-  readonly #open: Fork[] = [];
+  readonly #openBranches: OpenBranch[] = [];
   #last: Subtree | undefined;
   #isOrdered = true;
 
   /** @param start the lowest possible key; the empty key always has an entry */
-  constructor(leaves: Leaves, start = "") {
+  constructor(leaves: LeafCache, start = "") {
     this.#leaves = leaves;
-    if (start === "") this.#last = { key: "", size: 1, hashes: hashOfEntry("", EMPTY_BYTES) };
+    if (start === "") this.#last = { key: "", size: 1, hashes: hashEntry("", EMPTY_BYTES) };
   }
 
   add(key: string, value: Uint8Array): void {
     const last = this.#last;
-    this.#last = { key, size: 1, hashes: hashOfEntry(key, value) };
+    this.#last = { key, size: 1, hashes: hashEntry(key, value) };
     if (last === undefined || (key === "" && last.key === "")) return;
     this.#isOrdered &&= key > last.key;
     if (!this.#isOrdered) return;
-    const depth = forkOf(last.key, key, 0);
+    const depth = findDivergenceDepth(last.key, key, 0);
     const closed = this.#closeBelow(depth, last);
-    const fork = this.#open.at(-1);
+    const fork = this.#openBranches.at(-1);
     if (fork?.depth === depth) fork.parts.push(closed);
-    else this.#open.push({ depth, parts: [closed] });
+    else this.#openBranches.push({ depth, parts: [closed] });
   }
 
   /** @returns the branch above all entries; undefined: there are none, or they were not in order */
   end(): Branch | undefined {
     if (this.#last === undefined || !this.#isOrdered) return undefined;
     const all = (this.#last = this.#closeBelow(-1, this.#last));
-    const root = rootOf(hashSubtree(all), all.size);
+    const root = createRootBranch(hashSubtree(all), all.size);
     if (all instanceof Branch) root.replace(0, all);
     return root;
   }
 
   #closeBelow(depth: number, last: Subtree): Subtree {
     let closed = last;
-    for (let fork = this.#open.at(-1); fork !== undefined && fork.depth > depth; fork = this.#open.at(-1)) {
-      this.#open.pop();
+    for (
+      let fork = this.#openBranches.at(-1);
+      fork !== undefined && fork.depth > depth;
+      fork = this.#openBranches.at(-1)
+    ) {
+      this.#openBranches.pop();
       fork.parts.push(closed);
       closed = this.#merge(fork, last.key);
     }
     return closed;
   }
 
-  #merge({ depth, parts }: Fork, key: string): Subtree {
+  #merge({ depth, parts }: OpenBranch, key: string): Subtree {
     const size = parts.reduce((sum, part) => sum + part.size, 0);
     if (size <= TREE_WIDTH) return { key, size, hashes: parts.reduce((all, part) => all + part.hashes, "") };
     const branch = new Branch(++this.#leaves.lastBranchId, key, depth, size);
     for (const part of parts)
-      branch.add(digitOf(part.key, depth), part instanceof Branch ? part : NOWHERE, hashSubtree(part));
+      branch.add(getKeyDigit(part.key, depth), part instanceof Branch ? part : UNLOADED_LEAF, hashSubtree(part));
     return branch;
   }
 }
 
 function hashSubtree({ size, hashes }: Subtree): string {
-  return size === 1 ? hashes : hashOfNode(hashes);
+  return size === 1 ? hashes : hashBranch(hashes);
 }

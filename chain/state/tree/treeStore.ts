@@ -9,9 +9,9 @@
  * id of the branch below, or 0. The hashes of the parts follow, and then the key up to where the branch divides.
  */
 import { HASH_BYTES } from "../../../base/hash.ts";
-import { next } from "./prunedTree.ts";
+import { toSuccessorKey } from "./prunedTree.ts";
 import { Branch, DIGIT_MAX, ROOT_ID, StoredBranch } from "./stateBranch.ts";
-import { hashOfNode, type Leaves, makeDamageError, type ReadRange } from "./stateLeaves.ts";
+import { hashBranch, type LeafCache, makeDamageError, type ReadRange } from "./leafCache.ts";
 import { StateTree } from "./stateTree.ts";
 import { TreeBuilder } from "./treeBuilder.ts";
 
@@ -40,15 +40,15 @@ export interface TreeRows {
 
 export class TreeStore {
   readonly #rows: TreeRows;
-  readonly #leaves: Leaves;
+  readonly #leaves: LeafCache;
   readonly #range: ReadRange;
   /** Root of the tree that was opened or saved last. */
-  #saved: Branch | undefined;
+  #savedRoot: Branch | undefined;
   /** Rows that replace damaged ones with the next flush. */
   #repairs: TreeRow[] = [];
 
   /** @param range reads the state database */
-  constructor(rows: TreeRows, leaves: Leaves, range: ReadRange) {
+  constructor(rows: TreeRows, leaves: LeafCache, range: ReadRange) {
     this.#rows = rows;
     this.#leaves = leaves;
     this.#range = range;
@@ -59,22 +59,22 @@ export class TreeStore {
     const root = this.#read(ROOT_ID);
     const tree = root && StateTree.fromRoot(root, this.#leaves);
     if (tree?.stateHash !== stateHash) return undefined;
-    this.#saved = root;
+    this.#savedRoot = root;
     return tree;
   }
 
   /** Returns the rows to write, in order, with the root last. The tree must descend from the one that was saved before. */
   save(tree: StateTree): TreeRow[] {
-    const before = this.#saved;
+    const before = this.#savedRoot;
     if (before === undefined && !isWorthStoring(tree, this.#rows.entriesMin)) return [];
-    this.#saved = tree.root;
+    this.#savedRoot = tree.root;
     const rows = listChangedRows(before, tree.root, this.#leaves);
     return before === undefined ? [{ id: ROOT_ID, content: null }, ...rows] : this.#repairs.splice(0).concat(rows);
   }
 
   readonly #load = (id: number, above: Branch, digit: number): Branch => {
     const branch = this.#read(id);
-    if (branch !== undefined && hashOfNode(branch.hashes) === above.hashOf(digit)) return branch;
+    if (branch !== undefined && hashBranch(branch.hashes) === above.getChildHash(digit)) return branch;
     return this.#rebuild(id, above, digit);
   };
 
@@ -99,17 +99,17 @@ export class TreeStore {
 
   /** Rebuilds a branch from the state's entries, because its stored row is damaged. */
   #rebuild(id: number, above: Branch, digit: number): Branch {
-    const [start, end] = above.boundsOf(digit);
+    const [start, end] = above.getChildKeyRange(digit);
     const builder = new TreeBuilder(this.#leaves, start);
     for (let from: string | undefined = start; from !== undefined;) {
       const entries = this.#range(from, end, REBUILD_ENTRIES);
       for (const { key, value } of entries) builder.add(key, value);
       const last = entries[REBUILD_ENTRIES - 1];
-      from = last && next(last.key);
+      from = last && toSuccessorKey(last.key);
     }
     const root = builder.end();
-    if (root?.hashes !== above.hashOf(digit)) throw makeDamageError();
-    const branch = (root.part(0) as Branch).copy(id);
+    if (root?.hashes !== above.getChildHash(digit)) throw makeDamageError();
+    const branch = (root.loadChild(0) as Branch).copy(id);
     for (const row of listChangedRows(undefined, branch, this.#leaves)) this.#repairs.push(row);
     return branch;
   }
@@ -120,7 +120,7 @@ export function isWorthStoring(tree: StateTree, entriesMin = ENTRIES_MIN): boole
 }
 
 /** Lists the rows that turn one stored tree into another, and marks its branches as saved. Shared branches are skipped. */
-export function listChangedRows(before: Branch | undefined, after: Branch, { lastBranchId }: Leaves): TreeRow[] {
+export function listChangedRows(before: Branch | undefined, after: Branch, { lastBranchId }: LeafCache): TreeRow[] {
   const { copies, added, removed } = pairBranches(before, after);
   const shared = new Set<Branch>();
   const moved = collectBranches(added, (branch) => {
@@ -132,7 +132,7 @@ export function listChangedRows(before: Branch | undefined, after: Branch, { las
   const rows: TreeRow[] = [];
   for (const branch of moved)
     if (!replaced.delete(branch.id) && branch.depth >= LONG_KEY_DEPTH)
-      rows.push({ id: -branch.id, content: cutKey(branch) });
+      rows.push({ id: -branch.id, content: truncateKeyToDepth(branch) });
   for (const branch of copies.concat(moved).reverse()) {
     rows.push({ id: branch.id, content: encodeBranch(branch, lastBranchId) });
     branch.isSaved = true;
@@ -159,7 +159,8 @@ function pairBranches(before: Branch | undefined, after: Branch): Record<"copies
   };
   pair(before, after);
   for (let at = 0; at < copies.length; at++)
-    for (let digit = 0; digit <= DIGIT_MAX; digit++) pair(originals[at]?.peek(digit), copies[at]?.peek(digit));
+    for (let digit = 0; digit <= DIGIT_MAX; digit++)
+      pair(originals[at]?.peekChild(digit), copies[at]?.peekChild(digit));
   return { copies, added, removed };
 }
 
@@ -168,10 +169,10 @@ function encodeBranch(branch: Branch, lastBranchId: number): string {
   const codes: number[] = [];
   for (const number of [depth + 1, size, digits, id === ROOT_ID ? lastBranchId : 0]) pushVarint(codes, number);
   for (let digit = 0; digit <= DIGIT_MAX; digit++) {
-    const part = branch.peek(digit);
+    const part = branch.peekChild(digit);
     pushVarint(codes, typeof part === "number" ? 0 : part.id);
   }
-  return String.fromCharCode(...codes) + hashes + (depth < LONG_KEY_DEPTH ? cutKey(branch) : "");
+  return String.fromCharCode(...codes) + hashes + (depth < LONG_KEY_DEPTH ? truncateKeyToDepth(branch) : "");
 }
 
 function pushVarint(codes: number[], number: number): void {
@@ -194,7 +195,7 @@ function decodeNumbers(content: string): { readonly numbers: number[]; readonly 
   return { numbers, hashesAt: at };
 }
 
-function cutKey({ key, depth }: Branch): string {
+function truncateKeyToDepth({ key, depth }: Branch): string {
   return key.slice(0, (depth >> 2) + 1);
 }
 
@@ -203,7 +204,7 @@ function collectBranches(tops: readonly Branch[], isTaken: (branch: Branch) => b
   const found = tops.filter(isTaken);
   for (const branch of found)
     for (let digit = 0; digit <= DIGIT_MAX; digit++) {
-      const part = branch.peek(digit);
+      const part = branch.peekChild(digit);
       if (part instanceof Branch && isTaken(part)) found.push(part);
     }
   return found;

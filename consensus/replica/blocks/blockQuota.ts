@@ -3,9 +3,9 @@
  * keeps"). It makes no difference how a block comes, because its sender can cause a request for it. Only a quorum's
  * signatures exempt a block [B14].
  */
-import { type Block, blockBytes } from "../../../chain/block/block.ts";
+import { type Block, estimateBlockBytes } from "../../../chain/block/block.ts";
 import { TIME_MAX_MS } from "../../../chain/constants.ts";
-import { ancestorAt, type BlockNode } from "../../../chain/forkDatabase.ts";
+import { findAncestorAt, type BlockNode } from "../../../chain/forkDatabase.ts";
 import { UNCERTIFIED_BLOCKS_MAX, UNCERTIFIED_BYTES_MAX } from "../../bft/guarantees.ts";
 import type { BftEngine } from "../../engine.ts";
 import type { Core } from "../core.ts";
@@ -22,12 +22,12 @@ export function isFarAhead({ header }: Block, parent: BlockNode, time = TIME_MAX
 }
 
 /** Whether a block stays out of the ledger. It can enter later, with a certificate of itself or of a descendant. */
-export function isSurplus(core: Core, bft: BftEngine, block: Block, parent: BlockNode): boolean {
+export function isOverQuota(core: Core, bft: BftEngine, block: Block, parent: BlockNode): boolean {
   // A block of an earlier view than the committed block can never be committed.
-  const mayCommit = block.header.view >= core.ledger.committed.view && bft.isWellOpened(block);
+  const mayCommit = block.header.view >= core.ledger.committed.view && bft.hasValidOpening(block);
   const isTimely = !isFarAhead(block, parent, core.commonTime.agreed);
   if (isTimely && mayCommit && !isQuotaUsed(core, bft, block, parent)) return false;
-  return !certifiedIds(core, bft).some((id) => core.ledger.lowestMissing(id) === block.id);
+  return !listCertifiedIds(core, bft).some((id) => core.ledger.findMissingAncestor(id) === block.id);
 }
 
 function isQuotaUsed(core: Core, bft: BftEngine, { header }: Block, parent: BlockNode): boolean {
@@ -35,21 +35,21 @@ function isQuotaUsed(core: Core, bft: BftEngine, { header }: Block, parent: Bloc
   const uncommitted = ledger.blockCount - (ledger.committed.height - ledger.oldest.height + 1);
   if (uncommitted < UNCERTIFIED_BLOCKS_MAX && ledger.blockBytes < UNCERTIFIED_BYTES_MAX) return false;
   // Orphans enter together, before the proofs in them have committed their ancestors.
-  const proven = ancestorAt(parent, parent.block.header.irreversibleHeight);
+  const proven = findAncestorAt(parent, parent.block.header.irreversibleHeight);
   const certified = new Set<BlockNode>();
-  for (const top of [ledger.committed, proven, ...certifiedIds(core, bft).map((id) => ledger.get(id))])
+  for (const top of [ledger.committed, proven, ...listCertifiedIds(core, bft).map((id) => ledger.get(id))])
     for (let at = top; at !== undefined && !certified.has(at); at = at.parent) certified.add(at);
   let [count, bytes] = [0, 0];
-  for (const node of ledger.nodes()) {
+  for (const node of ledger.listNodes()) {
     if (node.view !== header.view || node.block.header.producer !== header.producer || certified.has(node)) continue;
     count++;
-    bytes += blockBytes(node.block);
+    bytes += estimateBlockBytes(node.block);
   }
   return count >= UNCERTIFIED_BLOCKS_MAX || bytes >= UNCERTIFIED_BYTES_MAX;
 }
 
 /** Ids of blocks that a quorum has prepared or committed. They may be missing here. */
-function certifiedIds({ finality }: Core, bft: BftEngine): string[] {
+function listCertifiedIds({ finality }: Core, bft: BftEngine): string[] {
   const committed = finality.newest === undefined ? finality.waiting : [...finality.waiting, finality.newest];
-  return [...bft.preparedIds(), ...committed.map(({ id }) => id)];
+  return [...bft.listPreparedIds(), ...committed.map(({ id }) => id)];
 }

@@ -5,7 +5,7 @@ import type { Core } from "../core.ts";
  * Time until a block is due for a scheduled call, ms; 0 or less if it is due. Infinity if no call waits, or while a block is
  * uncommitted: without a quorum, such blocks would pile up.
  */
-export function callBlockInMs({ ledger, time, start }: Core): number {
+export function computeCallBlockDelayMs({ ledger, getCommonTime: time, start }: Core): number {
   const { head, committed, nextCallTime } = ledger;
   if (head.height > committed.height) return Number.POSITIVE_INFINITY;
   const { header, transactions } = head.block;
@@ -16,5 +16,5 @@ export function callBlockInMs({ ledger, time, start }: Core): number {
 
 /** Whether a BFT leader owes a block for a call, even by a clock that is behind this one [Q4]. */
 export function isCallOverdue(core: Core): boolean {
-  return callBlockInMs(core) <= -core.ledger.nextLimits.clockToleranceMs;
+  return computeCallBlockDelayMs(core) <= -core.ledger.nextLimits.clockToleranceMs;
 }

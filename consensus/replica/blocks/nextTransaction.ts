@@ -1,32 +1,32 @@
 /** Moves the next transaction from the mempool into the unfinished block, and charges its payer whatever the result. */
 import type { BlockBuilder } from "../../../chain/blockBuilder.ts";
-import { countFee } from "../../../chain/execution/cost.ts";
-import { STEPS_A_MS } from "../../../chain/execution/isolation.ts";
-import { termsOf } from "../../../chain/producers/terms.ts";
+import { computeFee } from "../../../chain/execution/cost.ts";
+import { STEPS_PER_MS } from "../../../chain/execution/isolation.ts";
+import { getTermsInForce } from "../../../chain/producers/terms.ts";
 import type { PoolEntry } from "../../mempool/mempool.ts";
-import { LONG_STEPS, SLOW_STEPS, UNPROVEN, type Work } from "../../mempool/shares.ts";
-import { STEP_MS } from "../constants.ts";
+import { LONG_STEPS, SLOW_STEPS, ANONYMOUS_PAYER, type TransactionWork } from "../../mempool/fairScheduler.ts";
+import { STEP_BUDGET_MS } from "../constants.ts";
 import type { Core } from "../core.ts";
 import { countSteps, screenEntry } from "../requests/screening.ts";
 import { chooseVoucher, switchVoucher } from "../requests/vouchers.ts";
 import type { TransactionPlace } from "../types.ts";
 
-/** Factor for the work of {@link UNPROVEN} on a private chain. Any member can use that account besides its own. */
-const UNPROVEN_WEIGHT = 3;
+/** Factor for the work of {@link ANONYMOUS_PAYER} on a private chain. Any member can use that account besides its own. */
+const ANONYMOUS_WEIGHT = 3;
 /** Weight under BFT of work that the leader had to interrupt. A flooding member can waste its own turns as well. */
-const STOPPED_WEIGHT = 2;
+const INTERRUPTED_WEIGHT = 2;
 
 /**
  * - `passed`: the transaction is not in the block, and another may follow.
  * - `full`, `crowded`: nothing more goes into this block; the latter because its time has no room.
  * - `aborted`: an exception has ended the block.
  */
-type NotPushed = "passed" | "full" | "crowded" | "aborted";
+type SkipReason = "passed" | "full" | "crowded" | "aborted";
 
 /** @returns the transaction that has entered the block, or why none has */
-export function pushNextTransaction(core: Core, block: BlockBuilder): PoolEntry | NotPushed {
+export function pushNextTransaction(core: Core, block: BlockBuilder): PoolEntry | SkipReason {
   const { mempool, ledger, stepTime } = core;
-  const grant = mempool.grantTurn();
+  const grant = mempool.selectNext();
   if (grant === undefined) return "full";
   const { entry } = grant;
   const [stopsAt, stopped] = grant.mayBeSlow ? [LONG_STEPS, "tooLong" as const] : [SLOW_STEPS, "stopped" as const];
@@ -41,7 +41,7 @@ export function pushNextTransaction(core: Core, block: BlockBuilder): PoolEntry 
     const ms = checked - began;
     if (verdict === "refused") {
       charge(core, entry, ms, isSlow() ? "slow" : "quick");
-      mempool.refuse(entry);
+      mempool.markRefused(entry);
       return "passed";
     }
     if (verdict === "stopped" || isSlow()) {
@@ -50,29 +50,29 @@ export function pushNextTransaction(core: Core, block: BlockBuilder): PoolEntry 
     }
     stepsBefore = countSteps(core);
   }
-  if (mempool.take(entry) === undefined) return "full";
+  if (mempool.reserveForBlock(entry) === undefined) return "full";
   const pushed = ledger.pushTransaction(entry.bytes, entry.idBytes, stepsMax, chooseVoucher(entry));
   const ended = stepTime.lastedMs;
   const kind = isSlow() ? "slow" : "quick";
   if (pushed?.ok === true) {
     // Execution that outlasts a step holds up the votes of each other producer, too.
-    charge(core, entry, ended - began + Math.max(0, ended - checked - STEP_MS), kind, block.parent.height + 1);
+    charge(core, entry, ended - began + Math.max(0, ended - checked - STEP_BUDGET_MS), kind, block.parent.height + 1);
     return entry;
   }
   const code = pushed?.error.code;
-  const result = setAside(core, entry, code);
+  const result = handleRefusal(core, entry, code);
   if (result === "passed" || result === "aborted")
     charge(core, entry, ended - began, code === "stopped" ? stopped : kind);
   return result;
 }
 
 /** @param code why the block has refused the transaction; undefined after an exception */
-function setAside({ mempool, ledger, now }: Core, entry: PoolEntry, code: string | undefined): NotPushed {
+function handleRefusal({ mempool, ledger, now }: Core, entry: PoolEntry, code: string | undefined): SkipReason {
   switch (code) {
     case "stopped":
     case "BLOCK_FULL":
     case "DUPLICATE_WINDOW_FULL":
-      mempool.putBack(entry, now());
+      mempool.requeue(entry, now());
       return code === "stopped" ? "passed" : code === "BLOCK_FULL" ? "full" : "crowded";
     case "EXPIRES_TOO_LATE":
       // The transaction's expiry is too far ahead for this block, but perhaps not for a later one.
@@ -80,8 +80,8 @@ function setAside({ mempool, ledger, now }: Core, entry: PoolEntry, code: string
       return "passed";
     case "NOT_VOUCHED":
     case "CAP_REACHED":
-      if (switchVoucher(entry)) mempool.putBack(entry, now());
-      else mempool.hold(entry);
+      if (switchVoucher(entry)) mempool.requeue(entry, now());
+      else mempool.holdUnpaid(entry);
       return "passed";
     case "DUPLICATE":
       // The transaction came in while its block was not on the executed branch for a moment.
@@ -89,25 +89,29 @@ function setAside({ mempool, ledger, now }: Core, entry: PoolEntry, code: string
       return "passed";
     default:
       // No block can hold the transaction any more. Its submitter is told when that is proven.
-      mempool.doom(entry);
+      mempool.markExpiring(entry);
       return code === undefined ? "aborted" : "passed";
   }
 }
 
-/** Whether a payer is {@link UNPROVEN} on a private chain, where every node has a member. */
-export function isSecondAccount({ ledger, start }: Core, payer: string): boolean {
-  return payer === UNPROVEN && termsOf(ledger.head.setsAfter.current, start.genesis.terms).private;
+/** Whether a payer is {@link ANONYMOUS_PAYER} on a private chain, where every node has a member. */
+export function isAnonymousOnPrivateChain({ ledger, start }: Core, payer: string): boolean {
+  return payer === ANONYMOUS_PAYER && getTermsInForce(ledger.head.setsAfter.current, start.genesis.terms).private;
 }
 
-function charge(core: Core, entry: PoolEntry, ms: number, kind: Work["kind"], height?: number): void {
-  const work = { ms: ms + countFee(entry.bytes) / STEPS_A_MS, kind, weight: weighWork(core, entry.payer, kind) };
+function charge(core: Core, entry: PoolEntry, ms: number, kind: TransactionWork["kind"], height?: number): void {
+  const work = {
+    ms: ms + computeFee(entry.bytes) / STEPS_PER_MS,
+    kind,
+    weight: computeWorkWeight(core, entry.payer, kind),
+  };
   core.mempool.shares.charge(entry, work, height);
 }
 
-function weighWork(core: Core, payer: string, kind: Work["kind"]): number {
-  const weight = isSecondAccount(core, payer) ? UNPROVEN_WEIGHT : 1;
-  if (kind === "quick" || core.kit().trustsProducers) return weight;
+function computeWorkWeight(core: Core, payer: string, kind: TransactionWork["kind"]): number {
+  const weight = isAnonymousOnPrivateChain(core, payer) ? ANONYMOUS_WEIGHT : 1;
+  if (kind === "quick" || core.getEngineKit().trustsProducers) return weight;
   // Under BFT a member's long work runs only in its own turns, so one leader grants the share of a whole round.
   if (payer === core.start.self) return 1 / core.ledger.head.setsAfter.members.length;
-  return kind === "stopped" || kind === "tooLong" ? STOPPED_WEIGHT * weight : weight;
+  return kind === "stopped" || kind === "tooLong" ? INTERRUPTED_WEIGHT * weight : weight;
 }

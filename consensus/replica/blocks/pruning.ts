@@ -1,11 +1,11 @@
 /**
  * Decides which irreversible blocks a node deletes when its operator wants to keep only the newest ones. All needs for old
- * blocks meet in {@link lowestKept}.
+ * blocks meet in {@link computeRetainHeight}.
  */
-import { type DatedHeight, type Retention, wantsBlock } from "../../../chain/history/retention.ts";
-import { keptLongerAt } from "../../../chain/producers/producerSets.ts";
+import { type HeightAndTime, type Retention, shouldRetainBlock } from "../../../chain/history/retention.ts";
+import { findWindowExtensionAt } from "../../../chain/producers/producerSets.ts";
 
-export interface Needs {
+export interface RetentionNeeds {
   /** The newest block whose transactions have expired. The blocks above are needed to recognise repeated transactions. */
   readonly expired: number;
   /** Lowest height that sync and the engine may still read (`Replica.lowestAsked`). */
@@ -22,16 +22,16 @@ export interface Needs {
  * @param wanted the lowest height that the operator wants. A restart replays the blocks above the stored state, so it
  * is not above that.
  */
-export function lowestKept(wanted: number, { expired, asked, proven = 0 }: Needs): number {
+export function computeRetainHeight(wanted: number, { expired, asked, proven = 0 }: RetentionNeeds): number {
   return Math.min(wanted, expired, asked, proven);
 }
 
 /** Returns the timestamp of a stored irreversible block. */
-export type TimeAt = (height: number) => number | undefined;
+export type BlockTimeLookup = (height: number) => number | undefined;
 
 /** Finds the newest block up to `high` that has left the duplicate window at `time`; `low` if there is none. */
-export function newestBefore(
-  timeAt: TimeAt,
+export function findNewestExpired(
+  timeAt: BlockTimeLookup,
   longerMs: (height: number) => number,
   time: number,
   low: number,
@@ -53,14 +53,14 @@ function findLast(low: number, high: number, isOld: (height: number) => boolean)
 
 export interface PruningHost extends Retention {
   readonly expiryAheadMs: number;
-  readonly timeAt: TimeAt;
+  readonly timeAt: BlockTimeLookup;
   /** The stored history of the producer sets, whose limits say how long each block is needed. */
-  readonly producerSets: () => Parameters<typeof keptLongerAt>[0];
+  readonly readProducerSets: () => Parameters<typeof findWindowExtensionAt>[0];
   /** Returns the height of the oldest stored block. */
-  readonly firstHeight: () => number;
-  /** See {@link Needs}. */
-  readonly lowestAsked: () => number;
-  readonly lowestProven: () => number | undefined;
+  readonly getFirstHeight: () => number;
+  /** See {@link RetentionNeeds}. */
+  readonly getLowestRequested: () => number;
+  readonly getLowestProven: () => number | undefined;
 }
 
 export class Pruning {
@@ -70,7 +70,7 @@ export class Pruning {
   #target = 0;
   #first = 0;
   #deletedBelow: number | undefined;
-  #newest: DatedHeight | undefined;
+  #newest: HeightAndTime | undefined;
 
   /** @param stepBlocks blocks that one write deletes at most */
   constructor(host: PruningHost, stepBlocks: number) {
@@ -82,24 +82,30 @@ export class Pruning {
    * Recomputes the height below which blocks may be deleted.
    * @param applied height of the durable state
    */
-  look(applied: number): void {
-    const { expiryAheadMs, timeAt, firstHeight, lowestAsked, lowestProven } = this.#host;
+  updateTarget(applied: number): void {
+    const {
+      expiryAheadMs,
+      timeAt,
+      getFirstHeight: firstHeight,
+      getLowestRequested: lowestAsked,
+      getLowestProven: lowestProven,
+    } = this.#host;
     const newest = timeAt(applied);
     if (newest === undefined) return;
     this.#first = firstHeight();
-    const sets = this.#host.producerSets();
-    const expired = newestBefore(
+    const sets = this.#host.readProducerSets();
+    const expired = findNewestExpired(
       timeAt,
-      (height) => keptLongerAt(sets, height),
+      (height) => findWindowExtensionAt(sets, height),
       newest - expiryAheadMs,
       this.#first,
       applied,
     );
     this.#newest = { height: applied, time: newest };
-    const isOld = (height: number): boolean => !this.wants({ height, time: timeAt(height) ?? newest });
+    const isOld = (height: number): boolean => !this.shouldRetain({ height, time: timeAt(height) ?? newest });
     // The newest block that is too old stays. Its time shows the backfill that no wanted block is missing.
     const wanted = findLast(this.#first - 1, applied, isOld) + (this.#host.keepDays === undefined ? 1 : 0);
-    this.#target = lowestKept(wanted, {
+    this.#target = computeRetainHeight(wanted, {
       expired,
       asked: lowestAsked(),
       proven: lowestProven(),
@@ -107,14 +113,14 @@ export class Pruning {
   }
 
   /** Returns the height below which the next write deletes blocks; undefined if it deletes none. */
-  next(): number | undefined {
+  planNextPrune(): number | undefined {
     if (this.#target <= this.#first) return undefined;
     return (this.#deletedBelow = this.#first = Math.min(this.#target, this.#first + this.#stepBlocks));
   }
 
   /** Whether the retention settings cover a block. Nothing else needs the blocks in the archive. */
-  wants(block: DatedHeight): boolean {
-    return this.#newest === undefined || wantsBlock(this.#host, block, this.#newest);
+  shouldRetain(block: HeightAndTime): boolean {
+    return this.#newest === undefined || shouldRetainBlock(this.#host, block, this.#newest);
   }
 
   /** Height below which this process has deleted the blocks; undefined: it has deleted none. */

@@ -7,12 +7,12 @@ import { Backoff } from "../../../base/backoff.ts";
 import { concatBytes } from "../../../base/bytes.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import { sha256Hex } from "../../../base/hash.ts";
-import { blockClaim, splitBlock } from "../../../chain/block/block.ts";
-import { historyPageMessage, openPageInSteps, PAGE_MAX_BYTES } from "../../../chain/history/historyPage.ts";
+import { toBlockClaim, splitBlock } from "../../../chain/block/block.ts";
+import { historyPageMessage, verifyHistoryPageInSteps, PAGE_MAX_BYTES } from "../../../chain/history/historyPage.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import { encodeHistoryRequest } from "../../messages.ts";
 import { HISTORY_FEATURE, type HistoryPiece } from "../../sync/bulk/historyMessages.ts";
-import { GARBAGE_SHUN_MS, LACKS_SHUN_MS } from "../../sync/constants.ts";
+import { INVALID_DATA_PENALTY_MS, UNAVAILABLE_BACKOFF_MS } from "../../sync/constants.ts";
 import { RequestTable } from "../../sync/requests.ts";
 import type { Core } from "../core.ts";
 import type { PeerScore } from "../peers/peerScore.ts";
@@ -26,7 +26,7 @@ const PAGE_TIMEOUT_MS = { first: 3_000, max: 3_600_000 } as const;
 const WASTED_WEIGHT = 16;
 const WASTED_MIN_MS = 50;
 /** Blocks that are checked in one step, which takes about 3 ms. */
-const CHECKED_BLOCKS = 32;
+const CHECK_BATCH_BLOCKS = 32;
 
 interface Source {
   /**
@@ -40,7 +40,7 @@ interface Source {
 }
 
 /** The download of one page of history from a neighbour. */
-interface Turn {
+interface PageDownload {
   readonly peer: PeerKey;
   readonly beganAt: number;
   readonly pieces: Uint8Array[];
@@ -53,7 +53,7 @@ export class Backfill {
   readonly #peerScore: PeerScore;
   readonly #requests: RequestTable<TrustedRef>;
   readonly #sources = new Map<PeerKey, Source>();
-  #turn: Turn | undefined;
+  #turn: PageDownload | undefined;
   #check: Generator<void, void, undefined> | undefined;
 
   constructor(core: Core, peerScore: PeerScore, transport: Transport) {
@@ -72,10 +72,10 @@ export class Backfill {
         this.#requestPiece(this.#turn, height);
       },
       timeoutMs: (peer) => (this.#sources.get(peer) as Source).timeout.delayMs,
-      pauseMs: LACKS_SHUN_MS,
-      onLate: (peer) => {
+      pauseMs: UNAVAILABLE_BACKOFF_MS,
+      onTimeout: (peer) => {
         this.#sources.get(peer)?.timeout.advance();
-        this.#endTurn(false);
+        this.#endDownload(false);
       },
     });
   }
@@ -93,7 +93,7 @@ export class Backfill {
   }
 
   /** A new link ranks last, so that nobody gains a turn by connecting again. */
-  peerUp(peer: PeerKey, _scope: unknown, _outbound: boolean, features: readonly string[]): void {
+  onPeerUp(peer: PeerKey, _scope: unknown, _outbound: boolean, features: readonly string[]): void {
     if (!features.includes(HISTORY_FEATURE)) return;
     const usedMs = Math.max(0, ...Array.from(this.#sources.values(), (source) => source.usedMs));
     const headStartMs = this.#core.ledger.isVoter(peer) ? WASTED_MIN_MS : PAGE_TIMEOUT_MS.first;
@@ -102,32 +102,32 @@ export class Backfill {
     for (const [key, { isPaused }] of this.#requests.open) if (isPaused) this.#requests.end(key);
   }
 
-  peerDown(peer: PeerKey): void {
+  onPeerDown(peer: PeerKey): void {
     this.#sources.delete(peer);
-    this.#requests.peerDown(peer);
+    this.#requests.onPeerDown(peer);
     if (this.#turn?.peer === peer) this.#turn = undefined;
-    this.#requests.endTurns(peer);
+    this.#requests.failOverPeer(peer);
   }
 
-  wasAsked(peer: PeerKey, { to }: HistoryPiece): boolean {
-    return this.#requests.wasAsked(String(to), peer);
+  wasRequested(peer: PeerKey, { to }: HistoryPiece): boolean {
+    return this.#requests.wasRequested(String(to), peer);
   }
 
-  awaits(peer: PeerKey, { to, offset }: HistoryPiece): boolean {
-    return this.#requests.awaits(String(to), peer) && this.#turn?.bytes === offset;
+  awaitsPiece(peer: PeerKey, { to, offset }: HistoryPiece): boolean {
+    return this.#requests.awaitsResponse(String(to), peer) && this.#turn?.bytes === offset;
   }
 
   onPiece(peer: PeerKey, piece: HistoryPiece): void {
     const { to, pageBytes, content } = piece;
     const [turn, key] = [this.#turn, String(to)];
     const wanted = this.#requests.open.get(key)?.subject;
-    if (turn === undefined || wanted === undefined || !this.awaits(peer, piece)) return;
+    if (turn === undefined || wanted === undefined || !this.awaitsPiece(peer, piece)) return;
     turn.bytes += content.length;
     turn.pieces.push(content);
     const isWhole = turn.bytes === pageBytes;
     const isUseful = isWhole ? pageBytes > 0 : content.length >= this.#core.syncLimits.rangeBytes;
     if (!isUseful || turn.bytes > pageBytes || pageBytes > PAGE_MAX_BYTES) {
-      this.#endTurn(false);
+      this.#endDownload(false);
       return this.#requests.onRefused(key, peer);
     }
     if (!isWhole) return this.#requestPiece(turn, to);
@@ -140,13 +140,13 @@ export class Backfill {
    * @param isBusy true while the node catches up, which comes first
    * @returns whether there is more to do at once
    */
-  work(isBusy: boolean): boolean {
+  step(isBusy: boolean): boolean {
     if (this.#check?.next().done === false) return true;
     const wasChecking = this.#check !== undefined;
     this.#check = undefined;
     // The shell must receive the verified page before it can name the next wanted block.
     if (wasChecking) return true;
-    const wanted = this.#core.start.history?.findWanted();
+    const wanted = this.#core.start.history?.findNewestMissing();
     for (const [key, { subject }] of this.#requests.open) {
       if (subject.height === wanted?.height) return false;
       this.#requests.end(key);
@@ -157,11 +157,11 @@ export class Backfill {
     return false;
   }
 
-  #requestPiece({ peer, bytes: offset }: Turn, to: number): void {
-    this.#transport.toNeighbour(peer, "bulk", encodeHistoryRequest({ to, offset }));
+  #requestPiece({ peer, bytes: offset }: PageDownload, to: number): void {
+    this.#transport.sendToNeighbour(peer, "bulk", encodeHistoryRequest({ to, offset }));
   }
 
-  #endTurn(hasDelivered: boolean): void {
+  #endDownload(hasDelivered: boolean): void {
     const turn = this.#turn;
     this.#turn = undefined;
     const source = turn && this.#sources.get(turn.peer);
@@ -174,10 +174,10 @@ export class Backfill {
     const { start, effects } = this.#core;
     const refuse = (why: string): void => {
       // The neighbour may be honest: stored blocks can have wrong signatures, and state.db has no checksums.
-      this.#peerScore.fault(peer, "refusedMessage", `history up to block ${wanted.height}: ${why}`);
+      this.#peerScore.reportFault(peer, "refusedMessage", `history up to block ${wanted.height}: ${why}`);
       const source = this.#sources.get(peer);
-      if (source !== undefined) source.shunnedUntil = this.#core.now() + GARBAGE_SHUN_MS;
-      this.#endTurn(false);
+      if (source !== undefined) source.shunnedUntil = this.#core.now() + INVALID_DATA_PENALTY_MS;
+      this.#endDownload(false);
     };
     const page = historyPageMessage.decode(bytes);
     if (!page.ok) return refuse(page.error.detail);
@@ -185,15 +185,15 @@ export class Backfill {
     const last = splitBlock(entries.at(-1)?.block ?? new Uint8Array(0));
     if (!last.ok || sha256Hex(last.value.headerBytes) !== wanted.id) return refuse("it ends with another block");
     if (entries.some(({ receipts }) => receipts === undefined)) return refuse("it lacks receipts");
-    const steps = openPageInSteps(page.value);
+    const steps = verifyHistoryPageInSteps(page.value);
     let step = steps.next();
     for (let checked = 1; step.done !== true; step = steps.next(), checked++) {
-      if (!start.verify(blockClaim(start.genesis.chainId, step.value)))
+      if (!start.verify(toBlockClaim(start.genesis.chainId, step.value)))
         return refuse(`block ${step.value.header.height} has a wrong signature`);
-      if (checked % CHECKED_BLOCKS === 0 || this.#core.stepTime.isLong()) yield;
+      if (checked % CHECK_BATCH_BLOCKS === 0 || this.#core.stepTime.isLong()) yield;
     }
     if (!step.value.ok) return refuse(step.value.error);
-    this.#endTurn(true);
+    this.#endDownload(true);
     effects.add({ kind: "keepHistory", page: step.value.value });
   }
 }

@@ -1,27 +1,27 @@
 /** Estimates of what replay and a snapshot cost, in ms of an ordinary machine. Only their rough proportions matter. */
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
-import { countWanted, type DatedHeight, type Retention } from "../../../chain/history/retention.ts";
+import { estimateRetainedBlocks, type HeightAndTime, type Retention } from "../../../chain/history/retention.ts";
 
 /** Estimated time to fetch and install one part of a snapshot, ms. */
-export const PART_MS = 50;
+export const PART_COST_MS = 50;
 /** Estimated time to backfill one block, ms. */
-const COPY_MS = 0.2;
+const BACKFILL_COST_MS = 0.2;
 /** Estimated time to fetch, verify and store an empty block, ms. */
-const BLOCK_MS = 0.5;
+const BLOCK_COST_MS = 0.5;
 /** Assumed execution time of a block until it has been measured, ms. */
 const ASSUMED_EXECUTION_MS = 0.5;
-const TRANSACTION_MS = 0.02;
+const TRANSACTION_COST_MS = 0.02;
 const BYTES_PER_MS = 50_000;
 const STEPS_PER_MS = 80_000;
 
 /** Estimates the replay of an executed block. All nodes get the same result. */
 export function estimateReplayMs({ block, execution }: Pick<BlockNode, "block" | "execution">): number {
   const stepsMs = (execution?.steps ?? 0) / STEPS_PER_MS;
-  return BLOCK_MS + TRANSACTION_MS * block.transactions.count + block.body.length / BYTES_PER_MS + stepsMs;
+  return BLOCK_COST_MS + TRANSACTION_COST_MS * block.transactions.count + block.body.length / BYTES_PER_MS + stepsMs;
 }
 
 /** A node's retention settings and oldest block. */
-export interface KeptHistory extends Retention {
+export interface RetainedHistory extends Retention {
   /** Height of the node's oldest block when it started. */
   readonly firstHeight: number;
 }
@@ -30,25 +30,27 @@ export interface KeptHistory extends Retention {
  * Estimates the backfill after a snapshot, ms. It covers the skipped and the node's own blocks, as far as they are
  * retained.
  */
-export function estimateCopyMs(kept: KeptHistory, snapshot: DatedHeight, genesisTime: number): number {
-  return COPY_MS * Math.min(snapshot.height - kept.firstHeight, countWanted(kept, snapshot, genesisTime));
+export function estimateBackfillMs(kept: RetainedHistory, snapshot: HeightAndTime, genesisTime: number): number {
+  return (
+    BACKFILL_COST_MS * Math.min(snapshot.height - kept.firstHeight, estimateRetainedBlocks(kept, snapshot, genesisTime))
+  );
 }
 
 /** A longer pause between two samples is a migration or a stopped process, and says nothing about other blocks. */
 const SAMPLE_MAX_MS = 500;
 /** Replay time after which the measured speed is trusted, ms. Beyond ten times as much, older samples decay. */
-const MEASURED_MS = 2_000;
+const MEASURED_MIN_MS = 2_000;
 const MEASURED_BLOCKS_MIN = 8;
 
 /** Measures replay. Only time with blocks to execute counts, so a slow peer cannot make replay look expensive. */
-export class ReplayPace {
+export class ReplaySpeedMeter {
   #last: { readonly now: number; readonly height: number; readonly isBusy: boolean } | undefined;
   #ms = 0;
   #blocks = 0;
 
   get blockMs(): number {
-    const isKnown = this.#ms >= MEASURED_MS && this.#blocks >= MEASURED_BLOCKS_MIN;
-    return BLOCK_MS + (isKnown ? this.#ms / this.#blocks : ASSUMED_EXECUTION_MS);
+    const isKnown = this.#ms >= MEASURED_MIN_MS && this.#blocks >= MEASURED_BLOCKS_MIN;
+    return BLOCK_COST_MS + (isKnown ? this.#ms / this.#blocks : ASSUMED_EXECUTION_MS);
   }
 
   /** @param height of the last executed block @param isBusy whether committed blocks wait for their execution */
@@ -58,7 +60,7 @@ export class ReplayPace {
     if (last === undefined) return;
     if (last.isBusy) this.#ms += Math.min(SAMPLE_MAX_MS, now - last.now);
     this.#blocks += Math.max(0, height - last.height);
-    if (this.#ms < 10 * MEASURED_MS || this.#blocks < 2 * MEASURED_BLOCKS_MIN) return;
+    if (this.#ms < 10 * MEASURED_MIN_MS || this.#blocks < 2 * MEASURED_BLOCKS_MIN) return;
     this.#ms /= 2;
     this.#blocks /= 2;
   }

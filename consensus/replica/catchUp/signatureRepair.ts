@@ -4,27 +4,27 @@
  * that the disk held at the start are checked once, a few at a time, and valid copies are fetched as ranges. The disk
  * records the progress.
  */
-import { blockBytes } from "../../../chain/block/block.ts";
+import { estimateBlockBytes } from "../../../chain/block/block.ts";
 import { headerMessage } from "../../../chain/block/header.ts";
-import { toStoredBlock } from "../../../chain/stored.ts";
-import { isSpoiled } from "../../../chain/validity.ts";
+import { toStoredBlock } from "../../../chain/storedRecords.ts";
+import { hasInvalidSignature } from "../../../chain/validity.ts";
 import type { RawBlock } from "../../sync/bestChain.ts";
 import type { Anchor } from "../../sync/bulk/range.ts";
 import { RangePull, type RangePullHost } from "../../sync/bulk/rangePull.ts";
-import { LACKS_SHUN_MS } from "../../sync/constants.ts";
+import { UNAVAILABLE_BACKOFF_MS } from "../../sync/constants.ts";
 import type { Core } from "../core.ts";
-import { topOnDisk } from "../start.ts";
+import { getHighestStoredHeight } from "../start.ts";
 
 /** Blocks that are checked in one step, which takes about 2 ms, and time between two such steps, ms. */
-const CHECKED_BLOCKS = 32;
-const CHECK_EVERY_MS = 10;
+const CHECK_BATCH_BLOCKS = 32;
+const CHECK_INTERVAL_MS = 10;
 /** Number of good blocks after which the disk records the progress. A restart checks at most so many again. */
-export const RECORDED_EVERY_BLOCKS = 1_024;
+export const PROGRESS_INTERVAL_BLOCKS = 1_024;
 /** Maximum number of ranges of wrongly signed blocks that wait for repair. At the bound, the check pauses. */
-export const SPOILED_RUNS_MAX = 1_024;
+export const BAD_RANGES_MAX = 1_024;
 
 /** Consecutive wrongly signed blocks. The last one is irreversible, and is the anchor that proves the replacements. */
-interface Run {
+interface BadBlockRange {
   from: number;
   anchor: Anchor;
 }
@@ -33,19 +33,19 @@ export class SignatureRepair {
   readonly #core: Core;
   /** Fetches valid copies for the first range of wrongly signed blocks. */
   readonly pull: RangePull;
-  readonly #runs: Run[] = [];
+  readonly #runs: BadBlockRange[] = [];
   /** Blocks above this height were checked when they came. */
-  readonly #top: number;
+  readonly #checkUpToHeight: number;
   /** Heights up to which the blocks are checked, and up to which the disk has them recorded as good. */
   #checked: number;
   #recorded: number;
   #checksAt = 0;
   #pullsAt = 0;
 
-  constructor(core: Core, host: Omit<RangePullHost, "anchor">) {
+  constructor(core: Core, host: Omit<RangePullHost, "getAnchor">) {
     this.#core = core;
-    this.pull = new RangePull({ ...host, anchor: () => this.#runs[0]?.anchor });
-    this.#top = topOnDisk(core.start);
+    this.pull = new RangePull({ ...host, getAnchor: () => this.#runs[0]?.anchor });
+    this.#checkUpToHeight = getHighestStoredHeight(core.start);
     this.#checked = this.#recorded = core.start.signedUpTo ?? Number.POSITIVE_INFINITY;
   }
 
@@ -60,36 +60,36 @@ export class SignatureRepair {
     return Math.min(checksAt, this.pull.isPulling ? this.pull.deadline : this.#pullsAt);
   }
 
-  work(): void {
+  step(): void {
     const { now, ledger, effects } = this.#core;
-    if (this.#mayCheck && now() >= this.#checksAt) this.#check();
+    if (this.#mayCheck && now() >= this.#checksAt) this.#checkNextBatch();
     const [run] = this.#runs;
-    if (run !== undefined) return this.#replace(run);
-    const good = this.#checked < this.#top ? this.#checked : ledger.oldest.height;
-    if (good < this.#recorded + RECORDED_EVERY_BLOCKS) return;
+    if (run !== undefined) return this.#replaceRange(run);
+    const good = this.#checked < this.#checkUpToHeight ? this.#checked : ledger.oldest.height;
+    if (good < this.#recorded + PROGRESS_INTERVAL_BLOCKS) return;
     this.#recorded = good;
     effects.persistSignedUpTo(good);
   }
 
   /** Height of the last block to check. Blocks above the irreversible one have their turn when they are irreversible. */
   get #last(): number {
-    return Math.min(this.#top, this.#core.ledger.oldest.height);
+    return Math.min(this.#checkUpToHeight, this.#core.ledger.oldest.height);
   }
 
   get #mayCheck(): boolean {
-    return this.#checked < this.#last && this.#runs.length + CHECKED_BLOCKS <= SPOILED_RUNS_MAX;
+    return this.#checked < this.#last && this.#runs.length + CHECK_BATCH_BLOCKS <= BAD_RANGES_MAX;
   }
 
-  #check(): void {
+  #checkNextBatch(): void {
     const { start, syncLimits, now, effects } = this.#core;
-    const last = Math.min(this.#last, this.#checked + CHECKED_BLOCKS);
-    const found: Run[] = [];
+    const last = Math.min(this.#last, this.#checked + CHECK_BATCH_BLOCKS);
+    const found: BadBlockRange[] = [];
     for (let bytes = 0; this.#checked < last && bytes < syncLimits.rangeBytes;) {
       // A block that is missing was pruned, or is damaged and has been reported.
-      const block = start.blockLog.blockAt(++this.#checked);
+      const block = start.blockLog.getBlockAt(++this.#checked);
       if (block === undefined) continue;
-      bytes += blockBytes(block);
-      const anchor = isSpoiled(start.genesis.chainId, block, start.verify) ? anchorOf(block) : undefined;
+      bytes += estimateBlockBytes(block);
+      const anchor = hasInvalidSignature(start.genesis.chainId, block, start.verify) ? toAnchor(block) : undefined;
       if (anchor === undefined) continue;
       const before = found.at(-1);
       if (before?.anchor.height === anchor.height - 1) before.anchor = anchor;
@@ -100,38 +100,38 @@ export class SignatureRepair {
       effects.log("warn", "storage", "stored blocks have wrong signatures: asks peers for good copies", fields);
     }
     this.#runs.push(...found);
-    this.#checksAt = now() + CHECK_EVERY_MS;
+    this.#checksAt = now() + CHECK_INTERVAL_MS;
   }
 
-  #replace(run: Run): void {
+  #replaceRange(run: BadBlockRange): void {
     const { start, now, effects } = this.#core;
     const { pull } = this;
     const to = run.anchor.height;
-    const isKept = (height: number): boolean => start.blockLog.idAt(height) !== undefined;
+    const isKept = (height: number): boolean => start.blockLog.getIdAt(height) !== undefined;
     if (!pull.isPulling) {
       if (now() < this.#pullsAt) return;
       while (run.from <= to && !isKept(run.from)) run.from++;
       if (run.from > to) return void this.#runs.shift();
       pull.begin(run.from - 1);
     }
-    for (let blocks = pull.take(); blocks !== undefined; blocks = pull.take()) {
+    for (let blocks = pull.pollBlocks(); blocks !== undefined; blocks = pull.pollBlocks()) {
       for (const block of blocks) if (isKept(block.header.height)) effects.replaceBlock(toStoredBlock(block));
       const { from } = run;
       run.from += blocks.length;
       effects.log("info", "storage", "has replaced blocks with wrong signatures", { from, to: run.from - 1 });
     }
-    pull.proceed();
+    pull.scheduleRequests();
     if (!pull.isDone && !pull.isStarved && !pull.isStuck) return;
-    pull.giveUp();
+    pull.abort();
     this.#runs.shift();
     if (run.from > to) return;
     // No connected peer has a valid copy, so this range moves to the back of the queue.
     this.#runs.push(run);
-    this.#pullsAt = now() + LACKS_SHUN_MS;
+    this.#pullsAt = now() + UNAVAILABLE_BACKOFF_MS;
   }
 }
 
-function anchorOf({ id, height, headerBytes }: RawBlock): Anchor | undefined {
+function toAnchor({ id, height, headerBytes }: RawBlock): Anchor | undefined {
   const header = headerMessage.decode(headerBytes);
   return header.ok ? { height, id, historyRoot: header.value.historyRoot } : undefined;
 }

@@ -4,16 +4,16 @@
  * costs more than installing one. A longer span has the work of its halves, so nodes that judge one span differently
  * agree at the end of a longer one.
  */
-import { PART_MS } from "./catchUpCosts.ts";
+import { PART_COST_MS } from "./catchUpCosts.ts";
 
 /** A snapshot with at most this many parts is made in every period. */
-const SMALL_PARTS = 16;
+const SMALL_SNAPSHOT_PARTS = 16;
 /** The longest span always ends with a snapshot, so that pruning goes on. */
 const LEVEL_MAX = 7;
 const SPAN_MAX_MS = 86_400_000;
 
 /** Whether a snapshot is due. "maybe": other nodes may make one and need this node's signature. */
-export type Due = "yes" | "maybe" | "no";
+export type SnapshotDecision = "yes" | "maybe" | "no";
 
 export class SnapshotSchedule {
   readonly #everyMs: number;
@@ -25,7 +25,7 @@ export class SnapshotSchedule {
   /** Lowest level whose span ends with another attempt if no quorum has signed the last snapshot. */
   #retryLevel = 0;
   /** Time of the first due snapshot since the last proven one, and height of the last due one. */
-  #awaited: { readonly since: number; readonly height: number } | undefined;
+  #awaitedProof: { readonly since: number; readonly height: number } | undefined;
 
   /** @param time of the newest irreversible block */
   constructor(everyMs: number, time: number) {
@@ -37,14 +37,14 @@ export class SnapshotSchedule {
 
   /** Chain time for which a due snapshot has been without a proof. */
   get overdueMs(): number {
-    return this.#time - (this.#awaited?.since ?? this.#time);
+    return this.#time - (this.#awaitedProof?.since ?? this.#time);
   }
 
   /**
    * Adds the next irreversible block, and returns whether it gets a snapshot.
    * @param countParts gives the size of this node's newest snapshot, or 0
    */
-  advance(time: number, replayMs: number, countParts: () => number): Due {
+  advance(time: number, replayMs: number, countParts: () => number): SnapshotDecision {
     const level = this.#workMs.findLastIndex((_, each) => {
       const spanMs = this.#everyMs * 2 ** each;
       return Math.floor(time / spanMs) > Math.floor(this.#time / spanMs);
@@ -52,7 +52,7 @@ export class SnapshotSchedule {
     this.#time = time;
     for (const [each, ms] of this.#workMs.entries()) this.#workMs[each] = ms + replayMs;
     if (level < 0) return "no";
-    const due = this.#judge(level, countParts());
+    const due = this.#decide(level, countParts());
     this.#workMs.fill(0, 0, level + 1);
     this.#unknownLevel = Math.max(this.#unknownLevel, level + 1);
     this.#retryLevel = Math.max(this.#retryLevel, level + 1);
@@ -61,21 +61,21 @@ export class SnapshotSchedule {
 
   /** Notes that all nodes make a snapshot of the newest block. */
   onDue(height: number): void {
-    this.#awaited = { since: this.#awaited?.since ?? this.#time, height };
+    this.#awaitedProof = { since: this.#awaitedProof?.since ?? this.#time, height };
     this.#retryLevel = 0;
   }
 
   onProven(height: number): void {
-    const awaited = this.#awaited;
-    this.#awaited = awaited && awaited.height > height ? { ...awaited, since: this.#time } : undefined;
+    const awaited = this.#awaitedProof;
+    this.#awaitedProof = awaited && awaited.height > height ? { ...awaited, since: this.#time } : undefined;
   }
 
-  #judge(level: number, parts: number): Due {
+  #decide(level: number, parts: number): SnapshotDecision {
     if (level === this.#workMs.length - 1) return "yes";
     // A node without a snapshot does not know the size of the state.
     if (parts === 0) return "maybe";
-    if (parts <= SMALL_PARTS || (this.#workMs[level] as number) >= parts * PART_MS) return "yes";
-    const isRetry = this.#awaited !== undefined && level >= this.#retryLevel;
+    if (parts <= SMALL_SNAPSHOT_PARTS || (this.#workMs[level] as number) >= parts * PART_COST_MS) return "yes";
+    const isRetry = this.#awaitedProof !== undefined && level >= this.#retryLevel;
     return isRetry || level >= this.#unknownLevel ? "maybe" : "no";
   }
 }

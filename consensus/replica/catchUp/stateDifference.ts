@@ -2,15 +2,15 @@
  * Finds the first part in which this node's snapshot differs from that of a quorum, before the node halts: people who look
  * for the cause begin there. A neighbour that has the other snapshot tells the hashes of its parts.
  */
-import { areHashesOf, type SnapshotRoot } from "../../../chain/snapshot.ts";
-import { PIECE, type SnapshotPiece } from "../../sync/bulk/snapshotMessages.ts";
+import { matchesSnapshotRoot, type SnapshotRoot } from "../../../chain/snapshot.ts";
+import { PIECE_INDEX, type SnapshotPiece } from "../../sync/bulk/snapshotMessages.ts";
 import { HASH_BYTES } from "../../../base/hash.ts";
 import { equalBytes } from "../../../base/bytes.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import { encodeSnapshotRequest } from "../../messages.ts";
 import { RequestTable } from "../../sync/requests.ts";
 import type { Sync } from "../../sync/sync.ts";
-import { DIFFERENCE_AWAITED_MS } from "../constants.ts";
+import { STATE_DIFF_TIMEOUT_MS } from "../constants.ts";
 import type { Core } from "../core.ts";
 
 interface Difference {
@@ -19,7 +19,7 @@ interface Difference {
 }
 
 /** Only the first difference is examined. */
-const KEY = "hashes";
+const REQUEST_KEY = "hashes";
 
 export class StateDifference {
   readonly #core: Core;
@@ -29,10 +29,14 @@ export class StateDifference {
     this.#core = core;
     this.#requests = new RequestTable({
       now: core.now,
-      listPeers: () => sync.connections().keys(),
+      listPeers: () => sync.getConnections().keys(),
       send: (peer, { theirs: { height } }) =>
-        transport.toNeighbour(peer, "bulk", encodeSnapshotRequest({ height, piece: PIECE.hashes, above: height })),
-      timeoutMs: DIFFERENCE_AWAITED_MS,
+        transport.sendToNeighbour(
+          peer,
+          "bulk",
+          encodeSnapshotRequest({ height, piece: PIECE_INDEX.hashes, above: height }),
+        ),
+      timeoutMs: STATE_DIFF_TIMEOUT_MS,
       asksAll: true,
       onUnanswered: (difference) => this.#halt(difference, undefined),
     });
@@ -42,11 +46,11 @@ export class StateDifference {
     return this.#requests.deadline;
   }
   get #found(): Difference | undefined {
-    return this.#requests.open.get(KEY)?.subject;
+    return this.#requests.open.get(REQUEST_KEY)?.subject;
   }
 
-  found(mine: SnapshotRoot, theirs: SnapshotRoot): void {
-    this.#requests.request(KEY, { mine, theirs });
+  onMismatch(mine: SnapshotRoot, theirs: SnapshotRoot): void {
+    this.#requests.request(REQUEST_KEY, { mine, theirs });
   }
 
   tick(): void {
@@ -54,13 +58,13 @@ export class StateDifference {
   }
 
   /** True if this piece has the hashes that were asked for. */
-  isDue({ height, piece }: Pick<SnapshotPiece, "height" | "piece">): boolean {
-    return piece === PIECE.hashes && height === this.#found?.theirs.height;
+  awaitsPiece({ height, piece }: Pick<SnapshotPiece, "height" | "piece">): boolean {
+    return piece === PIECE_INDEX.hashes && height === this.#found?.theirs.height;
   }
 
-  received({ content }: SnapshotPiece): void {
-    if (this.#found === undefined || !areHashesOf(this.#found.theirs, content)) return;
-    const mine = this.#core.start.snapshots?.hashes(this.#found.mine.height) ?? new Uint8Array(0);
+  onPartHashes({ content }: SnapshotPiece): void {
+    if (this.#found === undefined || !matchesSnapshotRoot(this.#found.theirs, content)) return;
+    const mine = this.#core.start.snapshots?.readHashes(this.#found.mine.height) ?? new Uint8Array(0);
     let part = 0;
     const hashAt = (hashes: Uint8Array): Uint8Array => hashes.subarray(part * HASH_BYTES, (part + 1) * HASH_BYTES);
     while (part < this.#found.theirs.parts && equalBytes(hashAt(mine), hashAt(content))) part++;
@@ -68,7 +72,7 @@ export class StateDifference {
   }
 
   #halt({ mine, theirs }: Difference, part: number | undefined): void {
-    this.#requests.end(KEY);
+    this.#requests.end(REQUEST_KEY);
     this.#core.effects.halt({ code: "STATE_DIFFERS", height: mine.height, own: mine.root, other: theirs.root, part });
   }
 }

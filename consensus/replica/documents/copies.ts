@@ -11,7 +11,7 @@ import type { DocumentCopy } from "./types.ts";
 /** Maximum number of concurrent searches for copies. A further search finds only this node's own copies. */
 export const SEARCHES_MAX = 64;
 /** Time after which a search ends with the answers that it has, ms. */
-const SEARCH_MS = 2_000;
+const SEARCH_TIMEOUT_MS = 2_000;
 
 interface Search {
   readonly request: number;
@@ -20,7 +20,7 @@ interface Search {
   readonly candidates: readonly (DocumentCopy & { readonly recipient: number })[];
   readonly marks: Map<PeerKey, Uint8Array>;
   /** The probes that have no answer yet. */
-  readonly probes: Set<{ readonly node: PeerKey; readonly withdraw: () => void }>;
+  readonly probes: Set<{ readonly node: PeerKey; readonly cancel: () => void }>;
 }
 
 export class CopyFinder {
@@ -43,8 +43,8 @@ export class CopyFinder {
     const candidates = entitlement.record.recipients.flatMap(({ organisation }, recipient) =>
       state.listNodes(organisation).map((node) => ({ organisation, node, recipient })),
     );
-    const marks = new Map([[start.self, this.#holder.markCopies(id, entitlement.record)]]);
-    const search: Search = { request, endsAt: now() + SEARCH_MS, candidates, marks, probes: new Set() };
+    const marks = new Map([[start.self, this.#holder.buildCopyFlags(id, entitlement.record)]]);
+    const search: Search = { request, endsAt: now() + SEARCH_TIMEOUT_MS, candidates, marks, probes: new Set() };
     const others = new Set(candidates.map(({ node }) => node).filter((node) => node !== start.self));
     if (others.size === 0 || !this.#exchange.hasPeers || this.#searches.size >= SEARCHES_MAX) return this.#end(search);
     this.#searches.add(search);
@@ -62,7 +62,7 @@ export class CopyFinder {
   #probe(search: Search, subject: { holder: PeerKey; organisation: string; id: string }, isDetour: boolean): void {
     const { verify, genesis } = this.#core.start;
     const { probes, marks } = search;
-    const withdraw = this.#exchange.ask({
+    const cancel = this.#exchange.sendRequest({
       query: { ...subject, file: 0, piece: 0, isProbe: true },
       isDetour,
       isValid: ({ request, data, signature }) =>
@@ -75,13 +75,13 @@ export class CopyFinder {
         if ([...probes].every(({ node }) => marks.has(node))) this.#end(search);
       },
     });
-    const probe = { node: subject.holder, withdraw };
+    const probe = { node: subject.holder, cancel };
     probes.add(probe);
   }
 
   #end(search: Search): void {
     this.#searches.delete(search);
-    for (const { withdraw } of search.probes) withdraw();
+    for (const { cancel: withdraw } of search.probes) withdraw();
     const copies = search.candidates
       .filter(({ node, recipient }) => search.marks.get(node)?.[recipient] === 1)
       .map(({ organisation, node }) => ({ organisation, node }));

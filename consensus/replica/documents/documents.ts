@@ -5,9 +5,9 @@
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import type { Core } from "../core.ts";
 import { CopyFinder } from "./copies.ts";
-import { DocumentExchange, type ExchangeParts } from "./exchange.ts";
+import { DocumentExchange, type ExchangeDependencies } from "./exchange.ts";
 import { DocumentFetcher } from "./fetcher.ts";
-import { DocumentHolder, type HolderParts } from "./holder.ts";
+import { DocumentHolder, type HolderDependencies } from "./holder.ts";
 import type { DocumentInput, DocumentsView } from "./types.ts";
 
 /** Intervals of a holder's timer, ms: the regular one, and the minimum when a new block triggers it. */
@@ -23,7 +23,7 @@ export class Documents {
   /** Time from which a block causes a tick, ms; Infinity while this node follows no feed. */
   #blockTickAt = Number.POSITIVE_INFINITY;
 
-  constructor(core: Core, parts: ExchangeParts & HolderParts) {
+  constructor(core: Core, parts: ExchangeDependencies & HolderDependencies) {
     this.#core = core;
     const { documents, self } = core.start;
     const holder = documents && new DocumentHolder(core, documents, parts, () => (this.deadline = core.now()));
@@ -62,7 +62,7 @@ export class Documents {
     this.deadline = now + TICK_MS.idle;
     this.#holder.tick();
     this.#copies?.tick();
-    if (this.#holder.listFollowed().length === 0) return;
+    if (this.#holder.listFollowedFeeds().length === 0) return;
     this.#blockTickAt = now + TICK_MS.afterBlock;
     this.#fetcher?.tick();
   }

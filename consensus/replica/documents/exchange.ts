@@ -5,7 +5,7 @@
  */
 import { EMPTY_BYTES, toHex } from "../../../base/bytes.ts";
 import type { PeerKey } from "../../../base/key.ts";
-import { type Random, seededRandom } from "../../../base/random.ts";
+import { type Random, createSeededRandom } from "../../../base/random.ts";
 import { RecentMap } from "../../../base/recentMap.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import type { Core } from "../core.ts";
@@ -23,51 +23,51 @@ import {
 } from "./messages.ts";
 
 /** Time for which askers and relays wait for an answer, ms. */
-export const ANSWER_MS = 10_000;
+export const ANSWER_TIMEOUT_MS = 10_000;
 /** Response time above which a path or a holder counts as slow, ms. */
 export const SLOW_ANSWER_MS = 2_000;
 /** Maximum difference between a request's timestamp and the common time, ms. */
-const REQUEST_AGE_MS = 60_000;
+const REQUEST_AGE_MAX_MS = 60_000;
 /**
  * Limits of open requests for each pair of incoming link and next hop. A relay can replay a request in its asker's
  * name, so requests for a silent node must not use up the slots for other hops.
  */
-export const OPEN_REQUESTS = { perLink: 64, perMember: 16 } as const;
+export const OPEN_REQUEST_LIMITS = { perLink: 64, perMember: 16 } as const;
 /** Number of holders whose paths and delays are remembered. */
-export const HOLDERS_KEPT = 1_024;
+export const TRACKED_HOLDERS_MAX = 1_024;
 /** Number of path ids. The id seeds every choice of a hop, so a path that has worked can be reused. */
-const PATHS = 2 ** 30;
+const PATH_ID_COUNT = 2 ** 30;
 /** Fee in steps for reading and hashing a byte of a served piece. The shell does that work, so no step measures it. */
 const READ_BYTE_FEE = 0.15;
 
-export interface ExchangeParts {
+export interface ExchangeDependencies {
   readonly transport: Pick<Transport, "findNextHop">;
-  readonly peerScore: Pick<PeerScore, "fault">;
-  readonly accounts: Pick<WorkAccounts, "bill" | "charge" | "findFlow">;
+  readonly peerScore: Pick<PeerScore, "reportFault">;
+  readonly accounts: Pick<WorkAccounts, "runAndCharge" | "charge" | "findFlow">;
 }
 
 /** Answers a request, at once or later. Empty data refuses it. */
 export type Reply = (data: Uint8Array, signature?: Uint8Array) => void;
 
 /** An outgoing request, with the callbacks for its answer. */
-export interface Question {
+export interface OutgoingRequest {
   readonly query: Pick<DocumentQuery, "holder" | "organisation" | "id" | "file" | "piece" | "isProbe">;
   /** True to try a random path, which may pass a relay that drops frames. */
   readonly isDetour: boolean;
   isValid(answer: DocumentAnswer): boolean;
-  /** Gets undefined after a refusal, a wrong answer or a lost link. It is never called from within `ask`. */
+  /** Gets undefined after a refusal, a wrong answer or a lost link. It is never called from within `sendRequest`. */
   onAnswer(data: Uint8Array | undefined): void;
 }
 
-interface Asked {
-  readonly question: Question;
+interface PendingRequest {
+  readonly question: OutgoingRequest;
   readonly to: PeerKey;
   readonly path: number;
   readonly askedAt: number;
 }
 
 /** A request of another node, which this node serves or has passed on to `to`. */
-interface Received {
+interface IncomingRequest {
   readonly from: PeerKey;
   readonly to: PeerKey;
   readonly member: string;
@@ -76,22 +76,26 @@ interface Received {
 
 export class DocumentExchange {
   readonly #core: Core;
-  readonly #parts: ExchangeParts;
+  readonly #parts: ExchangeDependencies;
   readonly #serve: (query: DocumentQuery, request: string, reply: Reply) => void;
   readonly #random: Random;
   /** Neighbours that support the feature `documents/1`. */
   readonly #peers = new Set<PeerKey>();
-  readonly #asked = new Map<string, Asked>();
-  readonly #received = new Map<string, Received>();
+  readonly #asked = new Map<string, PendingRequest>();
+  readonly #received = new Map<string, IncomingRequest>();
   /** The path that has last led to each holder. After a slow answer, one request tries another. */
-  readonly #paths = new RecentMap<PeerKey, { readonly path: number; readonly isSlow: boolean }>(HOLDERS_KEPT);
+  readonly #paths = new RecentMap<PeerKey, { readonly path: number; readonly isSlow: boolean }>(TRACKED_HOLDERS_MAX);
 
   /** @param serve gets the requests for this node whose time and signature are valid */
-  constructor(core: Core, parts: ExchangeParts, serve: (query: DocumentQuery, request: string, reply: Reply) => void) {
+  constructor(
+    core: Core,
+    parts: ExchangeDependencies,
+    serve: (query: DocumentQuery, request: string, reply: Reply) => void,
+  ) {
     this.#core = core;
     this.#parts = parts;
     this.#serve = serve;
-    this.#random = seededRandom(core.start.seed);
+    this.#random = createSeededRandom(core.start.seed);
   }
 
   get sizes(): Readonly<Record<string, number>> {
@@ -107,11 +111,11 @@ export class DocumentExchange {
   }
 
   /** Whether an answer is one that this node waits for, and so costs its sender nothing. */
-  awaits(from: PeerKey, { request }: DocumentAnswer): boolean {
+  awaitsAnswer(from: PeerKey, { request }: DocumentAnswer): boolean {
     return this.#asked.get(request)?.to === from;
   }
 
-  peerUp(peer: PeerKey): void {
+  onPeerUp(peer: PeerKey): void {
     this.#peers.add(peer);
   }
 
@@ -119,7 +123,7 @@ export class DocumentExchange {
    * Fails the requests that were sent to the peer. Requests from the peer keep their slots, because their answers are
    * still under way.
    */
-  peerDown(peer: PeerKey): void {
+  onPeerDown(peer: PeerKey): void {
     this.#peers.delete(peer);
     if (this.#core.effects.halted !== undefined) return;
     for (const [request, { to }] of [...this.#received, ...this.#asked])
@@ -127,15 +131,15 @@ export class DocumentExchange {
   }
 
   /** Sends a request. @returns the function that withdraws it, which the caller must call if no answer comes */
-  ask(question: Question): () => void {
-    const { start, ledger, now, time } = this.#core;
+  sendRequest(question: OutgoingRequest): () => void {
+    const { start, ledger, now, getCommonTime: time } = this.#core;
     const { holder } = question.query;
     const { path: known = 0, isSlow = false } = this.#paths.get(holder) ?? {};
-    const path = question.isDetour || isSlow ? this.#random.below(PATHS) : known;
+    const path = question.isDetour || isSlow ? this.#random.below(PATH_ID_COUNT) : known;
     if (isSlow) this.#paths.set(holder, { path: known, isSlow: false });
     // Followers have no routes, so a request goes towards a producer that may have a link to the holder.
     const [admitter] = path === 0 ? (start.findAdmitters?.(holder) ?? []) : [];
-    const via = admitter ?? pick(ledger.head.setsAfter.members, path) ?? holder;
+    const via = admitter ?? pickPeer(ledger.head.setsAfter.members, path) ?? holder;
     const nonce = this.#random.below(2 ** 32);
     const query = { ...question.query, asker: start.self, via, path, time: Math.floor(time()), nonce };
     const digest = hashQuery(start.genesis.chainId, query);
@@ -149,19 +153,19 @@ export class DocumentExchange {
   }
 
   onRequest(from: PeerKey, { query, signature, ttl }: DocumentRequest): void {
-    const { start, now, time } = this.#core;
+    const { start, now, getCommonTime: time } = this.#core;
     const digest = hashQuery(start.genesis.chainId, query);
     if (!start.verify({ key: query.asker, digest, signature }))
-      return this.#parts.peerScore.fault(from, "badSignature", "a request for a document");
+      return this.#parts.peerScore.reportFault(from, "badSignature", "a request for a document");
     const request = toHex(digest);
     const to = query.holder === start.self ? start.self : this.#findHop(query, from, ttl);
-    const isRecent = Math.abs(time() - query.time) <= REQUEST_AGE_MS;
+    const isRecent = Math.abs(time() - query.time) <= REQUEST_AGE_MAX_MS;
     const isNew = query.asker !== start.self && !this.#received.has(request);
-    const member = to !== undefined && isRecent && isNew ? this.#findPlace(from, to, query.asker) : undefined;
+    const member = to !== undefined && isRecent && isNew ? this.#findFreeSlot(from, to, query.asker) : undefined;
     if (to === undefined || member === undefined)
       return this.#send(from, { kind: "documentAnswer", ...makeRefusal(request) });
     // A request that waits for the disk never expires, or disk reads could pile up.
-    const expiresAt = to === start.self ? Number.POSITIVE_INFINITY : now() + ANSWER_MS;
+    const expiresAt = to === start.self ? Number.POSITIVE_INFINITY : now() + ANSWER_TIMEOUT_MS;
     this.#received.set(request, { from, to, member, expiresAt });
     if (to !== start.self) return this.#send(to, { kind: "documentRequest", query, signature, ttl: ttl - 1 });
     this.#serve(query, request, (data, signed = EMPTY_BYTES) => {
@@ -169,7 +173,7 @@ export class DocumentExchange {
       const { accounts } = this.#parts;
       const flow = accounts.findFlow(from, "documents");
       accounts.charge(flow, READ_BYTE_FEE * data.length);
-      accounts.bill(flow, () => this.onAnswer(to, { request, data, signature: signed }));
+      accounts.runAndCharge(flow, () => this.onAnswer(to, { request, data, signature: signed }));
     });
   }
 
@@ -186,22 +190,22 @@ export class DocumentExchange {
     const { question } = asked;
     const { holder } = question.query;
     const isValid = data.length > 0 && question.isValid(answer);
-    if (isValid) this.#notePath(asked);
+    if (isValid) this.#recordPath(asked);
     // Only the holder is penalized for a wrong answer, because a relay cannot verify it.
     else if (data.length > 0 && from === holder)
-      this.#parts.peerScore.fault(from, "refusedMessage", "a wrong answer about a document");
+      this.#parts.peerScore.reportFault(from, "refusedMessage", "a wrong answer about a document");
     question.onAnswer(isValid ? data : undefined);
   }
 
   /** A slow path replaces only one that has failed, so a relay cannot keep the requests by answering late. */
-  #notePath({ question: { query, isDetour }, to, path, askedAt }: Asked): void {
+  #recordPath({ question: { query, isDetour }, to, path, askedAt }: PendingRequest): void {
     const isSlow = this.#core.now() > askedAt + SLOW_ANSWER_MS;
     if (isSlow && !isDetour && path !== (this.#paths.get(query.holder)?.path ?? 0)) return;
     this.#paths.set(query.holder, { path: to === query.holder ? 0 : path, isSlow });
   }
 
   /** Drops expired requests. @returns the member to whom the request counts; undefined if it has no free slot */
-  #findPlace(from: PeerKey, to: PeerKey, asker: PeerKey): string | undefined {
+  #findFreeSlot(from: PeerKey, to: PeerKey, asker: PeerKey): string | undefined {
     const now = this.#core.now();
     const taken: string[] = [];
     for (const [request, open] of this.#received) {
@@ -210,7 +214,9 @@ export class DocumentExchange {
     }
     const countPlaces = (member: string): number => taken.filter((each) => each === member).length;
     const member = findPayer(this.#core, asker, countPlaces);
-    return taken.length < OPEN_REQUESTS.perLink && countPlaces(member) < OPEN_REQUESTS.perMember ? member : undefined;
+    return taken.length < OPEN_REQUEST_LIMITS.perLink && countPlaces(member) < OPEN_REQUEST_LIMITS.perMember
+      ? member
+      : undefined;
   }
 
   /**
@@ -223,7 +229,7 @@ export class DocumentExchange {
     if (peers.includes(holder)) return holder;
     const routed = this.#parts.transport.findNextHop(this.#core.ledger.isVoter(holder) ? holder : via);
     const followsRoute = routed !== undefined && peers.includes(routed) && (from !== undefined || path === 0);
-    return followsRoute ? routed : pick(peers, path + ttl);
+    return followsRoute ? routed : pickPeer(peers, path + ttl);
   }
 
   #send(to: PeerKey, message: DocumentMessage): void {
@@ -237,6 +243,6 @@ function makeRefusal(request: string): DocumentAnswer {
   return { request, data: EMPTY_BYTES, signature: EMPTY_BYTES };
 }
 
-function pick(keys: readonly PeerKey[], seed: number): PeerKey | undefined {
-  return keys[seededRandom(seed).below(keys.length)];
+function pickPeer(keys: readonly PeerKey[], seed: number): PeerKey | undefined {
+  return keys[createSeededRandom(seed).below(keys.length)];
 }

@@ -5,26 +5,26 @@
 import { computeBackoffMs } from "../../../base/backoff.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import { RecentMap } from "../../../base/recentMap.ts";
-import { countParts, isPiece } from "../../../chain/documents/pieces.ts";
+import { countParts, isValidPiece } from "../../../chain/documents/pieces.ts";
 import { PART_BYTES } from "../../../chain/documents/records.ts";
 import { RequestTable } from "../../sync/requests.ts";
-import { ANSWER_MS, type DocumentExchange, HOLDERS_KEPT, SLOW_ANSWER_MS } from "./exchange.ts";
+import { ANSWER_TIMEOUT_MS, type DocumentExchange, TRACKED_HOLDERS_MAX, SLOW_ANSWER_MS } from "./exchange.ts";
 import { DISK_RETRY_MS, type DocumentHolder } from "./holder.ts";
 import { type DocumentTask, FILE_OVERHEAD_BYTES, type StoredFile } from "./types.ts";
 
 /** Concurrency limits: files in all, files of one payer, and pieces of one file that are requested or being written. */
-export const TRANSFERS = { all: 8, perPayer: 2, pieces: 2 } as const;
+export const TRANSFER_LIMITS = { all: 8, perPayer: 2, pieces: 2 } as const;
 /** Number of a payer's due files that are scanned for a small one while a large one is being fetched. */
-const DUE_FILES = 16;
+const DUE_FILES_SCAN_MAX = 16;
 /**
  * Number of rounds for a piece before its file is deferred. Deferring discards fetched pieces, so a begun file gets
  * more.
  */
-const ROUNDS = { atFirst: 3, whenBegun: 20, pauseMs: 1_000 } as const;
+const PIECE_ROUNDS = { atFirst: 3, whenBegun: 20, pauseMs: 1_000 } as const;
 /** The delay of a deferred file doubles with each try. All files together are tried again at a limited rate. */
-const RETRIES = { firstMs: 250, longestMs: 3_600_000, untilMissing: 5, perSecond: 20 } as const;
+const RETRY_POLICY = { firstMs: 250, longestMs: 3_600_000, untilMissing: 5, perSecond: 20 } as const;
 /** A holder that takes longer than `afterMs` goes last for a while, and the first tries of a file do not wait for it. */
-const SLOW = { afterMs: SLOW_ANSWER_MS, forMs: 60_000, skippedTries: 2 } as const;
+const SLOW_HOLDER_POLICY = { afterMs: SLOW_ANSWER_MS, forMs: 60_000, skippedTries: 2 } as const;
 
 interface Transfer {
   readonly file: StoredFile;
@@ -47,7 +47,7 @@ interface Piece {
   round: number;
   /** Time at which the pause between two rounds ends, ms; Infinity outside a pause. */
   retryAt: number;
-  withdraw?: () => void;
+  cancel?: () => void;
 }
 
 export class DocumentFetcher {
@@ -58,7 +58,7 @@ export class DocumentFetcher {
   readonly #requests: RequestTable<Piece>;
   /** Active transfers. Each keeps its slot until the store has finished or deferred its file. */
   readonly #transfers = new Set<Transfer>();
-  readonly #slowUntil = new RecentMap<PeerKey, number>(HOLDERS_KEPT);
+  readonly #slowUntil = new RecentMap<PeerKey, number>(TRACKED_HOLDERS_MAX);
   #lastPayer = "";
   #pausedUntil = 0;
   /** Time up to which the rate of retries is used up, ms. */
@@ -71,10 +71,10 @@ export class DocumentFetcher {
     this.#exchange = exchange;
     this.#requests = new RequestTable({
       now,
-      timeoutMs: ANSWER_MS,
+      timeoutMs: ANSWER_TIMEOUT_MS,
       listPeers: (piece) => this.#listSources(piece),
-      send: (source, piece) => this.#ask(source, piece),
-      onLate: (source) => this.#slowUntil.set(source, now() + SLOW.forMs),
+      send: (source, piece) => this.#requestPiece(source, piece),
+      onTimeout: (source) => this.#slowUntil.set(source, now() + SLOW_HOLDER_POLICY.forMs),
       onUnanswered: (piece) => this.#onUnanswered(piece),
     });
   }
@@ -91,7 +91,7 @@ export class DocumentFetcher {
   }
 
   #beginTransfers(): void {
-    if (this.#transfers.size >= TRANSFERS.all || this.#now() < this.#pausedUntil) return;
+    if (this.#transfers.size >= TRANSFER_LIMITS.all || this.#now() < this.#pausedUntil) return;
     const payers = this.#holder.start.index.listPayers().toSorted();
     if (payers.length === 0 || !this.#holder.isCurrent) return;
     const queue = [
@@ -99,7 +99,7 @@ export class DocumentFetcher {
       ...payers.filter((name) => name <= this.#lastPayer),
     ];
     for (const payer of queue) {
-      if (this.#transfers.size >= TRANSFERS.all) return;
+      if (this.#transfers.size >= TRANSFER_LIMITS.all) return;
       const due = this.#findDue(payer);
       if (due === undefined) continue;
       const { tries, ...file } = due;
@@ -113,11 +113,11 @@ export class DocumentFetcher {
   #findDue(payer: string): (StoredFile & { readonly tries: number }) | undefined {
     const running = this.#listRunning();
     const own = running.filter((file) => file.payer === payer);
-    if (own.length >= TRANSFERS.perPayer) return undefined;
+    if (own.length >= TRANSFER_LIMITS.perPayer) return undefined;
     const mayBeLarge = own.every(({ bytes }) => bytes <= PART_BYTES);
     const mayRetry = this.#retriedUntil < this.#now() + 1_000;
     return this.#holder.start.index
-      .listDue(payer, this.#now(), DUE_FILES)
+      .listDue(payer, this.#now(), DUE_FILES_SCAN_MAX)
       .filter(({ id, root }) => !running.some((file) => file.id === id && file.root === root))
       .find(({ bytes, tries }) => (mayBeLarge || bytes <= PART_BYTES) && (mayRetry || tries === 0));
   }
@@ -127,14 +127,14 @@ export class DocumentFetcher {
   }
 
   #beginTransfer(file: StoredFile, tries: number): void {
-    if (tries > 0) this.#retriedUntil = Math.max(this.#retriedUntil, this.#now()) + 1_000 / RETRIES.perSecond;
+    if (tries > 0) this.#retriedUntil = Math.max(this.#retriedUntil, this.#now()) + 1_000 / RETRY_POLICY.perSecond;
     const { record, organisation = "" } = this.#holder.findEntitlement(file.id) ?? {};
     const index = record?.files.findIndex(({ root }) => root === file.root) ?? -1;
     const nextPiece = file.bytes > PART_BYTES ? 0 : 1;
     const transfer: Transfer = { file, tries, begunAt: this.#now(), organisation, index, pieces: new Set(), nextPiece };
     this.#transfers.add(transfer);
     if (index < 0) this.#defer(transfer);
-    else if (!this.#hasRoom(file)) this.#defer(transfer, "overQuota");
+    else if (!this.#hasSpace(file)) this.#defer(transfer, "overQuota");
     else this.#requestPieces(transfer);
   }
 
@@ -142,11 +142,11 @@ export class DocumentFetcher {
    * Whether a file fits the disk and its payer's quota. A file that is being finished may count twice, which only
    * causes a retry.
    */
-  #hasRoom(file: StoredFile): boolean {
+  #hasSpace(file: StoredFile): boolean {
     const { index, quotaBytes } = this.#holder.start;
     const fetched = [...this.#transfers].filter(({ pieces, source }) => pieces.size > 0 || source !== undefined);
     const files = [file, ...fetched.map((transfer) => transfer.file)];
-    if (!index.hasRoom(countBytes(files))) return false;
+    if (!index.hasSpace(countBytes(files))) return false;
     if (this.#holder.holdsFor.includes(file.payer)) return true;
     return index.countBytes(file.payer) + countBytes(files.filter(({ payer }) => payer === file.payer)) <= quotaBytes;
   }
@@ -154,7 +154,7 @@ export class DocumentFetcher {
   /** The first piece is requested alone, because it finds the source and verifies the others. */
   #requestPieces(transfer: Transfer): void {
     const { file, pieces, source } = transfer;
-    const limit = source === undefined ? 1 : TRANSFERS.pieces;
+    const limit = source === undefined ? 1 : TRANSFER_LIMITS.pieces;
     while (pieces.size < limit && transfer.nextPiece <= countParts(file.bytes)) {
       const number = transfer.nextPiece++;
       const piece = { transfer, number, key: `${file.id}/${file.root}/${number}`, round: 0, retryAt: 0 };
@@ -184,26 +184,29 @@ export class DocumentFetcher {
     if (source !== undefined) return nodes;
     // An early try gives up quickly: a holder that refused may have the file by now, and a recipient can name many
     // silent nodes.
-    if (tries < SLOW.skippedTries && this.#now() > begunAt + SLOW.afterMs) return [];
+    if (tries < SLOW_HOLDER_POLICY.skippedTries && this.#now() > begunAt + SLOW_HOLDER_POLICY.afterMs) return [];
     // The further rounds of a file that has not begun only try other paths.
     return nodes.filter(
-      (node) => (round === 0 || !this.#exchange.isNeighbour(node)) && (tries >= SLOW.skippedTries || !isSlow(node)),
+      (node) =>
+        (round === 0 || !this.#exchange.isNeighbour(node)) &&
+        (tries >= SLOW_HOLDER_POLICY.skippedTries || !isSlow(node)),
     );
   }
 
-  #ask(source: PeerKey, piece: Piece): void {
+  #requestPiece(source: PeerKey, piece: Piece): void {
     const { transfer, number, key, round } = piece;
     const { file, organisation, index } = transfer;
     const askedAt = this.#now();
     // The exchange matches the answers, so the table need not remember whom it has asked.
-    this.#requests.peerDown(source);
-    piece.withdraw?.();
-    piece.withdraw = this.#exchange.ask({
+    this.#requests.onPeerDown(source);
+    piece.cancel?.();
+    piece.cancel = this.#exchange.sendRequest({
       query: { holder: source, organisation, id: file.id, file: index, piece: number, isProbe: false },
-      isDetour: round % ROUNDS.atFirst > 0,
-      isValid: ({ data }) => isPiece(file, number, data, transfer.list),
+      isDetour: round % PIECE_ROUNDS.atFirst > 0,
+      isValid: ({ data }) => isValidPiece(file, number, data, transfer.list),
       onAnswer: (data) => {
-        if (this.#now() > askedAt + SLOW.afterMs) this.#slowUntil.set(source, this.#now() + SLOW.forMs);
+        if (this.#now() > askedAt + SLOW_HOLDER_POLICY.afterMs)
+          this.#slowUntil.set(source, this.#now() + SLOW_HOLDER_POLICY.forMs);
         if (data === undefined) return this.#requests.onRefused(key, source);
         this.#requests.end(key);
         transfer.source = source;
@@ -215,10 +218,10 @@ export class DocumentFetcher {
   #onUnanswered(piece: Piece): void {
     const { transfer } = piece;
     const isBegun = transfer.source !== undefined;
-    piece.withdraw?.();
-    const isOver = ++piece.round >= (isBegun ? ROUNDS.whenBegun : ROUNDS.atFirst);
+    piece.cancel?.();
+    const isOver = ++piece.round >= (isBegun ? PIECE_ROUNDS.whenBegun : PIECE_ROUNDS.atFirst);
     if (isOver || !this.#isWanted(transfer)) this.#defer(transfer);
-    else if (isBegun) piece.retryAt = this.#now() + ROUNDS.pauseMs;
+    else if (isBegun) piece.retryAt = this.#now() + PIECE_ROUNDS.pauseMs;
     else this.#beginRound(piece);
   }
 
@@ -231,7 +234,7 @@ export class DocumentFetcher {
     const { file, pieces } = transfer;
     if (!this.#isWanted(transfer)) return this.#defer(transfer);
     if (number === 0) transfer.list = new Uint8Array(data);
-    this.#holder.run({ kind: "write", file, piece: number, data }, (ok) => {
+    this.#holder.runTask({ kind: "write", file, piece: number, data }, (ok) => {
       if (!pieces.delete(piece)) return;
       if (!ok || !this.#isWanted(transfer)) this.#defer(transfer);
       else if (transfer.nextPiece <= countParts(file.bytes)) this.#requestPieces(transfer);
@@ -241,19 +244,19 @@ export class DocumentFetcher {
 
   #defer(transfer: Transfer, reason?: "overQuota"): void {
     const { file, tries, pieces } = transfer;
-    for (const { key, withdraw } of pieces) {
+    for (const { key, cancel: withdraw } of pieces) {
       this.#requests.end(key);
       withdraw?.();
     }
     pieces.clear();
     transfer.nextPiece = Number.POSITIVE_INFINITY;
-    const state = reason ?? (tries + 1 < RETRIES.untilMissing ? "fetching" : "missing");
-    const dueAt = this.#now() + computeBackoffMs(RETRIES.firstMs, RETRIES.longestMs, tries);
+    const state = reason ?? (tries + 1 < RETRY_POLICY.untilMissing ? "fetching" : "missing");
+    const dueAt = this.#now() + computeBackoffMs(RETRY_POLICY.firstMs, RETRY_POLICY.longestMs, tries);
     this.#end(transfer, { kind: "defer", file, state, dueAt });
   }
 
   #end(transfer: Transfer, task: DocumentTask): void {
-    this.#holder.run(task, (ok) => {
+    this.#holder.runTask(task, (ok) => {
       if (!ok && task.kind === "finish") return this.#defer(transfer);
       if (!ok) this.#pausedUntil = this.#now() + DISK_RETRY_MS;
       this.#transfers.delete(transfer);

@@ -9,30 +9,30 @@ import type { Core } from "../core.ts";
 import type { LinearizableReads } from "../requests/linearizableReads.ts";
 import type { Reply } from "./exchange.ts";
 import { type DocumentQuery, hashCopy } from "./messages.ts";
-import type { DocumentsStart, DocumentsView, DocumentTask, StoredFile } from "./types.ts";
+import type { DocumentsOptions, DocumentsView, DocumentTask, StoredFile } from "./types.ts";
 
 /** Maximum number of rows of a change feed in one task. */
-const FEED_ROWS = 64;
+const FEED_ROWS_MAX = 64;
 /** Time for which a node may be out of sync and still serve documents, ms. On a busy chain every node lags briefly. */
-const LAG_MS = 1_000;
+const LAG_MAX_MS = 1_000;
 /** Pause after a task that has failed, ms. */
 export const DISK_RETRY_MS = 1_000;
 /** Number of open storage tasks at which a node refuses to read pieces for peers. */
 export const READ_TASKS_MAX = 256;
 
-export interface HolderParts {
+export interface HolderDependencies {
   readonly reads: Pick<LinearizableReads, "read">;
   readonly isSynced: () => boolean;
 }
 
-type OnDone = (ok: boolean, data?: Uint8Array) => void;
+type TaskCallback = (ok: boolean, data?: Uint8Array) => void;
 
 export class DocumentHolder implements DocumentsView {
-  readonly start: DocumentsStart;
+  readonly start: DocumentsOptions;
   readonly #core: Core;
-  readonly #parts: HolderParts;
+  readonly #parts: HolderDependencies;
   readonly #onProgress: () => void;
-  readonly #tasks = new Map<number, OnDone>();
+  readonly #tasks = new Map<number, TaskCallback>();
   #lastTask = 0;
   #phase: "behind" | "reading" | "caughtUp" = "behind";
   #syncedAt = 0;
@@ -44,7 +44,7 @@ export class DocumentHolder implements DocumentsView {
   #turn = 0;
 
   /** @param onProgress is called when there may be more to apply or to fetch */
-  constructor(core: Core, start: DocumentsStart, parts: HolderParts, onProgress: () => void) {
+  constructor(core: Core, start: DocumentsOptions, parts: HolderDependencies, onProgress: () => void) {
     this.#core = core;
     this.start = start;
     this.#parts = parts;
@@ -77,11 +77,11 @@ export class DocumentHolder implements DocumentsView {
 
   readState(): DocumentState {
     const { ledger } = this.#core;
-    return this.start.readState(ledger.viewAfter(ledger.irreversible.height));
+    return this.start.readState(ledger.getStateAfter(ledger.irreversible.height));
   }
 
   /** Lists the organisations whose feeds this node follows. Erasures go on after it has stopped holding for one. */
-  listFollowed(): string[] {
+  listFollowedFeeds(): string[] {
     return [...new Set([...this.holdsFor, ...this.start.index.readCursors().keys()])];
   }
 
@@ -93,14 +93,14 @@ export class DocumentHolder implements DocumentsView {
   }
 
   /** Returns a byte for each recipient: 1 if this node holds for it, and has the body and its key file. */
-  markCopies(id: string, { recipients, files }: DocumentRecord): Uint8Array {
+  buildCopyFlags(id: string, { recipients, files }: DocumentRecord): Uint8Array {
     const isHeld = (file: number): boolean => this.start.index.findState(id, files[file]?.root ?? "") === "held";
     return Uint8Array.from(recipients, ({ organisation, file }) =>
       Number(this.holdsFor.includes(organisation) && isHeld(0) && isHeld(file)),
     );
   }
 
-  run(task: DocumentTask, onDone: OnDone): void {
+  runTask(task: DocumentTask, onDone: TaskCallback): void {
     this.#tasks.set(++this.#lastTask, onDone);
     this.#core.effects.add({ kind: "documentTask", request: this.#lastTask, task });
   }
@@ -118,7 +118,7 @@ export class DocumentHolder implements DocumentsView {
     const unapplied = this.#listUnapplied();
     const organisation = unapplied[this.#turn++ % unapplied.length];
     if (organisation === undefined) this.#drainedHeight = ledger.irreversible.height;
-    else this.#apply(organisation);
+    else this.#applyFeed(organisation);
   }
 
   serve(query: DocumentQuery, request: string, reply: Reply): void {
@@ -126,7 +126,7 @@ export class DocumentHolder implements DocumentsView {
     const record = this.#findPermitted(query);
     if (record !== undefined && query.isProbe) {
       const { sign, genesis } = this.#core.start;
-      const marks = this.markCopies(id, record);
+      const marks = this.buildCopyFlags(id, record);
       return reply(marks, sign(hashCopy(genesis.chainId, request, marks)));
     }
     const file = record?.files[query.file];
@@ -134,7 +134,7 @@ export class DocumentHolder implements DocumentsView {
     const parts = countParts(file.bytes);
     if (piece > parts || (piece === 0 && parts === 1) || this.#tasks.size >= READ_TASKS_MAX) return reply(EMPTY_BYTES);
     // The permission is checked again, because the document may be erased during the read.
-    this.run({ kind: "read", id, file, piece }, (ok, data = EMPTY_BYTES) =>
+    this.runTask({ kind: "read", id, file, piece }, (ok, data = EMPTY_BYTES) =>
       reply(ok && this.#findPermitted(query) !== undefined ? data : EMPTY_BYTES),
     );
   }
@@ -157,7 +157,7 @@ export class DocumentHolder implements DocumentsView {
   #catchUp(): void {
     const now = this.#core.now();
     if (!this.#parts.isSynced()) {
-      if (this.#phase === "caughtUp" && now > this.#syncedAt + LAG_MS) this.#phase = "behind";
+      if (this.#phase === "caughtUp" && now > this.#syncedAt + LAG_MAX_MS) this.#phase = "behind";
       return;
     }
     this.#syncedAt = now;
@@ -173,18 +173,18 @@ export class DocumentHolder implements DocumentsView {
   #listUnapplied(): string[] {
     const [state, cursors] = [this.readState(), this.start.index.readCursors()];
     const last = state.readLastChange();
-    return this.listFollowed().filter((name) => {
+    return this.listFollowedFeeds().filter((name) => {
       const cursor = cursors.get(name);
       return cursor === undefined || (cursor < last && state.listChanges(name, cursor, 1).length > 0);
     });
   }
 
-  #apply(organisation: string): void {
-    const [state, followed] = [this.readState(), this.listFollowed()];
+  #applyFeed(organisation: string): void {
+    const [state, followed] = [this.readState(), this.listFollowedFeeds()];
     const files: StoredFile[] = [];
     const erased: string[] = [];
     let cursor = this.start.index.readCursors().get(organisation) ?? 0;
-    for (const { change, id } of state.listChanges(organisation, cursor, FEED_ROWS)) {
+    for (const { change, id } of state.listChanges(organisation, cursor, FEED_ROWS_MAX)) {
       const record = state.findRecord(id);
       if (record?.erased === true) erased.push(id);
       else if (record !== undefined) files.push(...listStoredFiles(id, record, followed));
@@ -192,7 +192,7 @@ export class DocumentHolder implements DocumentsView {
       if (this.#core.stepTime.isLong()) break;
     }
     this.#applyAt = Number.POSITIVE_INFINITY;
-    this.run({ kind: "apply", organisation, cursor, files, erased }, (ok) => {
+    this.runTask({ kind: "apply", organisation, cursor, files, erased }, (ok) => {
       this.#applyAt = ok ? 0 : this.#core.now() + DISK_RETRY_MS;
       this.#onProgress();
     });

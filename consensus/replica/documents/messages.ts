@@ -1,7 +1,7 @@
 /** The messages of the feature `documents/1` (`proto/documents.proto`). */
-import { concatBytes, hexBytes } from "../../../base/bytes.ts";
+import { concatBytes, fromTrustedHex } from "../../../base/bytes.ts";
 import { bool, bytes, type Decoded, fixedBytes, hash, message, nested, text, uint } from "../../../base/codec.ts";
-import { signingDigest } from "../../../chain/block/signing.ts";
+import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import { PART_BYTES } from "../../../chain/documents/records.ts";
 
 /** Maximum number of links that a request crosses. */
@@ -43,12 +43,12 @@ export type DocumentMessage =
 
 /** Computes the digest that the asker signs, and by which the answer names the request. */
 export function hashQuery(chainId: string, query: DocumentQuery): Uint8Array {
-  return signingDigest("documentRequest", chainId, documentQueryMessage.encode(query));
+  return computeSigningDigest("documentRequest", chainId, documentQueryMessage.encode(query));
 }
 
 /** Computes the digest that a holder signs when it answers a probe. */
 export function hashCopy(chainId: string, request: string, data: Uint8Array): Uint8Array {
-  return signingDigest("documentCopy", chainId, concatBytes(hexBytes(request), data));
+  return computeSigningDigest("documentCopy", chainId, concatBytes(fromTrustedHex(request), data));
 }
 
 export function encodeDocumentMessage(sent: DocumentMessage): Uint8Array {

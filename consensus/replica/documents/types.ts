@@ -5,7 +5,7 @@ import type { StateView } from "../../../chain/execution/application.ts";
 /** Bytes that each file adds to a quota beyond its length, so that tiny files cannot fill a disk. */
 export const FILE_OVERHEAD_BYTES = 8_192;
 
-export interface DocumentsStart {
+export interface DocumentsOptions {
   /** Organisations whose documents the operator agrees to hold; "*" stands for all. */
   readonly organisations: readonly string[];
   /** Maximum number of bytes that each other organisation can store on this node. */
@@ -35,7 +35,7 @@ export interface DocumentIndex {
   /** Sums up a payer's held files, each with {@link FILE_OVERHEAD_BYTES}. */
   countBytes(payer: string): number;
   /** Whether these bytes fit on the disk without using the space reserved for the chain. */
-  hasRoom(bytes: number): boolean;
+  hasSpace(bytes: number): boolean;
 }
 
 /** Tasks are idempotent, and those of one document run in order. */

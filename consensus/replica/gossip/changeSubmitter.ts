@@ -1,23 +1,23 @@
 /** Submits the change of an approved proposal as a transaction of this node, and finds out whether the chain refuses it. */
 import { equalBytes } from "../../../base/bytes.ts";
-import { elementAt } from "../../../chain/block/byteList.ts";
-import { encodeTransaction, unsignedOf } from "../../../chain/block/transaction.ts";
+import { getElement } from "../../../chain/block/byteList.ts";
+import { encodeTransaction, prepareForSigning } from "../../../chain/block/transaction.ts";
 import { NONCE_BYTES } from "../../../chain/constants.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
-import { acceptedIn } from "../../../chain/producers/governed.ts";
+import { listAcceptedChanges } from "../../../chain/producers/governedSettings.ts";
 import { CHANGE_REFUSALS, decodeChangeReceipt } from "../../../chain/producers/producerChange.ts";
-import { transactionClaims } from "../../../chain/producers/transactionClaims.ts";
+import { listTransactionClaims } from "../../../chain/producers/transactionClaims.ts";
 import type { Core } from "../core.ts";
 import type { Submissions } from "../requests/submissions.ts";
 import type { AcceptedChange } from "./proposalBoard.ts";
-import { encodedProposal } from "./signedProposal.ts";
+import { encodeProposalText } from "./signedProposal.ts";
 
 /** Lifetime of the transaction that submits a proposal, ms. A withdrawal cannot stop it, so it is short. */
-const SUBMITTED_MS = 10_000;
+const SUBMISSION_TTL_MS = 10_000;
 /** Nonce by which all nodes know a change that a node has submitted. The expiry makes each attempt another transaction. */
 const NODE_NONCE = new Uint8Array(NONCE_BYTES);
 /** Refusals that say only that another transaction came first, or that this one came late. */
-const PASSING_REFUSALS: ReadonlySet<string> = new Set([
+const TRANSIENT_REFUSALS: ReadonlySet<string> = new Set([
   "BASE_REPLACED",
   "CHANGE_UNDER_WAY",
   "PROPOSAL_EXPIRED",
@@ -25,13 +25,13 @@ const PASSING_REFUSALS: ReadonlySet<string> = new Set([
 ]);
 
 /** Receives the reason why the chain has refused a change for good. */
-type Refuse = (why: string) => void;
+type RefusalCallback = (why: string) => void;
 
 export class ChangeSubmitter {
   readonly #core: Core;
   readonly #submissions: Submissions;
   /** The last transaction, and the time after which this node stops waiting for it. */
-  #last: { readonly id: string; readonly until: number; readonly refuse: Refuse } | undefined;
+  #lastSubmission: { readonly id: string; readonly until: number; readonly refuse: RefusalCallback } | undefined;
 
   constructor(core: Core, submissions: Submissions) {
     this.#core = core;
@@ -40,7 +40,7 @@ export class ChangeSubmitter {
 
   /** Whether the last transaction may still get into the chain. */
   get isWaiting(): boolean {
-    const last = this.#last;
+    const last = this.#lastSubmission;
     return last !== undefined && this.#core.now() < last.until && this.#core.mempool.get(last.id) !== undefined;
   }
 
@@ -48,50 +48,50 @@ export class ChangeSubmitter {
    * Submits a change. The node signs the transaction only where the chain asks for that.
    * @param latest the latest expiry of the transaction, ms since the epoch
    */
-  submit(payload: Uint8Array, latest: number, refuse: Refuse): void {
-    const { start, time, now, ledger } = this.#core;
+  submit(payload: Uint8Array, latest: number, refuse: RefusalCallback): void {
+    const { start, getCommonTime: time, now, ledger } = this.#core;
     const { chainId } = start.genesis;
     const limits = ledger.nextLimits;
-    const lifetimeMs = Math.min(SUBMITTED_MS, limits.expiryAheadMs / 2);
+    const lifetimeMs = Math.min(SUBMISSION_TTL_MS, limits.expiryAheadMs / 2);
     const expiresAt = Math.min(latest, Math.floor(time() + lifetimeMs));
     const content = { payload, nonce: NODE_NONCE, expiresAt };
-    const { digest, encode } = unsignedOf(chainId, content, start.self);
+    const { digest, encode } = prepareForSigning(chainId, content, start.self);
     const bytes = limits.signaturesRequired ? encode(start.sign(digest)) : encodeTransaction(content);
     // Approvals may come from the disk, and nothing checks a node's own transaction before it enters a block.
-    if (!transactionClaims(chainId, bytes).every(start.verify)) return refuse("a stored approval is damaged");
+    if (!listTransactionClaims(chainId, bytes).every(start.verify)) return refuse("a stored approval is damaged");
     const answer = this.#submissions.submitOwn(bytes);
-    this.#last = { id: answer.id, until: now() + 2 * SUBMITTED_MS, refuse };
-    if (answer.status === "invalid") this.#refused(answer.code, answer.detail);
+    this.#lastSubmission = { id: answer.id, until: now() + 2 * SUBMISSION_TTL_MS, refuse };
+    if (answer.status === "invalid") this.#onRefused(answer.code, answer.detail);
   }
 
   /** Looks for the receipt of the last transaction. To be called before the mempool forgets these blocks' transactions. */
-  irreversible(nodes: readonly BlockNode[]): void {
-    const place = this.#last && this.#core.mempool.get(this.#last.id)?.place;
+  onIrreversible(nodes: readonly BlockNode[]): void {
+    const place = this.#lastSubmission && this.#core.mempool.get(this.#lastSubmission.id)?.place;
     const node = place && nodes.find(({ height }) => height === place.height);
-    const receipt = node && decodeChangeReceipt(receiptsOf(node)[place.index] as Uint8Array);
+    const receipt = node && decodeChangeReceipt(listReceipts(node)[place.index] as Uint8Array);
     if (receipt?.ok !== false) return;
     const detail = (CHANGE_REFUSALS as Readonly<Record<string, string>>)[receipt.code];
-    this.#refused(receipt.code, detail ?? "the chain refuses the change");
+    this.#onRefused(receipt.code, detail ?? "the chain refuses the change");
   }
 
-  #refused(code: string, detail: string): void {
-    if (!PASSING_REFUSALS.has(code)) this.#last?.refuse(`${detail} (${code})`);
+  #onRefused(code: string, detail: string): void {
+    if (!TRANSIENT_REFUSALS.has(code)) this.#lastSubmission?.refuse(`${detail} (${code})`);
   }
 }
 
 /** Changes of the producers that these executed blocks have accepted. */
 export function acceptedBy(nodes: readonly BlockNode[]): AcceptedChange[] {
   return nodes.flatMap((node) =>
-    acceptedIn(node.block.transactions, receiptsOf(node)).map(({ proposal, approvals, id, nonce }) => ({
-      proposal: encodedProposal(proposal),
+    listAcceptedChanges(node.block.transactions, listReceipts(node)).map(({ proposal, approvals, id, nonce }) => ({
+      proposal: encodeProposalText(proposal),
       approvals,
       transaction: { id, height: node.height, byNode: equalBytes(nonce, NODE_NONCE) },
     })),
   );
 }
 
-function receiptsOf({ execution }: BlockNode): Uint8Array[] {
+function listReceipts({ execution }: BlockNode): Uint8Array[] {
   if (execution === undefined) return [];
   const { receipts } = execution;
-  return Array.from({ length: receipts.count }, (_, index) => elementAt(receipts, index));
+  return Array.from({ length: receipts.count }, (_, index) => getElement(receipts, index));
 }

@@ -3,77 +3,81 @@
  * affects a vote, so they go on in a halted replica, which thus says that it has halted and fetches the code that it lacks.
  */
 import type { PeerKey } from "../../../base/key.ts";
-import { codeOf } from "../../../chain/execution/code.ts";
+import { getCodeHash } from "../../../chain/execution/codeSelection.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
-import { governedUnder, producerEntryOf } from "../../../chain/producers/governed.ts";
-import { PRODUCER_SET_KEY, readProducerSetRecord, setOf } from "../../../chain/producers/producerChange.ts";
-import { isMember, quorumSize, reachesAll } from "../../../chain/producers/producerSets.ts";
+import { getGovernedSettings, findProducerEntry } from "../../../chain/producers/governedSettings.ts";
+import {
+  PRODUCER_SET_KEY,
+  readProducerSetRecord,
+  getPendingConfiguration,
+} from "../../../chain/producers/producerChange.ts";
+import { isMember, computeQuorumSize, hasQuorumInEachSet } from "../../../chain/producers/producerSets.ts";
 import type { Transport } from "../../../net/transport/types.ts";
-import { faultsOf } from "../../bft/rules.ts";
+import { getMaxFaults } from "../../bft/rules.ts";
 import type { Engine } from "../../engine.ts";
 import type { Core } from "../core.ts";
 import type { Documents } from "../documents/documents.ts";
 import type { PeerScore } from "../peers/peerScore.ts";
-import type { ProducerWatch } from "../peers/producerWatch.ts";
+import type { ProducerMonitor } from "../peers/producerMonitor.ts";
 import type { Submissions } from "../requests/submissions.ts";
 import { acceptedBy, ChangeSubmitter } from "./changeSubmitter.ts";
 import { CODE_FILES_MAX, CodeExchange } from "./codeExchange.ts";
 import { GOSSIP_TICK_MS, type GossipHost } from "./host.ts";
 import { type Feature, GOSSIP_FEATURES, type GossipMessage } from "./messages.ts";
 import { OpenProposals } from "./openProposals.ts";
-import type { ChainFacts } from "./proposalBoard.ts";
-import { reportedHeight, Reports } from "./reports.ts";
+import type { GovernanceState } from "./proposalBoard.ts";
+import { computeReportedHeight, HealthReports } from "./healthReports.ts";
 
 /** The parts of the replica that gossip uses. */
-interface Around {
+interface GossipDependencies {
   readonly peerScore: PeerScore;
   readonly transport: Transport;
-  readonly watch: ProducerWatch;
+  readonly watch: ProducerMonitor;
   readonly submissions: Submissions;
   readonly documents: Documents;
-  readonly engine: () => Engine;
+  readonly getEngine: () => Engine;
   readonly isSynced: () => boolean;
 }
 
 /** A gossip protocol. It is told only about neighbours that support its feature. */
-interface Protocol {
-  peerUp(peer: PeerKey): void;
-  peerDown(peer: PeerKey): void;
+interface GossipProtocol {
+  onPeerUp(peer: PeerKey): void;
+  onPeerDown(peer: PeerKey): void;
   tick?(): void;
 }
 
 export class Gossip {
-  readonly reports: Reports;
+  readonly reports: HealthReports;
   readonly proposals: OpenProposals;
   readonly #code: CodeExchange;
-  readonly #protocols: Readonly<Record<Feature, Protocol>>;
+  readonly #protocols: Readonly<Record<Feature, GossipProtocol>>;
   readonly #core: Core;
-  readonly #around: Around;
+  readonly #around: GossipDependencies;
   readonly #submitter: ChangeSubmitter;
   /** Features of the neighbours that have any. */
   readonly #features = new Map<PeerKey, readonly Feature[]>();
   #tickAt = 0;
 
-  constructor(core: Core, around: Around) {
+  constructor(core: Core, around: GossipDependencies) {
     this.#core = core;
     this.#around = around;
     this.#submitter = new ChangeSubmitter(core, around.submissions);
-    const { start, effects, ledger, now, time } = core;
+    const { start, effects, ledger, now, getCommonTime: time } = core;
     const { self, verify } = start;
     const host: GossipHost = {
       now,
       // These frames promise nothing, so they do not wait for the step's write.
       send: (to, { lane, frame }) => effects.add({ kind: "send", to, lane, parts: [frame] }),
-      fault: (peer, what, detail) => around.peerScore.fault(peer, what, detail),
+      reportFault: (peer, what, detail) => around.peerScore.reportFault(peer, what, detail),
     };
-    this.reports = new Reports({
+    this.reports = new HealthReports({
       ...host,
       chainId: start.genesis.chainId,
       self,
       sign: start.sign,
       verify,
-      time,
-      chainHeight: () => this.#chainHeight(),
+      getCommonTime: time,
+      getChainHeight: () => this.#getChainHeight(),
       isProducer: (key) => isMember(ledger.head.setsAfter, key),
     });
     this.proposals = new OpenProposals(
@@ -81,11 +85,11 @@ export class Gossip {
         ...host,
         self,
         verify,
-        time,
-        chain: () => chainFacts(core),
+        getCommonTime: time,
+        getGovernanceState: () => readGovernanceState(core),
         canCommit: () => this.#canCommit(),
         submitter: this.#submitter,
-        keep: (board) => effects.add({ kind: "keepProposals", board }),
+        saveProposals: (board) => effects.add({ kind: "keepProposals", board }),
         log: (level, message, fields) => effects.log(level, "node", message, fields),
       },
       start.proposals ?? [],
@@ -93,8 +97,8 @@ export class Gossip {
     this.#code = new CodeExchange({
       ...host,
       store: start.code,
-      named: () => this.#namedCode(),
-      keep: (code, file) => effects.add({ kind: "keepCode", code, file, named: this.#namedCode() }),
+      listReferencedCodes: () => this.#listReferencedCodes(),
+      storeCode: (code, file) => effects.add({ kind: "keepCode", code, file, named: this.#listReferencedCodes() }),
     });
     this.#protocols = {
       "reports/1": this.reports,
@@ -112,14 +116,14 @@ export class Gossip {
     return { reports: this.reports.size, proposals: this.proposals.size, codeRequests: this.#code.size };
   }
 
-  peerUp(peer: PeerKey, features: readonly string[]): void {
+  onPeerUp(peer: PeerKey, features: readonly string[]): void {
     const spoken = GOSSIP_FEATURES.filter((feature) => features.includes(feature));
     if (spoken.length > 0) this.#features.set(peer, spoken);
-    for (const feature of spoken) this.#protocols[feature].peerUp(peer);
+    for (const feature of spoken) this.#protocols[feature].onPeerUp(peer);
   }
 
-  peerDown(peer: PeerKey): void {
-    for (const feature of this.#features.get(peer) ?? []) this.#protocols[feature].peerDown(peer);
+  onPeerDown(peer: PeerKey): void {
+    for (const feature of this.#features.get(peer) ?? []) this.#protocols[feature].onPeerDown(peer);
     this.#features.delete(peer);
   }
 
@@ -132,7 +136,7 @@ export class Gossip {
     return [...new Set(codes)].filter((code) => 3 * codes.filter((each) => each === code).length > members.length);
   }
 
-  speaks(peer: PeerKey, feature: Feature): boolean {
+  supportsFeature(peer: PeerKey, feature: Feature): boolean {
     return this.#features.get(peer)?.includes(feature) === true;
   }
 
@@ -144,18 +148,18 @@ export class Gossip {
   }
 
   /** Dispatches a gossip message that the access table has accepted. */
-  receive(from: PeerKey, message: GossipMessage): void {
+  onMessage(from: PeerKey, message: GossipMessage): void {
     switch (message.kind) {
       case "report":
-        return this.reports.receive(from, message);
+        return this.reports.onReport(from, message);
       case "codeRequest":
-        return this.#code.requested(from, message);
+        return this.#code.onRequest(from, message);
       case "codeResponse":
-        return this.#code.arrived(from, message);
+        return this.#code.onResponse(from, message);
       case "position":
-        return this.proposals.positionTold(from, message.position);
+        return this.proposals.onPeerPosition(from, message.position);
       case "proposal":
-        return this.proposals.receive(from, message.signed);
+        return this.proposals.onProposal(from, message.signed);
       case "documentRequest":
         return this.#around.documents.exchange.onRequest(from, message);
       case "documentAnswer":
@@ -165,45 +169,45 @@ export class Gossip {
     }
   }
 
-  irreversible(nodes: readonly BlockNode[]): void {
+  onIrreversible(nodes: readonly BlockNode[]): void {
     if (!this.proposals.hasCurrent) return;
-    this.#submitter.irreversible(nodes);
-    this.proposals.follow(() => acceptedBy(nodes));
+    this.#submitter.onIrreversible(nodes);
+    this.proposals.settleProposals(() => acceptedBy(nodes));
   }
 
   /** Height of the newest irreversible block that this node has, or that producers have reported. */
-  #chainHeight(): number {
-    const { ledger, kit } = this.#core;
+  #getChainHeight(): number {
+    const { ledger, getEngineKit: kit } = this.#core;
     const { members, current } = ledger.head.setsAfter;
-    const byzantine = kit().trustsProducers ? 0 : faultsOf(current);
-    return Math.max(ledger.irreversible.height, reportedHeight(this.reports.all, members, byzantine));
+    const byzantine = kit().trustsProducers ? 0 : getMaxFaults(current);
+    return Math.max(ledger.irreversible.height, computeReportedHeight(this.reports.all, members, byzantine));
   }
 
-  #namedCode(): string[] {
+  #listReferencedCodes(): string[] {
     const { ledger, start } = this.#core;
     const sets = ledger.head.setsAfter;
     const { waiting } = readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "head"));
     const committed = sets.next?.configuration.code ?? waiting?.configuration.code;
-    const named = [codeOf(sets, start.genesis), committed, ...this.proposals.codes()];
+    const named = [getCodeHash(sets, start.genesis), committed, ...this.proposals.listCodeHashes()];
     return [...new Set(named.filter((code) => code !== undefined))].slice(0, CODE_FILES_MAX);
   }
 
   /** Whether this node is synced, knows the time, and sees enough voting producers for a commit. */
   #canCommit(): boolean {
     const { ledger, start, effects, commonTime } = this.#core;
-    const { transport, watch, engine, isSynced } = this.#around;
+    const { transport, watch, getEngine: engine, isSynced } = this.#around;
     if (effects.halted !== undefined || commonTime.agreed === undefined || !isSynced()) return false;
     const { notVoting } = this.reports;
     const others = watch
-      .states()
-      .filter(({ key, state }) => state === "active" && transport.reaches(key) && !notVoting.has(key));
+      .listStates()
+      .filter(({ key, state }) => state === "active" && transport.canReach(key) && !notVoting.has(key));
     const votes = (key: PeerKey): boolean =>
       key === start.self ? engine().knowsPromises : others.some((each) => each.key === key);
-    return reachesAll(ledger.head.setsAfter, (set) => quorumSize(start.genesis.engine, set), votes);
+    return hasQuorumInEachSet(ledger.head.setsAfter, (set) => computeQuorumSize(start.genesis.engine, set), votes);
   }
 }
 
-function chainFacts({ start: { genesis, firstProducers = [] }, ledger }: Core): ChainFacts {
+function readGovernanceState({ start: { genesis, firstProducers = [] }, ledger }: Core): GovernanceState {
   const { chainId, engine, limits, versions, terms } = genesis;
   const { height, setsAfter } = ledger.irreversible;
   const { current, next } = setsAfter;
@@ -215,8 +219,10 @@ function chainFacts({ start: { genesis, firstProducers = [] }, ledger }: Core): 
     height,
     base: { ...rules, configuration: current, isUnderWay: next !== undefined, changes, waiting },
     get governed() {
-      return governedUnder(current, genesis, (key) => producerEntryOf(key, record, { producers: firstProducers }));
+      return getGovernedSettings(current, genesis, (key) =>
+        findProducerEntry(key, record, { producers: firstProducers }),
+      );
     },
-    newest: (waiting === undefined ? (next?.configuration ?? current) : setOf(waiting)).hash,
+    newest: (waiting === undefined ? (next?.configuration ?? current) : getPendingConfiguration(waiting)).hash,
   };
 }

@@ -12,5 +12,5 @@ export interface GossipHost {
   /** Sends a frame to a neighbour. A full lane drops it. */
   readonly send: (to: PeerKey, frame: GossipFrame) => void;
   /** Charges a fault to a neighbour's peer score. */
-  readonly fault: (peer: PeerKey, what: FaultClass, detail: string) => void;
+  readonly reportFault: (peer: PeerKey, what: FaultClass, detail: string) => void;
 }

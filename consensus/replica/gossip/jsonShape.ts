@@ -5,7 +5,7 @@ export interface Shape<T> {
   /** Returns the value without members that the shape lacks; undefined if the value has another shape. */
   read(value: unknown): T | undefined;
   /** Shapes of the members of an object, or of the objects in a list. A test compares them with `proto/`. */
-  readonly members?: Members | undefined;
+  readonly members?: ShapeFields | undefined;
   readonly isOptional?: true;
   readonly bounds:
     | { readonly kind: "integer"; readonly min: number }
@@ -13,12 +13,12 @@ export interface Shape<T> {
     | { readonly kind: "list"; readonly element: Shape<unknown>; readonly maxCount: number }
     | { readonly kind: "object" };
 }
-type Members = Readonly<Record<string, Shape<unknown>>>;
+type ShapeFields = Readonly<Record<string, Shape<unknown>>>;
 
-export type Shaped<S> = S extends Shape<infer T> ? T : never;
-type OptionalIn<M> = { [Name in keyof M]: M[Name] extends { readonly isOptional: true } ? Name : never }[keyof M];
-type ObjectOf<M> = { readonly [Name in Exclude<keyof M, OptionalIn<M>>]: Shaped<M[Name]> } & {
-  readonly [Name in OptionalIn<M>]?: Shaped<M[Name]>;
+export type ShapeValue<S> = S extends Shape<infer T> ? T : never;
+type OptionalKeys<M> = { [Name in keyof M]: M[Name] extends { readonly isOptional: true } ? Name : never }[keyof M];
+type ObjectValue<M> = { readonly [Name in Exclude<keyof M, OptionalKeys<M>>]: ShapeValue<M[Name]> } & {
+  readonly [Name in OptionalKeys<M>]?: ShapeValue<M[Name]>;
 };
 
 export function integer(min = Number.MIN_SAFE_INTEGER): Shape<number> {
@@ -54,8 +54,8 @@ export function optional<T>(shape: Shape<T>): Shape<T> & { readonly isOptional: 
  * Describes a JSON object.
  * @param others whether unknown members are refused or ignored
  */
-export function object<M extends Members>(others: "refused" | "ignored", members: M): Shape<ObjectOf<M>> {
-  const read = (value: unknown): ObjectOf<M> | undefined => {
+export function object<M extends ShapeFields>(others: "refused" | "ignored", members: M): Shape<ObjectValue<M>> {
+  const read = (value: unknown): ObjectValue<M> | undefined => {
     if (typeof value !== "object" || value === null || Array.isArray(value)) return undefined;
     if (others === "refused" && Object.keys(value).some((name) => !Object.hasOwn(members, name))) return undefined;
     const result: Record<string, unknown> = {};
@@ -65,7 +65,7 @@ export function object<M extends Members>(others: "refused" | "ignored", members
       result[name] = shape.read(given);
       if (result[name] === undefined) return undefined;
     }
-    return result as ObjectOf<M>;
+    return result as ObjectValue<M>;
   };
   return { read, members, bounds: { kind: "object" } };
 }

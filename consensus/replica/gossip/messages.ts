@@ -2,15 +2,15 @@
  * Gossip messages: first byte, lane, feature, encoder and decoder of each (`proto/gossip.proto`). They go to neighbours
  * that list the feature, without an envelope. No envelope is long enough to begin with one of these bytes.
  */
-import { concatBytes, EMPTY_BYTES, hexBytes, toHex, utf8 } from "../../../base/bytes.ts";
+import { concatBytes, EMPTY_BYTES, fromTrustedHex, toHex, utf8 } from "../../../base/bytes.ts";
 import { HASH_BYTES } from "../../../base/hash.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import { isPrintable } from "../../../base/printable.ts";
-import { PACKED_MAX_BYTES, PRODUCERS_MAX } from "../../../chain/constants.ts";
+import { PACKED_CODE_MAX_BYTES, PRODUCERS_MAX } from "../../../chain/constants.ts";
 import type { Lane } from "../../../net/types.ts";
 import { signedMessage } from "../../messages.ts";
 import { decodeDocumentMessage, type DocumentMessage, encodeDocumentMessage } from "../documents/messages.ts";
-import { integer, list, object, optional, readJson, type Shaped, text } from "./jsonShape.ts";
+import { integer, list, object, optional, readJson, type ShapeValue, text } from "./jsonShape.ts";
 
 export type GossipMessage =
   | DocumentMessage
@@ -21,7 +21,7 @@ export type GossipMessage =
   | { readonly kind: "codeResponse"; readonly code: string; readonly file: Uint8Array }
   | { readonly kind: "position"; readonly position: string }
   | { readonly kind: "proposal"; readonly signed: SignedProposal };
-export type GossipOf<Kind extends GossipMessage["kind"]> = Extract<GossipMessage, { kind: Kind }>;
+export type GossipMessageByKind<Kind extends GossipMessage["kind"]> = Extract<GossipMessage, { kind: Kind }>;
 
 /** The protocols, by the feature that a node lists in its Init if it speaks one. `decode` reads what follows the first byte. */
 export const PROTOCOLS = {
@@ -38,55 +38,58 @@ const BY_FIRST_BYTE = new Map<number | undefined, Feature>(
 );
 
 /** Maximum size of a frame with a report. */
-const REPORT_BYTES = 4 * 1024;
+const REPORT_MAX_BYTES = 4 * 1024;
 /** Maximum number of payers in a report, and the length of their abbreviated keys. More might not fit the frame. */
-export const REPORTED_PAYERS = { count: 16, digits: 16 } as const;
+export const REPORTED_PAYER_LIMITS = { count: 16, digits: 16 } as const;
 /** Maximum size of a frame with a position. */
-const POSITION_BYTES = 256;
+const POSITION_MAX_BYTES = 256;
 /** Longest encoded proposal in base64url. A proposal of 200 producers with the longest names and addresses fits. */
 export const PROPOSAL_MAX_CHARACTERS = 100_000;
 /** Second byte of the frames about code. */
 const CODE_KINDS = { codeRequest: 0, codeResponse: 1 } as const;
 
-const count = integer(0);
-const hash = text(64, (each) => /^[0-9a-f]{64}$/.test(each));
-const signature = text(86, (each) => /^[\w-]{86}$/.test(each));
-const signatures = list(object("refused", { producer: hash, signature }), PRODUCERS_MAX);
-const payer = object("ignored", { payer: text(REPORTED_PAYERS.digits), steps: count });
+const countShape = integer(0);
+const hashShape = text(64, (each) => /^[0-9a-f]{64}$/.test(each));
+const signatureShape = text(86, (each) => /^[\w-]{86}$/.test(each));
+const signaturesShape = list(object("refused", { producer: hashShape, signature: signatureShape }), PRODUCERS_MAX);
+const payerShape = object("ignored", { payer: text(REPORTED_PAYER_LIMITS.digits), steps: countShape });
 
 /** The schema of a node's health report, which `proto/gossip.proto` describes. Later releases may add members. */
 export const reportShape = object("ignored", {
-  at: count,
+  at: countShape,
   name: text(64, isPrintable),
   version: text(32, isPrintable),
-  understands: optional(object("ignored", { rules: count, application: count })),
+  understands: optional(object("ignored", { rules: countShape, application: countShape })),
   notVotingBecause: optional(text(200, isPrintable)),
-  height: count,
-  snapshot: optional(object("ignored", { height: count, time: count })),
-  disk: optional(object("ignored", { freeBytes: count, totalBytes: count })),
+  height: countShape,
+  snapshot: optional(object("ignored", { height: countShape, time: countShape })),
+  disk: optional(object("ignored", { freeBytes: countShape, totalBytes: countShape })),
   clockAheadMs: optional(integer()),
-  application: optional(object("ignored", { version: count, code: hash, installed: list(hash, 16) })),
+  application: optional(object("ignored", { version: countShape, code: hashShape, installed: list(hashShape, 16) })),
   problems: list(text(40, isPrintable), 32),
-  included: optional(object("ignored", { payers: list(payer, REPORTED_PAYERS.count) })),
+  included: optional(object("ignored", { payers: list(payerShape, REPORTED_PAYER_LIMITS.count) })),
 });
-export type NodeReport = Shaped<typeof reportShape>;
+export type NodeReport = ShapeValue<typeof reportShape>;
 
-const signedShape = object("refused", {
+const signedProposalShape = object("refused", {
   proposal: text(PROPOSAL_MAX_CHARACTERS),
-  proposer: hash,
-  openedAt: count,
-  expiresAt: count,
-  signature,
-  approvals: signatures,
-  withdrawals: signatures,
+  proposer: hashShape,
+  openedAt: countShape,
+  expiresAt: countShape,
+  signature: signatureShape,
+  approvals: signaturesShape,
+  withdrawals: signaturesShape,
 });
-export type SignedProposal = Shaped<typeof signedShape>;
+export type SignedProposal = ShapeValue<typeof signedProposalShape>;
 
 /** A frame has exactly one of these members. */
-export const proposalsShape = object("refused", { position: optional(text(100)), signed: optional(signedShape) });
+export const proposalsShape = object("refused", {
+  position: optional(text(100)),
+  signed: optional(signedProposalShape),
+});
 
 /** The protocol to which a frame belongs; undefined if the frame is not gossip. */
-export function featureOf(lane: Lane, frame: Uint8Array): Feature | undefined {
+export function findFrameFeature(lane: Lane, frame: Uint8Array): Feature | undefined {
   const feature = BY_FIRST_BYTE.get(frame[0]);
   return feature !== undefined && PROTOCOLS[feature].lane === lane ? feature : undefined;
 }
@@ -105,28 +108,28 @@ export interface GossipFrame {
 export function encodeGossip(message: GossipMessage): GossipFrame {
   switch (message.kind) {
     case "report":
-      return framed("reports/1", signedMessage.encode({ ...message, attachment: EMPTY_BYTES }));
+      return buildFrame("reports/1", signedMessage.encode({ ...message, attachment: EMPTY_BYTES }));
     case "codeRequest":
-      return framed("code/1", Uint8Array.of(CODE_KINDS.codeRequest), hexBytes(message.code));
+      return buildFrame("code/1", Uint8Array.of(CODE_KINDS.codeRequest), fromTrustedHex(message.code));
     case "codeResponse":
-      return framed("code/1", Uint8Array.of(CODE_KINDS.codeResponse), hexBytes(message.code), message.file);
+      return buildFrame("code/1", Uint8Array.of(CODE_KINDS.codeResponse), fromTrustedHex(message.code), message.file);
     case "documentRequest":
     case "documentAnswer":
-      return framed("documents/1", encodeDocumentMessage(message));
+      return buildFrame("documents/1", encodeDocumentMessage(message));
     case "position":
-      return framed("proposals/1", utf8(JSON.stringify({ position: message.position })));
+      return buildFrame("proposals/1", utf8(JSON.stringify({ position: message.position })));
     case "proposal":
-      return framed("proposals/1", utf8(JSON.stringify({ signed: message.signed })));
+      return buildFrame("proposals/1", utf8(JSON.stringify({ signed: message.signed })));
   }
 }
 
-function framed(feature: Feature, ...parts: readonly Uint8Array[]): GossipFrame {
+function buildFrame(feature: Feature, ...parts: readonly Uint8Array[]): GossipFrame {
   const { firstByte, lane } = PROTOCOLS[feature];
   return { lane, frame: concatBytes(Uint8Array.of(firstByte), ...parts) };
 }
 
 function decodeReport(bytes: Uint8Array): GossipMessage | undefined {
-  const signed = bytes.length < REPORT_BYTES ? signedMessage.decode(bytes) : undefined;
+  const signed = bytes.length < REPORT_MAX_BYTES ? signedMessage.decode(bytes) : undefined;
   if (signed?.ok !== true) return undefined;
   const { signer, content, signature } = signed.value;
   return { kind: "report", signer, content, signature };
@@ -134,7 +137,7 @@ function decodeReport(bytes: Uint8Array): GossipMessage | undefined {
 
 function decodeCode(bytes: Uint8Array): GossipMessage | undefined {
   const file = bytes.subarray(1 + HASH_BYTES);
-  if (bytes.length < 1 + HASH_BYTES || file.length > PACKED_MAX_BYTES) return undefined;
+  if (bytes.length < 1 + HASH_BYTES || file.length > PACKED_CODE_MAX_BYTES) return undefined;
   const code = toHex(bytes.subarray(1, 1 + HASH_BYTES));
   if (bytes[0] === CODE_KINDS.codeResponse) return { kind: "codeResponse", code, file };
   return bytes[0] === CODE_KINDS.codeRequest && file.length === 0 ? { kind: "codeRequest", code } : undefined;
@@ -143,5 +146,5 @@ function decodeCode(bytes: Uint8Array): GossipMessage | undefined {
 function decodeProposals(bytes: Uint8Array): GossipMessage | undefined {
   const { position, signed } = readJson(proposalsShape, bytes) ?? {};
   if (position === undefined) return signed && { kind: "proposal", signed };
-  return signed === undefined && bytes.length < POSITION_BYTES ? { kind: "position", position } : undefined;
+  return signed === undefined && bytes.length < POSITION_MAX_BYTES ? { kind: "position", position } : undefined;
 }

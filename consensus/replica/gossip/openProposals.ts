@@ -7,32 +7,32 @@ import type { PeerKey } from "../../../base/key.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
 import { encodeProducerChange, type ProducerProposal } from "../../../chain/producers/producerChange.ts";
-import { differenceSummary } from "../../../chain/producers/producerDifference.ts";
+import { summarizeDifference } from "../../../chain/producers/producerDifference.ts";
 import type { ChangeSubmitter } from "./changeSubmitter.ts";
 import type { GossipHost } from "./host.ts";
 import type { SignedProposal } from "./messages.ts";
 import {
   type AcceptedChange,
-  type Board,
-  byTurns,
-  type ChainFacts,
-  displaced,
-  type Held,
-  type HeldView,
-  PLACES_PER_PRODUCER,
-  positionOf,
-  refused,
-  settled,
-  taken,
-  viewOf,
+  type ProposalBoard,
+  interleaveByProposer,
+  type GovernanceState,
+  findEvictedProposal,
+  type StoredProposal,
+  type ProposalSnapshot,
+  PROPOSALS_PER_PRODUCER,
+  getGovernancePosition,
+  markProposalRefused,
+  closeSettledProposals,
+  mergeProposal,
+  toProposalSnapshot,
 } from "./proposalBoard.ts";
 import { ProposalExchange } from "./proposalExchange.ts";
-import { approvalsIn, isLive, proposalIn } from "./signedProposal.ts";
+import { listActiveApprovals, isLive, decodeProposedChange } from "./signedProposal.ts";
 
 /** Time between the turns of two nodes to submit an approved proposal, ms. A chain usually commits much sooner. */
-export const TURN_MS = 3_000;
+export const SUBMIT_STAGGER_MS = 3_000;
 /** Followers take their turns after the producers, spread over this many turns by their keys. */
-const FOLLOWER_TURNS = 16;
+const FOLLOWER_SUBMIT_SLOTS = 16;
 /**
  * Burst size of the rate limit for log lines about proposals. Each tick allows one more, so a Byzantine producer fills
  * no disk.
@@ -42,32 +42,32 @@ const LOG_LINES_MAX = 8;
 export interface ProposalsHost extends GossipHost {
   readonly self: PeerKey;
   /** The common time of the cluster, ms since the epoch. */
-  time(): number;
-  chain(): ChainFacts;
+  getCommonTime(): number;
+  getGovernanceState(): GovernanceState;
   /** Whether this node is synced, and sees enough producers for a commit. */
   canCommit(): boolean;
   readonly verify: (claim: SignatureClaim) => boolean;
   readonly submitter: Pick<ChangeSubmitter, "isWaiting" | "submit">;
   /** Stores the proposals. If that fails, neighbours send them again after a restart. */
-  keep(board: Board): void;
+  saveProposals(board: ProposalBoard): void;
   log(level: "info" | "warn", message: string, fields: Readonly<Record<string, string>>): void;
 }
 
 export class OpenProposals {
   readonly #host: ProposalsHost;
   readonly #exchange: ProposalExchange;
-  #board: Board;
+  #board: ProposalBoard;
   /** The proposals as they were last stored. */
-  #kept: Board;
+  #savedBoard: ProposalBoard;
   /** Since when an approved proposal has waited while the chain could commit, by {@link ProposalsHost.now}. */
   #dueSince: number | undefined;
   #logLinesLeft = LOG_LINES_MAX;
 
-  constructor(host: ProposalsHost, stored: Board) {
+  constructor(host: ProposalsHost, stored: ProposalBoard) {
     this.#host = host;
     this.#exchange = new ProposalExchange(host);
     this.#board = stored;
-    this.#kept = stored;
+    this.#savedBoard = stored;
   }
 
   get size(): number {
@@ -80,18 +80,18 @@ export class OpenProposals {
   }
 
   /** All proposals, oldest first. @param time ms since the epoch */
-  views(time: number): HeldView[] {
-    return this.#board.map((held) => viewOf(held, time));
+  listProposals(time: number): ProposalSnapshot[] {
+    return this.#board.map((held) => toProposalSnapshot(held, time));
   }
 
   /** Lists the code hashes in open and approved proposals, round robin by proposer. */
-  codes(): string[] {
-    return byTurns(this.#live()).flatMap(({ difference }) => difference.code?.to ?? []);
+  listCodeHashes(): string[] {
+    return interleaveByProposer(this.#listLive()).flatMap(({ difference }) => difference.code?.to ?? []);
   }
 
   /** Lists the hashes of the code whose proposals have most of the approvals that they need. */
   listExpectedCodes(): string[] {
-    const likely = this.#live().filter(({ approvedBy, missing }) => approvedBy.length > missing);
+    const likely = this.#listLive().filter(({ approvedBy, missing }) => approvedBy.length > missing);
     return likely.flatMap(({ difference }) => difference.code?.to ?? []);
   }
 
@@ -100,61 +100,64 @@ export class OpenProposals {
    * failure of the disk, and then feeds the input `proposalPublished`.
    * @returns the updated board, unless nothing is new, and the proposal's state; or the reason for a refusal
    */
-  judge(signed: SignedProposal, time: number): Result<{ readonly board?: Board; readonly view: HeldView }, string> {
-    const took = taken(this.#board, signed, this.#host.chain(), this.#host.verify);
+  validate(
+    signed: SignedProposal,
+    time: number,
+  ): Result<{ readonly board?: ProposalBoard; readonly view: ProposalSnapshot }, string> {
+    const took = mergeProposal(this.#board, signed, this.#host.getGovernanceState(), this.#host.verify);
     if (!took.ok) return err(took.error.why);
     const { board, held } = took.value;
-    const view = viewOf(held, time);
+    const view = toProposalSnapshot(held, time);
     if (board === this.#board) return ok({ view });
-    const lost = displaced(this.#board, board, time);
+    const lost = findEvictedProposal(this.#board, board, time);
     if (lost === undefined) return ok({ board, view });
     return err(
-      `nodes keep the last ${PLACES_PER_PRODUCER} proposals of a producer; withdraw ${lost.id.slice(0, 12)} first`,
+      `nodes keep the last ${PROPOSALS_PER_PRODUCER} proposals of a producer; withdraw ${lost.id.slice(0, 12)} first`,
     );
   }
 
   /** Adds and gossips an operator's signed proposal that the shell has validated and stored. */
-  published(signed: SignedProposal): void {
-    const judged = this.judge(signed, this.#host.time());
+  onPublished(signed: SignedProposal): void {
+    const judged = this.validate(signed, this.#host.getCommonTime());
     const { board, view } = judged.ok ? judged.value : {};
     if (board === undefined || view === undefined) return;
-    const wasApproved = this.#live().some(({ state }) => state === "approved");
-    this.#kept = board;
-    this.#change(board);
-    this.#spread();
+    const wasApproved = this.#listLive().some(({ state }) => state === "approved");
+    this.#savedBoard = board;
+    this.#setBoard(board);
+    this.#gossipProposals();
     // The node that received the last approval from an operator submits the change first.
-    if (view.state === "approved" && !wasApproved && this.#maySubmit()) this.#submit(view);
+    if (view.state === "approved" && !wasApproved && this.#canSubmit()) this.#submit(view);
   }
 
-  peerUp(peer: PeerKey): void {
-    this.#exchange.peerUp(peer);
-    this.#spread();
+  onPeerUp(peer: PeerKey): void {
+    this.#exchange.onPeerUp(peer);
+    this.#gossipProposals();
   }
 
-  peerDown(peer: PeerKey): void {
-    this.#exchange.peerDown(peer);
+  onPeerDown(peer: PeerKey): void {
+    this.#exchange.onPeerDown(peer);
   }
 
   /** Records which producer set a neighbour has reached. It gets that set's proposals with the next tick. */
-  positionTold(from: PeerKey, position: string): void {
-    this.#exchange.positionTold(from, position);
+  onPeerPosition(from: PeerKey, position: string): void {
+    this.#exchange.onPeerPosition(from, position);
   }
 
   /** Merges a proposal from a neighbour, and relays it if anything is new. */
-  receive(from: PeerKey, signed: SignedProposal): void {
+  onProposal(from: PeerKey, signed: SignedProposal): void {
     const before = this.#board;
-    this.#exchange.receive(from, signed, (): Held | "forged" | undefined => {
-      const took = taken(this.#board, signed, this.#host.chain(), this.#host.verify);
+    this.#exchange.onProposal(from, signed, (): StoredProposal | "forged" | undefined => {
+      const took = mergeProposal(this.#board, signed, this.#host.getGovernanceState(), this.#host.verify);
       if (took.ok) {
-        this.#change(took.value.board);
+        this.#setBoard(took.value.board);
         return took.value.held;
       }
       if (took.error.isForged !== true) return undefined;
       // The fault is not grave, because nodes pass on what their files hold without checking it again.
-      this.#host.fault(from, "refusedMessage", `a proposal: ${took.error.why}`);
+      this.#host.reportFault(from, "refusedMessage", `a proposal: ${took.error.why}`);
       return "forged";
     });
-    if (this.#board !== before) this.#spread();
+    if (this.#board !== before) this.#gossipProposals();
   }
 
   /**
@@ -162,81 +165,90 @@ export class OpenProposals {
    * name the transaction.
    * @param accepted finds the changes in the blocks that have just become irreversible
    */
-  follow(accepted: () => readonly AcceptedChange[]): void {
-    const board = settled(this.#board, this.#host.chain(), this.#host.time(), accepted);
+  settleProposals(accepted: () => readonly AcceptedChange[]): void {
+    const board = closeSettledProposals(
+      this.#board,
+      this.#host.getGovernanceState(),
+      this.#host.getCommonTime(),
+      accepted,
+    );
     if (board === this.#board) return;
-    this.#change(board);
-    this.keep();
+    this.#setBoard(board);
+    this.save();
   }
 
   /** Stores and gossips changed proposals, and submits an approved one in this node's turn. */
   tick(): void {
     this.#logLinesLeft = Math.min(LOG_LINES_MAX, this.#logLinesLeft + 1);
     // A node that has just started may hold proposals that its chain has left behind.
-    this.follow(() => []);
-    this.keep();
+    this.settleProposals(() => []);
+    this.save();
     this.#exchange.tick();
-    this.#spread();
-    const approved = this.#live().find(({ state }) => state === "approved");
+    this.#gossipProposals();
+    const approved = this.#listLive().find(({ state }) => state === "approved");
     // The wait to submit restarts after a stall. Otherwise the transactions of all nodes would pile up.
-    if (approved === undefined || !this.#maySubmit()) {
+    if (approved === undefined || !this.#canSubmit()) {
       this.#dueSince = undefined;
       return;
     }
     this.#dueSince ??= this.#host.now();
-    if (this.#host.now() >= this.#dueSince + this.#turn() * TURN_MS) this.#submit(approved);
+    if (this.#host.now() >= this.#dueSince + this.#getSubmitSlot() * SUBMIT_STAGGER_MS) this.#submit(approved);
   }
 
   /** Stores the proposals if they have changed. */
-  keep(): void {
-    if (this.#kept === this.#board) return;
-    this.#kept = this.#board;
-    this.#host.keep(this.#board);
+  save(): void {
+    if (this.#savedBoard === this.#board) return;
+    this.#savedBoard = this.#board;
+    this.#host.saveProposals(this.#board);
   }
 
-  #spread(): void {
-    this.#exchange.spread(this.#board, positionOf(this.#host.chain()));
+  #gossipProposals(): void {
+    this.#exchange.gossip(this.#board, getGovernancePosition(this.#host.getGovernanceState()));
   }
 
-  #live(): HeldView[] {
-    const time = this.#host.time();
-    return this.#board.flatMap((held) => (held.end === undefined ? viewOf(held, time) : [])).filter(isLive);
+  #listLive(): ProposalSnapshot[] {
+    const time = this.#host.getCommonTime();
+    return this.#board.flatMap((held) => (held.end === undefined ? toProposalSnapshot(held, time) : [])).filter(isLive);
   }
 
-  #maySubmit(): boolean {
+  #canSubmit(): boolean {
     const host = this.#host;
-    return !host.submitter.isWaiting && !host.chain().base.isUnderWay && host.canCommit();
+    return !host.submitter.isWaiting && !host.getGovernanceState().base.isUnderWay && host.canCommit();
   }
 
-  #turn(): number {
+  #getSubmitSlot(): number {
     const { self } = this.#host;
-    const { producers } = this.#host.chain().base.configuration;
+    const { producers } = this.#host.getGovernanceState().base.configuration;
     const index = producers.indexOf(self);
-    return 1 + (index >= 0 ? index : producers.length + (Number.parseInt(self.slice(0, 2), 16) % FOLLOWER_TURNS));
+    return (
+      1 + (index >= 0 ? index : producers.length + (Number.parseInt(self.slice(0, 2), 16) % FOLLOWER_SUBMIT_SLOTS))
+    );
   }
 
-  #submit({ id, signed }: HeldView): void {
-    const proposal = proposalIn(signed) as ProducerProposal;
-    const payload = encodeProducerChange({ proposal, approvals: approvalsIn(signed) });
-    this.#host.submitter.submit(payload, signed.expiresAt, (why) => this.#change(refused(this.#board, id, why)));
+  #submit({ id, signed }: ProposalSnapshot): void {
+    const proposal = decodeProposedChange(signed) as ProducerProposal;
+    const payload = encodeProducerChange({ proposal, approvals: listActiveApprovals(signed) });
+    this.#host.submitter.submit(payload, signed.expiresAt, (why) =>
+      this.#setBoard(markProposalRefused(this.#board, id, why)),
+    );
   }
 
   /** Replaces the board, and logs proposals that are new or have another state. */
-  #change(board: Board): void {
+  #setBoard(board: ProposalBoard): void {
     const before = this.#board;
     this.#board = board;
-    const time = this.#host.time();
+    const time = this.#host.getCommonTime();
     for (const held of board) {
       const earlier = before.find(({ id }) => id === held.id);
       if (earlier === held) continue;
-      const { id, state, because, difference } = viewOf(held, time);
-      if (earlier !== undefined && viewOf(earlier, time).state === state) continue;
+      const { id, state, because, difference } = toProposalSnapshot(held, time);
+      if (earlier !== undefined && toProposalSnapshot(earlier, time).state === state) continue;
       if (state !== "accepted" && this.#logLinesLeft === 0) continue;
       this.#logLinesLeft = Math.max(0, this.#logLinesLeft - 1);
       const fields = {
         id,
         state,
-        change: differenceSummary(difference),
+        change: summarizeDifference(difference),
         ...(because !== undefined && { why: because }),
       };
       this.#host.log(state === "refused" ? "warn" : "info", "a proposal of the producers", fields);

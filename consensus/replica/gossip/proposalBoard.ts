@@ -7,35 +7,35 @@ import { err, ok, type Result } from "../../../base/result.ts";
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
 import {
   type Approval,
-  approvalsNeeded,
+  countRequiredApprovals,
   CHANGE_REFUSALS,
-  type ChangeBase,
-  decidersOf,
-  judgeProposal,
+  type ChangeValidationState,
+  listApproverKeys,
+  validateProposal,
   type ProducerProposal,
 } from "../../../chain/producers/producerChange.ts";
 import {
-  type Governed,
+  type GovernedSettings,
   type ProducerDifference,
-  proposedDifference,
+  diffProposal,
 } from "../../../chain/producers/producerDifference.ts";
 import type { SignedProposal } from "./messages.ts";
 import {
-  approvalsIn,
-  claimsOf,
-  idOf,
+  listActiveApprovals,
+  listApprovalClaims,
+  computeProposalId,
   isLive,
   LIFETIME_MAX_MS,
-  openingClaim,
-  proposalIn,
+  toProposerClaim,
+  decodeProposedChange,
   type SignatureJson,
   withApprovals,
 } from "./signedProposal.ts";
 
 /** Number of proposals that are held of one producer for the set in force, including withdrawn and expired proposals. */
-export const PLACES_PER_PRODUCER = 8;
+export const PROPOSALS_PER_PRODUCER = 8;
 /** Number of proposals for earlier sets that are kept, so that people can see what became of them. */
-export const PAST_KEPT = 20;
+export const PAST_PROPOSALS_MAX = 20;
 
 interface NamedKey {
   readonly key: string;
@@ -45,12 +45,12 @@ interface NamedKey {
 }
 
 /** The key that proposes, approves and withdraws for a producer. */
-export function signerOf({ key, governanceKey }: Omit<NamedKey, "name">): string {
+export function getGovernanceKey({ key, governanceKey }: Omit<NamedKey, "name">): string {
   return governanceKey ?? key;
 }
 
 /** The final outcome of a proposal. */
-interface End {
+interface ProposalOutcome {
   readonly state: "accepted" | "withdrawn" | "expired" | "replaced" | "refused";
   /** Why the proposal was replaced or refused. */
   readonly because?: string;
@@ -58,7 +58,7 @@ interface End {
 }
 
 /** A proposal as a node holds and stores it. */
-export interface Held {
+export interface StoredProposal {
   readonly id: string;
   readonly signed: SignedProposal;
   /** Hash of the producer set for which the proposal was made, and the number of changes before it. */
@@ -71,15 +71,16 @@ export interface Held {
   readonly producers: readonly NamedKey[];
   readonly needed: number;
   readonly difference: ProducerDifference;
-  readonly end?: End;
+  readonly end?: ProposalOutcome;
   /** True once the chain has accepted any change after the proposal was made. */
   readonly isPast?: boolean;
 }
-export type Board = readonly Held[];
+export type ProposalBoard = readonly StoredProposal[];
 
 /** A proposal with its state at some time. `src/api/proposals.ts` describes the members. */
-export interface HeldView extends Omit<End, "state">, Pick<Held, "id" | "needed" | "difference" | "signed"> {
-  readonly state: "open" | "approved" | End["state"];
+export interface ProposalSnapshot
+  extends Omit<ProposalOutcome, "state">, Pick<StoredProposal, "id" | "needed" | "difference" | "signed"> {
+  readonly state: "open" | "approved" | ProposalOutcome["state"];
   readonly proposer: NamedKey;
   readonly expiresAt: number;
   readonly approvedBy: readonly NamedKey[];
@@ -89,11 +90,11 @@ export interface HeldView extends Omit<End, "state">, Pick<Held, "id" | "needed"
 }
 
 /** The governance state of the chain after its irreversible block. */
-export interface ChainFacts {
+export interface GovernanceState {
   readonly chainId: string;
   readonly height: number;
-  readonly base: Omit<ChangeBase, "time">;
-  readonly governed: Governed;
+  readonly base: Omit<ChangeValidationState, "time">;
+  readonly governed: GovernedSettings;
   /** Hash of the configuration that the last accepted change brings. */
   readonly newest: string;
 }
@@ -105,31 +106,31 @@ export interface Refusal {
 }
 
 /** Names the moment of a chain for which a proposal is made: the set in force, and the number of changes so far. */
-export function positionOf({ base }: Pick<ChainFacts, "base">): string {
+export function getGovernancePosition({ base }: Pick<GovernanceState, "base">): string {
   return `${base.configuration.hash}/${base.changes}`;
 }
 
 /** Adds a proposal, or those of its signatures that are new. The board is the same object if nothing is new. */
-export function taken(
-  board: Board,
+export function mergeProposal(
+  board: ProposalBoard,
   signed: SignedProposal,
-  chain: ChainFacts,
+  chain: GovernanceState,
   verify: (claim: SignatureClaim) => boolean,
-): Result<{ readonly board: Board; readonly held: Held }, Refusal> {
-  const id = idOf(chain.chainId, signed);
+): Result<{ readonly board: ProposalBoard; readonly held: StoredProposal }, Refusal> {
+  const id = computeProposalId(chain.chainId, signed);
   const known = board.find((each) => each.id === id);
-  if (known !== undefined && known.position !== positionOf(chain)) return ok({ board, held: known });
-  const proposal = proposalIn(signed);
+  if (known !== undefined && known.position !== getGovernancePosition(chain)) return ok({ board, held: known });
+  const proposal = decodeProposedChange(signed);
   if (proposal === undefined) return err({ why: "the proposal does not decode", isForged: true });
-  const before = known === undefined ? newlyHeld(id, signed, proposal, chain) : ok(known);
+  const before = known === undefined ? createStoredProposal(id, signed, proposal, chain) : ok(known);
   if (!before.ok) return before;
   const { signed: had } = before.value;
-  const approvals = unknownOf(signed.approvals, had.approvals);
-  const withdrawals = unknownOf(signed.withdrawals, had.withdrawals);
-  const claims = claimsOf(chain.chainId, id, proposal, { approvals, withdrawals });
-  if (known === undefined) claims.unshift(openingClaim(id, signed));
+  const approvals = filterNewSignatures(signed.approvals, had.approvals);
+  const withdrawals = filterNewSignatures(signed.withdrawals, had.withdrawals);
+  const claims = listApprovalClaims(chain.chainId, id, proposal, { approvals, withdrawals });
+  if (known === undefined) claims.unshift(toProposerClaim(id, signed));
   if (claims.length === 0) return ok({ board, held: before.value });
-  const deciders = decidersOf(chain.base);
+  const deciders = listApproverKeys(chain.base);
   const stranger = claims.find(({ key }) => !deciders.includes(key))?.key;
   if (stranger !== undefined) {
     const what = chain.base.configuration.producers.includes(stranger)
@@ -141,32 +142,32 @@ export function taken(
     ...before.value,
     signed: { ...had, approvals: [...had.approvals, ...approvals], withdrawals: [...had.withdrawals, ...withdrawals] },
   };
-  const all = [...board.filter((each) => each !== known), held].sort(byAge);
+  const all = [...board.filter((each) => each !== known), held].sort(compareByAge);
   const own = all.filter((each) => each.position === held.position && each.signed.proposer === signed.proposer);
-  const dropped = own.slice(0, -PLACES_PER_PRODUCER);
+  const dropped = own.slice(0, -PROPOSALS_PER_PRODUCER);
   if (dropped.includes(held)) return err({ why: "its proposer has made too many later proposals" });
   const forged = claims.find((claim) => !verify(claim));
   if (forged !== undefined) return err({ why: `a signature of ${forged.key} is wrong`, isForged: true });
   return ok({ board: all.filter((each) => !dropped.includes(each)), held });
 }
 
-function newlyHeld(
+function createStoredProposal(
   id: string,
   signed: SignedProposal,
   proposal: ProducerProposal,
-  chain: ChainFacts,
-): Result<Held, Refusal> {
+  chain: GovernanceState,
+): Result<StoredProposal, Refusal> {
   const { openedAt, expiresAt } = signed;
   if (expiresAt > Math.min(openedAt + LIFETIME_MAX_MS, proposal.expiresAt ?? expiresAt))
     return err({ why: "it would be open for longer than 90 days, or than its approvals are valid", isForged: true });
   // The proposal is validated at its own opening time, so that nodes with different clocks keep the same proposals.
-  const next = judgeProposal(proposal, { ...chain.base, time: openedAt });
+  const next = validateProposal(proposal, { ...chain.base, time: openedAt });
   if (!next.ok) return err({ why: `${CHANGE_REFUSALS[next.error]} (${next.error})` });
-  const deciders = decidersOf(chain.base);
+  const deciders = listApproverKeys(chain.base);
   return ok({
     id,
     signed: { ...signed, approvals: [], withdrawals: [] },
-    position: positionOf(chain),
+    position: getGovernancePosition(chain),
     height: chain.height,
     next: next.value.hash,
     producers: chain.governed.producers.map(({ key, name }, index) => ({
@@ -174,18 +175,18 @@ function newlyHeld(
       name,
       ...(deciders[index] !== key && { governanceKey: deciders[index] as string }),
     })),
-    needed: approvalsNeeded(chain.base),
-    difference: proposedDifference(chain.governed, proposal, chain.base.waiting !== undefined),
+    needed: countRequiredApprovals(chain.base),
+    difference: diffProposal(chain.governed, proposal, chain.base.waiting !== undefined),
   });
 }
 
 /** Returns one signature of each producer that has none in `known`. */
-function unknownOf(given: readonly SignatureJson[], known: readonly SignatureJson[]): SignatureJson[] {
+function filterNewSignatures(given: readonly SignatureJson[], known: readonly SignatureJson[]): SignatureJson[] {
   const seen = new Set(known.map(({ producer }) => producer));
   return given.filter(({ producer }) => !seen.has(producer) && seen.add(producer));
 }
 
-function byAge(one: Held, other: Held): number {
+function compareByAge(one: StoredProposal, other: StoredProposal): number {
   return one.signed.openedAt - other.signed.openedAt || (one.id < other.id ? -1 : 1);
 }
 
@@ -193,26 +194,26 @@ function byAge(one: Held, other: Held): number {
 export interface AcceptedChange {
   readonly proposal: string;
   readonly approvals: readonly Approval[];
-  readonly transaction: NonNullable<End["transaction"]>;
+  readonly transaction: NonNullable<ProposalOutcome["transaction"]>;
 }
 
 /**
  * Closes the proposals for a producer set that has since changed. Returns the same board if there are none.
  * @param accepted finds the changes in the blocks that have just become irreversible
  */
-export function settled(
-  board: Board,
-  chain: ChainFacts,
+export function closeSettledProposals(
+  board: ProposalBoard,
+  chain: GovernanceState,
   time: number,
   accepted: () => readonly AcceptedChange[],
-): Board {
-  const isLeft = ({ isPast, position, height }: Held): boolean =>
-    isPast !== true && position !== positionOf(chain) && height <= chain.height;
+): ProposalBoard {
+  const isLeft = ({ isPast, position, height }: StoredProposal): boolean =>
+    isPast !== true && position !== getGovernancePosition(chain) && height <= chain.height;
   if (!board.some(isLeft)) return board;
   const changes = accepted();
-  const ended = (held: Held): Held => {
+  const ended = (held: StoredProposal): StoredProposal => {
     const change = changes.find(({ proposal }) => proposal === held.signed.proposal);
-    if (change === undefined) return { ...held, end: held.end ?? endOf(held, chain, time), isPast: true };
+    if (change === undefined) return { ...held, end: held.end ?? inferOutcome(held, chain, time), isPast: true };
     // The block may have come sooner than the last approval, and it counts approvals that were taken back.
     const signed = { ...withApprovals(held.signed, change.approvals), withdrawals: [] };
     return { ...held, signed, end: { state: "accepted", transaction: change.transaction }, isPast: true };
@@ -220,37 +221,43 @@ export function settled(
   const all = board.map((held) => (isLeft(held) ? ended(held) : held));
   // Past proposals are ordered by height, because a proposer can claim any time.
   const past = all.filter(({ isPast }) => isPast === true).sort((one, other) => one.height - other.height);
-  const forgotten = past.slice(0, -PAST_KEPT);
+  const forgotten = past.slice(0, -PAST_PROPOSALS_MAX);
   return all.filter((held) => !forgotten.includes(held));
 }
 
 /** Infers the outcome of a proposal for which no transaction was found. */
-function endOf(held: Held, { newest }: ChainFacts, time: number): End {
-  const { state } = viewOf(held, time);
+function inferOutcome(held: StoredProposal, { newest }: GovernanceState, time: number): ProposalOutcome {
+  const { state } = toProposalSnapshot(held, time);
   if (state !== "open" && state !== "approved") return { state };
   if (held.next === newest) return { state: "accepted" };
   return { state: "replaced", because: "another change of the producers came first" };
 }
 
 /** Notes why the chain has refused a proposal, so that this node does not submit it again. */
-export function refused(board: Board, id: string, because: string): Board {
+export function markProposalRefused(board: ProposalBoard, id: string, because: string): ProposalBoard {
   return board.map((held) => (held.id === id && !held.end ? { ...held, end: { state: "refused", because } } : held));
 }
 
-export function viewOf({ id, signed, producers, needed, difference, end }: Held, time: number): HeldView {
-  const among = (list: readonly { readonly producer: string }[]): Held["producers"] =>
-    producers.filter((each) => list.some(({ producer }) => producer === signerOf(each)));
-  const [approvedBy, withdrawnBy] = [among(approvalsIn(signed)), among(signed.withdrawals)];
+export function toProposalSnapshot(
+  { id, signed, producers, needed, difference, end }: StoredProposal,
+  time: number,
+): ProposalSnapshot {
+  const among = (list: readonly { readonly producer: string }[]): StoredProposal["producers"] =>
+    producers.filter((each) => list.some(({ producer }) => producer === getGovernanceKey(each)));
+  const [approvedBy, withdrawnBy] = [among(listActiveApprovals(signed)), among(signed.withdrawals)];
   const missing = Math.max(0, needed - approvedBy.length);
-  const stateOf = (): HeldView["state"] => {
-    if (withdrawnBy.some((each) => signerOf(each) === signed.proposer)) return "withdrawn";
+  const computeState = (): ProposalSnapshot["state"] => {
+    if (withdrawnBy.some((each) => getGovernanceKey(each) === signed.proposer)) return "withdrawn";
     if (time > signed.expiresAt) return "expired";
     return missing === 0 ? "approved" : "open";
   };
   return {
     id,
-    ...(end ?? { state: stateOf() }),
-    proposer: producers.find((each) => signerOf(each) === signed.proposer) ?? { key: signed.proposer, name: "" },
+    ...(end ?? { state: computeState() }),
+    proposer: producers.find((each) => getGovernanceKey(each) === signed.proposer) ?? {
+      key: signed.proposer,
+      name: "",
+    },
     expiresAt: signed.expiresAt,
     approvedBy,
     withdrawnBy,
@@ -263,15 +270,19 @@ export function viewOf({ id, signed, producers, needed, difference, end }: Held,
 }
 
 /** Finds a live proposal that was evicted between two versions of the board. */
-export function displaced(before: Board, after: Board, time: number): Held | undefined {
-  return before.find((held) => !after.some(({ id }) => id === held.id) && isLive(viewOf(held, time)));
+export function findEvictedProposal(
+  before: ProposalBoard,
+  after: ProposalBoard,
+  time: number,
+): StoredProposal | undefined {
+  return before.find((held) => !after.some(({ id }) => id === held.id) && isLive(toProposalSnapshot(held, time)));
 }
 
 /**
  * Orders proposals so that proposers take turns, each with its newest proposal first. Where only the first few are
  * served, a producer with many proposals then cannot crowd out those of others.
  */
-export function byTurns<T extends Pick<Held, "signed">>(oldestFirst: readonly T[]): T[] {
+export function interleaveByProposer<T extends Pick<StoredProposal, "signed">>(oldestFirst: readonly T[]): T[] {
   const counts = new Map<string, number>();
   const ranked = oldestFirst.toReversed().map((held) => {
     const turn = counts.get(held.signed.proposer) ?? 0;

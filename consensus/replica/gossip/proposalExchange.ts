@@ -6,7 +6,7 @@ import { computeBackoffMs } from "../../../base/backoff.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import type { GossipHost } from "./host.ts";
 import { encodeGossip, type SignedProposal } from "./messages.ts";
-import type { Board, Held } from "./proposalBoard.ts";
+import type { ProposalBoard, StoredProposal } from "./proposalBoard.ts";
 
 /**
  * Bytes after which a neighbour gets no more proposals until the next tick. Votes use the same lane, and this node's account
@@ -14,8 +14,8 @@ import type { Board, Held } from "./proposalBoard.ts";
  */
 const BYTES_PER_TICK = 64 * 1024;
 /** Time from a change until everything is sent again, because a full lane drops frames, ms. It doubles up to the maximum. */
-const REPEAT_MS = 5_000;
-const REPEAT_MAX_MS = 600_000;
+const RESEND_MS = 5_000;
+const RESEND_MAX_MS = 600_000;
 
 interface Neighbour {
   /** The governance position (producer set and number of changes) that was last sent to the neighbour. */
@@ -39,24 +39,24 @@ export class ProposalExchange {
   readonly #host: GossipHost;
   readonly #neighbours = new Map<PeerKey, Neighbour>();
   /** The proposals and the governance position that were last gossiped. */
-  #spread: { readonly board: Board; readonly position: string } | undefined;
+  #lastGossiped: { readonly board: ProposalBoard; readonly position: string } | undefined;
 
   constructor(host: GossipHost) {
     this.#host = host;
   }
 
-  peerUp(peer: PeerKey): void {
+  onPeerUp(peer: PeerKey): void {
     this.#neighbours.set(peer, {
       has: new Map(),
       served: new Set(),
       sent: new Set(),
       sentBytes: 0,
-      repeatAt: this.#host.now() + REPEAT_MS,
+      repeatAt: this.#host.now() + RESEND_MS,
       repeats: 0,
     });
   }
 
-  peerDown(peer: PeerKey): void {
+  onPeerDown(peer: PeerKey): void {
     this.#neighbours.delete(peer);
   }
 
@@ -65,7 +65,7 @@ export class ProposalExchange {
     const now = this.#host.now();
     for (const neighbour of this.#neighbours.values()) {
       if (now >= neighbour.repeatAt) {
-        neighbour.repeatAt = now + computeBackoffMs(REPEAT_MS, REPEAT_MAX_MS, ++neighbour.repeats);
+        neighbour.repeatAt = now + computeBackoffMs(RESEND_MS, RESEND_MAX_MS, ++neighbour.repeats);
         neighbour.has.clear();
         // Announcing the position again makes the neighbour resend all its proposals.
         neighbour.told = undefined;
@@ -75,18 +75,18 @@ export class ProposalExchange {
   }
 
   /** Sends each neighbour the proposals and signatures that it lacks. */
-  spread(board: Board, position: string): void {
-    const isNews = this.#spread?.board !== board || this.#spread.position !== position;
-    this.#spread = { board, position };
+  gossip(board: ProposalBoard, position: string): void {
+    const isNews = this.#lastGossiped?.board !== board || this.#lastGossiped.position !== position;
+    this.#lastGossiped = { board, position };
     const current = board.filter((held) => held.position === position && held.isPast !== true);
     for (const [key, neighbour] of this.#neighbours) {
       if (isNews) {
         neighbour.repeats = 0;
-        neighbour.repeatAt = Math.min(neighbour.repeatAt, this.#host.now() + REPEAT_MS);
+        neighbour.repeatAt = Math.min(neighbour.repeatAt, this.#host.now() + RESEND_MS);
       }
       if (neighbour.told !== position) this.#host.send(key, encodeGossip({ kind: "position", position }));
       neighbour.told = position;
-      if (neighbour.position === position) this.#sendLacking(key, neighbour, current);
+      if (neighbour.position === position) this.#sendMissing(key, neighbour, current);
     }
   }
 
@@ -94,23 +94,23 @@ export class ProposalExchange {
    * Proposers take turns, and so do the proposals of each, the newest first. Otherwise a Byzantine producer could use up the bytes of every
    * tick with large proposals, and no other proposal would cross the link.
    */
-  #sendLacking(key: PeerKey, neighbour: Neighbour, current: Board): void {
+  #sendMissing(key: PeerKey, neighbour: Neighbour, current: ProposalBoard): void {
     const { has, served, sent } = neighbour;
     for (const ids of [has, sent])
       for (const id of ids.keys()) if (!current.some((held) => held.id === id)) ids.delete(id);
     for (const proposer of served)
       if (!current.some(({ signed }) => signed.proposer === proposer)) served.delete(proposer);
     while (neighbour.sentBytes < BYTES_PER_TICK) {
-      const lacking = current.filter(({ id, signed }) => has.get(id) !== signatureCount(signed));
+      const lacking = current.filter(({ id, signed }) => has.get(id) !== countSignatures(signed));
       const [proposers, ids] = [[...served], [...sent]];
-      const turnOf = ({ id, signed }: Held): number =>
+      const computeRank = ({ id, signed }: StoredProposal): number =>
         proposers.indexOf(signed.proposer) * (ids.length + 1) + ids.indexOf(id);
-      const next = lacking.toSorted((one, other) => turnOf(other) - turnOf(one)).at(-1);
+      const next = lacking.toSorted((one, other) => computeRank(other) - computeRank(one)).at(-1);
       if (next === undefined) return;
       const { id, signed } = next;
       const encoded = encodeGossip({ kind: "proposal", signed });
       neighbour.sentBytes += encoded.frame.length;
-      has.set(id, signatureCount(signed));
+      has.set(id, countSignatures(signed));
       served.delete(signed.proposer);
       served.add(signed.proposer);
       sent.delete(id);
@@ -119,7 +119,7 @@ export class ProposalExchange {
     }
   }
 
-  positionTold(from: PeerKey, position: string): void {
+  onPeerPosition(from: PeerKey, position: string): void {
     const neighbour = this.#neighbours.get(from);
     if (neighbour === undefined) return;
     neighbour.position = position;
@@ -130,18 +130,18 @@ export class ProposalExchange {
    * Handles a neighbour's proposal, unless that neighbour is muted.
    * @param take merges the proposal, and returns its stored form
    */
-  receive(from: PeerKey, signed: SignedProposal, take: () => Held | "forged" | undefined): void {
+  onProposal(from: PeerKey, signed: SignedProposal, take: () => StoredProposal | "forged" | undefined): void {
     const neighbour = this.#neighbours.get(from);
     if (neighbour === undefined || neighbour.isMuted === true) return;
     const held = take();
     if (held === "forged") neighbour.isMuted = true;
     else if (held !== undefined) {
       // The neighbour may have sent the frame before it got a later one of this node.
-      neighbour.has.set(held.id, Math.max(signatureCount(signed), neighbour.has.get(held.id) ?? 0));
+      neighbour.has.set(held.id, Math.max(countSignatures(signed), neighbour.has.get(held.id) ?? 0));
     }
   }
 }
 
-function signatureCount({ approvals, withdrawals }: SignedProposal): number {
+function countSignatures({ approvals, withdrawals }: SignedProposal): number {
   return approvals.length + withdrawals.length;
 }

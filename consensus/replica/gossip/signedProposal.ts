@@ -3,11 +3,11 @@
  * expires, which chains with earlier rules cannot express. Approvals are the signatures that the chain checks.
  */
 import { fromBase64Url, toBase64Url } from "../../../base/base64url.ts";
-import { hexBytes, toHex, utf8 } from "../../../base/bytes.ts";
-import { type SignatureClaim, signingDigest } from "../../../chain/block/signing.ts";
+import { fromTrustedHex, toHex, utf8 } from "../../../base/bytes.ts";
+import { type SignatureClaim, computeSigningDigest } from "../../../chain/block/signing.ts";
 import {
   type Approval,
-  approvalDigest,
+  computeApprovalDigest,
   type ProducerProposal,
   producerProposalMessage,
 } from "../../../chain/producers/producerChange.ts";
@@ -21,32 +21,37 @@ export interface Signer {
   sign(digest: Uint8Array): Uint8Array;
 }
 export type SignatureJson = SignedProposal["approvals"][number];
-type Opening = Pick<SignedProposal, "proposal" | "proposer" | "openedAt" | "expiresAt">;
+type UnsignedProposal = Pick<SignedProposal, "proposal" | "proposer" | "openedAt" | "expiresAt">;
 
 /** The id of a proposal is the digest that its proposer signs. So a proposal that is made again has another id. */
-export function idOf(chainId: string, { proposal, proposer, openedAt, expiresAt }: Opening): string {
-  return toHex(signingDigest("proposalOpening", chainId, utf8(`${proposer} ${openedAt} ${expiresAt} ${proposal}`)));
+export function computeProposalId(
+  chainId: string,
+  { proposal, proposer, openedAt, expiresAt }: UnsignedProposal,
+): string {
+  return toHex(
+    computeSigningDigest("proposalOpening", chainId, utf8(`${proposer} ${openedAt} ${expiresAt} ${proposal}`)),
+  );
 }
 
-export function encodedProposal(proposal: ProducerProposal): string {
+export function encodeProposalText(proposal: ProducerProposal): string {
   return toBase64Url(producerProposalMessage.encode(proposal));
 }
 
 /** Decodes the change that is proposed; undefined for invalid bytes. */
-export function proposalIn({ proposal }: Pick<SignedProposal, "proposal">): ProducerProposal | undefined {
-  const decoded = producerProposalMessage.decode(bytesOf(proposal));
+export function decodeProposedChange({ proposal }: Pick<SignedProposal, "proposal">): ProducerProposal | undefined {
+  const decoded = producerProposalMessage.decode(decodeOrEmpty(proposal));
   return decoded.ok ? decoded.value : undefined;
 }
 
 /** Signs a new proposal, which has no approvals yet. */
-export function opened(
+export function createSignedProposal(
   chainId: string,
   proposal: ProducerProposal,
   { openedAt, expiresAt }: Pick<SignedProposal, "openedAt" | "expiresAt">,
   key: Signer,
 ): SignedProposal {
-  const opening = { proposal: encodedProposal(proposal), proposer: key.publicKey, openedAt, expiresAt };
-  const signature = toBase64Url(key.sign(hexBytes(idOf(chainId, opening))));
+  const opening = { proposal: encodeProposalText(proposal), proposer: key.publicKey, openedAt, expiresAt };
+  const signature = toBase64Url(key.sign(fromTrustedHex(computeProposalId(chainId, opening))));
   return { ...opening, signature, approvals: [], withdrawals: [] };
 }
 
@@ -58,33 +63,33 @@ export function withApprovals(signed: SignedProposal, approvals: readonly Approv
 
 /** Sets the withdrawal that is published. */
 export function withWithdrawal(chainId: string, signed: SignedProposal, key: Signer): SignedProposal {
-  const signature = toBase64Url(key.sign(withdrawalDigest(chainId, idOf(chainId, signed))));
+  const signature = toBase64Url(key.sign(hashWithdrawal(chainId, computeProposalId(chainId, signed))));
   return { ...signed, withdrawals: [{ producer: key.publicKey, signature }] };
 }
 
 /** Approvals that their producers have not taken back. */
-export function approvalsIn({ approvals, withdrawals }: SignedProposal): Approval[] {
+export function listActiveApprovals({ approvals, withdrawals }: SignedProposal): Approval[] {
   return approvals
     .filter(({ producer }) => !withdrawals.some((each) => each.producer === producer))
-    .map(({ producer, signature }) => ({ producer, signature: bytesOf(signature) }));
+    .map(({ producer, signature }) => ({ producer, signature: decodeOrEmpty(signature) }));
 }
 
-export function openingClaim(id: string, { proposer, signature }: SignedProposal): SignatureClaim {
-  return { key: proposer, digest: hexBytes(id), signature: bytesOf(signature) };
+export function toProposerClaim(id: string, { proposer, signature }: SignedProposal): SignatureClaim {
+  return { key: proposer, digest: fromTrustedHex(id), signature: decodeOrEmpty(signature) };
 }
 
 /** Signatures of approvals and withdrawals, which have to be checked. */
-export function claimsOf(
+export function listApprovalClaims(
   chainId: string,
   id: string,
   proposal: ProducerProposal,
   { approvals, withdrawals }: Pick<SignedProposal, "approvals" | "withdrawals">,
 ): SignatureClaim[] {
   const claims = (list: readonly SignatureJson[], digest: Uint8Array): SignatureClaim[] =>
-    list.map(({ producer, signature }) => ({ key: producer, digest, signature: bytesOf(signature) }));
+    list.map(({ producer, signature }) => ({ key: producer, digest, signature: decodeOrEmpty(signature) }));
   return [
-    ...claims(approvals, approvalDigest(chainId, proposal)),
-    ...claims(withdrawals, withdrawalDigest(chainId, id)),
+    ...claims(approvals, computeApprovalDigest(chainId, proposal)),
+    ...claims(withdrawals, hashWithdrawal(chainId, id)),
   ];
 }
 
@@ -93,11 +98,11 @@ export function isLive({ state }: { readonly state: string }): boolean {
   return state === "open" || state === "approved";
 }
 
-function withdrawalDigest(chainId: string, id: string): Uint8Array {
-  return signingDigest("proposalWithdrawal", chainId, hexBytes(id));
+function hashWithdrawal(chainId: string, id: string): Uint8Array {
+  return computeSigningDigest("proposalWithdrawal", chainId, fromTrustedHex(id));
 }
 
 /** Decodes base64url. Invalid text gives an empty array, which is neither a valid proposal nor a signature. */
-function bytesOf(text: string): Uint8Array {
+function decodeOrEmpty(text: string): Uint8Array {
   return fromBase64Url(text) ?? new Uint8Array(0);
 }

@@ -3,13 +3,13 @@
  * on that lane. The link goes on for relayed frames, because their sender may be honest.
  */
 import type { PeerKey } from "../../../base/key.ts";
-import { DOUBTED_TTL } from "../../../net/transport/constants.ts";
-import { decodeEnvelope, envelopeBytes, hasSource } from "../../../net/transport/envelope.ts";
+import { UNVERIFIED_PATH_TTL } from "../../../net/transport/constants.ts";
+import { decodeEnvelope, findEnvelopeEnd, hasSource } from "../../../net/transport/envelope.ts";
 import type { Lane } from "../../../net/types.ts";
 import { isReadIndexReply } from "../../messages.ts";
 import { BACKLOG_BYTES, LINK_BACKLOG_BYTES } from "../constants.ts";
-import { featureOf } from "../gossip/messages.ts";
-import type { Parts } from "../parts.ts";
+import { findFrameFeature } from "../gossip/messages.ts";
+import type { ReplicaParts } from "../parts.ts";
 import { type Flow, FLOWS, isWaiting } from "../peers/workAccounts.ts";
 
 /** Memory of a waiting frame beside its bytes. */
@@ -24,21 +24,21 @@ interface Queue {
 
 /** Finds the flow of a frame without reading its payload. */
 export function classifyFrame(
-  { accounts, ledger, start, sync }: Parts,
+  { accounts, ledger, start, sync }: ReplicaParts,
   from: PeerKey,
   lane: Lane,
   frame: Uint8Array,
 ): Flow {
   if (lane === "chain") return accounts.findFlow(from, lane);
-  const feature = featureOf(lane, frame);
+  const feature = findFrameFeature(lane, frame);
   if (feature === "documents/1") return accounts.findFlow(from, "documents");
   if (feature !== undefined) return accounts.findFlow(from, lane === "urgent" ? "gossip" : lane);
   const kind = lane === "urgent" ? "relayedUrgent" : "relayedBulk";
   // A read index reply is charged as relayed, because anybody can provoke one by asking in another node's name.
-  if (isReadIndexReply(frame[envelopeBytes(frame) ?? 0])) return accounts.findFlow(from, kind);
+  if (isReadIndexReply(frame[findEnvelopeEnd(frame) ?? 0])) return accounts.findFlow(from, kind);
   if (hasSource(frame, from)) return accounts.findFlow(from, lane);
   const { source = from, ttl = 0 } = decodeEnvelope(frame)?.envelope ?? {};
-  if (ttl <= DOUBTED_TTL || source === start.self || sync.connections().has(source))
+  if (ttl <= UNVERIFIED_PATH_TTL || source === start.self || sync.getConnections().has(source))
     return accounts.findFlow(from, kind);
   // A producer and its followers are two origins, so that a follower does not delay the votes.
   const origin = ledger.isVoter(source) ? source : `followers of ${start.findAdmitters?.(source).join() ?? ""}`;
@@ -46,12 +46,12 @@ export function classifyFrame(
 }
 
 export class Backlog {
-  readonly #parts: Pick<Parts, "accounts" | "effects">;
+  readonly #parts: Pick<ReplicaParts, "accounts" | "effects">;
   readonly #queues = new Map<Flow, Queue>();
   readonly #linkBytes = new Map<PeerKey, number>();
   readonly #paused = new Set<Flow>();
 
-  constructor(parts: Pick<Parts, "accounts" | "effects">) {
+  constructor(parts: Pick<ReplicaParts, "accounts" | "effects">) {
     this.#parts = parts;
   }
 
@@ -99,7 +99,7 @@ export class Backlog {
     effects.add({ kind: "pauseLane", peer, lane, isPaused });
   }
 
-  peerDown(peer: PeerKey): void {
+  onPeerDown(peer: PeerKey): void {
     this.#linkBytes.delete(peer);
     for (const flow of this.#parts.accounts.listFlows(peer)) {
       this.#queues.delete(flow);

@@ -2,7 +2,7 @@
  * One handler for each kind of message in an envelope. It says whether the message is worth taking, which signatures have to
  * be checked first, and what happens then.
  */
-import { voucherClaim } from "../../../chain/block/bill.ts";
+import { toVoucherClaim } from "../../../chain/block/bill.ts";
 import { CAP_RULES } from "../../../chain/versions.ts";
 import { toHex } from "../../../base/bytes.ts";
 import type { PeerKey } from "../../../base/key.ts";
@@ -11,7 +11,7 @@ import type { SignatureClaim } from "../../../chain/block/signing.ts";
 import type { Delivery } from "../../../net/transport/types.ts";
 import type { EvidenceError } from "../../bft/evidence.ts";
 import type { SignedVote } from "../../bft/messages.ts";
-import { type CertificateError, claimsOf } from "../../certificate.ts";
+import { type CertificateError, listCertificateClaims } from "../../certificate.ts";
 import {
   type ConsensusMessage,
   encodeCertificatePayload,
@@ -19,20 +19,20 @@ import {
   type SignedContentKind,
   type SyncMessage,
 } from "../../messages.ts";
-import { rootClaims } from "../../snapshotProof.ts";
-import { openOffer, PIECE } from "../../sync/bulk/snapshotMessages.ts";
+import { listRootClaims } from "../../snapshotProof.ts";
+import { decodeOffer, PIECE_INDEX } from "../../sync/bulk/snapshotMessages.ts";
 import type { MessageKind } from "./access.ts";
-import { forwardClaims, rangeClaims, type VerifiedTransactions, type VoteDigests } from "./claims.ts";
+import { listForwardClaims, listRangeClaims, type VerifiedTransactions, type VoteDigests } from "./claims.ts";
 import type { FaultClass } from "../peers/faults.ts";
-import type { Parts } from "../parts.ts";
+import type { ReplicaParts } from "../parts.ts";
 
 /** A valid frame, apart from the signatures in `claims`. */
-export interface Validated {
+export interface ValidatedFrame {
   readonly claims: readonly SignatureClaim[];
   /** Delivers the message, given its original sender. Absent if the message is not for this node. */
   readonly take?: ((source: PeerKey) => void) | undefined;
   /** Called in place of blaming the neighbour when a signature is not valid. */
-  readonly takeForged?: (source: PeerKey) => void;
+  readonly onForged?: (source: PeerKey) => void;
   /** Whether a message that skipped verification as a duplicate is still a duplicate. */
   readonly isStillKnown?: () => boolean;
   /** Whether this node still waits for this answer, which then costs its sender nothing. */
@@ -56,10 +56,10 @@ export interface Validated {
   readonly mayAskTooMuch?: boolean;
 }
 /** A frame that is dropped, silently or as a fault of its sender. */
-export type Refused = "drop" | { readonly fault: FaultClass; readonly detail: string };
+export type RefusedFrame = "drop" | { readonly fault: FaultClass; readonly detail: string };
 
 /** The route by which a message arrived. */
-interface Way {
+interface MessageRoute {
   /** The neighbour that delivered the message. */
   readonly from: PeerKey;
   /** The message's original sender. In a relayed message this is only a claim, unless a signature proves it. */
@@ -68,17 +68,20 @@ interface Way {
   readonly isForOthers: boolean;
 }
 
-export type Enveloped = Exclude<Payload, { kind: "notice" }>;
+export type EnvelopedPayload = Exclude<Payload, { kind: "notice" }>;
 export type Handlers = {
-  readonly [K in Enveloped["kind"]]: (payload: Extract<Enveloped, { kind: K }>, way: Way) => Validated | Refused;
+  readonly [K in EnvelopedPayload["kind"]]: (
+    payload: Extract<EnvelopedPayload, { kind: K }>,
+    way: MessageRoute,
+  ) => ValidatedFrame | RefusedFrame;
 };
 
 /** Checks that handlers share with the messages of the chain lane. */
-interface Checks {
+interface SharedChecks {
   readonly digests: VoteDigests;
   readonly transactions: Pick<VerifiedTransactions<unknown>, "has">;
-  unverified(claims: readonly SignatureClaim[]): SignatureClaim[];
-  certificate(from: PeerKey, bytes: Uint8Array): Validated | Refused;
+  filterUnverified(claims: readonly SignatureClaim[]): SignatureClaim[];
+  validateCertificate(from: PeerKey, bytes: Uint8Array): ValidatedFrame | RefusedFrame;
 }
 
 /**
@@ -87,11 +90,11 @@ interface Checks {
  */
 const PROVEN_BY_LINK: ReadonlySet<MessageKind> = new Set(["ack", "heartbeat", "heartbeatReply", "commitNotice"]);
 
-export function makeHandlers(parts: Parts, checks: Checks): Handlers {
-  const { kit, ledger, catchUp, snapshotRoots, reads, start } = parts;
+export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handlers {
+  const { getEngineKit: kit, ledger, catchUp, snapshotRoots, reads, start } = parts;
   const { chainId } = start.genesis;
   /** A producer's message must have its signer as the envelope's source. Any neighbour may bring it. */
-  const notOf = (source: PeerKey, signer: PeerKey, kind: MessageKind): Refused | undefined => {
+  const refuseIfNotSigner = (source: PeerKey, signer: PeerKey, kind: MessageKind): RefusedFrame | undefined => {
     // This node may have been a producer on a part of the chain that it does not have yet.
     if (signer === source) return signer === parts.start.self || ledger.isProducer(signer) ? undefined : "drop";
     return { fault: "refusedMessage", detail: `${kind} in another's name` };
@@ -103,168 +106,169 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
    * producers waits for its blocks [J3]. Nobody would serve them if a Byzantine leader had shown the certificate to no other node.
    */
   const publish = (from: PeerKey, certificate: Uint8Array): void => {
-    const validated = checks.certificate(from, certificate);
-    if (validated === "drop") parts.certificates.spread(encodeCertificatePayload(certificate), from);
+    const validated = checks.validateCertificate(from, certificate);
+    if (validated === "drop") parts.certificates.sendToPeers(encodeCertificatePayload(certificate), from);
     else if (!("fault" in validated)) validated.take?.(from);
   };
   return {
     signed({ message, claim }, { from, source, isForOthers }) {
-      const refused = notOf(source, message.signer, message.kind);
+      const refused = refuseIfNotSigner(source, message.signer, message.kind);
       if (refused !== undefined) return refused;
-      const beside = kit().messageClaims(message);
-      if (!beside.ok) return refusalOf(message.kind, beside.error);
+      const beside = kit().listMessageClaims(message);
+      if (!beside.ok) return toRefusal(message.kind, beside.error);
       const isProven = message.signer === from && !isForOthers && PROVEN_BY_LINK.has(message.kind);
       const own = isProven && kit().trustsProducers ? [] : [claim];
       const isCertified = message.kind === "ack" || message.kind === "viewChange";
-      const take = (): void => hear(parts, message, from);
-      return { claims: [...own, ...checks.unverified(beside.value)], isCertified, take };
+      const take = (): void => deliverToEngine(parts, message, from);
+      return { claims: [...own, ...checks.filterUnverified(beside.value)], isCertified, take };
     },
     votes({ votes: { signer, votes: all } }, { from, source, isForOthers }) {
-      const refused = notOf(source, signer, "votes");
+      const refused = refuseIfNotSigner(source, signer, "votes");
       if (refused !== undefined) return refused;
       const last = all.at(-1);
       if (signer === from && last !== undefined) parts.sync.onVote(from, last.vote);
-      const votes = isForOthers ? all : all.filter((vote) => parts.engine.bft?.isVoteNews(signer, vote) === true);
+      const votes = isForOthers ? all : all.filter((vote) => parts.engine.bft?.isNewVote(signer, vote) === true);
       if (votes.length === 0) return "drop";
       const isSurplus = (vote: SignedVote): boolean => parts.engine.bft?.isVoteSurplus(signer, vote) === true;
       const checked = new Set(signer === from && !isForOthers ? votes.filter((vote) => !isSurplus(vote)) : votes);
       const claims = Array.from(checked, (vote) => ({
         key: signer,
-        digest: checks.digests.of(vote),
+        digest: checks.digests.get(vote),
         signature: vote.signature,
       }));
       // The engine may forget a quorum while the message waits, and an unchecked vote must not count then.
       const take = (): void =>
-        parts.engine.bft?.receiveVotes({ signer, votes: votes.filter((vote) => checked.has(vote) || isSurplus(vote)) });
-      return { claims: checks.unverified(claims), isCertified: true, take };
+        parts.engine.bft?.onVotes({ signer, votes: votes.filter((vote) => checked.has(vote) || isSurplus(vote)) });
+      return { claims: checks.filterUnverified(claims), isCertified: true, take };
     },
-    certificate: ({ bytes }, { from }) => checks.certificate(from, bytes),
+    certificate: ({ bytes }, { from }) => checks.validateCertificate(from, bytes),
     evidence({ bytes }) {
       const evidence = kit().decodeEvidence(bytes);
-      if (!evidence.ok) return refusalOf("evidence", evidence.error);
-      if (!parts.evidence.isNews(evidence.value)) return "drop";
-      return { claims: evidence.value.claims, take: (source) => parts.evidence.received(evidence.value, source) };
+      if (!evidence.ok) return toRefusal("evidence", evidence.error);
+      if (!parts.evidence.isNew(evidence.value)) return "drop";
+      return { claims: evidence.value.claims, take: (source) => parts.evidence.onEvidence(evidence.value, source) };
     },
     transactionForward({ transactions, vouchers = [] }, { from }) {
       // A node of earlier rules would blame this one for relaying vouchers.
       if (vouchers.length > 0 && parts.ledger.nextVersions.rules < CAP_RULES) return "drop";
-      const findClaims = () => forwardClaims(chainId, transactions, isKnown, checks.transactions);
-      const take = (source: PeerKey): void => parts.submissions.receiveForward(source, transactions, from, vouchers);
+      const findClaims = () => listForwardClaims(chainId, transactions, isKnown, checks.transactions);
+      const take = (source: PeerKey): void => parts.submissions.onForward(source, transactions, from, vouchers);
       const found = findClaims();
-      for (const voucher of vouchers) found.claims.push(voucherClaim(chainId, voucher));
+      for (const voucher of vouchers) found.claims.push(toVoucherClaim(chainId, voucher));
       return { ...found, isStillKnown: () => findClaims().claims.length === 0, take };
     },
-    readIndex: ({ number }) => ({ claims: [], take: (source) => reads.receiveIndex(source, number) }),
+    readIndex: ({ number }) => ({ claims: [], take: (source) => reads.onReadIndexRequest(source, number) }),
     // A leader signs its answer and names the node that it is for, so the answer may come by any way.
     readIndexReply({ kind, answer: { reader, number, height }, claim }, { source }) {
-      const take = reader === start.self ? () => reads.receiveReply(source, number, height) : undefined;
-      return notOf(source, claim.key, kind) ?? { claims: [claim], take };
+      const take = reader === start.self ? () => reads.onReadIndexReply(source, number, height) : undefined;
+      return refuseIfNotSigner(source, claim.key, kind) ?? { claims: [claim], take };
     },
-    proofRequest: ({ above }) => ({ claims: [], take: (source) => catchUp.proofRequested(source, above) }),
+    proofRequest: ({ above }) => ({ claims: [], take: (source) => catchUp.onProofRequest(source, above) }),
     proofResponse({ steps }, { source }) {
-      if (!catchUp.isProofDue(source)) return "drop";
-      const opened = kit().openProof(steps, catchUp.shownBy(source));
-      if (!opened.ok) return refusalOf("a proof", opened.error);
+      if (!catchUp.awaitsProof(source)) return "drop";
+      const opened = kit().decodeCatchUpProof(steps, catchUp.getPeerChain(source));
+      if (!opened.ok) return toRefusal("a proof", opened.error);
       const { chain, certificates } = opened.value;
       const take = (): void => {
         // Many answers to one request may have waited for their signatures together.
-        if (!catchUp.isProofDue(source)) return;
-        for (const certificate of certificates) parts.returned.certified(certificate);
+        if (!catchUp.awaitsProof(source)) return;
+        for (const certificate of certificates) parts.returned.onCertificate(certificate);
         if (chain.ends.length > 0 && !kit().trustsProducers) publish(source, chain.newest.bytes);
-        catchUp.shown(source, chain);
+        catchUp.onChainProof(source, chain);
       };
       return {
-        claims: checks.unverified(claimsOf(certificates)),
+        claims: checks.filterUnverified(listCertificateClaims(certificates)),
         isCertified: true,
         take,
-        isAwaited: () => catchUp.isProofDue(source),
+        isAwaited: () => catchUp.awaitsProof(source),
       };
     },
-    rangeRequest: (request) => ({ claims: [], take: (source) => catchUp.requested(source, request) }),
+    rangeRequest: (request) => ({ claims: [], take: (source) => catchUp.onBulkRequest(source, request) }),
     // Ranges that this node did not ask for are refused, because anybody could cause checks by the hundred.
     rangeResponse({ response }, { source }) {
       const { proof } = response;
-      if (!catchUp.isRangeDue(source, proof)) return { fault: "unrequested", detail: `a range from ${proof.from}` };
+      if (!catchUp.awaitsRange(source, proof)) return { fault: "unrequested", detail: `a range from ${proof.from}` };
       return {
-        claims: rangeClaims(chainId, response),
-        isAwaited: () => catchUp.isRangeDue(source, proof),
-        take: () => catchUp.arrived(source, response),
+        claims: listRangeClaims(chainId, response),
+        isAwaited: () => catchUp.awaitsRange(source, proof),
+        take: () => catchUp.onRangeResponse(source, response),
         // The neighbour may be honest: releases up to 0.3.0 store and serve blocks with wrong signatures.
-        takeForged: () => catchUp.arrived(source, { ...response, hasSpoiled: true }),
+        onForged: () => catchUp.onRangeResponse(source, { ...response, hasSpoiled: true }),
       };
     },
-    historyRequest: (request) => ({ claims: [], take: (source) => catchUp.requested(source, request) }),
+    historyRequest: (request) => ({ claims: [], take: (source) => catchUp.onBulkRequest(source, request) }),
     historyPiece({ piece }, { source }) {
       const { backfill } = parts;
-      if (!backfill.wasAsked(source, piece)) return { fault: "unrequested", detail: `history up to ${piece.to}` };
+      if (!backfill.wasRequested(source, piece)) return { fault: "unrequested", detail: `history up to ${piece.to}` };
       return {
         claims: [],
         take: () => backfill.onPiece(source, piece),
-        isAwaited: () => backfill.awaits(source, piece),
+        isAwaited: () => backfill.awaitsPiece(source, piece),
       };
     },
     snapshotRoot(payload) {
-      const signed = snapshotRoots.newsIn(payload.signed);
+      const signed = snapshotRoots.filterNewSignatures(payload.signed);
       if (signed === undefined) return "drop";
-      return { claims: rootClaims(chainId, signed), take: (source) => snapshotRoots.received(signed, source) };
+      return { claims: listRootClaims(chainId, signed), take: (source) => snapshotRoots.onSignedRoot(signed, source) };
     },
-    snapshotRequest: (request) => ({ claims: [], take: (source) => catchUp.requested(source, request) }),
+    snapshotRequest: (request) => ({ claims: [], take: (source) => catchUp.onBulkRequest(source, request) }),
     snapshotPiece({ piece }, { source }) {
       const { joining } = catchUp;
       const { difference } = snapshotRoots;
-      if (!joining.isPieceDue(source, piece) && !difference.isDue(piece))
+      if (!joining.awaitsPiece(source, piece) && !difference.awaitsPiece(piece))
         return { fault: "unrequested", detail: `piece ${piece.piece}` };
       const take = (): void =>
-        difference.isDue(piece) ? difference.received(piece) : joining.pieceArrived(source, piece);
-      if (piece.piece !== PIECE.offer) return { claims: [], take, isAwaited: () => joining.isPieceDue(source, piece) };
+        difference.awaitsPiece(piece) ? difference.onPartHashes(piece) : joining.onPiece(source, piece);
+      if (piece.piece !== PIECE_INDEX.offer)
+        return { claims: [], take, isAwaited: () => joining.awaitsPiece(source, piece) };
       const request = { height: piece.height, piece: piece.piece };
-      if (piece.content.length === 0) return { claims: [], take: () => joining.offered(source, request, undefined) };
+      if (piece.content.length === 0) return { claims: [], take: () => joining.onOffer(source, request, undefined) };
       const rules = { ...kit(), chainId, rootHeight: ledger.committed.height };
-      const opened = openOffer(piece.content, rules, joining.findOfferBase(source));
-      if (!opened.ok) return refusalOf("a snapshot's offer", opened.error);
+      const opened = decodeOffer(piece.content, rules, joining.findOfferBase(source));
+      if (!opened.ok) return toRefusal("a snapshot's offer", opened.error);
       return {
-        claims: checks.unverified(opened.value.claims),
-        take: () => joining.offered(source, request, opened.value.offer),
+        claims: checks.filterUnverified(opened.value.claims),
+        take: () => joining.onOffer(source, request, opened.value.offer),
       };
     },
   };
 }
 
 /** Delivers a signed message to the engine, and records its signer's liveness and clock. */
-function hear(parts: Parts, message: ConsensusMessage, from: PeerKey): void {
-  if (message.signer === parts.start.self) return parts.returned.received(message);
-  if (parts.catchUp.mayBeSuperseded || !isHeard(message, parts)) return;
+function deliverToEngine(parts: ReplicaParts, message: ConsensusMessage, from: PeerKey): void {
+  if (message.signer === parts.start.self) return parts.returned.onMessage(message);
+  if (parts.catchUp.mayBeSuperseded || !isSignerAllowed(message, parts)) return;
   if ("view" in message.content && ignoresView(parts, message.content.view)) return;
   // A relayed message may be a replay, so only a direct one shows liveness. Notices cover the other producers.
   if (from === message.signer) {
-    parts.watch.heard(from);
+    parts.watch.onSignedMessage(from);
     if ("clock" in message.content && message.content.clock !== undefined)
-      parts.commonTime.heard(from, message.content.clock);
+      parts.commonTime.onClockReading(from, message.content.clock);
   }
-  parts.engine.receive(message);
+  parts.engine.onMessage(message);
 }
 
-function ignoresView({ catchUp, effects, engine }: Parts, view: number): boolean {
+function ignoresView({ catchUp, effects, engine }: ReplicaParts, view: number): boolean {
   // Each new view needs a write, and elections that wait for a full disk go on without end.
-  return catchUp.doubtsView(view) || (effects.isDiskBehind && view > engine.state.view);
+  return catchUp.isViewTooHigh(view) || (effects.isDiskBehind && view > engine.state.view);
 }
 
 /** Leader heartbeats, which suppress elections. */
-const OF_LEADERS: ReadonlySet<SignedContentKind> = new Set(["heartbeat", "commitNotice"] as const);
+const HEARTBEAT_KINDS: ReadonlySet<SignedContentKind> = new Set(["heartbeat", "commitNotice"] as const);
 
 /**
  * Whether the signer may still send this message. A former producer can neither raise nor lead a view. In the view in
  * which it made the last block, it may still hand over to the next leader [P3].
  */
-function isHeard({ kind, signer, content }: ConsensusMessage, { ledger, engine }: Parts): boolean {
+function isSignerAllowed({ kind, signer, content }: ConsensusMessage, { ledger, engine }: ReplicaParts): boolean {
   if (ledger.isVoter(signer) || !("view" in content)) return true;
-  if (OF_LEADERS.has(kind)) return false;
+  if (HEARTBEAT_KINDS.has(kind)) return false;
   const { view } = engine.state;
   const isLeader = ledger.head.view === view && ledger.head.block.header.producer === signer;
   return isLeader ? content.view <= view + 1 : content.view <= view && kind !== "timeoutNow";
 }
 
 /** A proof by producers whom this node does not know (yet) is ignored, because its sender may be right. */
-export function refusalOf(what: string, { code, detail }: CertificateError | EvidenceError): Refused {
+export function toRefusal(what: string, { code, detail }: CertificateError | EvidenceError): RefusedFrame {
   return code === "PRODUCERS_UNKNOWN" ? "drop" : { fault: "invalidCertificate", detail: `${what}: ${detail}` };
 }

@@ -4,7 +4,7 @@
  */
 import { bool, type Decoded, fixedBytes, hash, message, nested, repeated, text, uint } from "../../../base/codec.ts";
 import type { PeerKey } from "../../../base/key.ts";
-import { signingDigest } from "../../../chain/block/signing.ts";
+import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import { SIGNATURE_BYTES } from "../../../chain/constants.ts";
 
 /** Maximum number of followers that one producer admits. */
@@ -18,7 +18,7 @@ export const FOLLOWER_NAME_BYTES = 64;
 /** The time with which the next key of a rotation admits the present key. Only the final revocation is later. */
 export const ROTATED_KEY_AT = Number.MAX_SAFE_INTEGER - 1;
 
-export interface Decision {
+export interface FollowerDecision {
   readonly key: PeerKey;
   readonly name: string;
   /** Time of the decision, ms since the epoch. It is later than the time of the last decision about the same key. */
@@ -45,20 +45,20 @@ export type FollowerList = Decoded<typeof followerListMessage>;
 const UNSIGNED = new Uint8Array(SIGNATURE_BYTES);
 
 /** Digest that a producer signs for a decision, 32 bytes. */
-export function decisionDigest(chainId: string, { key, name, at, admitted }: Decision): Uint8Array {
+export function hashDecision(chainId: string, { key, name, at, admitted }: FollowerDecision): Uint8Array {
   const content = followerDecisionMessage.encode({ key, name, at, admitted, signature: UNSIGNED });
-  return signingDigest("followerDecision", chainId, content);
+  return computeSigningDigest("followerDecision", chainId, content);
 }
 
 /** Merges decisions, the newest first. Where two decisions are equal, the result has the object of `held`. */
-export function mergeDecisions<T extends Decision>(held: readonly T[], others: readonly T[]): T[] {
+export function mergeDecisions<T extends FollowerDecision>(held: readonly T[], others: readonly T[]): T[] {
   const newest = new Map<PeerKey, T>();
-  for (const decision of [...held, ...others].sort(newestFirst))
+  for (const decision of [...held, ...others].sort(compareNewestFirst))
     if (!newest.has(decision.key)) newest.set(decision.key, decision);
   return [...newest.values()].slice(0, DECISIONS_MAX);
 }
 
 /** Orders decisions by time. A revocation wins against an admission of the same time. */
-function newestFirst(a: Decision, b: Decision): number {
+function compareNewestFirst(a: FollowerDecision, b: FollowerDecision): number {
   return b.at - a.at || Number(a.admitted) - Number(b.admitted) || (a.key < b.key ? -1 : a.key > b.key ? 1 : 0);
 }

@@ -9,19 +9,19 @@ import type { PeerKey } from "../../../base/key.ts";
 import { RecentMap } from "../../../base/recentMap.ts";
 import type { Gate, GateConnection, GateLink } from "../../../net/gate.ts";
 import type { CloseReason } from "../../../net/types.ts";
-import { type Decision, type FollowerList, followerListMessage } from "./followerList.ts";
-import { producersStepMessage, takePage } from "./laterProducers.ts";
+import { type FollowerDecision, type FollowerList, followerListMessage } from "./followerList.ts";
+import { producersStepMessage, collectPage } from "./producerChangeTree.ts";
 import { Members, type MembersHost, RECENT_STEPS_BYTES } from "./members.ts";
 
 /** Maximum number of bytes from a peer before its link is up. Pages may take half of them, and lists the rest. */
-const HANDSHAKE_BYTES = 8 * 1024 * 1024;
+const HANDSHAKE_MAX_BYTES = 8 * 1024 * 1024;
 /** Size at which a page of proofs ends. A change of four producers takes less than 1 KB. */
 const PAGE_BYTES = 64 * 1024;
 /** Maximum size of the stored proofs. A restarted node gets later ones from its peers. */
-const KEPT_STEPS_BYTES = 4 * 1024 * 1024;
+const STORED_PROOFS_MAX_BYTES = 4 * 1024 * 1024;
 /** Number of peers whose unfinished proofs can go on in their next connection. */
-const CURSORS_KEPT = 256;
-/** Minimum size with which a frame counts towards {@link HANDSHAKE_BYTES}. */
+const CURSORS_MAX = 256;
+/** Minimum size with which a frame counts towards {@link HANDSHAKE_MAX_BYTES}. */
 const FRAME_MIN_BYTES = 256;
 /**
  * Maximum number of changes of one producer's list between two ticks. Each change is written to the disk and sent to all
@@ -29,7 +29,7 @@ const FRAME_MIN_BYTES = 256;
  */
 const LIST_CHANGES_PER_TICK = 4;
 
-const FORGED = "a proof or a list of followers has a wrong signature";
+const FORGED_DETAIL = "a proof or a list of followers has a wrong signature";
 
 export const gateFrameMessage = message("GateFrame", {
   step: optional(nested(1, producersStepMessage)),
@@ -51,7 +51,7 @@ export interface MemberGateHost extends MembersHost {
   /** The frames that were stored before the node started. */
   readonly kept: readonly Uint8Array[];
   /** Stores the proofs and follower lists that the node needs to admit peers after a restart. */
-  readonly keep: (frames: readonly Uint8Array[]) => void;
+  readonly saveFrames: (frames: readonly Uint8Array[]) => void;
   /** Number of proofs at which a page ends; default: only its size counts. */
   readonly pageSteps?: number | undefined;
 }
@@ -83,7 +83,7 @@ export class MemberGate implements Gate {
   /** Number of changes of each producer's list since the last tick. */
   readonly #listChanges = new Map<PeerKey, number>();
   /** Height of the last proof from each peer that has more pages. A long proof can span several handshakes. */
-  readonly #cursors = new RecentMap<PeerKey, number>(CURSORS_KEPT);
+  readonly #cursors = new RecentMap<PeerKey, number>(CURSORS_MAX);
   /** Versions of the membership that were last applied to the connections, and last stored. */
   #version = 0;
   #keptVersion: number;
@@ -95,7 +95,7 @@ export class MemberGate implements Gate {
     const hasSigned = this.members.keptVersion > 0;
     for (const bytes of host.kept) {
       const frame = gateFrameMessage.decode(bytes);
-      if (frame.ok) this.#learn(frame.value);
+      if (frame.ok) this.#applyFrame(frame.value);
     }
     this.members.applySteps();
     this.#keptVersion = hasSigned ? 0 : this.members.keptVersion;
@@ -121,45 +121,45 @@ export class MemberGate implements Gate {
       deferred: new Map(),
     };
     this.#connections.add(connection);
-    const refusal = this.members.refusal(link.peer);
+    const refusal = this.members.describeRefusal(link.peer);
     const hasHandshake = link.hasGate && link.isVeiled;
     if (refusal === undefined) {
       this.#admit(connection);
-      if (!hasHandshake) this.#pass(connection);
+      if (!hasHandshake) this.#completeHandshake(connection);
     } else if (hasHandshake) link.send(encodeFrame({ admits: false }));
     else this.#close(connection, "notAdmitted", refusal);
     return {
-      receive: (frame) => this.#receive(connection, frame),
-      ended: () => void this.#connections.delete(connection),
+      receive: (frame) => this.#onFrame(connection, frame),
+      onClosed: () => void this.#connections.delete(connection),
     };
   }
 
   /**
    * Updates the membership from the ledger. To be called after each step of the replica, before its messages are sent.
    */
-  look(): void {
+  refresh(): void {
     const { members } = this;
-    members.look();
+    members.refresh();
     if (this.#keptVersion !== members.keptVersion) {
       this.#keptVersion = members.keptVersion;
-      const steps = takePage(members.laterSteps, KEPT_STEPS_BYTES).page.map((step) => encodeFrame({ step }));
+      const steps = collectPage(members.laterSteps, STORED_PROOFS_MAX_BYTES).page.map((step) => encodeFrame({ step }));
       const former = members.formerLists.map((formerList) => encodeFrame({ formerList }));
-      this.#host.keep([...steps, ...former, ...members.lists.map((list) => encodeFrame({ list }))]);
+      this.#host.saveFrames([...steps, ...former, ...members.lists.map((list) => encodeFrame({ list }))]);
     }
     if (this.#version === members.version) return;
     this.#version = members.version;
     for (const connection of this.#connections) {
       if (!connection.isAdmitted) continue;
-      const refusal = members.refusal(connection.link.peer);
-      if (refusal === undefined) this.#tell(connection);
+      const refusal = members.describeRefusal(connection.link.peer);
+      if (refusal === undefined) this.#sendUpdates(connection);
       else this.#close(connection, "notAdmitted", refusal);
     }
   }
 
   /** Sets the decisions of this node's operator about followers. */
-  decide(decisions: readonly Decision[]): void {
-    this.members.decide(decisions);
-    this.look();
+  setDecisions(decisions: readonly FollowerDecision[]): void {
+    this.members.setDecisions(decisions);
+    this.refresh();
   }
 
   /** Applies rate-limited follower lists, and answers requests for the lists. To be called every second. */
@@ -168,26 +168,27 @@ export class MemberGate implements Gate {
     for (const connection of this.#connections) {
       const lists = [...connection.deferred.values()];
       connection.deferred.clear();
-      if (!lists.every((list) => this.#learnList(list, connection))) this.#close(connection, "misbehaviour", FORGED);
+      if (!lists.every((list) => this.#applyList(list, connection)))
+        this.#close(connection, "misbehaviour", FORGED_DETAIL);
     }
-    this.look();
+    this.refresh();
     for (const connection of this.#connections) {
       if (!connection.hasAsked) continue;
       connection.hasAsked = false;
       connection.told.clear();
-      this.#tell(connection);
+      this.#sendUpdates(connection);
     }
   }
 
-  #receive(connection: Connection, bytes: Uint8Array): void {
+  #onFrame(connection: Connection, bytes: Uint8Array): void {
     if (!this.#connections.has(connection)) return;
     connection.handshakeBytes += Math.max(bytes.length, FRAME_MIN_BYTES);
-    if (!connection.hasPassed && connection.handshakeBytes > HANDSHAKE_BYTES)
+    if (!connection.hasPassed && connection.handshakeBytes > HANDSHAKE_MAX_BYTES)
       return this.#close(connection, "misbehaviour", "more proofs and lists than a node can have");
     // The frame is copied, because a retained proof would keep the link's larger buffer in memory.
     const frame = gateFrameMessage.decode(new Uint8Array(bytes));
     if (!frame.ok) return this.#close(connection, "undecodable", `a frame of the gate: ${frame.error.detail}`);
-    if (!this.#learn(frame.value, connection)) return this.#close(connection, "misbehaviour", FORGED);
+    if (!this.#applyFrame(frame.value, connection)) return this.#close(connection, "misbehaviour", FORGED_DETAIL);
     const { step, hasMore, above, admits, asks } = frame.value;
     if (step !== undefined) this.#cursors.set(connection.link.peer, step.height);
     if (hasMore === true) this.#requestPage(connection);
@@ -195,9 +196,9 @@ export class MemberGate implements Gate {
     if (admits === undefined) return;
     if (admits) this.#cursors.delete(connection.link.peer);
     this.members.applySteps();
-    this.look();
+    this.refresh();
     if (!this.#connections.has(connection)) return;
-    const refusal = this.members.refusal(connection.link.peer);
+    const refusal = this.members.describeRefusal(connection.link.peer);
     if (refusal !== undefined) {
       // If neither node knows the other, the node that dialed waits for the refusal, so that it can show the reason.
       if (admits || !connection.link.isDialed) this.#close(connection, "notAdmitted", refusal);
@@ -205,12 +206,12 @@ export class MemberGate implements Gate {
     }
     connection.hasAsked ||= asks;
     if (!connection.isAdmitted) this.#admit(connection);
-    if (admits && !connection.hasPassed) this.#pass(connection);
+    if (admits && !connection.hasPassed) this.#completeHandshake(connection);
   }
 
   #requestPage({ link, isAdmitted, hasPassed, handshakeBytes }: Connection): void {
     // At the size limit the handshake times out, and the next connection resumes from the cursor.
-    if (!hasPassed && handshakeBytes > HANDSHAKE_BYTES / 2) return;
+    if (!hasPassed && handshakeBytes > HANDSHAKE_MAX_BYTES / 2) return;
     // A stranger is not told the height of this node.
     const own = isAdmitted ? this.#host.replica.ledger.irreversible.height : 0;
     link.send(encodeFrame({ above: Math.max(own, this.#cursors.get(link.peer) ?? 0) }));
@@ -223,20 +224,20 @@ export class MemberGate implements Gate {
     connection.nextPage = hasMore ? page.at(-1)?.height : undefined;
     for (const step of page) link.send(encodeFrame({ step }));
     if (hasMore) link.send(encodeFrame({ hasMore }));
-    else this.#tell(connection, true);
+    else this.#sendUpdates(connection, true);
   }
 
-  #readPage(above: number): ReturnType<typeof takePage> {
-    return takePage(this.members.proveAbove(above), PAGE_BYTES, this.#host.pageSteps);
+  #readPage(above: number): ReturnType<typeof collectPage> {
+    return collectPage(this.members.proveAbove(above), PAGE_BYTES, this.#host.pageSteps);
   }
 
   /** Applies the proof and the follower list of a frame. @returns false if a signature is wrong */
-  #learn({ step, formerList, list = formerList }: GateFrame, from?: Connection): boolean {
-    return (step === undefined || this.members.addStep(step)) && (list === undefined || this.#learnList(list, from));
+  #applyFrame({ step, formerList, list = formerList }: GateFrame, from?: Connection): boolean {
+    return (step === undefined || this.members.addStep(step)) && (list === undefined || this.#applyList(list, from));
   }
 
   /** Applies a follower list, or defers it at the rate limit. @returns false if a signature is wrong */
-  #learnList(list: FollowerList, from: Connection | undefined): boolean {
+  #applyList(list: FollowerList, from: Connection | undefined): boolean {
     const { members } = this;
     members.applySteps();
     const changes = this.#listChanges.get(list.producer) ?? 0;
@@ -253,20 +254,20 @@ export class MemberGate implements Gate {
   #admit(connection: Connection): void {
     const { link } = connection;
     connection.isAdmitted = true;
-    if (link.hasGate) link.unveil();
-    this.#tell(connection, link.isVeiled);
+    if (link.hasGate) link.sendFullInit();
+    this.#sendUpdates(connection, link.isVeiled);
   }
 
-  #pass(connection: Connection): void {
+  #completeHandshake(connection: Connection): void {
     connection.hasPassed = true;
-    connection.link.pass();
+    connection.link.admit();
   }
 
   /**
    * Sends an admitted peer the proofs and lists that it was not told yet.
    * @param isAwaited true if the peer waits for the last frame, even if there is nothing to tell
    */
-  #tell(connection: Connection, isAwaited = false): void {
+  #sendUpdates(connection: Connection, isAwaited = false): void {
     const { members } = this;
     const { link, told } = connection;
     if (!link.hasGate || connection.nextPage !== undefined) return;
@@ -278,7 +279,7 @@ export class MemberGate implements Gate {
       connection.toldHeight = stored.height;
       const { page, hasMore } = link.hasPages
         ? this.#readPage(toldHeight)
-        : takePage(members.proveAbove(Math.max(toldHeight, stored.above)), RECENT_STEPS_BYTES + 8 * PAGE_BYTES);
+        : collectPage(members.proveAbove(Math.max(toldHeight, stored.above)), RECENT_STEPS_BYTES + 8 * PAGE_BYTES);
       if (hasMore && link.hasPages) {
         // Most peers have nearly all changes, so even the first page waits for a request.
         connection.nextPage = toldHeight;

@@ -4,28 +4,28 @@
  */
 import type { PeerKey } from "../../../base/key.ts";
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
-import { branch } from "../../../chain/forkDatabase.ts";
+import { listBranch } from "../../../chain/forkDatabase.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
-import { CLAUSE, clausesUnder, subjectsOf } from "../../../chain/producers/clauses.ts";
-import { type Configuration, contentOf } from "../../../chain/producers/configuration.ts";
+import { CLAUSE, getClausesInForce, listClausesByPrefix } from "../../../chain/producers/clauses.ts";
+import { type Configuration, toConfigurationContent } from "../../../chain/producers/configuration.ts";
 import { PRODUCER_SET_KEY, readProducerSetRecord } from "../../../chain/producers/producerChange.ts";
 import { endsChange, isMember } from "../../../chain/producers/producerSets.ts";
-import { termsOf } from "../../../chain/producers/terms.ts";
-import { certificateDecoder } from "../../engines.ts";
+import { getTermsInForce } from "../../../chain/producers/terms.ts";
+import { createCertificateDecoder } from "../../engines.ts";
 import type { KnownCertificate } from "../../finality.ts";
-import type { HeldProof } from "../../sync/missingProof.ts";
-import type { OtherKey } from "../start.ts";
+import type { StoredProof } from "../../sync/catchUpProof.ts";
+import type { SecondKey } from "../start.ts";
 import {
-  type Decision,
-  decisionDigest,
+  type FollowerDecision,
+  hashDecision,
   type FollowerList,
   mergeDecisions,
   ROTATED_KEY_AT,
   type SignedDecision,
 } from "./followerList.ts";
-import { LaterProducers, measureStep, type ProducersStep } from "./laterProducers.ts";
-import { formerProducers, predecessorsOf, type SetHistory, withRevocations } from "./succession.ts";
+import { ProducerChangeTree, measureStep, type ProducersStep } from "./producerChangeTree.ts";
+import { listFormerProducers, listPredecessors, type SetHistory, withRevocations } from "./inheritedRevocations.ts";
 
 /** Size of the newest proofs that stay in memory. A peer of a release up to 0.4.0 gets only these, and holds no more. */
 export const RECENT_STEPS_BYTES = 2.5 * 1024 * 1024;
@@ -36,33 +36,33 @@ export interface MembersHost {
   readonly sign: (digest: Uint8Array) => Uint8Array;
   readonly verify: (claim: SignatureClaim) => boolean;
   /** The present time, ms since the epoch. */
-  readonly time: () => number;
+  readonly getTime: () => number;
   /** The second key of a node that rotates its key. */
-  readonly otherKey?: () => OtherKey | undefined;
+  readonly getSecondKey?: () => SecondKey | undefined;
   readonly replica: {
     readonly ledger: Pick<Ledger, "oldest" | "irreversible" | "head" | "isProducer" | "read">;
     readonly newestCertificate: KnownCertificate | undefined;
   };
   /** Finds the first change of the producers on the disk whose end proves a block above a height. */
-  readonly changeProving: (height: number) => HeldProof | undefined;
+  readonly findChangeProof: (height: number) => StoredProof | undefined;
 }
 
 export class Members {
   readonly #host: MembersHost;
-  readonly #later: LaterProducers;
+  readonly #later: ProducerChangeTree;
   /** Lists of followers, by present or former producer. A list that changes is replaced by another object. */
   readonly #lists = new Map<PeerKey, FollowerList>();
   /** Decisions of this node's operator. They are signed while this node is a producer. */
-  #ownDecisions: readonly Decision[] = [];
+  #ownDecisions: readonly FollowerDecision[] = [];
   /** The list of this node's next key, while that key is not a producer here. */
   #nextList: FollowerList | undefined;
   /** The newest proofs that the disk has, their size, and the height of the last proof before them. */
-  readonly #recent = { steps: [] as ProducersStep[], bytes: 0, above: 0 };
+  readonly #recentProofs = { steps: [] as ProducersStep[], bytes: 0, above: 0 };
   /** The keys of all stored producer sets. Consecutive sets with equal keys appear once. */
   readonly #storedKeys: (readonly PeerKey[])[] = [];
   #hasNewSteps = false;
   /** The ledger's blocks and sets from which the membership was last computed. */
-  #seen: readonly unknown[] = [];
+  #lastLedgerState: readonly unknown[] = [];
   #isPrivate = false;
   #isAhead = false;
   /** The newest known producers. Only their follower lists admit nodes. */
@@ -71,7 +71,7 @@ export class Members {
   /** Nodes that the producers have barred, whoever admits them. */
   #barred: ReadonlySet<PeerKey> = new Set();
   /** Former producers whose follower lists are retained for their successors, and the history of producer sets. */
-  #former: readonly PeerKey[] = [];
+  #formerProducers: readonly PeerKey[] = [];
   #history: SetHistory = [];
   /** Producers of a change that waits, or whose first block is not irreversible yet. */
   #newcomers: readonly PeerKey[] = [];
@@ -84,7 +84,7 @@ export class Members {
   constructor(host: MembersHost) {
     this.#host = host;
     const { height, setsAfter } = host.replica.ledger.irreversible;
-    this.#later = new LaterProducers(certificateDecoder(host.genesis), height, setsAfter);
+    this.#later = new ProducerChangeTree(createCertificateDecoder(host.genesis), height, setsAfter);
     this.#update();
   }
 
@@ -148,30 +148,30 @@ export class Members {
   }
 
   /** Says why a node gets no link, in words for both operators; undefined if it may have a link. */
-  refusal(key: PeerKey): string | undefined {
+  describeRefusal(key: PeerKey): string | undefined {
     if (!this.#isPrivate || this.isAdmitted(key)) return undefined;
     if (this.#barred.has(key)) return `the chain is private, and its producers have barred node ${key.slice(0, 12)}`;
     const why = this.#host.replica.ledger.isProducer(key)
       ? "was removed from its producers"
-      : this.#decisionsAbout(key).length > 0
+      : this.#listDecisions(key).length > 0
         ? "has had its admission revoked"
         : "is not admitted by any of its producers";
     return `the chain is private, and node ${key.slice(0, 12)} ${why}`;
   }
 
   /** Recomputes the membership if the ledger has moved. The check alone is cheap. */
-  look(): void {
+  refresh(): void {
     const { ledger, newestCertificate } = this.#host.replica;
     const { irreversible, head } = ledger;
-    const [block, sets, headSets, certified] = this.#seen;
+    const [block, sets, headSets, certified] = this.#lastLedgerState;
     const isSame = block === irreversible && sets === irreversible.setsAfter && headSets === head.setsAfter;
     if (!isSame || certified !== newestCertificate?.configuration) this.#update();
   }
 
   /** Sets the decisions of this node's operator. Newer decisions that this node's key has signed stay in force. */
-  decide(decisions: readonly Decision[]): void {
+  setDecisions(decisions: readonly FollowerDecision[]): void {
     this.#ownDecisions = decisions;
-    this.#signOwn();
+    this.#signOwnDecisions();
   }
 
   /** Takes a proof of a change, for {@link applySteps}. @returns false if a signature is wrong */
@@ -196,29 +196,29 @@ export class Members {
    * @returns false if a signature is wrong
    */
   addList({ producer, decisions }: FollowerList, from?: PeerKey): boolean {
-    const isBelieved = this.#former.includes(producer) && (from === undefined || this.#producers.has(from));
+    const isBelieved = this.#formerProducers.includes(producer) && (from === undefined || this.#producers.has(from));
     if (!this.#producers.has(producer) && !isBelieved) return true;
     const { genesis, self, verify } = this.#host;
-    const news = this.#newsFor(producer, decisions);
+    const news = this.#filterNewDecisions(producer, decisions);
     const isSigned = (decision: SignedDecision): boolean =>
-      verify({ key: producer, digest: decisionDigest(genesis.chainId, decision), signature: decision.signature });
+      verify({ key: producer, digest: hashDecision(genesis.chainId, decision), signature: decision.signature });
     if (!news.every(isSigned)) return false;
     // Signatures are copied, because a subarray would keep the whole frame in memory.
     this.#merge(
       producer,
       news.map((decision) => ({ ...decision, signature: new Uint8Array(decision.signature) })),
     );
-    if (news.length > 0 && (producer === self || predecessorsOf(this.#history, self).includes(producer)))
-      this.#signOwn();
+    if (news.length > 0 && (producer === self || listPredecessors(this.#history, self).includes(producer)))
+      this.#signOwnDecisions();
     return true;
   }
 
   /** Loads newly stored changes of the producers. @returns the range of heights whose proofs are cached */
   readStored(): { readonly above: number; readonly height: number } {
-    const recent = this.#recent;
+    const recent = this.#recentProofs;
     const { steps } = recent;
-    for (let held; (held = this.#host.changeProving(steps.at(-1)?.height ?? 0)) !== undefined;) {
-      const step = stepOf(held.height, held.certificate, held.producers);
+    for (let held; (held = this.#host.findChangeProof(steps.at(-1)?.height ?? 0)) !== undefined;) {
+      const step = toProducersStep(held.height, held.certificate, held.producers);
       const keys = held.producers?.producers;
       if (keys !== undefined && keys.join() !== this.#storedKeys.at(-1)?.join()) this.#storedKeys.push(keys);
       steps.push(step);
@@ -236,12 +236,12 @@ export class Members {
   *proveAbove(above: number): Generator<ProducersStep, void, undefined> {
     const recent = this.readStored();
     for (let height = above; height < recent.above;) {
-      const held = this.#host.changeProving(height);
+      const held = this.#host.findChangeProof(height);
       if (held === undefined) break;
       ({ height } = held);
-      yield stepOf(height, held.certificate, held.producers);
+      yield toProducersStep(height, held.certificate, held.producers);
     }
-    const steps = [...this.#recent.steps, ...this.#proveUnstored()];
+    const steps = [...this.#recentProofs.steps, ...this.#proveUnstored()];
     yield* steps.filter(({ height }) => height > above).sort((a, b) => a.height - b.height);
   }
 
@@ -250,23 +250,23 @@ export class Members {
     const { oldest, irreversible } = ledger;
     const steps: ProducersStep[] = [];
     // The disk may still lack the last block of a change.
-    for (const { sets, block } of branch(oldest, irreversible)) {
+    for (const { sets, block } of listBranch(oldest, irreversible)) {
       const { irreversibleHeight: height } = block.header;
       if (block.proof !== undefined && endsChange(sets, height))
-        steps.push(stepOf(height, block.proof, sets.next?.configuration));
+        steps.push(toProducersStep(height, block.proof, sets.next?.configuration));
     }
     const next = (irreversible.setsAfter.next ?? irreversible.sets.next)?.configuration;
-    if (newest !== undefined) steps.push(stepOf(newest.height, newest.bytes, next));
+    if (newest !== undefined) steps.push(toProducersStep(newest.height, newest.bytes, next));
     return [...steps, ...this.#later.steps];
   }
 
-  #decisionsAbout(key: PeerKey): Decision[] {
+  #listDecisions(key: PeerKey): FollowerDecision[] {
     return this.lists.flatMap(({ decisions }) => decisions.filter((decision) => decision.key === key));
   }
 
   /** Picks the decisions that would change the list of a producer. */
-  #newsFor<T extends Decision>(producer: PeerKey, decisions: readonly T[]): T[] {
-    const merged = new Set(mergeDecisions<Decision>(this.#lists.get(producer)?.decisions ?? [], decisions));
+  #filterNewDecisions<T extends FollowerDecision>(producer: PeerKey, decisions: readonly T[]): T[] {
+    const merged = new Set(mergeDecisions<FollowerDecision>(this.#lists.get(producer)?.decisions ?? [], decisions));
     return decisions.filter((decision) => merged.has(decision));
   }
 
@@ -282,36 +282,43 @@ export class Members {
    * Signs the operator's decisions, and the revocations of its earlier keys. A node that rotates its key learns by its links that the new key has taken over. So
    * the new key admits the old key until the node has switched, and then revokes it for good.
    */
-  #signOwn(): void {
-    const { self, sign, otherKey, time } = this.#host;
+  #signOwnDecisions(): void {
+    const { self, sign, getSecondKey: otherKey, getTime: time } = this.#host;
     const other = otherKey?.();
-    const listOf = (key: PeerKey): readonly Decision[] => this.#lists.get(key)?.decisions ?? [];
-    const after = (keys: readonly PeerKey[]): Decision[] =>
-      withRevocations(this.#ownDecisions, keys.map(listOf), time());
-    const earlier = predecessorsOf(this.#history, self);
+    const getDecisions = (key: PeerKey): readonly FollowerDecision[] => this.#lists.get(key)?.decisions ?? [];
+    const after = (keys: readonly PeerKey[]): FollowerDecision[] =>
+      withRevocations(this.#ownDecisions, keys.map(getDecisions), time());
+    const earlier = listPredecessors(this.#history, self);
     const former =
       other?.role === "former" ? [{ key: other.key, name: "", at: Number.MAX_SAFE_INTEGER, admitted: false }] : [];
-    if (this.#producers.has(self)) this.#merge(self, this.#signed({ key: self, sign }, [...former, ...after(earlier)]));
+    if (this.#producers.has(self))
+      this.#merge(self, this.#signDecisions({ key: self, sign }, [...former, ...after(earlier)]));
     this.#nextList = undefined;
     if (other?.role !== "next") return;
     const present = { key: self, name: "rotated key", at: ROTATED_KEY_AT, admitted: true };
-    const decisions = this.#signed(other, [present, ...after([self])]);
+    const decisions = this.#signDecisions(other, [present, ...after([self])]);
     if (this.#producers.has(other.key)) this.#merge(other.key, decisions);
     else this.#nextList = { producer: other.key, decisions };
   }
 
   /** Signs the decisions that would change the list of a key. */
-  #signed({ key, sign }: Pick<OtherKey, "key" | "sign">, decisions: readonly Decision[]): SignedDecision[] {
+  #signDecisions(
+    { key, sign }: Pick<SecondKey, "key" | "sign">,
+    decisions: readonly FollowerDecision[],
+  ): SignedDecision[] {
     const { chainId } = this.#host.genesis;
-    return this.#newsFor(key, decisions).map((each) => ({ ...each, signature: sign(decisionDigest(chainId, each)) }));
+    return this.#filterNewDecisions(key, decisions).map((each) => ({
+      ...each,
+      signature: sign(hashDecision(chainId, each)),
+    }));
   }
 
   #update(): void {
     const { replica } = this.#host;
     const { irreversible, head } = replica.ledger;
     const certified = replica.newestCertificate?.configuration;
-    this.#seen = [irreversible, irreversible.setsAfter, head.setsAfter, certified];
-    this.#later.follow(irreversible.height, irreversible.setsAfter);
+    this.#lastLedgerState = [irreversible, irreversible.setsAfter, head.setsAfter, certified];
+    this.#later.advanceRoot(irreversible.height, irreversible.setsAfter);
     const { newest, isAhead } = this.#later;
     if (this.#isAhead && !isAhead) this.#keptVersion++;
     this.#isAhead = isAhead;
@@ -324,24 +331,24 @@ export class Members {
     this.#newcomers = newcomers;
     this.#version++;
     if (hash !== this.#producersHash) this.#setProducers(newest, hash);
-    this.#signOwn();
+    this.#signOwnDecisions();
   }
 
-  #setProducers(newest: LaterProducers["newest"], hash: string): void {
+  #setProducers(newest: ProducerChangeTree["newest"], hash: string): void {
     const { genesis } = this.#host;
     this.#producersHash = hash;
-    this.#isPrivate = newest.some(([current]) => termsOf(current as Configuration, genesis.terms).private);
-    const barred = newest.flat().flatMap((set) => subjectsOf(clausesUnder(set, genesis), CLAUSE.barred));
+    this.#isPrivate = newest.some(([current]) => getTermsInForce(current as Configuration, genesis.terms).private);
+    const barred = newest.flat().flatMap((set) => listClausesByPrefix(getClausesInForce(set, genesis), CLAUSE.barred));
     this.#barred = new Set(barred.map(([key]) => key));
     this.#producers = new Set(newest.flat().flatMap(({ producers }) => producers));
     this.readStored();
     const proven = this.#proveUnstored().flatMap(({ producers }) => producers ?? []);
     const later = [...proven, ...newest.flat()].map(({ producers }) => producers);
     this.#history = [genesis.configuration.producers, ...this.#storedKeys, ...later];
-    this.#former = formerProducers(this.#history, this.#producers);
+    this.#formerProducers = listFormerProducers(this.#history, this.#producers);
     if (this.#lists.size > 0) this.#keptVersion++;
     for (const producer of this.#lists.keys())
-      if (!this.#producers.has(producer) && !this.#former.includes(producer)) this.#lists.delete(producer);
+      if (!this.#producers.has(producer) && !this.#formerProducers.includes(producer)) this.#lists.delete(producer);
   }
 
   #readNewcomers(): PeerKey[] {
@@ -352,7 +359,7 @@ export class Members {
   }
 }
 
-function stepOf(height: number, certificate: Uint8Array, next: Configuration | undefined): ProducersStep {
+function toProducersStep(height: number, certificate: Uint8Array, next: Configuration | undefined): ProducersStep {
   // The certificate is copied, because a subarray would keep the whole block in memory.
-  return { height, certificate: new Uint8Array(certificate), producers: next && contentOf(next) };
+  return { height, certificate: new Uint8Array(certificate), producers: next && toConfigurationContent(next) };
 }

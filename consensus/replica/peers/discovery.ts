@@ -3,9 +3,9 @@
  * addresses and sends them to its neighbours, which pass on some of the addresses that they know. `net/transport` decides
  * which addresses are believed, kept and dialed. This file decides when they are sent, and how many are checked.
  */
-import { signingDigest } from "../../../chain/block/signing.ts";
+import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import type { PeerKey } from "../../../base/key.ts";
-import { type Random, seededRandom } from "../../../base/random.ts";
+import { type Random, createSeededRandom } from "../../../base/random.ts";
 import { AddressBook } from "../../../net/transport/addressBook.ts";
 import {
   type AddressRecord,
@@ -14,27 +14,27 @@ import {
   makeAddressRecord,
   RECORDS_MAX,
 } from "../../../net/transport/addressMessages.ts";
-import { type AddressScope, isWithin, scopeOf } from "../../../net/transport/addressScope.ts";
+import { type AddressScope, isWithinScope, getAddressScope } from "../../../net/transport/addressScope.ts";
 import {
-  ADDRESSES_AHEAD_MS,
-  ADDRESSES_RENEWED_MS,
-  DIALS_EVERY_MS,
-  LINKS_WITHOUT_PRODUCERS,
+  ADDRESS_CLOCK_SKEW_MS,
+  ADDRESS_RENEW_INTERVAL_MS,
+  DIAL_INTERVAL_MS,
+  FOLLOWER_LINKS_MIN,
 } from "../../../net/transport/constants.ts";
 import { FollowerLinks } from "../../../net/transport/followerLinks.ts";
 import { OutboundLinks } from "../../../net/transport/outboundLinks.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import {
-  ADDRESSES_KEPT_EVERY_MS,
-  ADDRESSES_TOLD_EVERY_MS,
+  ADDRESS_SAVE_INTERVAL_MS,
+  ADDRESS_GOSSIP_INTERVAL_MS,
   OUTBOUND_PEERS,
-  RECORDS_A_SECOND,
-  RECORDS_AT_ONCE,
-  RECORDS_NOW_AND_THEN,
-  TOLD_OF_NEWCOMER,
+  ADDRESS_RECORDS_PER_SECOND,
+  ADDRESS_RECORD_BURST,
+  ADDRESS_GOSSIP_RECORDS,
+  NEW_ADDRESS_FANOUT,
 } from "../constants.ts";
 import type { Core } from "../core.ts";
-import type { ProducerWatch } from "./producerWatch.ts";
+import type { ProducerMonitor } from "./producerMonitor.ts";
 
 interface Neighbour {
   readonly scope: AddressScope;
@@ -60,17 +60,17 @@ export class Discovery {
   #choosesAt: number;
   #tellsAt: number;
 
-  constructor(core: Core, transport: Transport, watch: ProducerWatch) {
+  constructor(core: Core, transport: Transport, watch: ProducerMonitor) {
     this.#core = core;
     this.#transport = transport;
-    const { start, now, time, effects } = core;
+    const { start, now, getCommonTime: time, effects } = core;
     const { self, outboundPeers = OUTBOUND_PEERS, maxPeers = Number.POSITIVE_INFINITY } = start;
     // The engine draws from the same seed, so take another sequence.
-    const random = seededRandom(start.seed ^ 0x0add4e55);
+    const random = createSeededRandom(start.seed ^ 0x0add4e55);
     this.#random = random;
     const isProducer = (node: PeerKey): boolean => this.#producers.includes(node);
     const isProtected = (node: PeerKey): boolean => isProducer(node) || this.#outbound.isLinked(node);
-    this.#book = new AddressBook({ self, now, time, isProtected }, start.addresses ?? []);
+    this.#book = new AddressBook({ self, now, getClusterTime: time, isProtected }, start.addresses ?? []);
     this.#outbound = new OutboundLinks({
       self,
       book: this.#book,
@@ -78,11 +78,12 @@ export class Discovery {
       wanted: outboundPeers,
       now,
       dial: (peer, addresses) => effects.add({ kind: "dial", peer, addresses }),
-      letGo: (peer, addresses) => effects.add({ kind: "letGo", peer, addresses }),
+      stopDialing: (peer, addresses) => effects.add({ kind: "letGo", peer, addresses }),
       isProducer,
-      hearsProducers: () => watch.states().some(({ key, state }) => state === "active" && transport.reaches(key)),
-      spare: (peer) => effects.add({ kind: "spare", peer }),
-      seek: (peer) => effects.add({ kind: "seek", peer }),
+      canReachProducers: () =>
+        watch.listStates().some(({ key, state }) => state === "active" && transport.canReach(key)),
+      suspendDialing: (peer) => effects.add({ kind: "spare", peer }),
+      resumeDialing: (peer) => effects.add({ kind: "seek", peer }),
     });
     this.#followers = new FollowerLinks({
       self,
@@ -91,16 +92,16 @@ export class Discovery {
       maxPeers,
       links: this.#outbound.links,
       now,
-      producers: () => this.#producers,
-      knowsOthers: (follower) => this.#knowsOthers(follower),
-      sendAway: (peer) => {
+      listProducers: () => this.#producers,
+      hasOtherPeers: (follower) => this.#knowsEnoughFollowers(follower),
+      evict: (peer) => {
         const detail = "this producer has followers enough: others that it told of have the same blocks";
         effects.add({ kind: "disconnect", peer, reason: "tooManyPeers", detail });
       },
     });
     // Configured addresses are dialed first. Once they are linked, little of the book is left to choose from.
-    this.#choosesAt = now() + DIALS_EVERY_MS;
-    this.#tellsAt = now() + ADDRESSES_TOLD_EVERY_MS;
+    this.#choosesAt = now() + DIAL_INTERVAL_MS;
+    this.#tellsAt = now() + ADDRESS_GOSSIP_INTERVAL_MS;
   }
 
   get sizes(): Readonly<Record<string, number>> {
@@ -121,13 +122,13 @@ export class Discovery {
   get deadline(): number {
     const isIdle = this.#own === undefined && this.#book.size === 0 && this.#outbound.spared === 0;
     if (isIdle) return Number.POSITIVE_INFINITY;
-    const keepsAt = this.#changedAt === undefined ? this.#tellsAt : this.#keepsAt();
+    const keepsAt = this.#changedAt === undefined ? this.#tellsAt : this.#getSaveTime();
     return Math.min(this.#choosesAt, this.#tellsAt, keepsAt);
   }
 
   /** Signs the addresses at which this node can be reached, and tells its neighbours. */
-  listening(addresses: readonly string[]): void {
-    const told = addresses.filter((address) => scopeOf(address) !== undefined).slice(0, ADDRESSES_MAX);
+  onListening(addresses: readonly string[]): void {
+    const told = addresses.filter((address) => getAddressScope(address) !== undefined).slice(0, ADDRESSES_MAX);
     if (told.length === 0) return;
     this.#announce(told, 0);
   }
@@ -136,35 +137,38 @@ export class Discovery {
    * @param scope the kind of network in which the peer is reached
    * @param outbound whether this node dialed it
    */
-  peerUp(peer: PeerKey, scope: AddressScope, outbound: boolean): void {
-    this.#neighbours.set(peer, { scope, left: RECORDS_AT_ONCE, at: this.#core.now(), isIntroduced: false });
-    this.#outbound.peerUp(peer, outbound);
-    if (outbound) this.#proven(peer);
-    this.#tell(peer, scope, this.#sample(peer, scope, RECORDS_MAX - 1));
+  onPeerUp(peer: PeerKey, scope: AddressScope, outbound: boolean): void {
+    this.#neighbours.set(peer, { scope, left: ADDRESS_RECORD_BURST, at: this.#core.now(), isIntroduced: false });
+    this.#outbound.onPeerUp(peer, outbound);
+    if (outbound) this.#markReachable(peer);
+    this.#shareAddresses(peer, scope, this.#sampleRecords(peer, scope, RECORDS_MAX - 1));
   }
 
   /** @param hasEnough the peer ended the link because it has enough of them */
-  peerDown(peer: PeerKey, hasEnough: boolean): void {
+  onPeerDown(peer: PeerKey, hasEnough: boolean): void {
     this.#neighbours.delete(peer);
-    this.#outbound.peerDown(peer);
-    if (hasEnough && this.#producers.includes(peer)) this.#outbound.sentAway(peer);
+    this.#outbound.onPeerDown(peer);
+    if (hasEnough && this.#producers.includes(peer)) this.#outbound.onEvicted(peer);
   }
 
   /** Returns the number of connection slots that this peer may not take, because they are reserved for others. */
-  reserved(peer: PeerKey): number {
-    return this.#followers.reserved(peer);
+  countReservedSlots(peer: PeerKey): number {
+    return this.#followers.countReservedLinks(peer);
   }
 
   /** Picks a neighbour's records whose signatures are worth checking. */
-  worthChecking(from: PeerKey, records: readonly AddressRecord[]): AddressRecord[] {
+  selectRecordsToVerify(from: PeerKey, records: readonly AddressRecord[]): AddressRecord[] {
     const neighbour = this.#neighbours.get(from);
     if (neighbour === undefined) return [];
     const now = this.#core.now();
-    neighbour.left = Math.min(RECORDS_AT_ONCE, neighbour.left + ((now - neighbour.at) * RECORDS_A_SECOND) / 1000);
+    neighbour.left = Math.min(
+      ADDRESS_RECORD_BURST,
+      neighbour.left + ((now - neighbour.at) * ADDRESS_RECORDS_PER_SECOND) / 1000,
+    );
     neighbour.at = now;
     const worth: AddressRecord[] = [];
     for (const record of records) {
-      if (!this.#isOwnFromBefore(record) && !this.#book.isNews(record, neighbour.scope)) continue;
+      if (!this.#isOwnEarlierRecord(record) && !this.#book.wouldAccept(record, neighbour.scope)) continue;
       if (neighbour.left < 1) break;
       neighbour.left--;
       worth.push(record);
@@ -173,118 +177,118 @@ export class Discovery {
   }
 
   /** Adds verified address records to the address book. */
-  receive(from: PeerKey, records: readonly AddressRecord[]): void {
+  onRecords(from: PeerKey, records: readonly AddressRecord[]): void {
     const neighbour = this.#neighbours.get(from);
     if (neighbour === undefined) return;
     for (const record of records) {
-      if (this.#isOwnFromBefore(record)) this.#announce((this.#own as AddressRecord).addresses, record.sequence);
-      else if (this.#book.learn(record, from, neighbour.scope)) this.#learned(record, from, neighbour);
+      if (this.#isOwnEarlierRecord(record)) this.#announce((this.#own as AddressRecord).addresses, record.sequence);
+      else if (this.#book.add(record, from, neighbour.scope)) this.#onNewRecord(record, from, neighbour);
     }
   }
 
   tick(): void {
     const now = this.#core.now();
-    if (this.#own !== undefined && !this.#isOfToday(this.#own)) this.#announce(this.#own.addresses, 0);
+    if (this.#own !== undefined && !this.#isFresh(this.#own)) this.#announce(this.#own.addresses, 0);
     if (now >= this.#choosesAt) {
-      this.#choosesAt = now + DIALS_EVERY_MS;
-      this.#outbound.choose();
-      this.#followers.look();
+      this.#choosesAt = now + DIAL_INTERVAL_MS;
+      this.#outbound.chooseDialTargets();
+      this.#followers.evictSurplus();
     }
     if (now >= this.#tellsAt) {
-      this.#tellsAt = now + ADDRESSES_TOLD_EVERY_MS * (0.5 + this.#random.next());
-      this.#tellSomebody();
+      this.#tellsAt = now + ADDRESS_GOSSIP_INTERVAL_MS * (0.5 + this.#random.next());
+      this.#gossipToRandomPeer();
     }
-    if (this.#changedAt !== undefined && now >= this.#keepsAt()) this.keep();
+    if (this.#changedAt !== undefined && now >= this.#getSaveTime()) this.saveAddressBook();
   }
 
   /** Saves the address book if it has changed. */
-  keep(): void {
+  saveAddressBook(): void {
     if (this.#changedAt === undefined) return;
     this.#changedAt = undefined;
     this.#keptAt = this.#core.now();
-    this.#core.effects.add({ kind: "keepAddresses", addresses: this.#book.kept() });
+    this.#core.effects.add({ kind: "keepAddresses", addresses: this.#book.toStoredAddresses() });
   }
 
-  #learned(record: AddressRecord, from: PeerKey, neighbour: Neighbour): void {
+  #onNewRecord(record: AddressRecord, from: PeerKey, neighbour: Neighbour): void {
     this.#changedAt ??= this.#core.now();
-    this.#outbound.changed(record.node);
-    if (this.#outbound.isOutbound(record.node)) this.#proven(record.node);
+    this.#outbound.onAddressesChanged(record.node);
+    if (this.#outbound.isOutbound(record.node)) this.#markReachable(record.node);
     if (record.node !== from) return;
     // Introduce a new neighbour at once: nodes that join together find each other without waiting for the next round.
     if (neighbour.isIntroduced) return;
     neighbour.isIntroduced = true;
-    for (const [peer, scope] of this.#someNeighbours(TOLD_OF_NEWCOMER, from))
-      if (record.addresses.some((address) => isTellable(address, scope))) this.#send(peer, [record]);
+    for (const [peer, scope] of this.#sampleNeighbours(NEW_ADDRESS_FANOUT, from))
+      if (record.addresses.some((address) => isShareable(address, scope))) this.#send(peer, [record]);
   }
 
-  #proven(node: PeerKey): void {
-    this.#book.linked(node);
+  #markReachable(node: PeerKey): void {
+    this.#book.onOutboundLink(node);
     this.#changedAt ??= this.#core.now();
   }
 
   /**
    * Whether a record is this node's own from an earlier run, with a higher sequence number because the clock was ahead.
    */
-  #isOwnFromBefore({ node, sequence }: AddressRecord): boolean {
+  #isOwnEarlierRecord({ node, sequence }: AddressRecord): boolean {
     if (node !== this.#core.start.self || this.#own === undefined) return false;
-    return sequence > this.#own.sequence && sequence <= this.#core.time() + ADDRESSES_AHEAD_MS;
+    return sequence > this.#own.sequence && sequence <= this.#core.getCommonTime() + ADDRESS_CLOCK_SKEW_MS;
   }
 
   /** Whether the own address record needs no renewal: it is neither too old nor dated in the future. */
-  #isOfToday({ sequence }: AddressRecord): boolean {
-    const time = this.#core.time();
-    return sequence > time - ADDRESSES_RENEWED_MS && sequence <= time + ADDRESSES_AHEAD_MS;
+  #isFresh({ sequence }: AddressRecord): boolean {
+    const time = this.#core.getCommonTime();
+    return sequence > time - ADDRESS_RENEW_INTERVAL_MS && sequence <= time + ADDRESS_CLOCK_SKEW_MS;
   }
 
   /** Signs the addresses of this node with a sequence number above `above`, and tells all neighbours. */
   #announce(addresses: readonly string[], above: number): void {
     const { start } = this.#core;
     // Peers drop a record that is dated far ahead, so the next record need not exceed its sequence number.
-    const before = this.#own !== undefined && this.#isOfToday(this.#own) ? this.#own.sequence : 0;
-    const sequence = Math.max(Math.floor(this.#core.time()), before + 1, above + 1);
+    const before = this.#own !== undefined && this.#isFresh(this.#own) ? this.#own.sequence : 0;
+    const sequence = Math.max(Math.floor(this.#core.getCommonTime()), before + 1, above + 1);
     this.#own = makeAddressRecord(start.self, sequence, addresses, (content) =>
-      start.sign(signingDigest("addresses", start.genesis.chainId, content)),
+      start.sign(computeSigningDigest("addresses", start.genesis.chainId, content)),
     );
-    for (const [peer, { scope }] of this.#neighbours) this.#tell(peer, scope, []);
+    for (const [peer, { scope }] of this.#neighbours) this.#shareAddresses(peer, scope, []);
   }
 
   #send(peer: PeerKey, records: readonly AddressRecord[]): void {
-    this.#transport.toNeighbour(peer, "bulk", encodeAddressRecords(records));
+    this.#transport.sendToNeighbour(peer, "bulk", encodeAddressRecords(records));
   }
 
-  #tellSomebody(): void {
-    for (const [peer, scope] of this.#someNeighbours(1))
-      this.#tell(peer, scope, this.#sample(peer, scope, RECORDS_NOW_AND_THEN - 1));
+  #gossipToRandomPeer(): void {
+    for (const [peer, scope] of this.#sampleNeighbours(1))
+      this.#shareAddresses(peer, scope, this.#sampleRecords(peer, scope, ADDRESS_GOSSIP_RECORDS - 1));
   }
 
   /** Sends a peer some address records, and this node's own if the peer can reach one of its addresses. */
-  #tell(peer: PeerKey, scope: AddressScope, others: readonly AddressRecord[]): void {
-    const own = this.#own?.addresses.some((address) => isTellable(address, scope)) === true ? this.#own : undefined;
+  #shareAddresses(peer: PeerKey, scope: AddressScope, others: readonly AddressRecord[]): void {
+    const own = this.#own?.addresses.some((address) => isShareable(address, scope)) === true ? this.#own : undefined;
     const records = own === undefined ? others : [own, ...others];
     if (records.length > 0) this.#send(peer, records);
   }
 
   /** Whether this node knows enough followers that a neighbour could connect to instead of a producer. */
-  #knowsOthers(peer: PeerKey): boolean {
+  #knowsEnoughFollowers(peer: PeerKey): boolean {
     const neighbour = this.#neighbours.get(peer);
     if (neighbour === undefined) return false;
     const producers = this.#producers;
     let others = 0;
-    for (const { node } of this.#book.tellable(neighbour.scope, peer))
-      if (!producers.includes(node) && ++others === LINKS_WITHOUT_PRODUCERS) return true;
+    for (const { node } of this.#book.listShareableRecords(neighbour.scope, peer))
+      if (!producers.includes(node) && ++others === FOLLOWER_LINKS_MIN) return true;
     return false;
   }
 
-  #sample(peer: PeerKey, scope: AddressScope, count: number): AddressRecord[] {
-    return this.#draw([...this.#book.tellable(scope, peer)], count);
+  #sampleRecords(peer: PeerKey, scope: AddressScope, count: number): AddressRecord[] {
+    return this.#pickRandom([...this.#book.listShareableRecords(scope, peer)], count);
   }
 
-  #someNeighbours(count: number, but?: PeerKey): [PeerKey, AddressScope][] {
+  #sampleNeighbours(count: number, but?: PeerKey): [PeerKey, AddressScope][] {
     const others = [...this.#neighbours].filter(([peer]) => peer !== but);
-    return this.#draw(others, count).map(([peer, { scope }]) => [peer, scope]);
+    return this.#pickRandom(others, count).map(([peer, { scope }]) => [peer, scope]);
   }
 
-  #draw<T>(all: T[], count: number): T[] {
+  #pickRandom<T>(all: T[], count: number): T[] {
     while (all.length > count) {
       all[this.#random.below(all.length)] = all.at(-1) as T;
       all.pop();
@@ -292,12 +296,12 @@ export class Discovery {
     return all;
   }
 
-  #keepsAt(): number {
-    return Math.max(this.#changedAt as number, this.#keptAt) + ADDRESSES_KEPT_EVERY_MS;
+  #getSaveTime(): number {
+    return Math.max(this.#changedAt as number, this.#keptAt) + ADDRESS_SAVE_INTERVAL_MS;
   }
 }
 
-function isTellable(address: string, scope: AddressScope): boolean {
-  const own = scopeOf(address);
-  return own !== undefined && isWithin(own, scope);
+function isShareable(address: string, scope: AddressScope): boolean {
+  const own = getAddressScope(address);
+  return own !== undefined && isWithinScope(own, scope);
 }

@@ -1,6 +1,6 @@
-/** Who pays for the work that a node causes. A payer is a member, named by its producer's key, or {@link UNPROVEN}. */
+/** Who pays for the work that a node causes. A payer is a member, named by its producer's key, or {@link ANONYMOUS_PAYER}. */
 import type { PeerKey } from "../../../base/key.ts";
-import { UNPROVEN } from "../../mempool/shares.ts";
+import { ANONYMOUS_PAYER } from "../../mempool/fairScheduler.ts";
 import type { Core } from "../core.ts";
 
 /**
@@ -14,7 +14,10 @@ export function findPayer(
   countDebt: (payer: string) => number = () => 0,
 ): string {
   const members = listMembers(core, peer);
-  return members.reduce((least, each) => (countDebt(each) < countDebt(least) ? each : least), members[0] ?? UNPROVEN);
+  return members.reduce(
+    (least, each) => (countDebt(each) < countDebt(least) ? each : least),
+    members[0] ?? ANONYMOUS_PAYER,
+  );
 }
 
 /** Source of a relayed message for whose origin the relay cannot vouch. No node has this key. */
@@ -22,18 +25,22 @@ export const NO_SOURCE: PeerKey = "0".repeat(64);
 
 /** Lists who may pay for a message. Under BFT, a neighbour's word about the source counts only within its own member. */
 export function listSourcePayers(
-  core: Pick<Core, "ledger" | "start" | "kit">,
+  core: Pick<Core, "ledger" | "start" | "getEngineKit">,
   source: PeerKey,
   neighbour: PeerKey,
 ): readonly [string, ...string[]] {
-  const vouching = listMembers(core, core.kit().trustsProducers ? source : neighbour);
-  const [first = UNPROVEN, ...others] = listMembers(core, source).filter((member) => vouching.includes(member));
+  const vouching = listMembers(core, core.getEngineKit().trustsProducers ? source : neighbour);
+  const [first = ANONYMOUS_PAYER, ...others] = listMembers(core, source).filter((member) => vouching.includes(member));
   return [first, ...others];
 }
 
 /** Chooses the source under which this node relays transactions, so that its own member pays only for what comes from within. */
-export function nameSource(core: Pick<Core, "ledger" | "start" | "kit">, source: PeerKey, neighbour: PeerKey): PeerKey {
-  if (core.kit().trustsProducers) return source;
+export function chooseRelaySource(
+  core: Pick<Core, "ledger" | "start" | "getEngineKit">,
+  source: PeerKey,
+  neighbour: PeerKey,
+): PeerKey {
+  if (core.getEngineKit().trustsProducers) return source;
   const [own, vouching] = [listMembers(core, core.start.self), listMembers(core, neighbour)];
   return listMembers(core, source).some((each) => own.includes(each) && !vouching.includes(each)) ? NO_SOURCE : source;
 }

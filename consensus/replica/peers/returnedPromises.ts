@@ -24,21 +24,21 @@ export class ReturnedPromises {
   }
 
   /** Handles a message that this node has signed and a peer has returned. */
-  received(message: ConsensusMessage): void {
+  onMessage(message: ConsensusMessage): void {
     if (!isPromise(message) || !("view" in message.content)) return;
-    this.#newest.heard(this.#self, message.kind, message.content, message);
-    this.#engine().receive(message);
+    this.#newest.record(this.#self, message.kind, message.content, message);
+    this.#engine().onMessage(message);
   }
 
   /** Takes this producer's signature in the certificate of an irreversible block, as its ack of that block. */
-  certified({ height, id, header: { view }, claims }: Certificate): void {
+  onCertificate({ height, id, header: { view }, claims }: Certificate): void {
     const signature = claims.find(({ key }) => key === this.#self)?.signature;
     if (signature === undefined) return;
     const content = { view, height, id };
-    this.received({ kind: "ack", signer: this.#self, signature, content, attachment: EMPTY_BYTES });
+    this.onMessage({ kind: "ack", signer: this.#self, signature, content, attachment: EMPTY_BYTES });
   }
 
-  producersChanged(): void {
-    for (const message of this.#newest.of(this.#self)) this.#engine().receive(message);
+  onProducersChanged(): void {
+    for (const message of this.#newest.listBySigner(this.#self)) this.#engine().onMessage(message);
   }
 }

@@ -4,10 +4,10 @@
  */
 import type { PeerKey } from "../../../base/key.ts";
 import { VOUCHER_IDS_MAX } from "../../../chain/block/bill.ts";
-import { type Block, blockBytes } from "../../../chain/block/block.ts";
+import { type Block, estimateBlockBytes } from "../../../chain/block/block.ts";
 import { FEES } from "../../../chain/execution/cost.ts";
-import { STEPS_A_MS } from "../../../chain/execution/isolation.ts";
-import { UNPROVEN } from "../../mempool/shares.ts";
+import { STEPS_PER_MS } from "../../../chain/execution/isolation.ts";
+import { ANONYMOUS_PAYER } from "../../mempool/fairScheduler.ts";
 import type { Core } from "../core.ts";
 import { hasCaps } from "../requests/vouchers.ts";
 import type { PeerWork } from "../types.ts";
@@ -21,12 +21,12 @@ export const WORK_FEES = { frame: 800, byte: 0.25, request: 8_000 } as const;
 /** Refill rates as shares of this node's time: of an account on a busy and on an idle chain, and of a reserve. */
 const WORK_SHARES = { busy: 0.06, idle: 0.4, reserve: 0.01 } as const;
 /** Capacity of a work account and of a reserve, ms. */
-const ACCOUNT_MS = 200;
-const RESERVE_MS = 100;
+const ACCOUNT_CAPACITY_MS = 200;
+const RESERVE_CAPACITY_MS = 100;
 /** Capacity of the documents' account and of each reserve for them, ms. More would let a large file begin with a burst. */
 const DOCUMENT_BURST_MS = 5;
 /** Time for which a chain counts as busy after a block with transactions, ms. */
-const BUSY_MS = 5_000;
+const BUSY_WINDOW_MS = 5_000;
 /** Steps for each byte of a block that pay for forwarding its transactions, for a second copy, or for serving it. */
 const BLOCK_BYTE_INCOME = 2;
 /** Steps for reading, checking and counting a vote. */
@@ -36,12 +36,12 @@ const VOTE_STEPS = 1.25 * FEES.signature;
  * was paused.
  */
 const MEASURED_MAX_MS = 20;
-const MEASURED_BYTES_A_MS = 1_024;
+const MEASURED_BYTES_PER_MS = 1_024;
 /** Number of signature checks over which this node's speed is averaged, and the maximum slowdown that is assumed. */
-const SPEED_CHECKS = 500;
+const SPEED_SAMPLE_CHECKS = 500;
 const SLOWDOWN_MAX = 10;
 /** Weight of a slowed peer's work in the fair queue. */
-const SLOWED_WEIGHT = 16;
+const THROTTLED_WEIGHT = 16;
 
 /** The flows of a link. Others decide how much an honest peer relays, so relayed frames have flows of their own. */
 export const FLOWS = {
@@ -61,14 +61,14 @@ export interface Flow {
   readonly kind: FlowKind;
   account: Account;
   /** A token bucket that is charged before the account, so that a flood in other flows does not delay this flow. */
-  reserve: Bucket | undefined;
+  reserve: TokenBucket | undefined;
   /** Virtual time of fair queueing, in steps. */
   position: number;
 }
 
 interface Account {
-  readonly bucket: Bucket;
-  readonly reserves: Map<string, Bucket>;
+  readonly bucket: TokenBucket;
+  readonly reserves: Map<string, TokenBucket>;
   readonly waiting: Set<Flow>;
   /** Virtual time of the flow that was served last. */
   position: number;
@@ -77,7 +77,7 @@ interface Account {
 }
 
 /** A token bucket that can be overdrawn. All buckets of a kind share one sum of income, so none needs a refill. */
-class Bucket {
+class TokenBucket {
   readonly #capacity: () => number;
   readonly #income: { readonly steps: number };
   /** Cumulative income at which this bucket is full again. */
@@ -108,14 +108,14 @@ export class WorkAccounts {
   readonly #flows = new Map<PeerKey, Map<string, Flow>>();
   readonly #income = { account: { steps: 0 }, reserve: { steps: 0 }, votes: { steps: 0 }, relayed: { steps: 0 } };
   /** A large document empties any account, so all documents share one on which nothing else depends. */
-  readonly #documents = this.#makeAccount(DOCUMENT_BURST_MS);
+  readonly #documentAccount = this.#makeAccount(DOCUMENT_BURST_MS);
   #incomeAt: number;
   #busyUntil = Number.NEGATIVE_INFINITY;
   /** Accounts with waiting flows, the next one first. */
   readonly #backlogged = new Set<Account>();
   #turn: Flow | undefined;
   /** Moving average of the time of a signature check, ms. */
-  #checkMs = FEES.signature / STEPS_A_MS;
+  #checkMs = FEES.signature / STEPS_PER_MS;
 
   constructor(core: Core, isSlowed: (peer: PeerKey) => boolean) {
     this.#core = core;
@@ -132,7 +132,7 @@ export class WorkAccounts {
   get usage(): PeerWork[] {
     return [...this.#accounts].map(([payer, { steps, waiting }]) => ({
       payer,
-      ms: steps / STEPS_A_MS,
+      ms: steps / STEPS_PER_MS,
       isThrottled: waiting.size > 0,
     }));
   }
@@ -147,8 +147,8 @@ export class WorkAccounts {
     if (known !== undefined && isWaiting(known)) return known;
     const payer = findPayer(this.#core, peer, this.#countDebt);
     const member = this.#findAccount(payer);
-    const usual = FLOWS[kind].isRelayed ? this.#findAccount(UNPROVEN) : member;
-    const account = kind === "documents" ? this.#documents : usual;
+    const usual = FLOWS[kind].isRelayed ? this.#findAccount(ANONYMOUS_PAYER) : member;
+    const account = kind === "documents" ? this.#documentAccount : usual;
     const flow = known ?? { peer, kind, account, reserve: undefined, position: 0 };
     if (known === undefined) this.#flows.set(peer, flows.set(kind + origin, flow));
     if (flow.account !== account) flow.position = 0;
@@ -161,8 +161,8 @@ export class WorkAccounts {
     return [...(this.#flows.get(peer)?.values() ?? [])];
   }
 
-  /** Whether work may be done for a flow at once. If not, the flow waits for {@link giveTurn}. */
-  request(flow: Flow): boolean {
+  /** Whether work may be done for a flow at once. If not, the flow waits for {@link serveNextFlow}. */
+  admitOrEnqueue(flow: Flow): boolean {
     this.#addIncome();
     const { account } = flow;
     if (flow === this.#turn || hasReserve(flow) || (account.waiting.size === 0 && account.bucket.balance > 0)) {
@@ -178,7 +178,10 @@ export class WorkAccounts {
     // An idle flow earns no credit in the fair queue, and the work that it caused without contention counts only up to
     // a bound.
     if (!isWaiting(flow))
-      flow.position = Math.min(Math.max(flow.position, account.position), account.position + ACCOUNT_MS * STEPS_A_MS);
+      flow.position = Math.min(
+        Math.max(flow.position, account.position),
+        account.position + ACCOUNT_CAPACITY_MS * STEPS_PER_MS,
+      );
     account.waiting.add(flow);
     this.#backlogged.add(account);
   }
@@ -187,7 +190,7 @@ export class WorkAccounts {
    * Lets the next waiting flow that can pay do one piece of work.
    * @returns false if there is none
    */
-  giveTurn(work: (flow: Flow) => void): boolean {
+  serveNextFlow(work: (flow: Flow) => void): boolean {
     this.#addIncome();
     for (const account of this.#backlogged) {
       const isSolvent = account.bucket.balance > 0;
@@ -213,11 +216,11 @@ export class WorkAccounts {
     // others.
     if (reserve !== undefined && reserve.balance > 0) return reserve.charge(steps);
     account.bucket.charge(steps);
-    flow.position += this.#isSlowed(flow.peer) ? SLOWED_WEIGHT * steps : steps;
+    flow.position += this.#isSlowed(flow.peer) ? THROTTLED_WEIGHT * steps : steps;
   }
 
   /** Charges a refundable deposit to a flow's account. @returns the function that refunds it */
-  takeDeposit({ account: { bucket } }: Flow, steps: number): () => void {
+  chargeDeposit({ account: { bucket } }: Flow, steps: number): () => void {
     bucket.charge(steps);
     return () => bucket.charge(-steps);
   }
@@ -240,26 +243,26 @@ export class WorkAccounts {
     const result = work();
     const sent = effects.sentBytes - sentBytes;
     const fees = WORK_FEES.frame * (effects.sentFrames - sentFrames) + WORK_FEES.byte * sent;
-    pay(fees + this.countTimeSteps(stepTime.lastedMs - lastedMs, bytes + sent));
+    pay(fees + this.convertMsToSteps(stepTime.lastedMs - lastedMs, bytes + sent));
     return result;
   }
 
   /** Converts the measured time of work on some bytes to steps. */
-  countTimeSteps(ms: number, bytes: number): number {
-    return this.#stepsAMs * Math.min(ms, MEASURED_MAX_MS + bytes / MEASURED_BYTES_A_MS);
+  convertMsToSteps(ms: number, bytes: number): number {
+    return this.#stepsPerMs * Math.min(ms, MEASURED_MAX_MS + bytes / MEASURED_BYTES_PER_MS);
   }
 
   /** Updates the estimate of this node's speed. A node short of CPU would otherwise spend all of it on a flood. */
   onChecksTimed(checks: number, ms: number): void {
-    this.#checkMs += (Math.min(ms, SLOWDOWN_MAX * MEASURED_MAX_MS) - checks * this.#checkMs) / SPEED_CHECKS;
+    this.#checkMs += (Math.min(ms, SLOWDOWN_MAX * MEASURED_MAX_MS) - checks * this.#checkMs) / SPEED_SAMPLE_CHECKS;
   }
 
-  get #stepsAMs(): number {
-    return Math.min(STEPS_A_MS, Math.max(STEPS_A_MS / SLOWDOWN_MAX, FEES.signature / this.#checkMs));
+  get #stepsPerMs(): number {
+    return Math.min(STEPS_PER_MS, Math.max(STEPS_PER_MS / SLOWDOWN_MAX, FEES.signature / this.#checkMs));
   }
 
   /** Runs a function, and charges its measured cost to a flow. */
-  bill<T>(flow: Flow, work: () => T, bytes = 0): T {
+  runAndCharge<T>(flow: Flow, work: () => T, bytes = 0): T {
     return this.measure(bytes, work, (steps) => this.charge(flow, steps));
   }
 
@@ -267,8 +270,8 @@ export class WorkAccounts {
   onBlockApplied(block: Block): void {
     this.#addIncome();
     const { count } = block.transactions;
-    if (count > 0) this.#busyUntil = this.#core.now() + BUSY_MS;
-    this.#income.account.steps += FEES.transaction * count + BLOCK_BYTE_INCOME * blockBytes(block);
+    if (count > 0) this.#busyUntil = this.#core.now() + BUSY_WINDOW_MS;
+    this.#income.account.steps += FEES.transaction * count + BLOCK_BYTE_INCOME * estimateBlockBytes(block);
     if (hasCaps(this.#core)) this.#income.account.steps += (count * FEES.signature) / VOUCHER_IDS_MAX;
     // Each producer votes twice, and a certificate has a vote of each.
     this.#income.votes.steps += (2 + this.#producers) * VOTE_STEPS;
@@ -288,7 +291,7 @@ export class WorkAccounts {
   /** Forgets the accounts of former members. */
   onProducersChanged(): void {
     for (const payer of this.#accounts.keys())
-      if (payer !== UNPROVEN && !this.#core.ledger.isVoter(payer)) this.#accounts.delete(payer);
+      if (payer !== ANONYMOUS_PAYER && !this.#core.ledger.isVoter(payer)) this.#accounts.delete(payer);
   }
 
   #dequeue(flow: Flow): void {
@@ -308,8 +311,8 @@ export class WorkAccounts {
     return account;
   }
 
-  #makeAccount(capacityMs = ACCOUNT_MS): Account {
-    const bucket = new Bucket(() => capacityMs * this.#stepsAMs, this.#income.account);
+  #makeAccount(capacityMs = ACCOUNT_CAPACITY_MS): Account {
+    const bucket = new TokenBucket(() => capacityMs * this.#stepsPerMs, this.#income.account);
     return { bucket, reserves: new Map(), waiting: new Set(), position: 0, steps: 0 };
   }
 
@@ -317,23 +320,25 @@ export class WorkAccounts {
    * A producer has a reserve for each flow of its own, and a member a small one for each origin that its nodes relay. All other
    * urgent frames of its nodes share one, and so do their documents.
    */
-  #findReserve({ reserves }: Account, kind: FlowKind, origin: string, isProducer: boolean): Bucket | undefined {
+  #findReserve({ reserves }: Account, kind: FlowKind, origin: string, isProducer: boolean): TokenBucket | undefined {
     const isShared = kind !== "documents" && origin === "" && (!isProducer || FLOWS[kind].isRelayed);
     const hasVotes = kind === "urgent" || kind === "relayedUrgent";
     if (isShared && !hasVotes) return undefined;
     const name = isShared ? "shared" : kind + origin;
     if (!reserves.has(name)) {
       const { votes, reserve, relayed } = this.#income;
-      const capacityMs = kind === "documents" ? DOCUMENT_BURST_MS : RESERVE_MS;
-      if (origin === "") reserves.set(name, new Bucket(() => capacityMs * this.#stepsAMs, hasVotes ? votes : reserve));
-      else reserves.set(name, new Bucket(() => (RESERVE_MS * this.#stepsAMs) / this.#producers, relayed));
+      const capacityMs = kind === "documents" ? DOCUMENT_BURST_MS : RESERVE_CAPACITY_MS;
+      if (origin === "")
+        reserves.set(name, new TokenBucket(() => capacityMs * this.#stepsPerMs, hasVotes ? votes : reserve));
+      else
+        reserves.set(name, new TokenBucket(() => (RESERVE_CAPACITY_MS * this.#stepsPerMs) / this.#producers, relayed));
     }
     return reserves.get(name);
   }
 
   #addIncome(): void {
     const now = this.#core.now();
-    const steps = (now - this.#incomeAt) * this.#stepsAMs;
+    const steps = (now - this.#incomeAt) * this.#stepsPerMs;
     if (steps === 0) return;
     this.#incomeAt = now;
     this.#income.account.steps += steps * (now < this.#busyUntil ? WORK_SHARES.busy : WORK_SHARES.idle);

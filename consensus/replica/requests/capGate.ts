@@ -5,12 +5,12 @@
 import { RecentMap } from "../../../base/recentMap.ts";
 import type { Voucher } from "../../../chain/block/bill.ts";
 import type { Transaction } from "../../../chain/block/transaction.ts";
-import { type CapAccount, type Cost, NO_COST, openAccounts } from "../../../chain/execution/capAccounts.ts";
+import { type CapAccount, type Cost, NO_COST, restoreCapAccounts } from "../../../chain/execution/capAccounts.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { describeCap, findCaps } from "../../../chain/producers/caps.ts";
 import { isProducerChange } from "../../../chain/producers/producerChange.ts";
 import { isMember } from "../../../chain/producers/producerSets.ts";
-import { INCLUSION_MS } from "../../bft/guarantees.ts";
+import { INCLUSION_MAX_MS } from "../../bft/guarantees.ts";
 import type { PoolEntry } from "../../mempool/mempool.ts";
 import type { Core } from "../core.ts";
 import type { SubmitAnswer } from "../types.ts";
@@ -26,23 +26,24 @@ const RECOVERY_MS = 250;
  * Minimum interval between forwarded batches under caps, ms. One voucher per transaction would exhaust the member's
  * work account at the leader.
  */
-const BATCH_MS = 4;
+const BATCH_INTERVAL_MS = 4;
 
 /**
  * Number of authors whose last submission is remembered, and number of held transactions up to which an infrequent
  * author may add one.
  */
-const AUTHORS_KEPT = 1_024;
+const TRACKED_AUTHORS_MAX = 1_024;
 const HELD_MAX = 64;
 
 export class CapGate {
   readonly #core: Core;
   /** Cache of the cap accounts for one head and time. */
-  #opened: { readonly head: string; readonly time: number; readonly accounts: Map<number, CapAccount> } | undefined;
+  #accountCache:
+    { readonly head: string; readonly time: number; readonly accounts: Map<number, CapAccount> } | undefined;
   /** Capped producers whose vouchers may be in the mempool. */
   readonly #signers = new Set<string>();
   /** Time of each author's last accepted transaction, ms. */
-  readonly #acceptedAt = new RecentMap<string, number>(AUTHORS_KEPT);
+  readonly #acceptedAt = new RecentMap<string, number>(TRACKED_AUTHORS_MAX);
   #releaseAt = Number.POSITIVE_INFINITY;
   /** Time of the next batch, ms, and whether transactions wait for it. */
   #batchAt = 0;
@@ -61,7 +62,7 @@ export class CapGate {
   requestBatch(): boolean {
     const now = this.#core.now();
     this.#isBatchAwaited = now < this.#batchAt;
-    if (!this.#isBatchAwaited && hasCaps(this.#core)) this.#batchAt = now + BATCH_MS;
+    if (!this.#isBatchAwaited && hasCaps(this.#core)) this.#batchAt = now + BATCH_INTERVAL_MS;
     return !this.#isBatchAwaited;
   }
 
@@ -70,17 +71,17 @@ export class CapGate {
    * @param waiting estimated cost of the submissions under way
    */
   findRefusal(id: string, { author = "", payload, expiresAt }: Transaction, waiting: Cost): SubmitAnswer | undefined {
-    const time = this.#core.time();
+    const time = this.#core.getCommonTime();
     if (!hasCaps(this.#core) || isProducerChange(payload) || expiresAt < time) return undefined;
     const account = this.#findOwnAccount(time, waiting);
     if (account === undefined) return undefined;
     // A client's retry loop would consume the cap as fast as it recovers. So held transactions go first, and only
     // infrequent authors may join them.
-    const [waitMs, { size }] = [account.findWaitMs(waiting), this.#core.mempool.held];
+    const [waitMs, { size }] = [account.computeWaitMs(waiting), this.#core.mempool.held];
     if (waitMs === 0 && size === 0) return undefined;
-    const isQuiet = this.#core.now() >= (this.#acceptedAt.get(author) ?? Number.NEGATIVE_INFINITY) + INCLUSION_MS;
-    if (isQuiet && size < HELD_MAX && waitMs < Math.min(INCLUSION_MS, (expiresAt - time) / 2)) return undefined;
-    const retryAfterMs = account.findWaitMs() + RECOVERY_MS;
+    const isQuiet = this.#core.now() >= (this.#acceptedAt.get(author) ?? Number.NEGATIVE_INFINITY) + INCLUSION_MAX_MS;
+    if (isQuiet && size < HELD_MAX && waitMs < Math.min(INCLUSION_MAX_MS, (expiresAt - time) / 2)) return undefined;
+    const retryAfterMs = account.computeWaitMs() + RECOVERY_MS;
     const remedy = Number.isFinite(retryAfterMs)
       ? `try again in ${Math.ceil(retryAfterMs / 1_000)} s`
       : "only a proposal of the producers can raise it";
@@ -93,21 +94,21 @@ export class CapGate {
   /** Notes a transaction that this node submits. A producer holds it if its cap is exhausted. */
   onAccepted(entry: PoolEntry, { author = "" }: Transaction): void {
     if (!hasCaps(this.#core)) return;
-    const { mempool, start, now, time } = this.#core;
+    const { mempool, start, now, getCommonTime: time } = this.#core;
     this.#acceptedAt.set(author, now());
     if (entry.state === "pending" && isBilled(entry, time()) && !hasCredit(this.#findAccount(start.self, time())))
-      mempool.hold(entry);
+      mempool.holdUnpaid(entry);
   }
 
   /** Whether this node pays for a follower's transaction: it admits the follower, and its cap has room. */
-  sponsors(follower: string, transaction: Transaction): boolean {
+  canSponsor(follower: string, transaction: Transaction): boolean {
     const isOwn = listSponsors(this.#core, follower).includes(this.#core.start.self);
     return isOwn && this.findRefusal("", transaction, NO_COST) === undefined;
   }
 
   /** Whether a block of this node could bill a forwarded transaction to the signer of its voucher. */
   isPayable(voucher: Voucher | undefined): boolean {
-    const { ledger, start, time } = this.#core;
+    const { ledger, start, getCommonTime: time } = this.#core;
     const sets = ledger.head.setsAfter;
     if (!hasCaps(this.#core)) return true;
     if (voucher === undefined || !isMember(sets, voucher.signer) || !isMember(sets, start.self)) return false;
@@ -115,7 +116,7 @@ export class CapGate {
   }
 
   /** Gives a forwarded transaction its voucher. A capped member must not hold up another's by vouching for it, too. */
-  attach(entry: PoolEntry, voucher: Voucher | undefined): void {
+  attachVoucher(entry: PoolEntry, voucher: Voucher | undefined): void {
     if (voucher === undefined || entry.source === undefined || !this.isPayable(voucher)) return;
     const caps = findCaps(this.#core.ledger.head.setsAfter);
     if (entry.voucher !== undefined && !caps.has(entry.voucher.signer) && this.isPayable(entry.voucher)) return;
@@ -138,7 +139,7 @@ export class CapGate {
     if (isChange) mempool.dropForwarded((entry) => !this.isPayable(entry.voucher) && isUnpaid(entry));
     for (const signer of this.#signers) {
       const account = this.#findAccount(signer, time);
-      if (account?.findWaitMs() === 0) continue;
+      if (account?.computeWaitMs() === 0) continue;
       this.#signers.delete(signer);
       if (account === undefined) continue;
       mempool.dropForwarded((entry) => {
@@ -147,7 +148,8 @@ export class CapGate {
       });
     }
     if (!hasCredit(this.#findOwnAccount(time)))
-      for (const entry of mempool.local()) if (entry.state === "pending" && isBilled(entry, time)) mempool.hold(entry);
+      for (const entry of mempool.listLocal())
+        if (entry.state === "pending" && isBilled(entry, time)) mempool.holdUnpaid(entry);
     return isChange;
   }
 
@@ -158,14 +160,14 @@ export class CapGate {
   }
 
   /** Makes held transactions pending once their cap has recovered, or their expiry needs its proof. @returns them */
-  release(): PoolEntry[] {
-    const { mempool, now, time } = this.#core;
+  releaseHeld(): PoolEntry[] {
+    const { mempool, now, getCommonTime: time } = this.#core;
     let released: PoolEntry[] = [];
     if (now() >= this.#releaseAt) {
       this.#releaseAt = Number.POSITIVE_INFINITY;
       const hasRecovered = hasCredit(this.#findOwnAccount(time()));
       released = [...mempool.held].filter(({ expiresAt }) => hasRecovered || expiresAt < time());
-      for (const entry of released) mempool.release(entry, now());
+      for (const entry of released) mempool.releaseHeld(entry, now());
     }
     if (mempool.held.size > 0) this.#releaseAt = Math.min(this.#releaseAt, now() + RECOVERY_MS);
     return released;
@@ -174,7 +176,7 @@ export class CapGate {
   /** The account that can pay soonest for this node's transactions; undefined if they are free. */
   #findOwnAccount(time: number, waiting = NO_COST): CapAccount | undefined {
     const accounts = listSponsors(this.#core, this.#core.start.self).map((key) => this.#findAccount(key, time));
-    const waitsMs = accounts.map((account) => account?.findWaitMs(waiting) ?? 0);
+    const waitsMs = accounts.map((account) => account?.computeWaitMs(waiting) ?? 0);
     return accounts[waitsMs.indexOf(Math.min(...waitsMs))];
   }
 
@@ -183,9 +185,9 @@ export class CapGate {
     const caps = findCaps(head.setsAfter);
     const cap = caps.get(producer);
     if (cap === undefined) return undefined;
-    if (this.#opened?.head !== head.id || this.#opened.time !== time)
-      this.#opened = { head: head.id, time, accounts: openAccounts(caps, head, time) };
-    return this.#opened.accounts.get(cap.account);
+    if (this.#accountCache?.head !== head.id || this.#accountCache.time !== time)
+      this.#accountCache = { head: head.id, time, accounts: restoreCapAccounts(caps, head, time) };
+    return this.#accountCache.accounts.get(cap.account);
   }
 }
 
@@ -194,5 +196,5 @@ function isBilled({ isApproved, expiresAt }: PoolEntry, time: number): boolean {
 }
 
 function hasCredit(account: CapAccount | undefined): boolean {
-  return account === undefined || account.findWaitMs() === 0;
+  return account === undefined || account.computeWaitMs() === 0;
 }

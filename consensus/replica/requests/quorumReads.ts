@@ -8,8 +8,8 @@ import type { PeerKey } from "../../../base/key.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import { hasQuorum } from "../../bft/rules.ts";
 import type { Engine } from "../../engine.ts";
-import { encodeReadIndex, QUORUM_QUESTIONS_FROM } from "../../messages.ts";
-import { READ_ASK_AGAIN_MS, READ_QUESTION_EVERY_MS, READ_QUESTION_OVERLAP_MS } from "../constants.ts";
+import { encodeReadIndex, QUORUM_READ_ID_BASE } from "../../messages.ts";
+import { READ_RETRY_MS, QUORUM_READ_INTERVAL_MS, QUORUM_READ_OVERLAP_MS } from "../constants.ts";
 import type { Core } from "../core.ts";
 import type { ReadRefusal } from "../types.ts";
 
@@ -20,7 +20,7 @@ export interface Read {
   readonly until: number;
 }
 
-interface Question {
+interface QuorumReadRequest {
   readonly number: number;
   /** Reads that arrived before the request was sent, oldest first. Never empty. */
   reads: readonly Read[];
@@ -34,12 +34,12 @@ export class QuorumReads {
   readonly #engine: () => Engine;
   readonly #drawNumber: () => number;
   /** Open read requests, oldest first. */
-  #questions: Question[] = [];
+  #requests: QuorumReadRequest[] = [];
   /** Times at which the newest request was first sent, and at which it is sent again, ms. */
-  #askedAt = Number.NEGATIVE_INFINITY;
+  #requestedAt = Number.NEGATIVE_INFINITY;
   #againAt = Number.POSITIVE_INFINITY;
 
-  /** @param drawNumber draws a number below {@link QUORUM_QUESTIONS_FROM} that nobody can foretell */
+  /** @param drawNumber draws a number below {@link QUORUM_READ_ID_BASE} that nobody can foretell */
   constructor(core: Core, transport: Transport, engine: () => Engine, drawNumber: () => number) {
     this.#core = core;
     this.#transport = transport;
@@ -49,79 +49,79 @@ export class QuorumReads {
 
   /** Number of open read requests. */
   get size(): number {
-    return this.#questions.length;
+    return this.#requests.length;
   }
 
   /** Time at which a read expires or a request is sent again, ms. */
   get deadline(): number {
-    const first = this.#questions[0]?.reads[0];
+    const first = this.#requests[0]?.reads[0];
     return first === undefined ? Number.POSITIVE_INFINITY : Math.min(first.until, this.#againAt);
   }
 
   /** Earliest time of the next read request, ms. Each one costs every producer a signature. */
-  get mayAskAt(): number {
-    return this.#askedAt + (this.size === 0 ? READ_QUESTION_EVERY_MS : READ_QUESTION_OVERLAP_MS);
+  get nextRequestAt(): number {
+    return this.#requestedAt + (this.size === 0 ? QUORUM_READ_INTERVAL_MS : QUORUM_READ_OVERLAP_MS);
   }
 
-  ask(reads: readonly Read[]): void {
-    const question = { number: QUORUM_QUESTIONS_FROM + this.#drawNumber(), reads, heights: new Map() };
-    this.#questions.push(question);
-    this.#askedAt = this.#core.now();
+  request(reads: readonly Read[]): void {
+    const question = { number: QUORUM_READ_ID_BASE + this.#drawNumber(), reads, heights: new Map() };
+    this.#requests.push(question);
+    this.#requestedAt = this.#core.now();
     this.#send(question);
   }
 
   /**
    * Records a producer's signed reply. It also answers all earlier requests, because it was given after they were sent.
    */
-  receive(producer: PeerKey, number: number, height: number): void {
-    const answered = this.#questions.findIndex((question) => question.number === number);
-    for (const { heights } of this.#questions.slice(0, answered + 1))
+  onReply(producer: PeerKey, number: number, height: number): void {
+    const answered = this.#requests.findIndex((question) => question.number === number);
+    for (const { heights } of this.#requests.slice(0, answered + 1))
       heights.set(producer, Math.min(height, heights.get(producer) ?? height));
   }
 
   /** Removes and returns the reads that can be served from the irreversible state. */
-  takeReadable(): Read[] {
-    const newest = this.#questions.at(-1);
+  drainReadable(): Read[] {
+    const newest = this.#requests.at(-1);
     if (newest === undefined) return [];
     const own = this.#engine().bft?.readHeight;
-    if (own !== undefined) this.receive(this.#core.start.self, newest.number, own);
-    const confirmed = this.#questions.findLastIndex((question) => this.#isConfirmed(question));
-    return this.#questions.splice(0, confirmed + 1).flatMap(({ reads }) => reads);
+    if (own !== undefined) this.onReply(this.#core.start.self, newest.number, own);
+    const confirmed = this.#requests.findLastIndex((question) => this.#isConfirmed(question));
+    return this.#requests.splice(0, confirmed + 1).flatMap(({ reads }) => reads);
   }
 
   /** Removes all reads, and returns them. */
-  takeAll(): Read[] {
-    return this.#questions.splice(0).flatMap(({ reads }) => reads);
+  drainAll(): Read[] {
+    return this.#requests.splice(0).flatMap(({ reads }) => reads);
   }
 
   /** Refuses the reads that have timed out, and resends the newest request. */
   tick(refuse: (reads: readonly Read[], why: ReadRefusal) => void): void {
     const now = this.#core.now();
-    for (const question of this.#questions) {
+    for (const question of this.#requests) {
       const over = question.reads.filter(({ until }) => until <= now);
       if (over.length === 0) break;
       question.reads = question.reads.slice(over.length);
       const isAnswered = hasQuorum(this.#core.ledger.irreversible.setsAfter, (key) => question.heights.has(key));
       refuse(over, isAnswered ? "behind" : "noQuorum");
     }
-    this.#questions = this.#questions.filter(({ reads }) => reads.length > 0);
-    const newest = this.#questions.at(-1);
+    this.#requests = this.#requests.filter(({ reads }) => reads.length > 0);
+    const newest = this.#requests.at(-1);
     if (newest !== undefined && this.#againAt <= now) this.#send(newest);
   }
 
   /** Whether a quorum confirms that nothing above the irreversible block was committed when the request was sent. */
-  #isConfirmed(question: Question): boolean {
+  #isConfirmed(question: QuorumReadRequest): boolean {
     return hasQuorum(this.#core.ledger.irreversible.setsAfter, (key) => this.#isReached(question, key));
   }
 
-  #isReached({ heights }: Question, producer: PeerKey): boolean {
+  #isReached({ heights }: QuorumReadRequest, producer: PeerKey): boolean {
     return (heights.get(producer) ?? Number.POSITIVE_INFINITY) <= this.#core.ledger.irreversible.height;
   }
 
   /** Asks the producers whose answer is missing or too high. A prepared block may be given up for a lower one. */
-  #send(question: Question): void {
+  #send(question: QuorumReadRequest): void {
     const { ledger, now } = this.#core;
-    this.#againAt = now() + READ_ASK_AGAIN_MS;
+    this.#againAt = now() + READ_RETRY_MS;
     const awaited = ledger.irreversible.setsAfter.members.filter((key) => !this.#isReached(question, key));
     this.#transport.multicast(awaited, "urgent", encodeReadIndex(question.number), { durable: false });
   }

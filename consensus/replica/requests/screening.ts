@@ -4,22 +4,22 @@
  * transaction may be honest, and is not blamed.
  */
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
-import { STEPS_A_MS } from "../../../chain/execution/isolation.ts";
+import { STEPS_PER_MS } from "../../../chain/execution/isolation.ts";
 import type { PoolEntry } from "../../mempool/mempool.ts";
-import { SLOW_STEPS } from "../../mempool/shares.ts";
+import { SLOW_STEPS } from "../../mempool/fairScheduler.ts";
 import type { Core } from "../core.ts";
-import { judgePayload } from "./transactionCheck.ts";
+import { checkTransactionPayload } from "./transactionCheck.ts";
 
 /** Time after which the first waiting transaction is checked again, ms. Most are in a block by then. */
-const CHECK_AGAIN_MS = 100;
+const RECHECK_DELAY_MS = 100;
 /** Most waiting transactions that are set aside in one step. */
-const REFUSALS_A_STEP = 250;
+const REFUSALS_PER_STEP_MAX = 250;
 /**
  * Share of its time that a node spends on rechecking waiting transactions, and the window in ms for which it may spend
  * in advance.
  */
-const REVIEW_SHARE = 1 / 50;
-const REVIEW_RESERVE_MS = 1_000;
+const RECHECK_TIME_SHARE = 1 / 50;
+const RECHECK_RESERVE_MS = 1_000;
 
 /** Steps that the application has taken so far. */
 export function countSteps({ start }: Pick<Core, "start">): number {
@@ -40,7 +40,7 @@ export function screenEntry(
 ): "admitted" | "refused" | "expired" | "stopped" {
   if (entry.expiresAt < time) return "expired";
   const [decoded, stepsBefore] = [decodeTransaction(entry.bytes), countSteps(core)];
-  if (decoded.ok && !judgePayload(core, decoded.value, stepsMax).ok)
+  if (decoded.ok && !checkTransactionPayload(core, decoded.value, stepsMax).ok)
     return stepsMax !== undefined && countSteps(core) - stepsBefore >= stepsMax ? "stopped" : "refused";
   entry.needsCheck = false;
   return "admitted";
@@ -49,11 +49,11 @@ export function screenEntry(
 export class Screening {
   readonly #core: Core;
   /** The next transaction, and the time of its next check in ms. */
-  #next: { readonly entry: PoolEntry; readonly checkAt: number } | undefined;
+  #nextCheck: { readonly entry: PoolEntry; readonly checkAt: number } | undefined;
   /** Whether the last check has refused a transaction. Its cause often holds for those behind it, too. */
   #hasRefused = false;
-  /** Time at which the checks so far are within {@link REVIEW_SHARE}, ms. */
-  #paidAt = 0;
+  /** Time at which the checks so far are within {@link RECHECK_TIME_SHARE}, ms. */
+  #budgetRestoredAt = 0;
 
   constructor(core: Core) {
     this.#core = core;
@@ -64,7 +64,7 @@ export class Screening {
    * work. One admitted transaction is enough work for a block, so only the first is checked.
    * @returns the transactions that were set aside
    */
-  review(): PoolEntry[] {
+  recheckPending(): PoolEntry[] {
     const { mempool, start, ledger, stepTime } = this.#core;
     const refused: PoolEntry[] = [];
     if (mempool.pendingCount === 0 || start.application.screen === undefined) return refused;
@@ -74,26 +74,29 @@ export class Screening {
     do {
       const first = mempool.firstPending;
       if (first === undefined || !this.#isRefused(first)) break;
-      mempool.refuse(first);
+      mempool.markRefused(first);
       refused.push(first);
-    } while (refused.length < REFUSALS_A_STEP && !stepTime.isLong());
+    } while (refused.length < REFUSALS_PER_STEP_MAX && !stepTime.isLong());
     return refused;
   }
 
   #isRefused(entry: PoolEntry): boolean {
     const core = this.#core;
     const now = core.now();
-    if (this.#next?.entry !== entry)
-      this.#next = { entry, checkAt: entry.needsCheck === true || this.#hasRefused ? now : now + CHECK_AGAIN_MS };
-    if (now < this.#next.checkAt || this.#paidAt > now + REVIEW_RESERVE_MS) return false;
+    if (this.#nextCheck?.entry !== entry)
+      this.#nextCheck = {
+        entry,
+        checkAt: entry.needsCheck === true || this.#hasRefused ? now : now + RECHECK_DELAY_MS,
+      };
+    if (now < this.#nextCheck.checkAt || this.#budgetRestoredAt > now + RECHECK_RESERVE_MS) return false;
     const [stepsBefore, began] = [countSteps(core), core.stepTime.lastedMs];
-    const isRefused = screenEntry(core, entry, core.time(), SLOW_STEPS) === "refused";
+    const isRefused = screenEntry(core, entry, core.getCommonTime(), SLOW_STEPS) === "refused";
     this.#hasRefused = isRefused;
-    this.#next = isRefused ? undefined : { entry, checkAt: now + CHECK_AGAIN_MS };
+    this.#nextCheck = isRefused ? undefined : { entry, checkAt: now + RECHECK_DELAY_MS };
     // A submitted transaction is refused only once, so this work is bounded by what the node has accepted.
     if (isRefused && entry.source === undefined) return true;
-    const ms = Math.max((countSteps(core) - stepsBefore) / STEPS_A_MS, core.stepTime.lastedMs - began);
-    this.#paidAt = Math.max(this.#paidAt, now) + ms / REVIEW_SHARE;
+    const ms = Math.max((countSteps(core) - stepsBefore) / STEPS_PER_MS, core.stepTime.lastedMs - began);
+    this.#budgetRestoredAt = Math.max(this.#budgetRestoredAt, now) + ms / RECHECK_TIME_SHARE;
     return isRefused;
   }
 }

@@ -6,10 +6,10 @@ import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
  * Assumed steps of an operation that has not run yet: the minimum, and the steps per byte. The minimum is several times
  * the usual cost, so that a burst of heavy operations still ends in time.
  */
-const UNTRIED = { steps: 250_000, stepsAByte: 1_500 };
+const DEFAULT_ESTIMATE = { steps: 250_000, stepsAByte: 1_500 };
 /** Operations that are remembered, and the weight of the last run in their averages. */
 const OPERATIONS_MAX = 1_024;
-const LAST_WEIGHT = 1 / 8;
+const NEW_SAMPLE_WEIGHT = 1 / 8;
 const NAME_BYTES = 64;
 const COLON = 0x3a;
 
@@ -18,24 +18,27 @@ export class StepEstimates {
 
   /** Estimates the steps of a payload, as a whole number so that sums of costs stay exact. */
   estimate(payload: Uint8Array): number {
-    const untried = Math.min(CALL_STEPS_MAX, Math.max(UNTRIED.steps, UNTRIED.stepsAByte * payload.length));
-    return Math.ceil(this.#averages.get(nameKind(payload)) ?? untried);
+    const untried = Math.min(
+      CALL_STEPS_MAX,
+      Math.max(DEFAULT_ESTIMATE.steps, DEFAULT_ESTIMATE.stepsAByte * payload.length),
+    );
+    return Math.ceil(this.#averages.get(toEstimateKey(payload)) ?? untried);
   }
 
   isUntried(payload: Uint8Array): boolean {
-    return !this.#averages.has(nameKind(payload));
+    return !this.#averages.has(toEstimateKey(payload));
   }
 
-  learn(payload: Uint8Array, steps: number): void {
-    const kind = nameKind(payload);
+  addSample(payload: Uint8Array, steps: number): void {
+    const kind = toEstimateKey(payload);
     const before = this.#averages.get(kind) ?? steps;
-    this.#averages.set(kind, before + LAST_WEIGHT * (steps - before));
+    this.#averages.set(kind, before + NEW_SAMPLE_WEIGHT * (steps - before));
     if (this.#averages.size > OPERATIONS_MAX) this.#averages.delete(this.#averages.keys().next().value as string);
   }
 }
 
 /** Returns the key for a payload's estimate: the name of its first operation in JSON, and its size class. */
-function nameKind(payload: Uint8Array): string {
+function toEstimateKey(payload: Uint8Array): string {
   const start = payload.subarray(0, NAME_BYTES);
   return toBinaryString(start.subarray(0, start.indexOf(COLON) + 1)) + Math.clz32(payload.length);
 }

@@ -2,7 +2,7 @@
  * While a cap is in force, a transaction travels with the voucher of the producer that pays for it [M1]. A follower's voucher
  * counts only at a producer that admits it, which then submits the transaction itself.
  */
-import { NO_VOUCHER, type Voucher, VOUCHER_IDS_MAX, voucherDigest } from "../../../chain/block/bill.ts";
+import { NO_VOUCHER, type Voucher, VOUCHER_IDS_MAX, computeVoucherDigest } from "../../../chain/block/bill.ts";
 import { encodeList } from "../../../chain/block/byteList.ts";
 import { findCaps } from "../../../chain/producers/caps.ts";
 import { isMember } from "../../../chain/producers/producerSets.ts";
@@ -42,7 +42,11 @@ export function encodeForward(core: Core, entries: readonly PoolEntry[]): Uint8A
   for (let at = 0; at < unsigned.length; at += VOUCHER_IDS_MAX) {
     const batch = unsigned.slice(at, at + VOUCHER_IDS_MAX);
     const ids = batch.map(({ id }) => id);
-    const voucher = { signer: start.self, ids, signature: start.sign(voucherDigest(start.genesis.chainId, ids)) };
+    const voucher = {
+      signer: start.self,
+      ids,
+      signature: start.sign(computeVoucherDigest(start.genesis.chainId, ids)),
+    };
     for (const entry of batch) entry.voucher = voucher;
   }
   return encodeTransactionForward(list, [...new Set(entries.flatMap(({ voucher }) => voucher ?? []))]);

@@ -8,7 +8,7 @@ import {
   type PageEntry,
 } from "../../../chain/history/historyPage.ts";
 import type { HistoryTree } from "../../../chain/history/historyTree.ts";
-import { HISTORY_CHUNKS_A_STEP, type SyncLimits } from "../constants.ts";
+import { HISTORY_CHUNKS_PER_STEP, type SyncLimits } from "../constants.ts";
 import { HISTORY_PIECE_BYTES, type HistoryPiece, type HistoryRequest } from "./historyMessages.ts";
 import type { BlockParts } from "./range.ts";
 
@@ -47,9 +47,9 @@ export function readPiece(
 ): HistoryPiece | undefined {
   const refusal = { to, offset, pageBytes: 0, content: EMPTY_BYTES };
   if (source.readReceipts(to) === undefined) return refusal;
-  if (!tree.extend(to, HISTORY_CHUNKS_A_STEP, Math.max(1, to - PAGE_BLOCKS_MAX))) return undefined;
+  if (!tree.extend(to, HISTORY_CHUNKS_PER_STEP, Math.max(1, to - PAGE_BLOCKS_MAX))) return undefined;
   const entries = readEntries(source, to, limits);
-  const frontier = entries.length === 0 ? undefined : tree.frontier(to + 1 - entries.length);
+  const frontier = entries.length === 0 ? undefined : tree.computeFrontier(to + 1 - entries.length);
   if (frontier === undefined) return refusal;
   const page = historyPageMessage.encode({ frontier, entries });
   const pieceBytes = Math.min(HISTORY_PIECE_BYTES, 8 * limits.rangeBytes);

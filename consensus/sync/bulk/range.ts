@@ -4,18 +4,18 @@
  * checked certificate, the anchor.
  */
 import { type DecodeError, type Decoded, fixedBytes, hash, message, repeated, uint } from "../../../base/codec.ts";
-import { hexBytes } from "../../../base/bytes.ts";
+import { fromTrustedHex } from "../../../base/bytes.ts";
 import { HASH_BYTES } from "../../../base/hash.ts";
 import { err, mapOk, ok, type Result } from "../../../base/result.ts";
 import { type Block, BLOCK_MAX_BYTES, decodeBlock, encodeBlockParts } from "../../../chain/block/block.ts";
-import { type ByteList, elementAt, scanList } from "../../../chain/block/byteList.ts";
-import { leafHash, verifyInclusion } from "../../../chain/history/merkle.ts";
-import { lengthDelimitedBytes, scanLengthDelimited, writeLengthPrefix } from "../../../chain/block/scan.ts";
+import { type ByteList, getElement, scanList } from "../../../chain/block/byteList.ts";
+import { hashLeaf, verifyInclusion } from "../../../chain/history/merkle.ts";
+import { countDelimitedBytes, scanLengthDelimited, writeLengthPrefix } from "../../../chain/block/scan.ts";
 
 /** Maximum number of blocks in one response. */
 export const RANGE_BLOCKS_MAX = 1024;
 /** Maximum length of a Merkle path, for a tree with 2^53 leaves. */
-const PATH_MAX = 53;
+const MERKLE_PATH_MAX = 53;
 
 /** Requests the irreversible blocks `from` to `to`, with a proof for this anchor. */
 export const rangeRequestMessage = message("RangeRequest", {
@@ -35,7 +35,7 @@ export const rangeProofMessage = message("RangeProof", {
    * Merkle path from the last block's id to the anchor's `historyRoot`, lowest sibling first; empty if the last block
    * is the anchor.
    */
-  path: repeated(fixedBytes(3, HASH_BYTES), PATH_MAX),
+  path: repeated(fixedBytes(3, HASH_BYTES), MERKLE_PATH_MAX),
 });
 export type RangeProof = Decoded<typeof rangeProofMessage>;
 
@@ -72,7 +72,7 @@ export function encodeRangeResponse(blocks: readonly BlockParts[], proof: RangeP
   const parts = blocks.map(encodeBlockParts);
   const sizes = parts.map((each) => each.reduce((sum, part) => sum + part.length, 0));
   const tail = rangeProofMessage.encode(proof);
-  const length = sizes.reduce((sum, size) => sum + lengthDelimitedBytes(size), 1 + lengthDelimitedBytes(tail.length));
+  const length = sizes.reduce((sum, size) => sum + countDelimitedBytes(size), 1 + countDelimitedBytes(tail.length));
   const frame = new Uint8Array(length);
   frame[0] = prefix;
   let at = 1;
@@ -103,33 +103,41 @@ export function decodeRangeResponse(content: Uint8Array): Result<RangeResponse, 
  * next, and the last one is in the anchor's history. That proves all of them but their producers' signatures, which
  * the inbox checks.
  */
-export function openRange(
+export function verifyRange(
   { blocks: list, proof }: RangeResponse,
   from: number,
   to: number,
   anchor: Anchor,
 ): Result<Block[], RangeFault> {
-  if (list.count === 0 || list.count > to - from + 1) return fault("RANGE_BOUNDS", `${list.count} blocks from ${from}`);
+  if (list.count === 0 || list.count > to - from + 1)
+    return failRange("RANGE_BOUNDS", `${list.count} blocks from ${from}`);
   const blocks: Block[] = [];
   for (let i = 0; i < list.count; i++) {
-    const decoded = decodeBlock(elementAt(list, i));
-    if (!decoded.ok) return fault("RANGE_BLOCK", `block ${from + i}: ${decoded.error.code}`);
+    const decoded = decodeBlock(getElement(list, i));
+    if (!decoded.ok) return failRange("RANGE_BLOCK", `block ${from + i}: ${decoded.error.code}`);
     const block = decoded.value;
-    if (block.header.height !== from + i) return fault("RANGE_LINK", `block ${block.header.height} at ${from + i}`);
+    if (block.header.height !== from + i) return failRange("RANGE_LINK", `block ${block.header.height} at ${from + i}`);
     const below = blocks.at(-1);
-    if (below !== undefined && block.header.parent !== below.id) return fault("RANGE_LINK", `parent of ${from + i}`);
+    if (below !== undefined && block.header.parent !== below.id)
+      return failRange("RANGE_LINK", `parent of ${from + i}`);
     blocks.push(block);
   }
   const last = blocks.at(-1) as Block;
-  if (!isProven(last, proof.path, anchor)) return fault("RANGE_PROOF", `block ${last.header.height} ${last.id}`);
+  if (!isProven(last, proof.path, anchor)) return failRange("RANGE_PROOF", `block ${last.header.height} ${last.id}`);
   return ok(blocks);
 }
 
 function isProven({ id, header }: Block, path: readonly Uint8Array[], anchor: Anchor): boolean {
   if (header.height === anchor.height) return id === anchor.id && path.length === 0;
-  return verifyInclusion(leafHash(hexBytes(id)), header.height, anchor.height, path, hexBytes(anchor.historyRoot));
+  return verifyInclusion(
+    hashLeaf(fromTrustedHex(id)),
+    header.height,
+    anchor.height,
+    path,
+    fromTrustedHex(anchor.historyRoot),
+  );
 }
 
-function fault(code: RangeFault["code"], detail: string): Result<never, RangeFault> {
+function failRange(code: RangeFault["code"], detail: string): Result<never, RangeFault> {
   return err({ code, detail });
 }

@@ -1,21 +1,21 @@
 /** Sends ranges of irreversible blocks to peers that are far behind. */
 import type { PeerKey } from "../../../base/key.ts";
-import { type DeletedIds, type FindChunkRoot, HistoryTree } from "../../../chain/history/historyTree.ts";
+import { type PrunedIdsSummary, type FindChunkRoot, HistoryTree } from "../../../chain/history/historyTree.ts";
 import type { BestChain } from "../bestChain.ts";
-import type { Served } from "./bulkServer.ts";
-import { HISTORY_CHUNKS_A_STEP, type SyncLimits } from "../constants.ts";
+import type { ServeResult } from "./bulkServer.ts";
+import { HISTORY_CHUNKS_PER_STEP, type SyncLimits } from "../constants.ts";
 import type { BlockParts, RangeProof, RangeRequest } from "./range.ts";
 
 /** Reads irreversible blocks for ranges, synchronously. */
 export interface RangeLog {
-  idAt(height: number): string | undefined;
+  getIdAt(height: number): string | undefined;
   /** At most `count` ids from a height upwards, ending before the first missing one. */
-  idsFrom(height: number, count: number): readonly string[];
+  listIdsFrom(height: number, count: number): readonly string[];
   /** Summary of the deleted blocks; undefined if unknown. */
-  deletedIds(): DeletedIds | undefined;
+  getDeletedIds(): PrunedIdsSummary | undefined;
   readonly findChunkRoot?: FindChunkRoot;
   /** Blocks `from` to `to` in order, ending when they reach `maxBytes`. There is at least one, unless it is missing. */
-  range(from: number, to: number, maxBytes: number): readonly BlockParts[];
+  readRange(from: number, to: number, maxBytes: number): readonly BlockParts[];
 }
 
 export interface RangeServerHost {
@@ -33,17 +33,17 @@ export class RangeServer {
   constructor(host: RangeServerHost) {
     this.#host = host;
     this.history = new HistoryTree(
-      (height, count) => host.log.idsFrom(height, count),
-      () => host.log.deletedIds(),
+      (height, count) => host.log.listIdsFrom(height, count),
+      () => host.log.getDeletedIds(),
       host.log.findChunkRoot,
     );
   }
 
-  serve(peer: PeerKey, request: RangeRequest): Served {
+  serve(peer: PeerKey, request: RangeRequest): ServeResult {
     if (this.#isEarly(request)) return "early";
     if (!this.#isKnown(request)) return this.#refuse(peer, request);
-    if (!this.history.extend(request.anchorHeight, HISTORY_CHUNKS_A_STEP, request.from)) return "begun";
-    return this.#answer(peer, request);
+    if (!this.history.extend(request.anchorHeight, HISTORY_CHUNKS_PER_STEP, request.from)) return "begun";
+    return this.#sendRange(peer, request);
   }
 
   /** Whether the anchor of a request will soon be irreversible here, too. */
@@ -54,15 +54,15 @@ export class RangeServer {
 
   #isKnown({ from, to, anchorHeight, anchorId }: RangeRequest): boolean {
     if (from < 1 || from > to || to > anchorHeight) return false;
-    return anchorHeight <= this.#host.chain.irreversibleHeight && this.#host.log.idAt(anchorHeight) === anchorId;
+    return anchorHeight <= this.#host.chain.irreversibleHeight && this.#host.log.getIdAt(anchorHeight) === anchorId;
   }
 
-  #answer(peer: PeerKey, request: RangeRequest): number {
+  #sendRange(peer: PeerKey, request: RangeRequest): number {
     const { from, to, anchorHeight } = request;
     const { rangeBlocks, rangeBytes } = this.#host.limits;
-    const blocks = this.#host.log.range(from, Math.min(to, from + rangeBlocks - 1), rangeBytes);
+    const blocks = this.#host.log.readRange(from, Math.min(to, from + rangeBlocks - 1), rangeBytes);
     const last = from + blocks.length - 1;
-    const path = last === anchorHeight ? [] : this.history.proof(last, anchorHeight);
+    const path = last === anchorHeight ? [] : this.history.proveInclusion(last, anchorHeight);
     // The blocks are damaged or were deleted.
     if (blocks.length === 0 || path === undefined) return this.#refuse(peer, request);
     return this.#host.send(peer, blocks, { from, anchorHeight, path });

@@ -7,29 +7,29 @@ export interface LocatorEntry {
 }
 
 /** Maximum number of entries in a narrowed locator. Each round divides the interval by one less. */
-const NARROWED_MAX = 32;
+const NARROWED_ENTRIES_MAX = 32;
 
-type IdAt = (height: number) => string | undefined;
+type BlockIdLookup = (height: number) => string | undefined;
 
 /** Blocks at distances 0, 1, 2, 4, 8 and so on below the head, down to the irreversible block. */
-export function makeLocator(headHeight: number, irreversibleHeight: number, idAt: IdAt): LocatorEntry[] {
+export function makeLocator(headHeight: number, irreversibleHeight: number, idAt: BlockIdLookup): LocatorEntry[] {
   const heights: number[] = [];
   for (let distance = 0; headHeight - distance > irreversibleHeight; distance = Math.max(1, distance * 2)) {
     if (heights.length === LOCATOR_MAX - 1) break;
     heights.push(headHeight - distance);
   }
   heights.push(irreversibleHeight);
-  return entriesAt(heights, idAt);
+  return buildEntries(heights, idAt);
 }
 
 /** Blocks at equal distances from `low`, which both chains have, to `high`, which is not common or above the head. */
-export function narrowLocator({ low, high }: Interval, headHeight: number, idAt: IdAt): LocatorEntry[] {
+export function narrowLocator({ low, high }: Interval, headHeight: number, idAt: BlockIdLookup): LocatorEntry[] {
   const top = Math.min(high, headHeight);
-  const step = Math.max(1, Math.ceil((top - low) / (NARROWED_MAX - 1)));
+  const step = Math.max(1, Math.ceil((top - low) / (NARROWED_ENTRIES_MAX - 1)));
   const heights: number[] = [];
   for (let height = top; height > low; height -= step) heights.push(height);
   heights.push(low);
-  return entriesAt(heights, idAt);
+  return buildEntries(heights, idAt);
 }
 
 /** The nearest common ancestor is at `low` or above, and below `high`. */
@@ -43,7 +43,10 @@ export interface Interval {
  * @param has whether the own best chain contains a block
  * @returns undefined if no entry is on the own chain
  */
-export function locate(locator: readonly LocatorEntry[], has: (entry: LocatorEntry) => boolean): Interval | undefined {
+export function findForkInterval(
+  locator: readonly LocatorEntry[],
+  has: (entry: LocatorEntry) => boolean,
+): Interval | undefined {
   const index = locator.findIndex(has);
   const common = locator[index];
   if (common === undefined) return undefined;
@@ -56,7 +59,7 @@ export function isExact({ low, high }: Interval): boolean {
   return high - low <= 1;
 }
 
-function entriesAt(heights: readonly number[], idAt: IdAt): LocatorEntry[] {
+function buildEntries(heights: readonly number[], idAt: BlockIdLookup): LocatorEntry[] {
   const entries: LocatorEntry[] = [];
   for (const height of heights) {
     const id = idAt(height);

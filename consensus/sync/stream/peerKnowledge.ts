@@ -24,29 +24,29 @@ export class PeerKnowledge {
   }
 
   /** Notes that the peer has a block. A block that is missing here is ignored. */
-  learn(block: BlockRef): void {
+  addBlock(block: BlockRef): void {
     if (this.#chain.isReversible(block)) return this.#addTip(block);
     // Other blocks are searched in the block log, which is slow. That is done only if it can give new information.
     if (block.height <= (this.#sharedHeight ?? -1) || block.height > this.#chain.irreversibleHeight) return;
-    const height = this.#chain.highestAncestorOf(block.id);
-    if (height !== undefined) this.#share(height);
+    const height = this.#chain.findCommonHeight(block.id);
+    if (height !== undefined) this.#raiseSharedHeight(height);
   }
 
   /** Notes that the peer has this node's best chain up to a height. */
-  learnHeight(height: number): void {
-    if (height <= this.#chain.irreversibleHeight) return this.#share(height);
-    const block = this.#chain.refAt(height);
+  addHeight(height: number): void {
+    if (height <= this.#chain.irreversibleHeight) return this.#raiseSharedHeight(height);
+    const block = this.#chain.getRefAt(height);
     if (block !== undefined) this.#addTip(block);
   }
 
   /** Height of the highest block on this node's best chain that the peer is known to have. */
-  height(): number | undefined {
+  getKnownHeight(): number | undefined {
     let known = this.#sharedHeight;
     for (let i = this.#tips.length - 1; i >= 0; i--) {
       const tip = this.#tips[i] as BlockRef;
       // A block that is not above the height found so far cannot raise it.
       if (known !== undefined && tip.height <= known) continue;
-      const height = this.#chain.highestAncestorOf(tip.id);
+      const height = this.#chain.findCommonHeight(tip.id);
       if (height !== undefined && (known === undefined || height > known)) known = height;
     }
     return known;
@@ -56,19 +56,19 @@ export class PeerKnowledge {
    * Called before `node` becomes the oldest block in memory. Other branches are dropped then, so what they show about
    * the peer is remembered as a height.
    */
-  beforeRelease(node: BlockRef): void {
-    const known = this.height();
-    if (known !== undefined) this.#share(Math.min(known, node.height));
-    this.#tips = this.#tips.filter((tip) => tip.height > node.height && this.#chain.precedes(node, tip));
+  onBeforeRelease(node: BlockRef): void {
+    const known = this.getKnownHeight();
+    if (known !== undefined) this.#raiseSharedHeight(Math.min(known, node.height));
+    this.#tips = this.#tips.filter((tip) => tip.height > node.height && this.#chain.isAncestor(node, tip));
   }
 
-  #share(height: number): void {
+  #raiseSharedHeight(height: number): void {
     if (this.#sharedHeight === undefined || height > this.#sharedHeight) this.#sharedHeight = height;
   }
 
   #addTip(block: BlockRef): void {
-    if (this.#tips.some((tip) => this.#chain.precedes(block, tip))) return;
+    if (this.#tips.some((tip) => this.#chain.isAncestor(block, tip))) return;
     const { view, height, id } = block;
-    this.#tips = [...this.#tips.filter((tip) => !this.#chain.precedes(tip, block)), { view, height, id }];
+    this.#tips = [...this.#tips.filter((tip) => !this.#chain.isAncestor(tip, block)), { view, height, id }];
   }
 }

@@ -35,7 +35,7 @@ export type DocumentParts = {
   readonly documentChanged: EventPart<{ readonly id: string; readonly what: Change }>;
 };
 
-export const PARTS: DocumentParts = {
+export const DOCUMENT_PARTS: DocumentParts = {
   documentRecords: collection({ key: "id" }),
   documentChanges: collection({ key: ["organisation", "change"] }),
   documentCounters: collection({ key: "name" }),
@@ -45,7 +45,7 @@ export const PARTS: DocumentParts = {
 
 type State = StateOf<DocumentParts> & Pick<View, "organisations">;
 
-function refuse(code: DocumentFailure, message: string): never {
+function failOperation(code: DocumentFailure, message: string): never {
   return fail(code, message);
 }
 
@@ -59,16 +59,19 @@ export function attachDocument(
   terms: { readonly by: string; readonly about: string; readonly to?: readonly string[] },
 ): void {
   if (!isDocument(reference))
-    refuse("WRONG_DOCUMENT", "this is no reference to a document; make it with attach of a DocumentClient");
+    failOperation("WRONG_DOCUMENT", "this is no reference to a document; make it with attach of a DocumentClient");
   const { id, by, about, to, hash, size, body, key } = reference;
   if (by !== terms.by || about !== terms.about)
-    refuse("WRONG_DOCUMENT", `the document must be attached by ${terms.by}, about ${JSON.stringify(terms.about)}`);
+    failOperation(
+      "WRONG_DOCUMENT",
+      `the document must be attached by ${terms.by}, about ${JSON.stringify(terms.about)}`,
+    );
   const missing = (terms.to ?? []).filter((name) => !to.includes(name));
-  if (missing.length > 0) refuse("WRONG_DOCUMENT", `the document must also be for ${missing.join(", ")}`);
+  if (missing.length > 0) failOperation("WRONG_DOCUMENT", `the document must also be for ${missing.join(", ")}`);
   requireOrganisations(state, to);
   const before = state.documentRecords.get(id);
-  if (before?.erased) refuse("DOCUMENT_ERASED", "this document was erased");
-  if (before !== undefined) refuse("DOCUMENT_EXISTS", "this document is attached already");
+  if (before?.erased) failOperation("DOCUMENT_ERASED", "this document was erased");
+  if (before !== undefined) failOperation("DOCUMENT_EXISTS", "this document is attached already");
   const files = [body, key].map(({ root, bytes }) => ({ root, bytes, by }));
   const recipients = to.map((organisation) => ({ organisation, file: 1 }));
   writeRecord(state, id, { by, about, hash, size, files, recipients, change: 0 }, "attached");
@@ -83,20 +86,23 @@ export function shareDocument(
   grant: DocumentGrant,
   terms: { readonly by: string; readonly to: readonly string[] },
 ): void {
-  if (!isGrant(grant)) refuse("WRONG_DOCUMENT", "this is no grant; make it with grant of a DocumentClient");
+  if (!isGrant(grant)) failOperation("WRONG_DOCUMENT", "this is no grant; make it with grant of a DocumentClient");
   const { document: id, by, to, key, audience } = grant;
   const record = requireRecord(state, id, terms.by);
-  if (record.erased) refuse("DOCUMENT_ERASED", "this document was erased");
+  if (record.erased) failOperation("DOCUMENT_ERASED", "this document was erased");
   if (by !== terms.by || to.length !== new Set(terms.to).size || to.some((name) => !terms.to.includes(name)))
-    refuse("WRONG_DOCUMENT", `the grant must be made by ${terms.by}, and add ${terms.to.join(", ") || "nobody"}`);
+    failOperation(
+      "WRONG_DOCUMENT",
+      `the grant must be made by ${terms.by}, and add ${terms.to.join(", ") || "nobody"}`,
+    );
   const known = to.find((name) => isRecipient(record, name));
-  if (known !== undefined) refuse("WRONG_DOCUMENT", `${known} is a recipient already`);
-  if (record.files.some(({ root }) => root === key.root)) refuse("WRONG_DOCUMENT", "this grant was used before");
+  if (known !== undefined) failOperation("WRONG_DOCUMENT", `${known} is a recipient already`);
+  if (record.files.some(({ root }) => root === key.root)) failOperation("WRONG_DOCUMENT", "this grant was used before");
   requireOrganisations(state, to);
   if (record.recipients.length + to.length > RECIPIENTS_MAX)
-    refuse("TOO_MANY_GRANTS", `a document has at most ${RECIPIENTS_MAX} recipients`);
+    failOperation("TOO_MANY_GRANTS", `a document has at most ${RECIPIENTS_MAX} recipients`);
   if (to.length === 0 && countRenewals(record, by) >= RENEWALS_MAX)
-    refuse("TOO_MANY_GRANTS", `${by} has renewed ${id} ${RENEWALS_MAX} times; ask another recipient`);
+    failOperation("TOO_MANY_GRANTS", `${by} has renewed ${id} ${RENEWALS_MAX} times; ask another recipient`);
   const files = [...record.files, { root: key.root, bytes: key.bytes, by, audience }];
   const recipients = [...record.recipients, ...to.map((organisation) => ({ organisation, file: files.length - 1 }))];
   writeRecord(state, id, { ...record, files, recipients }, to.length === 0 ? "renewed" : "shared");
@@ -123,13 +129,14 @@ function isRecipient({ recipients }: DocumentRecord, name: string): boolean {
 
 function requireRecord(state: State, id: string, by: string): DocumentRecord {
   const record = isDocumentId(id) ? state.documentRecords.get(id) : undefined;
-  if (record === undefined) refuse("NO_DOCUMENT", "no operation has attached a document with this id");
-  if (!isRecipient(record, by)) refuse("NOT_A_RECIPIENT", `${by} is not a recipient of this document`);
+  if (record === undefined) failOperation("NO_DOCUMENT", "no operation has attached a document with this id");
+  if (!isRecipient(record, by)) failOperation("NOT_A_RECIPIENT", `${by} is not a recipient of this document`);
   return record;
 }
 
 function requireOrganisations({ organisations }: State, names: readonly string[]): void {
-  for (const name of names) if (!organisations.has(name)) refuse("NO_ORGANISATION", `there is no organisation ${name}`);
+  for (const name of names)
+    if (!organisations.has(name)) failOperation("NO_ORGANISATION", `there is no organisation ${name}`);
 }
 
 /** Stores a record, and moves it to the end of each recipient's feed. @param record has its previous `change`, or 0 */

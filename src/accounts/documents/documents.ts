@@ -5,8 +5,8 @@ import { object } from "../v1/shapes.ts";
 import { findAdminGuard } from "../v2/adminGuard.ts";
 import { allow, type Approval } from "../v2/guards.ts";
 import { type AccountParts, ADMIN } from "../v2/state.ts";
-import { type DocumentFailure, type DocumentParts, FAILURES, PARTS, shareDocument } from "./changes.ts";
-import { distinctList, documentId, grantShape, hex } from "./shapes.ts";
+import { type DocumentFailure, type DocumentParts, FAILURES, DOCUMENT_PARTS, shareDocument } from "./changes.ts";
+import { distinctList, documentIdShape, grantShape, hexShape } from "./shapes.ts";
 
 const GRANTS_MAX = 50;
 
@@ -56,11 +56,11 @@ export function documents(): AddsDocuments {
     const byAdmins = findAdminGuard(application);
     if (byAdmins === undefined || !("organisationChanges" in application.lineage.parts))
       throw new TypeError("documents: put .use(accounts()) of cairn-ledger/accounts/v2 before .use(documents())");
-    const extended = application.parts(PARTS).failures(...FAILURES);
+    const extended = application.parts(DOCUMENT_PARTS).failures(...FAILURES);
     if (!Object.is(extended.findOperation("setDocumentNodes")?.guard, byAdmins))
       extended.operation(
         "setDocumentNodes",
-        object({ nodes: distinctList(hex, NODES_MAX) }),
+        object({ nodes: distinctList(hexShape, NODES_MAX) }),
         byAdmins,
         ({ nodes }, state, { caller }) => {
           state.documentNodes.set(caller.organisation, { nodes });
@@ -77,7 +77,7 @@ export function documents(): AddsDocuments {
               shareDocument(state, grant, { by: caller.organisation, to: [] });
         },
       )
-      .query("findDocument", object({ id: documentId }), ({ id }, state) => state.documentRecords.get(id) ?? null);
+      .query("findDocument", object({ id: documentIdShape }), ({ id }, state) => state.documentRecords.get(id) ?? null);
   };
   return extend as never;
 }

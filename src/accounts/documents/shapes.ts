@@ -12,7 +12,7 @@ import { object, type Shape, shape, text } from "../v1/shapes.ts";
 
 /** Length of the header at the start of a body's plaintext. It holds the salt, the name and the type. */
 export const HEADER_BYTES = 1_024;
-export const ABOUT_MAX = 200;
+export const SUBJECT_LENGTH_MAX = 200;
 
 export function distinctList<T>(each: Shape<T>, most: number): Shape<readonly T[]> {
   return shape({ type: "array", items: each.json, maxItems: most, uniqueItems: true }, (value) => {
@@ -34,25 +34,34 @@ function integer(minimum: number, maximum: number): Shape<number> {
   );
 }
 
-export const hex = text(/^[0-9a-f]{64}$/, "64 lower-case hex digits");
-export const documentId = text(/^[a-z0-9][a-z0-9-]{0,39}-[0-9a-f]{64}$/, "the id of a document, ORGANISATION-HASH");
-const by = text(/^[a-z0-9][a-z0-9-]{0,39}$/, "the name of an organisation");
-const to = distinctList(by, RECIPIENTS_MAX);
-const key = object<FileReference>({ root: hex, bytes: integer(1, KEY_FILE_MAX_BYTES) });
+export const hexShape = text(/^[0-9a-f]{64}$/, "64 lower-case hex digits");
+export const documentIdShape = text(
+  /^[a-z0-9][a-z0-9-]{0,39}-[0-9a-f]{64}$/,
+  "the id of a document, ORGANISATION-HASH",
+);
+const senderShape = text(/^[a-z0-9][a-z0-9-]{0,39}$/, "the name of an organisation");
+const recipientsShape = distinctList(senderShape, RECIPIENTS_MAX);
+const keyFileShape = object<FileReference>({ root: hexShape, bytes: integer(1, KEY_FILE_MAX_BYTES) });
 
 const referenceShape = object<DocumentReference>({
-  id: documentId,
-  by,
-  about: text(new RegExp(`^[^]{0,${ABOUT_MAX}}$`), `at most ${ABOUT_MAX} characters`),
-  to,
-  hash: hex,
+  id: documentIdShape,
+  by: senderShape,
+  about: text(new RegExp(`^[^]{0,${SUBJECT_LENGTH_MAX}}$`), `at most ${SUBJECT_LENGTH_MAX} characters`),
+  to: recipientsShape,
+  hash: hexShape,
   size: integer(0, CONTENT_MAX_BYTES),
-  body: object<FileReference>({ root: hex, bytes: integer(1, BODY_MAX_BYTES) }),
-  key,
+  body: object<FileReference>({ root: hexShape, bytes: integer(1, BODY_MAX_BYTES) }),
+  key: keyFileShape,
 });
 
-const audience = text(/^[0-9a-f]{16}$/, "16 lower-case hex digits");
-export const grantShape = object<DocumentGrant>({ document: documentId, by, to, key, audience });
+const audienceShape = text(/^[0-9a-f]{16}$/, "16 lower-case hex digits");
+export const grantShape = object<DocumentGrant>({
+  document: documentIdShape,
+  by: senderShape,
+  to: recipientsShape,
+  key: keyFileShape,
+  audience: audienceShape,
+});
 
 /** Whether a value has the form of a reference, and no other fields: `z.custom<DocumentReference>(isDocument)`. */
 export function isDocument(value: unknown): value is DocumentReference {

@@ -4,17 +4,31 @@ import { SOURCE as VERSION_1 } from "../v1/approvals.ts";
 import { object, optional, record, someOf, text } from "../v1/shapes.ts";
 import { setAdminGuard } from "./adminGuard.ts";
 import { hasValidChecksum } from "./encryptionKeys.ts";
-import { allow, type Approval, approve, approver, type Demand, guardOf, type Voided } from "./guards.ts";
-import { addInbox, findObstacleInQuery, type InboxOperations, pageSize, requestId as request } from "./inbox.ts";
 import {
-  accountOf,
+  allow,
+  type Approval,
+  approveRequest,
+  approveGuard,
+  type RequiredApprovals,
+  createApprovalGuard,
+  type Voided,
+} from "./guards.ts";
+import {
+  addInbox,
+  findObstacleInQuery,
+  type InboxOperations,
+  pageSizeShape,
+  requestIdShape as request,
+} from "./inbox.ts";
+import {
+  getAccount,
   addAccount,
-  callerOf,
+  toCaller,
   findSigner,
-  found,
+  foundOrganisation,
   type Founding,
   KEYS_MAX,
-  organisationOf,
+  getOrganisation,
   ORGANISATIONS_MAX,
   recordChange,
   removeOrganisation,
@@ -23,22 +37,22 @@ import {
   requireNewKey,
   requireNewOrganisation,
   requireRemovable,
-  signerOf,
-  takeKey,
+  requireSigner,
+  registerKey,
 } from "./members.ts";
 import { APPROVALS_MAX, requireCount } from "./parties.ts";
 import {
   changeAccount,
-  decline,
-  PAGE,
-  pending,
+  declineRequest,
+  PAGE_SIZE,
+  listPendingRequests,
   type PendingFilter,
   type PendingPage,
   type RequestView,
   requireUnreserved,
-  viewOf,
+  toRequestView,
   voidInBackground,
-  withdraw,
+  withdrawApproval,
 } from "./requests.ts";
 import {
   type Account,
@@ -49,12 +63,12 @@ import {
   FAILURES,
   hasInbox,
   type Organisation,
-  PARTS,
-  refuse,
+  ACCOUNT_PARTS,
+  failOperation,
   type State,
   type View,
 } from "./state.ts";
-import { reviewInUpgrades } from "./upgrades.ts";
+import { addUpgradeReview } from "./upgrades.ts";
 
 export interface AccountsOptions<Role extends string, Inbox extends boolean = boolean> {
   /**
@@ -122,19 +136,20 @@ export type AddsAccounts<Role extends string, Inbox extends boolean = false> = <
   (string extends Code ? AnyCode : Code) | AccountFailure
 >;
 
-const name = text(/^[a-z0-9][a-z0-9-]{0,39}$/, "1 to 40 lower-case letters, digits and -");
-const account = text(/^[a-z0-9-]{1,40}\/[a-z0-9-]{1,40}$/, "ORGANISATION/NAME, such as north/ann");
-const key = text(/^[0-9a-f]{64}$/, "a public key, 64 hex digits");
-const place = text(/^\d{1,16}-[0-9a-f]{64}$/, "the field next of the page before");
-const ENCRYPTION_KEY = /^age1[02-9ac-hj-np-z]{58}$/;
+const nameShape = text(/^[a-z0-9][a-z0-9-]{0,39}$/, "1 to 40 lower-case letters, digits and -");
+const accountShape = text(/^[a-z0-9-]{1,40}\/[a-z0-9-]{1,40}$/, "ORGANISATION/NAME, such as north/ann");
+const keyShape = text(/^[0-9a-f]{64}$/, "a public key, 64 hex digits");
+const cursorShape = text(/^\d{1,16}-[0-9a-f]{64}$/, "the field next of the page before");
+const ENCRYPTION_KEY_PATTERN = /^age1[02-9ac-hj-np-z]{58}$/;
 
 function makeFoundingShapes(checksKeys: boolean) {
-  const test = (given: string): boolean => ENCRYPTION_KEY.test(given) && (!checksKeys || hasValidChecksum(given));
+  const test = (given: string): boolean =>
+    ENCRYPTION_KEY_PATTERN.test(given) && (!checksKeys || hasValidChecksum(given));
   const what = `the public key that age-keygen prints, which begins with age1${checksKeys ? " and ends with a checksum" : ""}`;
-  const encryptionKey = text({ source: ENCRYPTION_KEY.source, test }, what);
+  const encryptionKey = text({ source: ENCRYPTION_KEY_PATTERN.source, test }, what);
   const founding = {
     title: text(/^[^]{1,200}$/, "1 to 200 characters"),
-    admins: record(name, key, APPROVALS_MAX),
+    admins: record(nameShape, keyShape, APPROVALS_MAX),
     encryptionKey: optional(encryptionKey),
   };
   return { encryptionKey, founding };
@@ -162,8 +177,8 @@ export function accounts<const Role extends string = never, const Inbox extends 
   const roles = someOf([...new Set<string>([ADMIN, ...(options.roles ?? [])])]);
   const protectedRoles = [ADMIN, ...(options.protectedRoles ?? [])];
 
-  const byAdmins = <Input>(demand: (input: Input, state: View, requester: Caller) => Demand) =>
-    guardOf<Input>({
+  const byAdmins = <Input>(demand: (input: Input, state: View, requester: Caller) => RequiredApprovals) =>
+    createApprovalGuard<Input>({
       roles: [ADMIN],
       isAdministration: true,
       demand(input, state, requester) {
@@ -176,22 +191,22 @@ export function accounts<const Role extends string = never, const Inbox extends 
   const neededFor = (before: readonly string[], after: readonly string[]): number =>
     protectedRoles.some((role) => before.includes(role) !== after.includes(role)) ? adminApprovals : 1;
 
-  const forRoles = (subject: string, after: readonly string[], state: View, requester: Caller): Demand => {
-    const { organisation, roles: before } = accountOf(state, subject);
-    if (!after.includes(ADMIN)) requireOther(subject, requester);
+  const forRoles = (subject: string, after: readonly string[], state: View, requester: Caller): RequiredApprovals => {
+    const { organisation, roles: before } = getAccount(state, subject);
+    if (!after.includes(ADMIN)) requireOtherAccount(subject, requester);
     return { parties: [{ organisation, role: ADMIN, count: neededFor(before, after) }], subject };
   };
 
-  const forKeys = (input: { account: string; key: string }, state: View, requester: Caller): Demand => {
-    const { organisation, roles: held } = accountOf(state, input.account);
-    requireOther(input.account, requester);
+  const forKeys = (input: { account: string; key: string }, state: View, requester: Caller): RequiredApprovals => {
+    const { organisation, roles: held } = getAccount(state, input.account);
+    requireOtherAccount(input.account, requester);
     const namesAll = outsideWitness && adminApprovals > 1 && held.includes(ADMIN);
     const own = { organisation, role: ADMIN, count: adminApprovals - Number(namesAll) };
     const parties = namesAll ? [own, { organisation: [...state.organisations.keys()], role: ADMIN }] : [own];
     return { parties, namesAll, keys: [input.key], subject: input.account };
   };
 
-  const majority = (state: View, { organisation: own }: Caller): Demand => {
+  const majority = (state: View, { organisation: own }: Caller): RequiredApprovals => {
     const all = [own, ...[...state.organisations.keys()].filter((each) => each !== own)];
     // With a second organisation of their own, one administrator could approve for two organisations.
     if (all.length === 1) return { parties: [{ role: ADMIN, count: adminApprovals }], namesAll: true };
@@ -206,21 +221,21 @@ export function accounts<const Role extends string = never, const Inbox extends 
     setAdminGuard(application, adminGuard);
     if (inbox) addInbox(application as never);
     const { encryptionKey, founding } = makeFoundingShapes(inbox);
-    const filter = { organisation: optional(name), account: optional(account), after: optional(place) };
+    const filter = { organisation: optional(nameShape), account: optional(accountShape), after: optional(cursorShape) };
     const findObstacle = inbox ? findObstacleInQuery : undefined;
-    return reviewInUpgrades(application)
-      .parts(PARTS)
+    return addUpgradeReview(application)
+      .parts(ACCOUNT_PARTS)
       .failures(...FAILURES)
       .setUp((state, initialState) => {
         requireNoEarlierGuards(application.guardedBy(VERSION_1));
         // The removal counts from the start of this version, so requests that the upgrade does not keep expire first.
         for (const each of options.removedOrganisations ?? [])
           if (state.organisations.has(each)) removeOrganisation(state, each, { time: 0, version: application.version });
-        setUp(state, options.organisations ?? foundersIn(initialState), adminApprovals);
+        setUpOrganisations(state, options.organisations ?? readFounders(initialState), adminApprovals);
       })
       .operation(
         "addAccount",
-        object({ name, roles, key }),
+        object({ name: nameShape, roles, key: keyShape }),
         byAdmins((input, state, { organisation }) => {
           if (inbox) requireNewAccount(state, `${organisation}/${input.name}`);
           return { parties: [{ role: ADMIN, count: neededFor([], input.roles) }], keys: [input.key] };
@@ -229,7 +244,7 @@ export function accounts<const Role extends string = never, const Inbox extends 
       )
       .operation(
         "setRoles",
-        object({ account, roles }),
+        object({ account: accountShape, roles }),
         byAdmins((input, state, requester) => forRoles(input.account, input.roles, state, requester)),
         (input, state, context) => {
           changeAccount(input.account, "roles", { roles: input.roles }, state, context);
@@ -238,50 +253,55 @@ export function accounts<const Role extends string = never, const Inbox extends 
       )
       .operation(
         "removeAccount",
-        object({ account }),
+        object({ account: accountShape }),
         byAdmins((input, state, requester) => forRoles(input.account, [], state, requester)),
         (input, state, context) => {
           changeAccount(input.account, "removed", { roles: [], keys: [], active: false }, state, context);
           requireAdmins(state, context.caller.organisation, adminApprovals);
         },
       )
-      .operation("replaceKeys", object({ account, key }), byAdmins(forKeys), (input, state, context) => {
-        takeKey(state, input.account, input.key);
-        changeAccount(input.account, "keys", { keys: [input.key] }, state, context);
-      })
-      .operation("addKey", object({ key }), allow(), (input, state, context) => {
+      .operation(
+        "replaceKeys",
+        object({ account: accountShape, key: keyShape }),
+        byAdmins(forKeys),
+        (input, state, context) => {
+          registerKey(state, input.account, input.key);
+          changeAccount(input.account, "keys", { keys: [input.key] }, state, context);
+        },
+      )
+      .operation("addKey", object({ key: keyShape }), allow(), (input, state, context) => {
         const { caller } = context;
-        const { keys } = accountOf(state, caller.name);
+        const { keys } = getAccount(state, caller.name);
         if (keys.length >= KEYS_MAX)
-          refuse("TOO_MANY_KEYS", `an account has at most ${KEYS_MAX} keys; remove a key first`);
+          failOperation("TOO_MANY_KEYS", `an account has at most ${KEYS_MAX} keys; remove a key first`);
         requireUnreserved([input.key], caller, state, context);
-        takeKey(state, caller.name, input.key);
+        registerKey(state, caller.name, input.key);
         changeAccount(caller.name, "keys", { keys: [...keys, input.key] }, state, context);
       })
-      .operation("removeKey", object({ key }), allow(), (input, state, context) => {
+      .operation("removeKey", object({ key: keyShape }), allow(), (input, state, context) => {
         const { caller, author } = context;
         // The signature shows that a key which works is left.
         if (input.key === author)
-          refuse("KEY_IN_USE", "a key cannot remove itself; sign with another key of the account");
-        const { keys } = accountOf(state, caller.name);
-        if (!keys.includes(input.key)) refuse("NO_KEY", `this is not a key of ${caller.name}`);
+          failOperation("KEY_IN_USE", "a key cannot remove itself; sign with another key of the account");
+        const { keys } = getAccount(state, caller.name);
+        if (!keys.includes(input.key)) failOperation("NO_KEY", `this is not a key of ${caller.name}`);
         changeAccount(caller.name, "keys", { keys: keys.filter((each) => each !== input.key) }, state, context);
       })
       .operation(
         "addOrganisation",
-        object({ name, ...founding }),
+        object({ name: nameShape, ...founding }),
         byAdmins((input, state, requester) => {
           if (inbox) requireNewOrganisation(state, input.name);
           return { ...majority(state, requester), keys: Object.values(input.admins) };
         }),
         (input, state, context) => {
-          found(state, input.name, input, adminApprovals);
+          foundOrganisation(state, input.name, input, adminApprovals);
           recordChange(state, input.name, "added", context);
         },
       )
       .operation(
         "removeOrganisation",
-        object({ name }),
+        object({ name: nameShape }),
         byAdmins((input, state, requester) => {
           requireRemovable(state, input.name);
           return majority(state, requester);
@@ -296,30 +316,33 @@ export function accounts<const Role extends string = never, const Inbox extends 
         object({ encryptionKey }),
         adminGuard,
         (input, state, { caller: { organisation } }) => {
-          const before = organisationOf(state, organisation);
+          const before = getOrganisation(state, organisation);
           const replaces = inbox && (before.encryptionKey ?? input.encryptionKey) !== input.encryptionKey;
           state.organisations.set(organisation, { ...before, ...input, ...(replaces && { hasReplacedKey: true }) });
           state.organisationChanged({ organisation, what: "encryptionKey" });
         },
       )
-      .operation("approve", object({ request }), approver, (input, state, context) =>
-        approve(input.request, signerOf(state, context.author), state, context),
+      .operation("approve", object({ request }), approveGuard, (input, state, context) =>
+        approveRequest(input.request, requireSigner(state, context.author), state, context),
       )
       .operation("decline", object({ request }), allow(), (input, state, context) =>
-        decline(input.request, signerOf(state, context.author), state, context),
+        declineRequest(input.request, requireSigner(state, context.author), state, context),
       )
       .operation("withdrawApproval", object({ request }), allow(), (input, state, context) =>
-        withdraw(input.request, context.caller, state, context),
+        withdrawApproval(input.request, context.caller, state, context),
       )
-      .query("accountOfKey", object({ key }), (input, state) => {
+      .query("accountOfKey", object({ key: keyShape }), (input, state) => {
         const signer = findSigner(state, input.key);
-        return signer === undefined ? null : callerOf(signer);
+        return signer === undefined ? null : toCaller(signer);
       })
       .query(
         "listAccounts",
-        object({ organisation: optional(name), after: optional(text(/^[a-z0-9/-]{0,81}$/, "the name of an account")) }),
+        object({
+          organisation: optional(nameShape),
+          after: optional(text(/^[a-z0-9/-]{0,81}$/, "the name of an account")),
+        }),
         ({ organisation, after }, { namedAccounts, organisations }) => {
-          const range = { prefix: organisation === undefined ? "" : `${organisation}/`, after, limit: PAGE };
+          const range = { prefix: organisation === undefined ? "" : `${organisation}/`, after, limit: PAGE_SIZE };
           return Array.from(namedAccounts.entries(range), ([own, entry]) => ({
             name: own,
             ...entry,
@@ -332,21 +355,23 @@ export function accounts<const Role extends string = never, const Inbox extends 
       )
       .query(
         "pendingApprovals",
-        object<PendingFilter>(inbox ? { ...filter, limit: optional(pageSize) } : filter),
-        (input, state, { now, version }) => pending(input, state, { time: now, version }, findObstacle),
+        object<PendingFilter>(inbox ? { ...filter, limit: optional(pageSizeShape) } : filter),
+        (input, state, { now, version }) => listPendingRequests(input, state, { time: now, version }, findObstacle),
       )
       .query("requestStatus", object({ request }), (input, state, { now, version }) => {
         const stored = state.operationRequests.get(input.request);
-        return stored === undefined ? null : viewOf(input.request, stored, state, { time: now, version }, findObstacle);
+        return stored === undefined
+          ? null
+          : toRequestView(input.request, stored, state, { time: now, version }, findObstacle);
       });
   };
   return extend as never;
 }
 
 /** Refuses a change of the requester's own account, so that one administrator with a working key always remains. */
-function requireOther(changed: string, requester: Caller): void {
+function requireOtherAccount(changed: string, requester: Caller): void {
   if (changed === requester.name)
-    refuse("OWN_ACCOUNT", `another administrator than ${changed} has to ask for this change`);
+    failOperation("OWN_ACCOUNT", `another administrator than ${changed} has to ask for this change`);
 }
 
 /** A guard of version 1 would admit the accounts of a removed organisation, and make requests that nobody can approve. */
@@ -356,16 +381,16 @@ function requireNoEarlierGuards(operations: readonly string[]): void {
   throw new Error(`these operations have guards of ${VERSION_1}: ${operations.join(", ")}. ${remedy}`);
 }
 
-function foundersIn(initialState: unknown): unknown {
+function readFounders(initialState: unknown): unknown {
   return (initialState as Pick<AccountsOptions<never>, "organisations"> | null | undefined)?.organisations;
 }
 
 /** Founds the first organisations. If an earlier version has done so, checks that they can meet the options of this one. */
-function setUp(state: State, given: unknown, adminsNeeded: number): void {
+function setUpOrganisations(state: State, given: unknown, adminsNeeded: number): void {
   const existing = [...state.organisations.keys()];
   for (const organisation of existing) requireAdmins(state, organisation, adminsNeeded);
   if (existing.length > 0) return;
-  const founders = record(name, object(makeFoundingShapes(hasInbox(state)).founding), ORGANISATIONS_MAX);
+  const founders = record(nameShape, object(makeFoundingShapes(hasInbox(state)).founding), ORGANISATIONS_MAX);
   const issue = founders.issueOf(given);
   if (issue !== undefined) {
     const example = '{"north": {"title": "North", "admins": {"ann": "4f0c...", "bob": "9a1e..."}}}';
@@ -373,5 +398,5 @@ function setUp(state: State, given: unknown, adminsNeeded: number): void {
     throw new Error(`${["organisations", ...issue.path].join(".")} ${issue.message}. ${where}, such as ${example}`);
   }
   for (const [organisation, each] of Object.entries(given as Readonly<Record<string, Founding>>))
-    found(state, organisation, each, adminsNeeded);
+    foundOrganisation(state, organisation, each, adminsNeeded);
 }

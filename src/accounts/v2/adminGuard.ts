@@ -1,14 +1,16 @@
 /** The guard with which an organisation's administrators change its settings. Documents take it from accounts. */
 import type { DefinedApplication } from "../../application/index.ts";
-import type { guardOf } from "./guards.ts";
+import type { createApprovalGuard } from "./guards.ts";
 
-type AdminGuard = ReturnType<typeof guardOf<unknown>>;
+type AdminGuard = ReturnType<typeof createApprovalGuard<unknown>>;
 
-const guards = new WeakMap<object, AdminGuard>();
+const adminGuards = new WeakMap<object, AdminGuard>();
 
 /** Finds the guard of the last call of `accounts`, in this version or an earlier one. */
 export function findAdminGuard(application: object | undefined): AdminGuard | undefined {
-  return application && (guards.get(application) ?? findAdminGuard((application as { previous?: object }).previous));
+  return (
+    application && (adminGuards.get(application) ?? findAdminGuard((application as { previous?: object }).previous))
+  );
 }
 
 /** Sets the guard of a version, also for the operation of documents that it inherits. */
@@ -16,5 +18,5 @@ export function setAdminGuard(application: DefinedApplication<{}, {}, {}>, guard
   const inherited = application.findOperation("setDocumentNodes");
   if (inherited?.guard !== undefined && Object.is(inherited.guard, findAdminGuard(application)))
     application.operation("setDocumentNodes", inherited.schema, guard as never, inherited.run as never);
-  guards.set(application, guard);
+  adminGuards.set(application, guard);
 }

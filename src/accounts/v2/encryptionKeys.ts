@@ -8,7 +8,7 @@ export const KEYS_STANZA = "cairn-keys";
 
 const HEADER_START = `age-encryption.org/v1\n-> ${KEYS_STANZA} `;
 /** Characters of armor that hold the tags of a hundred recipients. */
-const ARMOR_READ = 2_000;
+const ARMOR_PREFIX_LENGTH = 2_000;
 const BASE64 = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 const BECH32 = "qpzry9x8gf2tvdw0s3jn54khce6mua7l";
 const BECH32_GENERATOR = [0x3b6a57b2, 0x26508e6d, 0x1ea119fa, 0x3d4233dd, 0x2a1462b3];
@@ -16,14 +16,14 @@ const BECH32_GENERATOR = [0x3b6a57b2, 0x26508e6d, 0x1ea119fa, 0x3d4233dd, 0x2a14
 const BECH32_PREFIX = [3, 3, 3, 0, 1, 7, 5];
 
 /** Returns the last characters of an encryption key, which include its checksum. */
-export function tagKey(encryptionKey: string): string {
+export function computeKeyTag(encryptionKey: string): string {
   return encryptionKey.slice(-10);
 }
 
 /** Reads the tags in an armored age file; undefined if it has none. */
 export function readKeyTags(age: string): string[] | undefined {
   let [text, bits, count] = ["", 0, 0];
-  for (let at = age.indexOf("\n"); at < Math.min(age.length, ARMOR_READ); at++) {
+  for (let at = age.indexOf("\n"); at < Math.min(age.length, ARMOR_PREFIX_LENGTH); at++) {
     const digit = BASE64.indexOf(age[at] as string);
     if (digit < 0) continue;
     bits = (bits << 6) | digit;

@@ -2,7 +2,7 @@
 
 export const FORECAST_QUERY = "cairn.requests";
 
-export interface ForecastQuestion {
+export interface ForecastRequest {
   /** The version that is in force before the upgrade. */
   readonly from: number;
   readonly after: ForecastPage["next"];
@@ -27,7 +27,7 @@ export interface RequestCounts extends Pick<ForecastPage, "arePartiesChecked"> {
  * @returns undefined if that code has no accounts that can tell
  */
 export function countRequests(
-  ask: (name: string, input: ForecastQuestion) => { readonly ok: boolean; readonly value?: unknown } | undefined,
+  ask: (name: string, input: ForecastRequest) => { readonly ok: boolean; readonly value?: unknown } | undefined,
   from: number,
 ): RequestCounts | undefined {
   const [ending, outlasting] = [new Map<string, number>(), new Map<string, number>()];

@@ -10,38 +10,38 @@ import {
   sha256,
   type ViewOf,
 } from "../../application/index.ts";
-import { CONSENT, type Consent } from "../../application/history/recorder.ts";
-import { findOperation, type Operation, running } from "../../application/running/operations.ts";
+import { CONSENT, type Consent } from "../../application/history/historyRecorder.ts";
+import { findOperation, type Operation, currentCall } from "../../application/running/operations.ts";
 import { describeFailure } from "../../application/running/runEach.ts";
 import { validate } from "../../application/schema.ts";
 import { dropUnknownFields } from "../../application/unknownFields.ts";
 import type { RoleOf } from "../v1/guards.ts";
-import { accountOf, callerOf, nextChangeNumber, signerOf } from "./members.ts";
+import { getAccount, toCaller, getNextChangeNumber, requireSigner } from "./members.ts";
 import {
   type ApprovalOptions,
   belongsTo,
   countApprovals,
   hasRole,
-  listOf,
+  toArray,
   type Party,
-  partyText,
+  describeParty,
   requireCount,
-  seatsOf,
-  termsOf,
+  countPossibleApprovals,
+  resolveTerms,
 } from "./parties.ts";
 import {
-  approvalsOf,
+  listValidApprovals,
   canComplete,
-  end,
-  endIfOver,
+  endRequest,
+  endIfExpiredOrVoid,
   hashCall,
-  isWanted,
-  listNames,
-  partiesLeft,
-  register,
-  requireRoom,
+  isApprovalNeeded,
+  listSignerNames,
+  listRemainingParties,
+  registerRequest,
+  requireWithinLimits,
   requireUnreserved,
-  waitingRequest,
+  requireWaitingRequest,
 } from "./requests.ts";
 import {
   type AccountParts,
@@ -50,7 +50,7 @@ import {
   type Moment,
   type NamedParty,
   type OpenRequest,
-  refuse,
+  failOperation,
   type Signer,
   type State,
   type Terms,
@@ -111,12 +111,12 @@ class Identity implements Principal {
   }
 }
 
-function identityOf(call: GuardedCall<unknown>, state: View, context: CallContext): Identity {
-  return call.principal instanceof Identity ? call.principal : new Identity([signerOf(state, context.author)]);
+function resolveIdentity(call: GuardedCall<unknown>, state: View, context: CallContext): Identity {
+  return call.principal instanceof Identity ? call.principal : new Identity([requireSigner(state, context.author)]);
 }
 
 function requireRole(caller: Caller, roles: readonly string[] | undefined): void {
-  if (!hasRole(caller, roles)) refuse("NO_RIGHT", `${caller.name} lacks the role ${roles?.join(" or ")}`);
+  if (!hasRole(caller, roles)) failOperation("NO_RIGHT", `${caller.name} lacks the role ${roles?.join(" or ")}`);
 }
 
 /**
@@ -136,16 +136,16 @@ export function allow<P, Input>(
   role?: NoInfer<Some<RoleOf<P>>>,
   { organisation }: NoInfer<AllowOptions<P, Input>> = {},
 ): Guard<P, Input, { readonly caller: Caller<RoleOf<P>> }> {
-  const roles = role === undefined ? undefined : listOf<string>(role);
+  const roles = role === undefined ? undefined : toArray<string>(role);
   const guard: Guard<AccountParts, Input, { readonly caller: Caller }> = {
-    admit: (_, state, context) => requireRole(signerOf(state, context.author), roles),
+    admit: (_, state, context) => requireRole(requireSigner(state, context.author), roles),
     run(call, state, context, next) {
-      const identity = identityOf(call, state, context);
-      const caller = callerOf(identity.signers[0] as Signer);
+      const identity = resolveIdentity(call, state, context);
+      const caller = toCaller(identity.signers[0] as Signer);
       requireRole(caller, roles);
       const owner = organisation === undefined ? caller.organisation : organisation(call.input, state as never);
       if (owner !== caller.organisation)
-        refuse("OTHER_ORGANISATION", `this is a matter of ${owner}, and not of ${caller.name}`);
+        failOperation("OTHER_ORGANISATION", `this is a matter of ${owner}, and not of ${caller.name}`);
       return next({ caller }, identity);
     },
   };
@@ -181,19 +181,21 @@ export function approvedBy<P, Input>(
       'approvedBy takes parties, such as { role: "admin", count: 2 }, or a function that returns them',
     );
   requireCount("approvedBy: withinMs", withinMs, Number.MAX_SAFE_INTEGER);
-  const role = typeof policy === "function" ? undefined : listOf<Party>(policy)[0]?.role;
-  return guardOf<Input>({
-    roles: role === undefined ? undefined : listOf(role),
+  const role = typeof policy === "function" ? undefined : toArray<Party>(policy)[0]?.role;
+  return createApprovalGuard<Input>({
+    roles: role === undefined ? undefined : toArray(role),
     withinMs,
     demand: (input, state, requester) => ({
-      parties: listOf<Party>(typeof policy === "function" ? policy(input, state as never, requester as never) : policy),
+      parties: toArray<Party>(
+        typeof policy === "function" ? policy(input, state as never, requester as never) : policy,
+      ),
       atLeast,
     }),
   }) as never;
 }
 
 /** The approvals that a rule demands for one input. */
-export interface Demand {
+export interface RequiredApprovals {
   readonly parties: readonly Party[];
   readonly atLeast?: ApprovalOptions["atLeast"] | undefined;
   /** New keys that the operation gives out. */
@@ -204,25 +206,25 @@ export interface Demand {
   readonly namesAll?: boolean;
 }
 
-interface Rule<Input> {
+interface ApprovalRule<Input> {
   /** Roles without which nodes refuse a request before it enters a block. */
   readonly roles: readonly string[] | undefined;
   readonly withinMs?: number;
   readonly isAdministration?: boolean;
-  readonly demand: (input: Input, state: View, requester: Caller) => Demand;
+  readonly demand: (input: Input, state: View, requester: Caller) => RequiredApprovals;
 }
 
-interface Ruled<Input> {
-  readonly rule: Rule<Input>;
+interface WithApprovalRule<Input> {
+  readonly rule: ApprovalRule<Input>;
 }
 
-interface Numbered {
+interface RequestWithId {
   readonly id: string;
   readonly request: OpenRequest;
 }
 
 /** Note by which `approve` hands a request, with the new approval, to the guard of its operation. */
-class Approving implements Numbered {
+class ApprovalHandoff implements RequestWithId {
   readonly id: string;
   readonly request: OpenRequest;
   /** Whether an `approvedBy` guard has received this approval. */
@@ -233,40 +235,42 @@ class Approving implements Numbered {
   }
 }
 
-export function guardOf<Input>(rule: Rule<Input>): Guard<AccountParts, Input, Approved, Approval> & Ruled<Input> {
+export function createApprovalGuard<Input>(
+  rule: ApprovalRule<Input>,
+): Guard<AccountParts, Input, Approved, Approval> & WithApprovalRule<Input> {
   return {
     rule,
-    admit: (_, state, { author }) => requireRole(signerOf(state, author), rule.roles),
+    admit: (_, state, { author }) => requireRole(requireSigner(state, author), rule.roles),
     run(call, state, context, next): Approval | Voided {
-      const approving = call.note instanceof Approving ? call.note : undefined;
+      const approving = call.note instanceof ApprovalHandoff ? call.note : undefined;
       if (approving !== undefined) approving.isReceived = true;
-      const signers = approving?.request.approvals ?? identityOf(call, state, context).signers;
-      const caller = callerOf(signers[0] as Signer);
-      const reason = approving && changeOfTerms(approving.request, rule, call.input, caller, state);
+      const signers = approving?.request.approvals ?? resolveIdentity(call, state, context).signers;
+      const caller = toCaller(signers[0] as Signer);
+      const reason = approving && findTermsChange(approving.request, rule, call.input, caller, state);
       if (approving !== undefined && reason !== undefined) return { status: "void", request: approving.id, reason };
       const found: ReturnType<typeof findOrMakeRequest> =
         approving ?? findOrMakeRequest(call, signers, rule, state, context);
-      if (found.isEqual) return join(found, signers[0] as Signer, state, context);
+      if (found.isEqual) return joinEqualRequest(found, signers[0] as Signer, state, context);
       const { id, request } = found;
-      const missing = Math.max(0, request.needed - countApprovals(partiesLeft(request, state), signers));
+      const missing = Math.max(0, request.needed - countApprovals(listRemainingParties(request, state), signers));
       const names = signers.map(({ name }) => name);
       if (approving === undefined && missing > 0) {
         requireCanWait(call, request, state, context);
         state.requestInputs.set(id, { input: call.sent });
-        register(id, request, state);
+        registerRequest(id, request, state);
       }
       if (missing === 0 && hasInbox(state)) {
         // The event `requestEnded` names all approvers. Without `approvalGiven`, a hundred executions fit into a
         // receipt.
         if (approving === undefined) state.requestInputs.set(id, { input: call.sent });
-        end(id, request, "executed", state, context);
+        endRequest(id, request, "executed", state, context);
       } else if (approving !== undefined || missing > 0) {
         state.approvalGiven({ request: id, operation: call.name, account: names.at(-1) as string, missing });
         if (missing > 0) state.operationRequests.set(id, request);
-        else end(id, request, "executed", state, context);
+        else endRequest(id, request, "executed", state, context);
       }
       if (missing > 0) return { status: "waiting", request: id, approvedBy: names, missing };
-      const consent = hasInbox(state) ? { request: id, ...listNames(request) } : undefined;
+      const consent = hasInbox(state) ? { request: id, ...listSignerNames(request) } : undefined;
       const result = next({ caller, approvedBy: names }, new Identity(signers, consent));
       return { status: "executed", request: id, approvedBy: names, missing, result };
     },
@@ -274,10 +278,15 @@ export function guardOf<Input>(rule: Rule<Input>): Guard<AccountParts, Input, Ap
 }
 
 /** Counts a call as an approval of an equal waiting request, if the request still needs that signer. */
-function join({ id, request }: Numbered, signer: Signer, state: State, context: CallContext): Approval | Voided {
-  const parties = partiesLeft(request, state);
-  const approvals = approvalsOf(request, parties, state);
-  if (isWanted(signer, parties, approvals))
+function joinEqualRequest(
+  { id, request }: RequestWithId,
+  signer: Signer,
+  state: State,
+  context: CallContext,
+): Approval | Voided {
+  const parties = listRemainingParties(request, state);
+  const approvals = listValidApprovals(request, parties, state);
+  if (isApprovalNeeded(signer, parties, approvals))
     return runWithApprovals(id, request, [...approvals, signer], state, context);
   const missing = request.needed - countApprovals(parties, approvals);
   // Clients learn from this event that the operation has not run. It names nobody, because nobody has approved.
@@ -290,22 +299,22 @@ function requireFirstParty(caller: Caller, { parties }: Terms): void {
   requireRole(caller, first.roles);
   if (belongsTo(first, caller)) return;
   const code = first.organisations.includes(caller.organisation) ? "NOT_A_PARTY" : "OTHER_ORGANISATION";
-  refuse(code, `${first.account ?? partyText(first)} has to ask for this, and not ${caller.name}`);
+  failOperation(code, `${first.account ?? describeParty(first)} has to ask for this, and not ${caller.name}`);
 }
 
 /** Returns a failure code if the policy has ceased to name a request's parties, and otherwise undefined. */
-function changeOfTerms<Input>(
+function findTermsChange<Input>(
   request: Terms,
-  rule: Rule<Input>,
+  rule: ApprovalRule<Input>,
   input: Input,
   caller: Caller,
   state: View,
 ): string | undefined {
-  const outer = running.state;
-  running.state = state;
+  const outer = currentCall.state;
+  currentCall.state = state;
   try {
     const demand = rule.demand(input, state, caller);
-    const { parties, needed } = termsOf(demand.parties, demand.atLeast, caller, state);
+    const { parties, needed } = resolveTerms(demand.parties, demand.atLeast, caller, state);
     if (JSON.stringify([request.parties, request.needed]) === JSON.stringify([parties, needed])) return undefined;
   } catch (error) {
     const { name, code } = Object(error) as { readonly name?: string; readonly code: string };
@@ -313,7 +322,7 @@ function changeOfTerms<Input>(
     // A lookup that finds nothing leads to a TypeError. Other errors may be faults of the node.
     if (name !== "TypeError") throw error;
   } finally {
-    running.state = outer;
+    currentCall.state = outer;
   }
   return "PARTIES_CHANGED";
 }
@@ -329,7 +338,7 @@ export function findRefusal(
   state: View,
   checksParties = true,
 ): string | undefined {
-  const rule = (operation?.guard as Partial<Ruled<unknown>> | undefined)?.rule;
+  const rule = (operation?.guard as Partial<WithApprovalRule<unknown>> | undefined)?.rule;
   if (operation === undefined || rule === undefined) return "PARTIES_CHANGED";
   const sent = state.requestInputs.get(id)?.input;
   try {
@@ -337,7 +346,7 @@ export function findRefusal(
     // The parties have consented to every field, so the operation must still see each.
     if ("problem" in read || dropUnknownFields(operation.schema, sent, read.value).length > 0) return "INVALID_INPUT";
     if (!checksParties) return undefined;
-    return changeOfTerms(request, rule, read.value, callerOf(request.approvals[0] as Signer), state);
+    return findTermsChange(request, rule, read.value, toCaller(request.approvals[0] as Signer), state);
   } catch (error) {
     // One input on which the new code throws must not stop the job for all others.
     if ((Object(error) as Error).name === "StateReadError") throw error;
@@ -356,59 +365,59 @@ export function findObstacle(
   const isRemoved = ({ account }: NamedParty) => account !== undefined && !state.namedAccounts.get(account)?.active;
   if (
     request.parties.some(isRemoved) &&
-    seatsOf(partiesLeft(request, state).filter((each) => !isRemoved(each))) < request.needed
+    countPossibleApprovals(listRemainingParties(request, state).filter((each) => !isRemoved(each))) < request.needed
   )
     return "NO_ACCOUNT";
   if (request.version < now.version || operation === undefined) return findRefusal(id, request, operation, state);
   // A guard of the application may wrap that of approvals, and so hide the policy.
-  const rule = (operation.guard as Partial<Ruled<unknown>> | undefined)?.rule;
+  const rule = (operation.guard as Partial<WithApprovalRule<unknown>> | undefined)?.rule;
   try {
     const read = validate(operation.schema, state.requestInputs.get(id)?.input);
     if ("problem" in read) return "INVALID_INPUT";
-    return rule && changeOfTerms(request, rule, read.value, callerOf(request.approvals[0] as Signer), state);
+    return rule && findTermsChange(request, rule, read.value, toCaller(request.approvals[0] as Signer), state);
   } catch (error) {
     return describeFailure(error).code;
   }
 }
 
 /** Finds the waiting request with a digest. One that cannot succeed ends, so that a new one takes its place. */
-function findEqualRequest(digest: string, state: State, context: CallContext): Numbered | undefined {
+function findEqualRequest(digest: string, state: State, context: CallContext): RequestWithId | undefined {
   const id = hasInbox(state) ? state.requestDigests.get(digest) : undefined;
   if (id === undefined) return undefined;
   const request = state.operationRequests.get(id) as OpenRequest;
-  if (endIfOver(id, request, state, context)) return undefined;
+  if (endIfExpiredOrVoid(id, request, state, context)) return undefined;
   if (!findObstacle(id, request, findOperation(context, request.operation), state, context)) return { id, request };
-  end(id, request, "void", state, context);
+  endRequest(id, request, "void", state, context);
   return undefined;
 }
 
 function requireCanWait(call: GuardedCall<unknown>, request: OpenRequest, state: State, context: CallContext): void {
-  if (!canComplete(request, state)) refuse("NO_ORGANISATION", "an organisation that has to approve was removed");
+  if (!canComplete(request, state)) failOperation("NO_ORGANISATION", "an organisation that has to approve was removed");
   // A nested call cannot wait for approvals, because its caller would go on as if it had run.
   if (call.isNested)
-    refuse("APPROVALS_MISSING", `${call.name} needs more approvals than the operation that calls it has`);
+    failOperation("APPROVALS_MISSING", `${call.name} needs more approvals than the operation that calls it has`);
   requireListable(call.sent);
-  requireRoom(request, state, context);
+  requireWithinLimits(request, state, context);
 }
 
 function findOrMakeRequest<Input>(
   { name: operation, input: parsed, sent: input, isNested }: GuardedCall<Input>,
   approvals: readonly Signer[],
-  { demand, withinMs = WEEK_MS, isAdministration = false }: Rule<Input>,
+  { demand, withinMs = WEEK_MS, isAdministration = false }: ApprovalRule<Input>,
   state: State,
   context: CallContext,
-): Numbered & { readonly isEqual?: true } {
+): RequestWithId & { readonly isEqual?: true } {
   const { version, time, height } = context;
-  const caller = callerOf(approvals[0] as Signer);
+  const caller = toCaller(approvals[0] as Signer);
   const { parties, atLeast, keys, subject, namesAll = false } = demand(parsed, state, caller);
-  const terms = termsOf(parties, atLeast, caller, state);
+  const terms = resolveTerms(parties, atLeast, caller, state);
   requireFirstParty(caller, terms);
   const digest = hasInbox(state) && !isNested && terms.needed > 1 && hashCall(operation, input, caller, terms);
   const equal = digest && findEqualRequest(digest, state, context);
   if (equal) return { ...equal, isEqual: true };
   requireUnreserved(keys ?? [], caller, state, context);
   const requester = caller.name;
-  const account = accountOf(state, requester);
+  const account = getAccount(state, requester);
   const requests = account.requests + 1;
   state.namedAccounts.set(requester, { ...account, requests });
   const request: OpenRequest = {
@@ -423,38 +432,38 @@ function findOrMakeRequest<Input>(
     declines: [],
     ...(keys !== undefined && { keys }),
     ...(subject !== undefined && { subject }),
-    ...(namesAll && { untilChange: nextChangeNumber(state) }),
+    ...(namesAll && { untilChange: getNextChangeNumber(state) }),
     ...(isAdministration && { isAdministration }),
     ...(digest && { digest }),
   };
   return { id: sha256(JSON.stringify([operation, input, version, requester, requests])), request };
 }
 
-const anyAccount = allow<AccountParts, unknown>();
+const anyAccountGuard = allow<AccountParts, unknown>();
 
 /** The guard of the operation `approve`. */
-export const approver: Guard<AccountParts, unknown, { readonly isAlone: boolean }> = {
-  ...anyAccount,
+export const approveGuard: Guard<AccountParts, unknown, { readonly isAlone: boolean }> = {
+  ...anyAccountGuard,
   run: (call, state, context, next) =>
-    anyAccount.run(call, state, context, (_, identity) => next({ isAlone: call.isAlone }, identity)),
+    anyAccountGuard.run(call, state, context, (_, identity) => next({ isAlone: call.isAlone }, identity)),
 };
 
 /**
  * Approves a request. If its parties have changed, this voids it instead of failing, because a failure records nothing.
  */
-export function approve(
+export function approveRequest(
   id: string,
   signer: Signer,
   state: State,
   context: CallContext & { readonly isAlone: boolean },
 ): Approval | Voided {
-  const request = waitingRequest(id, state, context);
-  const parties = partiesLeft(request, state);
+  const request = requireWaitingRequest(id, state, context);
+  const parties = listRemainingParties(request, state);
   if (!parties.some((party) => belongsTo(party, signer)))
-    refuse("NOT_A_PARTY", `${signer.name} is no party of this request, or its party has declined`);
-  const approvals = approvalsOf(request, parties, state);
-  if (!isWanted(signer, parties, approvals))
-    refuse("ALREADY_APPROVED", `${signer.name} or its party has approved already; the request waits for others`);
+    failOperation("NOT_A_PARTY", `${signer.name} is no party of this request, or its party has declined`);
+  const approvals = listValidApprovals(request, parties, state);
+  if (!isApprovalNeeded(signer, parties, approvals))
+    failOperation("ALREADY_APPROVED", `${signer.name} or its party has approved already; the request waits for others`);
   const { version } = context;
   const reason =
     request.version < version && findRefusal(id, request, findOperation(context, request.operation), state);
@@ -471,11 +480,14 @@ export function runWithApprovals(
   state: State,
   context: CallContext,
 ): Approval | Voided {
-  const approving = new Approving(id, { ...request, version: context.version, approvals });
+  const approving = new ApprovalHandoff(id, { ...request, version: context.version, approvals });
   const result = context.call(request.operation, state.requestInputs.get(id)?.input, approving) as Approval | Voided;
   // New code of the same version may have another guard. The operation has then run for the approver, so this must fail.
   if (!approving.isReceived)
-    refuse("PARTIES_CHANGED", `${request.operation} takes no approvals in the present code; decline the request`);
+    failOperation(
+      "PARTIES_CHANGED",
+      `${request.operation} takes no approvals in the present code; decline the request`,
+    );
   return result;
 }
 
@@ -487,10 +499,10 @@ function endAsVoid(
 ): Voided {
   // The other operations of the transaction, such as a payment, would go on as if the approved one had run.
   if (!context.isAlone)
-    refuse(
+    failOperation(
       "PARTIES_CHANGED",
       "the policy names other parties at present; the request waits until approve, sent alone, ends it",
     );
-  end(result.request, request, "void", state, context);
+  endRequest(result.request, request, "void", state, context);
   return result;
 }

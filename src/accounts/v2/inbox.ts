@@ -1,18 +1,34 @@
 /** The operations and the job that the option `inbox` adds. */
 import { type CallContext, type DefinedApplication, fail } from "../../application/index.ts";
-import { findExecution, findOperation, running } from "../../application/running/operations.ts";
+import { findExecution, findOperation, currentCall } from "../../application/running/operations.ts";
 import { runEach } from "../../application/running/runEach.ts";
 import { object, shape, type Shape, text } from "../v1/shapes.ts";
-import { allow, type Approval, approve, approver, findObstacle, runWithApprovals, type Voided } from "./guards.ts";
-import { findSigner, signerOf } from "./members.ts";
+import {
+  allow,
+  type Approval,
+  approveRequest,
+  approveGuard,
+  findObstacle,
+  runWithApprovals,
+  type Voided,
+} from "./guards.ts";
+import { findSigner, requireSigner } from "./members.ts";
 import { countApprovals } from "./parties.ts";
-import { approvalsOf, endIfOver, type FindObstacle, isWanted, PAGE, partiesLeft, waitingRequest } from "./requests.ts";
+import {
+  listValidApprovals,
+  endIfExpiredOrVoid,
+  type FindObstacle,
+  isApprovalNeeded,
+  PAGE_SIZE,
+  listRemainingParties,
+  requireWaitingRequest,
+} from "./requests.ts";
 import {
   type AccountParts,
   INBOX_PARTS,
   type NamedParty,
   type OpenRequest,
-  refuse,
+  failOperation,
   type Signer,
   type State,
   type View,
@@ -39,24 +55,24 @@ export type InboxOperations = {
   readonly previewRequest: { readonly input: { request: string }; readonly result: Approval };
 };
 
-export const requestId = text(/^[0-9a-f]{64}$/, "the id of a request, 64 hex digits");
+export const requestIdShape = text(/^[0-9a-f]{64}$/, "the id of a request, 64 hex digits");
 
-const isPageSize = (size: unknown): boolean => Number.isInteger(size) && Number(size) >= 1 && Number(size) <= PAGE;
+const isPageSize = (size: unknown): boolean => Number.isInteger(size) && Number(size) >= 1 && Number(size) <= PAGE_SIZE;
 
-export const pageSize: Shape<number> = shape({ type: "integer", minimum: 1, maximum: PAGE }, (value) =>
-  isPageSize(value) ? undefined : { message: `must be a whole number from 1 to ${PAGE}`, path: [] },
+export const pageSizeShape: Shape<number> = shape({ type: "integer", minimum: 1, maximum: PAGE_SIZE }, (value) =>
+  isPageSize(value) ? undefined : { message: `must be a whole number from 1 to ${PAGE_SIZE}`, path: [] },
 );
 
-const requestIds: Shape<readonly string[]> = shape(
-  { type: "array", items: requestId.json, minItems: 1, maxItems: PAGE },
+const requestIdsShape: Shape<readonly string[]> = shape(
+  { type: "array", items: requestIdShape.json, minItems: 1, maxItems: PAGE_SIZE },
   (value) =>
-    Array.isArray(value) && isPageSize(value.length) && !value.some(requestId.issueOf)
+    Array.isArray(value) && isPageSize(value.length) && !value.some(requestIdShape.issueOf)
       ? undefined
-      : { message: `must be a list of 1 to ${PAGE} ids of requests`, path: [] },
+      : { message: `must be a list of 1 to ${PAGE_SIZE} ids of requests`, path: [] },
 );
 
 export const findObstacleInQuery: FindObstacle = (id, request, state, now) =>
-  findObstacle(id, request, running.operations?.get(request.operation), state, now);
+  findObstacle(id, request, currentCall.operations?.get(request.operation), state, now);
 
 export function addInbox(application: DefinedApplication<AccountParts, {}, {}>): void {
   application.parts(INBOX_PARTS).failures("ONLY_DRY_RUN");
@@ -64,13 +80,13 @@ export function addInbox(application: DefinedApplication<AccountParts, {}, {}>):
     over: ({ name }, { operationRequests }) => operationRequests.by(name.includes("/") ? "requester" : "party"),
     range: ({ name }) => ({ prefix: [name] as const }),
     each: ([key, request], state, context) =>
-      void endIfOver(key.at(-1) as string, request as OpenRequest, state, context),
+      void endIfExpiredOrVoid(key.at(-1) as string, request as OpenRequest, state, context),
   });
   application
-    .operation("approveEach", object({ requests: requestIds }), approver, (input, state, context) =>
+    .operation("approveEach", object({ requests: requestIdsShape }), approveGuard, (input, state, context) =>
       approveEach(input.requests, state, context),
     )
-    .operation("previewRequest", object({ request: requestId }), allow(), (input, state, context) =>
+    .operation("previewRequest", object({ request: requestIdShape }), allow(), (input, state, context) =>
       previewRequest(input.request, state, context),
     );
 }
@@ -82,7 +98,7 @@ function approveEach(
 ): ApprovalOutcome[] {
   const run = (request: string): ApprovalOutcome => {
     // An earlier request of the list may have taken the approver's role or key.
-    const approval = approve(request, signerOf(state, context.author), state, context);
+    const approval = approveRequest(request, requireSigner(state, context.author), state, context);
     if (approval.status === "void") return approval;
     if (approval.status === "waiting") return { request, status: "waiting", missing: approval.missing };
     return { request, status: "executed", ...(approval.result !== undefined && { result: approval.result }) };
@@ -102,23 +118,23 @@ function approveEach(
  */
 function previewRequest(id: string, state: State, context: CallContext): Approval | Voided {
   if (findExecution(context).isDryRun !== true) fail("ONLY_DRY_RUN", "previewRequest works only in a dry run");
-  const request = waitingRequest(id, state, context);
+  const request = requireWaitingRequest(id, state, context);
   const obstacle = findObstacle(id, request, findOperation(context, request.operation), state, context);
   if (obstacle !== undefined) fail(obstacle, "the request cannot succeed at present");
-  const parties = partiesLeft(request, state);
-  const approvals = approvalsOf(request, parties, state);
+  const parties = listRemainingParties(request, state);
+  const approvals = listValidApprovals(request, parties, state);
   const isComplete = (): boolean => countApprovals(parties, approvals) >= request.needed;
-  const author = signerOf(state, context.author);
-  if (isWanted(author, parties, approvals)) approvals.push(author);
+  const author = requireSigner(state, context.author);
+  if (isApprovalNeeded(author, parties, approvals)) approvals.push(author);
   for (const party of parties) {
     // Trying `needed` accounts of a party finds enough that do not already count for another party.
     const tried = new Set<string>();
     for (const signer of listSigners(party, state)) {
       if (isComplete() || tried.add(signer.name).size > request.needed) break;
-      if (isWanted(signer, parties, approvals)) approvals.push(signer);
+      if (isApprovalNeeded(signer, parties, approvals)) approvals.push(signer);
     }
   }
-  if (!isComplete()) refuse("APPROVALS_MISSING", "the parties have too few accounts that could approve");
+  if (!isComplete()) failOperation("APPROVALS_MISSING", "the parties have too few accounts that could approve");
   return runWithApprovals(id, request, approvals, state, context);
 }
 

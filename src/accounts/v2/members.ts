@@ -6,7 +6,7 @@ import {
   type Moment,
   type Organisation,
   type OrganisationChange,
-  refuse,
+  failOperation,
   type Signer,
   type State,
   type View,
@@ -35,100 +35,111 @@ export function findSigner(state: View, key: string): Signer | undefined {
   return state.organisations.has(organisation) ? { name, organisation, roles, key, demotions } : undefined;
 }
 
-export function signerOf(state: View, key: string): Signer {
+export function requireSigner(state: View, key: string): Signer {
   return findSigner(state, key) ?? refuseKey(state, key);
 }
 
 function refuseKey(state: View, key: string): never {
-  const { name } = state.authorNames.get(key) ?? refuse("NO_ACCOUNT", "the key that has signed belongs to no account");
-  accountOf(state, name);
-  return refuse("KEY_REPLACED", `this key does not sign for ${name} any more`);
+  const { name } =
+    state.authorNames.get(key) ?? failOperation("NO_ACCOUNT", "the key that has signed belongs to no account");
+  getAccount(state, name);
+  return failOperation("KEY_REPLACED", `this key does not sign for ${name} any more`);
 }
 
-export function callerOf(signer: Signer): Caller {
+export function toCaller(signer: Signer): Caller {
   return { name: signer.name, organisation: signer.organisation, roles: signer.roles };
 }
 
 /** Returns the roles that a signer has held ever since it signed; undefined if its key is not valid any more. */
-export function rolesKept(state: View, { name, key, roles, demotions }: Signer): string[] | undefined {
+export function listRetainedRoles(state: View, { name, key, roles, demotions }: Signer): string[] | undefined {
   if (findSigner(state, key) === undefined) return undefined;
-  const lost = new Map(Object.entries(accountOf(state, name).lostRoles ?? {}));
+  const lost = new Map(Object.entries(getAccount(state, name).lostRoles ?? {}));
   return roles.filter((role) => (lost.get(role) ?? 0) <= demotions);
 }
 
-export function accountOf({ namedAccounts, organisations }: View, name: string): Account {
-  const account = namedAccounts.get(name) ?? refuse("NO_ACCOUNT", `there is no account ${name}`);
-  if (!account.active) refuse("NO_ACCOUNT", `the account ${name} was removed`);
-  if (!organisations.has(account.organisation)) refuse("NO_ACCOUNT", `the organisation of ${name} was removed`);
+export function getAccount({ namedAccounts, organisations }: View, name: string): Account {
+  const account = namedAccounts.get(name) ?? failOperation("NO_ACCOUNT", `there is no account ${name}`);
+  if (!account.active) failOperation("NO_ACCOUNT", `the account ${name} was removed`);
+  if (!organisations.has(account.organisation)) failOperation("NO_ACCOUNT", `the organisation of ${name} was removed`);
   return account;
 }
 
-export function organisationOf({ organisations }: View, name: string): Organisation {
-  return organisations.get(name) ?? refuse("NO_ORGANISATION", `there is no organisation ${name.slice(0, 80)}`);
+export function getOrganisation({ organisations }: View, name: string): Organisation {
+  return organisations.get(name) ?? failOperation("NO_ORGANISATION", `there is no organisation ${name.slice(0, 80)}`);
 }
 
 export function addAccount(state: State, organisation: string, own: string, roles: readonly string[], key: string) {
   const name = `${organisation}/${own}`;
   requireNewAccount(state, name);
-  takeKey(state, name, key);
+  registerKey(state, name, key);
   state.namedAccounts.set(name, { organisation, roles, keys: [key], active: true, requests: 0 });
   state.accountChanged({ account: name, what: "added" });
 }
 
 export function requireNewAccount({ namedAccounts }: View, name: string): void {
-  if (namedAccounts.has(name)) refuse("NAME_TAKEN", `there is or was an account ${name}`);
+  if (namedAccounts.has(name)) failOperation("NAME_TAKEN", `there is or was an account ${name}`);
 }
 
-export function takeKey(state: State, name: string, key: string): void {
+export function registerKey(state: State, name: string, key: string): void {
   requireNewKey(state, key);
   state.authorNames.set(key, { name });
 }
 
 export function requireNewKey({ authorNames }: View, key: string): void {
   const owner = authorNames.get(key)?.name;
-  if (owner !== undefined) refuse("KEY_TAKEN", `this is or was a key of ${owner}; make a new key`);
+  if (owner !== undefined) failOperation("KEY_TAKEN", `this is or was a key of ${owner}; make a new key`);
 }
 
 /** Fails unless an organisation has enough administrators to approve a change. */
 export function requireAdmins({ namedAccounts }: View, organisation: string, least: number): void {
   if (namedAccounts.by("role", [organisation, ADMIN]).count({ limit: least }) < least)
-    refuse("TOO_FEW_ADMINS", `${organisation} must have at least ${least} accounts with the role ${ADMIN}`);
+    failOperation("TOO_FEW_ADMINS", `${organisation} must have at least ${least} accounts with the role ${ADMIN}`);
 }
 
 export function requireNewOrganisation(state: View, name: string): void {
-  if (state.organisations.has(name) || removalOf(state, name) !== undefined)
-    refuse("NAME_TAKEN", `there is or was an organisation ${name}`);
+  if (state.organisations.has(name) || findRemoval(state, name) !== undefined)
+    failOperation("NAME_TAKEN", `there is or was an organisation ${name}`);
 }
 
-export function found(state: State, name: string, { title, admins, encryptionKey }: Founding, adminsNeeded: number) {
+export function foundOrganisation(
+  state: State,
+  name: string,
+  { title, admins, encryptionKey }: Founding,
+  adminsNeeded: number,
+) {
   requireNewOrganisation(state, name);
   if (state.organisations.count() >= ORGANISATIONS_MAX)
-    refuse("TOO_MANY_ORGANISATIONS", `a chain has at most ${ORGANISATIONS_MAX} organisations`);
+    failOperation("TOO_MANY_ORGANISATIONS", `a chain has at most ${ORGANISATIONS_MAX} organisations`);
   state.organisations.set(name, { title, ...(encryptionKey !== undefined && { encryptionKey }) });
   for (const [admin, key] of Object.entries(admins)) addAccount(state, name, admin, [ADMIN], key);
   requireAdmins(state, name, adminsNeeded);
 }
 
 /** The moment at which an organisation was removed; undefined if it was not. */
-export function removalOf({ organisationChanges }: View, name: string): Moment | undefined {
+export function findRemoval({ organisationChanges }: View, name: string): Moment | undefined {
   const [removal] = organisationChanges.by("removed", name).values({ limit: 1 });
   return removal;
 }
 
-export function nextChangeNumber({ organisationChanges }: View): number {
+export function getNextChangeNumber({ organisationChanges }: View): number {
   const [last = 0] = organisationChanges.keys({ reverse: true, limit: 1 });
   return last + 1;
 }
 
 export function recordChange(state: State, organisation: string, what: OrganisationChange["what"], now: Moment): void {
-  state.organisationChanges.set(nextChangeNumber(state), { organisation, what, time: now.time, version: now.version });
+  state.organisationChanges.set(getNextChangeNumber(state), {
+    organisation,
+    what,
+    time: now.time,
+    version: now.version,
+  });
   state.organisationChanged({ organisation, what });
 }
 
 export function requireRemovable(state: View, name: string): void {
-  organisationOf(state, name);
+  getOrganisation(state, name);
   if (state.organisations.count({ limit: 2 }) === 1)
-    refuse("LAST_ORGANISATION", `${name} is the only organisation; add another first`);
+    failOperation("LAST_ORGANISATION", `${name} is the only organisation; add another first`);
 }
 
 /**

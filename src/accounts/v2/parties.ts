@@ -1,6 +1,6 @@
 /** The parties that a policy names, and the count of the approvals that they have given. */
-import { organisationOf, removalOf } from "./members.ts";
-import { type Caller, type NamedParty, refuse, type Terms, type View } from "./state.ts";
+import { getOrganisation, findRemoval } from "./members.ts";
+import { type Caller, type NamedParty, failOperation, type Terms, type View } from "./state.ts";
 
 /** Most approvals that a policy can name. */
 export const APPROVALS_MAX = 100;
@@ -34,7 +34,7 @@ export interface ApprovalOptions {
   readonly withinMs?: number;
 }
 
-export function listOf<T>(some: T | readonly T[]): readonly T[] {
+export function toArray<T>(some: T | readonly T[]): readonly T[] {
   return Array.isArray(some) ? some : [some as T];
 }
 
@@ -47,48 +47,50 @@ export function requireCount(what: string, count: number, most: number): void {
  * Resolves a policy into the parties of a request, and the number of approvals needed.
  * @param atLeast undefined if all parties have to approve
  */
-export function termsOf(
+export function resolveTerms(
   given: readonly Party[],
   atLeast: ApprovalOptions["atLeast"],
   requester: Caller,
   state: View,
 ): Terms {
-  const parties = given.map((party) => namedParty(party, requester, state));
-  const all = seatsOf(parties);
+  const parties = given.map((party) => resolveParty(party, requester, state));
+  const all = countPossibleApprovals(parties);
   requireCount("approvedBy: the number of approvals", all, APPROVALS_MAX);
   const needed = typeof atLeast === "function" ? atLeast(all) : (atLeast ?? all);
   requireCount("approvedBy: atLeast", needed, all);
   return { parties, needed };
 }
 
-const FIELDS = ["organisation", "role", "count", "account"];
+const PARTY_FIELDS = ["organisation", "role", "count", "account"];
 
-function namedParty(party: Party, requester: Caller, state: View): NamedParty {
+function resolveParty(party: Party, requester: Caller, state: View): NamedParty {
   if (typeof party !== "object" || Array.isArray(party))
     throw new TypeError('approvedBy: a party is an object, such as { role: "admin" }');
   // Neither a misspelt field nor a lookup that finds nothing may leave the default, which is any account of the requester.
   for (const [field, value] of Object.entries<unknown>(party)) {
-    if (!FIELDS.includes(field))
-      throw new TypeError(`approvedBy: a party has no field ${field}, only ${FIELDS.join(", ")}`);
+    if (!PARTY_FIELDS.includes(field))
+      throw new TypeError(`approvedBy: a party has no field ${field}, only ${PARTY_FIELDS.join(", ")}`);
     if (value === undefined || value === null) throw new TypeError(`approvedBy: the ${field} of a party is undefined`);
   }
   const { account, organisation = requester.organisation, role, count = 1 } = party;
   requireCount("approvedBy: the count of a party", count, APPROVALS_MAX);
-  const organisations = account === undefined ? listOf(organisation) : [organisationOfAccount(account, state)];
+  const organisations = account === undefined ? toArray(organisation) : [getAccountOrganisation(account, state)];
   if (organisations.length === 0) throw new TypeError("approvedBy: a party has no organisation");
   // A party that was removed stays in the terms, because the other parties may be enough.
   for (const name of organisations)
-    if (!state.organisations.has(name) && removalOf(state, name) === undefined) organisationOf(state, name);
+    if (!state.organisations.has(name) && findRemoval(state, name) === undefined) getOrganisation(state, name);
   return {
     organisations: [...new Set(organisations)],
-    ...(role !== undefined && { roles: listOf(role) }),
+    ...(role !== undefined && { roles: toArray(role) }),
     ...(account !== undefined && { account }),
     count,
   };
 }
 
-function organisationOfAccount(name: string, { namedAccounts }: View): string {
-  return namedAccounts.get(name)?.organisation ?? refuse("NO_ACCOUNT", `there is no account ${name.slice(0, 81)}`);
+function getAccountOrganisation(name: string, { namedAccounts }: View): string {
+  return (
+    namedAccounts.get(name)?.organisation ?? failOperation("NO_ACCOUNT", `there is no account ${name.slice(0, 81)}`)
+  );
 }
 
 export function hasRole(caller: Caller, roles: readonly string[] | undefined): boolean {
@@ -116,7 +118,7 @@ export function indexParties(parties: readonly NamedParty[]): (caller: Caller) =
 }
 
 /** Number of approvals that these parties can give. */
-export function seatsOf(parties: readonly NamedParty[]): number {
+export function countPossibleApprovals(parties: readonly NamedParty[]): number {
   return parties.reduce((sum, { organisations, count }) => sum + (organisations.length > 0 ? count : 0), 0);
 }
 
@@ -154,6 +156,6 @@ export function countApprovals(parties: readonly NamedParty[], signers: readonly
 }
 
 /** Describes a party for a message: "trader of north". */
-export function partyText({ organisations, roles, account }: NamedParty): string {
+export function describeParty({ organisations, roles, account }: NamedParty): string {
   return `${roles?.join(" or ") ?? "an account"} of ${account ?? organisations.join(" or ")}`;
 }

@@ -5,9 +5,9 @@
  * for the transaction that removes it. These ends follow from facts that never change back, so they are final, too.
  */
 import { sha256 } from "../../application/index.ts";
-import { accountOf, removalOf, rolesKept } from "./members.ts";
-import { belongsTo, countApprovals, indexParties, seatsOf } from "./parties.ts";
-import { sortedJson } from "./sealedFormat.ts";
+import { getAccount, findRemoval, listRetainedRoles } from "./members.ts";
+import { belongsTo, countApprovals, indexParties, countPossibleApprovals } from "./parties.ts";
+import { stringifySorted } from "./sealedFormat.ts";
 import {
   type Account,
   ANY_PARTY,
@@ -20,8 +20,8 @@ import {
   type Moment,
   type NamedParty,
   type OpenRequest,
-  quotasOf,
-  refuse,
+  listQuotas,
+  failOperation,
   type Signer,
   type State,
   type Terms,
@@ -31,13 +31,13 @@ import {
 /** Most requests of one account that wait, without the option `inbox`. */
 const REQUESTS_MAX = 20;
 /** With the option `inbox`, the most requests that a change of an account checks at once. A job checks the rest. */
-const SETTLED_AT_ONCE = 5;
+const SETTLE_BATCH_SIZE = 5;
 /** Number of expired requests that each new request of an account cleans up. Above 1, a backlog shrinks. */
-const SWEPT_AT_ONCE = 2;
+const SWEEP_BATCH_SIZE = 2;
 /** Most organisations and roles in the parties of a request. The removal of its requester has to read them all. */
 const NAMES_MAX = 500;
 /** Most entries in the answer of a query. */
-export const PAGE = 100;
+export const PAGE_SIZE = 100;
 /** Characters of requests and inputs after which a page ends. Other organisations choose them, and so the steps of the query. */
 const PAGE_CHARACTERS = 32_768;
 /** With the option `inbox`, a page has room for a hundred ordinary requests. */
@@ -71,20 +71,20 @@ export function isBeforeExpiry(request: OpenRequest, moment: Moment | undefined,
   if (moment === undefined || moment.time >= request.expiresAt) return false;
   for (let { version } = moment; version > request.version;) {
     const kept = state.keptRequests?.get(version);
-    if (!isKept(request, kept)) return false;
+    if (!survivesUpgrade(request, kept)) return false;
     version = kept.from;
   }
   return true;
 }
 
-export function isKept({ operation }: OpenRequest, kept: KeptRequests | undefined): kept is KeptRequests {
+export function survivesUpgrade({ operation }: OpenRequest, kept: KeptRequests | undefined): kept is KeptRequests {
   return kept?.from !== undefined && kept.operations?.includes(operation) !== false;
 }
 
 /** The parties without the organisations that have declined, or that were removed before the request expired. */
-export function partiesLeft(request: OpenRequest, state: View): NamedParty[] {
+export function listRemainingParties(request: OpenRequest, state: View): NamedParty[] {
   const isRemoved = (name: string) =>
-    !state.organisations.has(name) && isBeforeExpiry(request, removalOf(state, name), state);
+    !state.organisations.has(name) && isBeforeExpiry(request, findRemoval(state, name), state);
   const declines = Map.groupBy(request.declines, ({ organisation }) => organisation);
   return request.parties.map((party) => ({
     ...party,
@@ -96,51 +96,62 @@ export function partiesLeft(request: OpenRequest, state: View): NamedParty[] {
 
 /** Whether the requester's organisation is still a party, and enough others are. */
 export function canComplete(request: OpenRequest, state: View): boolean {
-  const parties = partiesLeft(request, state);
-  return belongsTo(parties[0] as NamedParty, request.approvals[0] as Signer) && seatsOf(parties) >= request.needed;
+  const parties = listRemainingParties(request, state);
+  return (
+    belongsTo(parties[0] as NamedParty, request.approvals[0] as Signer) &&
+    countPossibleApprovals(parties) >= request.needed
+  );
 }
 
-export function statusOf(request: OpenRequest, state: View, now: Moment): "waiting" | "expired" | "void" {
+export function computeStatus(request: OpenRequest, state: View, now: Moment): "waiting" | "expired" | "void" {
   const change = request.untilChange === undefined ? undefined : state.organisationChanges.get(request.untilChange);
   if (isBeforeExpiry(request, change, state) || !canComplete(request, state)) return "void";
   if (!isBeforeExpiry(request, now, state)) return "expired";
-  return hasInbox(state) && !standing(request.approvals[0] as Signer, request.parties, state) ? "void" : "waiting";
+  return hasInbox(state) && !revalidateApproval(request.approvals[0] as Signer, request.parties, state)
+    ? "void"
+    : "waiting";
 }
 
 /** Returns a request by its id, and fails the transaction unless the request is waiting. */
-export function waitingRequest(id: string, state: View, now: Moment): OpenRequest {
-  const request = state.operationRequests.get(id) ?? refuse("NO_REQUEST", "there is no such request");
-  const status = request.status === "waiting" ? statusOf(request, state, now) : request.status;
-  return status === "waiting" ? (request as OpenRequest) : refuse("REQUEST_ENDED", `the request has ended: ${status}`);
+export function requireWaitingRequest(id: string, state: View, now: Moment): OpenRequest {
+  const request = state.operationRequests.get(id) ?? failOperation("NO_REQUEST", "there is no such request");
+  const status = request.status === "waiting" ? computeStatus(request, state, now) : request.status;
+  return status === "waiting"
+    ? (request as OpenRequest)
+    : failOperation("REQUEST_ENDED", `the request has ended: ${status}`);
 }
 
 /**
  * An approval with the roles that it has left; undefined if it has lost its key, or a role that its party names. Other roles
  * do not matter: one administrator can give and take those, and could so block the request for their own removal.
  */
-function standing(signer: Signer, parties: readonly NamedParty[], state: View): Signer | undefined {
-  const roles = rolesKept(state, signer);
+function revalidateApproval(signer: Signer, parties: readonly NamedParty[], state: View): Signer | undefined {
+  const roles = listRetainedRoles(state, signer);
   if (roles === undefined) return undefined;
   const named = parties.flatMap((party) => (belongsTo(party, signer) ? (party.roles ?? []) : []));
   return signer.roles.every((role) => roles.includes(role) || !named.includes(role)) ? { ...signer, roles } : undefined;
 }
 
 /** The approvals that count at present. */
-export function approvalsOf(request: OpenRequest, parties: readonly NamedParty[], state: View): Signer[] {
+export function listValidApprovals(request: OpenRequest, parties: readonly NamedParty[], state: View): Signer[] {
   const [findLeft, findNamed] = [indexParties(parties), indexParties(request.parties)];
   const ofParties = request.approvals.filter((signer) => findLeft(signer).length > 0);
-  return ofParties.flatMap((signer) => standing(signer, findNamed(signer), state) ?? []);
+  return ofParties.flatMap((signer) => revalidateApproval(signer, findNamed(signer), state) ?? []);
 }
 
 /** Whether an account's approval would raise the number of approvals that count. */
-export function isWanted(caller: Caller, parties: readonly NamedParty[], approvals: readonly Caller[]): boolean {
+export function isApprovalNeeded(
+  caller: Caller,
+  parties: readonly NamedParty[],
+  approvals: readonly Caller[],
+): boolean {
   if (approvals.some(({ name }) => name === caller.name)) return false;
   return countApprovals(parties, [...approvals, caller]) > countApprovals(parties, approvals);
 }
 
-export function end(id: string, request: OpenRequest, status: Ending, state: State, block: Block): void {
+export function endRequest(id: string, request: OpenRequest, status: Ending, state: State, block: Block): void {
   const { operation, requester, height, approvals } = request;
-  const names = hasInbox(state) && listNames(request);
+  const names = hasInbox(state) && listSignerNames(request);
   state.operationRequests.set(id, { status, operation, requester, height, endHeight: block.height, ...names });
   if (request.digest !== undefined && hasInbox(state)) {
     if (state.requestDigests.get(request.digest) === id) state.requestDigests.delete(request.digest);
@@ -154,7 +165,7 @@ export function end(id: string, request: OpenRequest, status: Ending, state: Sta
   state.requestEnded({ request: id, status, operation, requester, height, ...ran, ...names });
 }
 
-export function listNames({ approvals, declines }: OpenRequest): Record<"approvedBy" | "declinedBy", string[]> {
+export function listSignerNames({ approvals, declines }: OpenRequest): Record<"approvedBy" | "declinedBy", string[]> {
   return { approvedBy: approvals.map(({ name }) => name), declinedBy: declines.map(({ name }) => name) };
 }
 
@@ -163,18 +174,18 @@ export function listNames({ approvals, declines }: OpenRequest): Record<"approve
  * organisations are never equal.
  */
 export function hashCall(operation: string, input: unknown, { organisation }: Caller, terms: Terms): string {
-  return sha256(JSON.stringify([operation, organisation, terms.parties, terms.needed]) + sortedJson(input));
+  return sha256(JSON.stringify([operation, organisation, terms.parties, terms.needed]) + stringifySorted(input));
 }
 
 /** Counts a request that has a digest, and lets equal calls find it. */
-export function register(id: string, request: OpenRequest, state: State): void {
+export function registerRequest(id: string, request: OpenRequest, state: State): void {
   if (request.digest === undefined || !hasInbox(state)) return;
   state.requestDigests.set(request.digest, id);
   addToCounts(request, 1, state);
 }
 
 function addToCounts(request: OpenRequest, more: number, { requestCounts }: InboxState): void {
-  for (const { name } of quotasOf(request)) {
+  for (const { name } of listQuotas(request)) {
     const count = (requestCounts.get(name) ?? 0) + more;
     if (count === 0) requestCounts.delete(name);
     else requestCounts.set(name, count);
@@ -182,9 +193,9 @@ function addToCounts(request: OpenRequest, more: number, { requestCounts }: Inbo
 }
 
 /** Records the end of a request that has expired or is void. @returns whether it has ended */
-export function endIfOver(id: string, request: OpenRequest, state: State, block: Block): boolean {
-  const status = statusOf(request, state, block);
-  if (status !== "waiting") end(id, request, status, state, block);
+export function endIfExpiredOrVoid(id: string, request: OpenRequest, state: State, block: Block): boolean {
+  const status = computeStatus(request, state, block);
+  if (status !== "waiting") endRequest(id, request, status, state, block);
   return status !== "waiting";
 }
 
@@ -203,46 +214,52 @@ export function voidInBackground(name: string, state: State): void {
 }
 
 /** Ends an account's expired and void requests. @returns the number of those that still wait */
-function settle(requester: string, state: State, block: Block): number {
+function settleRequests(requester: string, state: State, block: Block): number {
   let waiting = 0;
   for (const [id, request] of [...state.operationRequests.by("requester", requester).entries()] as Entry[]) {
-    const status = statusOf(request, state, block);
-    if (status !== "waiting") end(id, request, status, state, block);
-    else if (standing(request.approvals[0] as Signer, request.parties, state) !== undefined) waiting++;
-    else end(id, request, "void", state, block);
+    const status = computeStatus(request, state, block);
+    if (status !== "waiting") endRequest(id, request, status, state, block);
+    else if (revalidateApproval(request.approvals[0] as Signer, request.parties, state) !== undefined) waiting++;
+    else endRequest(id, request, "void", state, block);
   }
   return waiting;
 }
 
 type Entry = [id: string, request: OpenRequest];
 
-export function requireRoom(request: OpenRequest, state: State, block: Block): void {
+export function requireWithinLimits(request: OpenRequest, state: State, block: Block): void {
   const { requester, version, parties } = request;
   if (parties.reduce((sum, { organisations, roles = [] }) => sum + organisations.length + roles.length, 0) > NAMES_MAX)
-    refuse(
+    failOperation(
       "TOO_MANY_ORGANISATIONS",
       `the parties of a request list at most ${NAMES_MAX} organisations and roles in all`,
     );
-  if (hasInbox(state)) return makeRoom(request, state, block);
-  if (settle(requester, state, block) >= REQUESTS_MAX)
-    refuse("TOO_MANY_REQUESTS", `${REQUESTS_MAX} requests of ${requester} wait; end some with withdrawApproval`);
-  for (const { name, most } of quotasOf(request)) {
+  if (hasInbox(state)) return enforceQuotas(request, state, block);
+  if (settleRequests(requester, state, block) >= REQUESTS_MAX)
+    failOperation("TOO_MANY_REQUESTS", `${REQUESTS_MAX} requests of ${requester} wait; end some with withdrawApproval`);
+  for (const { name, most } of listQuotas(request)) {
     const range = { prefix: [name, version], from: [name, version, block.time + 1], limit: most } as const;
     if (state.operationRequests.by("quota").count(range) === most)
-      refuse("TOO_MANY_REQUESTS", `${most} requests ${name} wait; their requesters can end some with withdrawApproval`);
+      failOperation(
+        "TOO_MANY_REQUESTS",
+        `${most} requests ${name} wait; their requesters can end some with withdrawApproval`,
+      );
   }
 }
 
 /** Fails if a quota is full, after ending expired requests. It reads only the oldest, so its cost is bounded. */
-function makeRoom(request: OpenRequest, state: State & InboxState, block: Block): void {
+function enforceQuotas(request: OpenRequest, state: State & InboxState, block: Block): void {
   const index = state.operationRequests.by("quota");
-  const endById = (id: string) => endIfOver(id, state.operationRequests.get(id) as OpenRequest, state, block);
-  for (const [at, { name, most }] of quotasOf(request).entries()) {
+  const endById = (id: string) => endIfExpiredOrVoid(id, state.operationRequests.get(id) as OpenRequest, state, block);
+  for (const [at, { name, most }] of listQuotas(request).entries()) {
     const listOldest = (limit: number) => [...index.keys({ prefix: [name], limit })];
-    for (const [, version, expiresAt, id] of at === 0 ? listOldest(SWEPT_AT_ONCE) : [])
+    for (const [, version, expiresAt, id] of at === 0 ? listOldest(SWEEP_BATCH_SIZE) : [])
       if (version < block.version || expiresAt <= block.time) endById(id);
     if ((state.requestCounts.get(name) ?? 0) >= most && !listOldest(REQUESTS_MAX).some(([, , , id]) => endById(id)))
-      refuse("TOO_MANY_REQUESTS", `${most} requests ${name} wait; their requesters can end some with withdrawApproval`);
+      failOperation(
+        "TOO_MANY_REQUESTS",
+        `${most} requests ${name} wait; their requesters can end some with withdrawApproval`,
+      );
   }
 }
 
@@ -254,18 +271,18 @@ export function changeAccount(
   state: State,
   block: Block,
 ): void {
-  const before = accountOf(state, name);
+  const before = getAccount(state, name);
   const after = { ...before, ...change };
   const demotions = (before.demotions ?? 0) + 1;
   const lost = before.roles.filter((role) => !after.roles.includes(role));
   const lostRoles = { ...before.lostRoles, ...Object.fromEntries(lost.map((role) => [role, demotions])) };
   state.namedAccounts.set(name, lost.length > 0 ? { ...after, demotions, lostRoles } : after);
   state.accountChanged({ account: name, what });
-  if (!hasInbox(state)) settle(name, state, block);
+  if (!hasInbox(state)) settleRequests(name, state, block);
   else if (lost.length > 0 || before.keys.some((key) => !after.keys.includes(key))) {
-    const first = [...state.operationRequests.by("requester", name).entries({ limit: SETTLED_AT_ONCE })] as Entry[];
-    for (const [id, request] of first) endIfOver(id, request, state, block);
-    if (first.length === SETTLED_AT_ONCE) voidInBackground(name, state);
+    const first = [...state.operationRequests.by("requester", name).entries({ limit: SETTLE_BATCH_SIZE })] as Entry[];
+    for (const [id, request] of first) endIfExpiredOrVoid(id, request, state, block);
+    if (first.length === SETTLE_BATCH_SIZE) voidInBackground(name, state);
   }
 }
 
@@ -276,38 +293,44 @@ export function changeAccount(
 export function requireUnreserved(keys: readonly string[], { name }: Caller, state: View, now: Moment): void {
   for (const key of keys)
     for (const request of state.operationRequests.by("key", key).values() as Iterable<OpenRequest>)
-      if (request.requester !== name && statusOf(request, state, now) === "waiting")
-        refuse("KEY_TAKEN", `a request of ${request.requester} waits to give out this key; make a new key`);
+      if (request.requester !== name && computeStatus(request, state, now) === "waiting")
+        failOperation("KEY_TAKEN", `a request of ${request.requester} waits to give out this key; make a new key`);
 }
 
 /** Takes back the approval of an account. Without its requester, the whole request ends. */
-export function withdraw(id: string, { name }: Caller, state: State, block: Block): void {
-  const request = waitingRequest(id, state, block);
-  if (request.requester === name) return end(id, request, "withdrawn", state, block);
+export function withdrawApproval(id: string, { name }: Caller, state: State, block: Block): void {
+  const request = requireWaitingRequest(id, state, block);
+  if (request.requester === name) return endRequest(id, request, "withdrawn", state, block);
   const approvals = request.approvals.filter((signer) => signer.name !== name);
-  if (approvals.length === request.approvals.length) refuse("NO_APPROVAL", `${name} has not approved this request`);
+  if (approvals.length === request.approvals.length)
+    failOperation("NO_APPROVAL", `${name} has not approved this request`);
   state.operationRequests.set(id, { ...request, approvals });
 }
 
 /** Refuses a request for the signer's party. The request ends unless the other parties are enough. */
-export function decline(id: string, signer: Signer, state: State, block: Block): { status: "waiting" | "declined" } {
-  const before = waitingRequest(id, state, block);
-  if (!partiesLeft(before, state).some((party) => belongsTo(party, signer)))
-    refuse("NOT_A_PARTY", `${signer.name} is no party of this request, or its party has declined already`);
+export function declineRequest(
+  id: string,
+  signer: Signer,
+  state: State,
+  block: Block,
+): { status: "waiting" | "declined" } {
+  const before = requireWaitingRequest(id, state, block);
+  if (!listRemainingParties(before, state).some((party) => belongsTo(party, signer)))
+    failOperation("NOT_A_PARTY", `${signer.name} is no party of this request, or its party has declined already`);
   // The thief of a key could otherwise decline every request to replace it.
   if (signer.name === before.subject)
-    refuse("OWN_ACCOUNT", `${signer.name} cannot decline a change of its own account`);
+    failOperation("OWN_ACCOUNT", `${signer.name} cannot decline a change of its own account`);
   const request = { ...before, declines: [...before.declines, signer] };
   const status = canComplete(request, state) ? "waiting" : "declined";
   if (status === "waiting") state.operationRequests.set(id, request);
-  else end(id, request, status, state, block);
+  else endRequest(id, request, status, state, block);
   return { status };
 }
 
 /** Finds the code that says why a waiting request cannot succeed at present. */
 export type FindObstacle = (id: string, request: OpenRequest, state: View, now: Moment) => string | undefined;
 
-export function viewOf(
+export function toRequestView(
   id: string,
   request: OpenRequest | EndedRequest,
   state: View,
@@ -316,12 +339,12 @@ export function viewOf(
 ): RequestView {
   if (request.status !== "waiting") return { request: id, ...request };
   const { operation, requester, height, expiresAt, parties } = request;
-  const status = statusOf(request, state, now);
+  const status = computeStatus(request, state, now);
   if (status !== "waiting")
-    return { request: id, status, operation, requester, height, ...(hasInbox(state) && listNames(request)) };
+    return { request: id, status, operation, requester, height, ...(hasInbox(state) && listSignerNames(request)) };
   const blockedBy = findObstacle?.(id, request, state, now);
-  const left = partiesLeft(request, state);
-  const approvals = approvalsOf(request, left, state);
+  const left = listRemainingParties(request, state);
+  const approvals = listValidApprovals(request, left, state);
   return {
     request: id,
     status,
@@ -360,14 +383,14 @@ export interface PendingPage {
  * Lists waiting requests. A page is limited by the entries read, not by those returned. Its cursor is an index
  * position, so it stays valid when a request ends.
  */
-export function pending(
-  { organisation, account, after, limit = PAGE }: PendingFilter,
+export function listPendingRequests(
+  { organisation, account, after, limit = PAGE_SIZE }: PendingFilter,
   state: View,
   now: Moment,
   findObstacle?: FindObstacle,
 ): PendingPage {
   const characters = hasInbox(state) ? INBOX_PAGE_CHARACTERS : PAGE_CHARACTERS;
-  const caller = account === undefined ? undefined : { name: account, ...accountOf(state, account) };
+  const caller = account === undefined ? undefined : { name: account, ...getAccount(state, account) };
   const party = organisation ?? caller?.organisation ?? ANY_PARTY;
   const [lastExpiry, lastId] = after?.split("-") ?? [];
   const range = {
@@ -384,10 +407,10 @@ export function pending(
     read.last = `${expiresAt}-${id}`;
     if (caller !== undefined) {
       if (caller.name === request.requester) continue;
-      const parties = partiesLeft(request, state);
-      if (!isWanted(caller, parties, approvalsOf(request, parties, state))) continue;
+      const parties = listRemainingParties(request, state);
+      if (!isApprovalNeeded(caller, parties, listValidApprovals(request, parties, state))) continue;
     }
-    const view = viewOf(id, request, state, now, findObstacle);
+    const view = toRequestView(id, request, state, now, findObstacle);
     if (view.status !== "waiting") continue;
     read.characters += JSON.stringify(view.input).length;
     if (view.blockedBy === undefined) requests.push(view);

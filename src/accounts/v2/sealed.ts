@@ -1,8 +1,8 @@
 /** The checks that an operation can make of a sealed value, which it cannot read. */
-import { running } from "../../application/running/operations.ts";
-import { readKeyTags, tagKey } from "./encryptionKeys.ts";
+import { currentCall } from "../../application/running/operations.ts";
+import { readKeyTags, computeKeyTag } from "./encryptionKeys.ts";
 import { type Disclosure, isDisclosureOf, isSealed, type Sealed } from "./sealedFormat.ts";
-import { hasInbox, refuse, type View } from "./state.ts";
+import { hasInbox, failOperation, type View } from "./state.ts";
 
 export interface SealedTerms {
   /** The organisation that must have sealed the value, usually that of the caller. */
@@ -34,22 +34,22 @@ export interface SealedTerms {
  */
 export function requireSealed(sealed: Sealed, { by, about, to = [] }: SealedTerms): void {
   if (!isSealed(sealed))
-    refuse("WRONG_SEAL", "this is no sealed value; make it with seal of cairn-ledger/client/sealed");
+    failOperation("WRONG_SEAL", "this is no sealed value; make it with seal of cairn-ledger/client/sealed");
   if (sealed.by !== by || sealed.about !== about)
-    refuse("WRONG_SEAL", `the value must be sealed by ${by}, about ${JSON.stringify(about)}`);
+    failOperation("WRONG_SEAL", `the value must be sealed by ${by}, about ${JSON.stringify(about)}`);
   const missing = to.filter((name) => !sealed.to.includes(name));
-  if (missing.length > 0) refuse("WRONG_SEAL", `the value must also be sealed for ${missing.join(", ")}`);
-  const state = running.state as View | undefined;
-  if (state !== undefined && hasInbox(state)) requirePresentKeys(sealed, state);
+  if (missing.length > 0) failOperation("WRONG_SEAL", `the value must also be sealed for ${missing.join(", ")}`);
+  const state = currentCall.state as View | undefined;
+  if (state !== undefined && hasInbox(state)) requireCurrentKeys(sealed, state);
 }
 
 /** Fails if a value was sealed for a replaced key. A value without key tags passes until a recipient replaces a key. */
-function requirePresentKeys({ to, age }: Sealed, { organisations }: View): void {
+function requireCurrentKeys({ to, age }: Sealed, { organisations }: View): void {
   const tags = readKeyTags(age);
   for (const [at, name] of to.entries()) {
     const { encryptionKey, hasReplacedKey } = organisations.get(name) ?? {};
-    if (encryptionKey !== undefined && (tags ? tags[at] !== tagKey(encryptionKey) : hasReplacedKey))
-      refuse(
+    if (encryptionKey !== undefined && (tags ? tags[at] !== computeKeyTag(encryptionKey) : hasReplacedKey))
+      failOperation(
         "WRONG_SEAL",
         `the value is not sealed for the present key of ${name}; seal it again${tags ? "" : " with a newer client"}`,
       );
@@ -59,6 +59,6 @@ function requirePresentKeys({ to, age }: Sealed, { organisations }: View): void 
 /** Returns the value of a disclosure, and fails unless it is the one that was sealed. */
 export function disclosed<T>(sealed: Pick<Sealed, "by" | "about" | "hash">, disclosure: Disclosure<T>): T {
   if (!isDisclosureOf(sealed, disclosure))
-    refuse("WRONG_DISCLOSURE", "this value and salt are not those that were sealed");
+    failOperation("WRONG_DISCLOSURE", "this value and salt are not those that were sealed");
   return disclosure.value;
 }

@@ -24,48 +24,50 @@ export interface Disclosure<T = unknown> {
   readonly salt: string;
 }
 
-const NAME = /^[a-z0-9][a-z0-9-]{0,39}$/;
-const ARMORED = /^-----BEGIN AGE ENCRYPTED FILE-----\n[A-Za-z0-9+/=\n]+-----END AGE ENCRYPTED FILE-----\n$/;
-const ABOUT_MAX = 200;
+const NAME_PATTERN = /^[a-z0-9][a-z0-9-]{0,39}$/;
+const ARMOR_PATTERN = /^-----BEGIN AGE ENCRYPTED FILE-----\n[A-Za-z0-9+/=\n]+-----END AGE ENCRYPTED FILE-----\n$/;
+const SUBJECT_LENGTH_MAX = 200;
 const RECIPIENTS_MAX = 100;
 
-const matches = (value: unknown, pattern: RegExp): boolean => typeof value === "string" && pattern.test(value);
+const matchesPattern = (value: unknown, pattern: RegExp): boolean => typeof value === "string" && pattern.test(value);
 
 /** Whether a value has the form of a sealed value, and no other fields: `z.custom<Sealed<number>>(isSealed)`. */
 export function isSealed(value: unknown): value is Sealed {
   const { by, about, to, hash, age, ...others } = Object(value) as Readonly<Record<string, unknown>>;
   return (
     Object.keys(others).length === 0 &&
-    matches(by, NAME) &&
+    matchesPattern(by, NAME_PATTERN) &&
     typeof about === "string" &&
-    about.length <= ABOUT_MAX &&
+    about.length <= SUBJECT_LENGTH_MAX &&
     Array.isArray(to) &&
     to.length <= RECIPIENTS_MAX &&
-    to.every((name) => matches(name, NAME)) &&
-    matches(hash, /^[0-9a-f]{64}$/) &&
-    matches(age, ARMORED)
+    to.every((name) => matchesPattern(name, NAME_PATTERN)) &&
+    matchesPattern(hash, /^[0-9a-f]{64}$/) &&
+    matchesPattern(age, ARMOR_PATTERN)
   );
 }
 
 type Subject = Pick<Sealed, "by" | "about">;
 
 /** Hashes a value with its sealer and purpose, so that a copy under another name or purpose cannot be disclosed. */
-export function hashOf({ by, about }: Subject, { value, salt }: Disclosure): string {
-  return saltedHash(salt, sortedJson([by, about, value]));
+export function hashDisclosure({ by, about }: Subject, { value, salt }: Disclosure): string {
+  return saltedHash(salt, stringifySorted([by, about, value]));
 }
 
 /** Whether a disclosure matches the hash of a sealed value. */
 export function isDisclosureOf(sealed: Subject & Pick<Sealed, "hash">, disclosure: Disclosure): boolean {
   // A schema may have turned the value into an object such as a Date, and all such objects would hash alike.
   if (findNonJson(disclosure.value) !== undefined) return false;
-  return matches(disclosure.salt, /^(?:[0-9a-f]{2}){16,32}$/) && hashOf(sealed, disclosure) === sealed.hash;
+  return (
+    matchesPattern(disclosure.salt, /^(?:[0-9a-f]{2}){16,32}$/) && hashDisclosure(sealed, disclosure) === sealed.hash
+  );
 }
 
 /** JSON with sorted fields, because a schema may reorder those of a disclosed value. */
-export function sortedJson(value: unknown): string {
-  if (Array.isArray(value)) return `[${value.map(sortedJson).join(",")}]`;
+export function stringifySorted(value: unknown): string {
+  if (Array.isArray(value)) return `[${value.map(stringifySorted).join(",")}]`;
   if (typeof value !== "object" || value === null) return JSON.stringify(value) ?? "null";
   const fields = Object.entries(value).filter(([, field]) => field !== undefined);
   fields.sort(([a], [b]) => (a < b ? -1 : 1));
-  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${sortedJson(field)}`).join(",")}}`;
+  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${stringifySorted(field)}`).join(",")}}`;
 }

@@ -43,7 +43,7 @@ export const FAILURES = [
 ] as const;
 export type AccountFailure = (typeof FAILURES)[number];
 
-export function refuse(code: AccountFailure, message: string): never {
+export function failOperation(code: AccountFailure, message: string): never {
   return fail(code, message);
 }
 
@@ -203,7 +203,7 @@ export interface Quota {
  * The quotas that a request counts towards. Administration has its own, so that an account cannot block its own
  * removal.
  */
-export function quotasOf({ approvals, parties, requester, isAdministration, digest }: OpenRequest): Quota[] {
+export function listQuotas({ approvals, parties, requester, isAdministration, digest }: OpenRequest): Quota[] {
   const own = (approvals[0] as Signer).organisation;
   const quotas: Quota[] = [];
   if (isAdministration === true) {
@@ -217,12 +217,12 @@ export function quotasOf({ approvals, parties, requester, isAdministration, dige
   return quotas;
 }
 
-const ifOpen =
+const indexIfOpen =
   <T>(of: (request: OpenRequest) => T) =>
   (request: OpenRequest | EndedRequest): T | null =>
     request.status === "waiting" ? of(request) : null;
 
-export const PARTS: AccountParts = {
+export const ACCOUNT_PARTS: AccountParts = {
   organisations: PARTS_1.organisations,
   namedAccounts: PARTS_1.namedAccounts,
   authorNames: PARTS_1.authorNames,
@@ -235,23 +235,24 @@ export const PARTS: AccountParts = {
   operationRequests: collection<OpenRequest | EndedRequest>({ key: "id" })
     .index(
       "requester",
-      ifOpen(({ requester }) => requester),
+      indexIfOpen(({ requester }) => requester),
     )
     .index(
       "party",
-      ifOpen(({ parties, expiresAt }) => {
+      indexIfOpen(({ parties, expiresAt }) => {
         const names = new Set([ANY_PARTY, ...parties.flatMap(({ organisations }) => organisations)]);
         return new Set([...names].map((name) => [name, expiresAt] as const));
       }),
     )
     .index(
       "key",
-      ifOpen(({ keys }) => new Set(keys)),
+      indexIfOpen(({ keys }) => new Set(keys)),
     )
     .index(
       "quota",
-      ifOpen(
-        (request) => new Set(quotasOf(request).map(({ name }) => [name, request.version, request.expiresAt] as const)),
+      indexIfOpen(
+        (request) =>
+          new Set(listQuotas(request).map(({ name }) => [name, request.version, request.expiresAt] as const)),
       ),
     ),
   requestInputs: collection<{ readonly input: unknown }>({ key: "id" }),

@@ -5,9 +5,9 @@
 import { type CallContext, collection, type DefinedApplication, type Job } from "../../application/index.ts";
 import { findOperation } from "../../application/running/operations.ts";
 import { object } from "../v1/shapes.ts";
-import { FORECAST_QUERY, type ForecastPage, type ForecastQuestion } from "./forecast.ts";
+import { FORECAST_QUERY, type ForecastPage, type ForecastRequest } from "./forecast.ts";
 import { findRefusal } from "./guards.ts";
-import { end, hashCall, isBeforeExpiry, isKept, register, statusOf } from "./requests.ts";
+import { endRequest, hashCall, isBeforeExpiry, survivesUpgrade, registerRequest, computeStatus } from "./requests.ts";
 import {
   hasInbox,
   type KeptRequests,
@@ -18,14 +18,14 @@ import {
   type View,
 } from "./state.ts";
 
-type Defined = DefinedApplication<{}, {}, {}>;
+type AnyDefinedApplication = DefinedApplication<{}, {}, {}>;
 
 const KEPT = { keptRequests: collection<KeptRequests, number>({ key: "version" }) };
 /** Number of requests per page of a forecast. Checking each can run a schema and a policy. */
-const FORECAST_PAGE = 10;
+const FORECAST_PAGE_SIZE = 10;
 
 /** The decisions of {@link keepRequests}, for a forecast that is made before the state has them. */
-const decisions = new WeakMap<object, KeptRequests>();
+const keepDecisions = new WeakMap<object, KeptRequests>();
 
 /**
  * Lets waiting requests outlast the upgrade to this version, if it accepts their inputs and names the same parties.
@@ -42,12 +42,12 @@ const decisions = new WeakMap<object, KeptRequests>();
 export function keepRequests(operations?: readonly string[]): <A>(application: A) => A {
   if (operations !== undefined && !Array.isArray(operations))
     throw new TypeError('keepRequests takes a list of operations, such as ["order"], or nothing for all');
-  return ((application: Defined) => {
+  return ((application: AnyDefinedApplication) => {
     const from = application.previous?.version;
-    if (from === undefined || decisions.has(application))
+    if (from === undefined || keepDecisions.has(application))
       throw new TypeError("keepRequests belongs to the version that nextVersion makes, once");
     const kept = { from, ...(operations && { operations }) };
-    decisions.set(application, kept);
+    keepDecisions.set(application, kept);
     return application.parts(KEPT).setUp((state) => {
       if (!("operationRequests" in state)) throw new Error("keepRequests needs accounts() of cairn-ledger/accounts/v2");
       const stray = operations?.find((name) => !("rule" in (application.findOperation(name)?.guard ?? {})));
@@ -58,8 +58,8 @@ export function keepRequests(operations?: readonly string[]): <A>(application: A
 }
 
 /** Registers the hook and the job that review waiting requests in every upgrade of an application. */
-export function reviewInUpgrades(application: Defined): Defined {
-  application.upgradeHook = { query: FORECAST_QUERY, forecast: forecastRequests, onSwitch };
+export function addUpgradeReview(application: AnyDefinedApplication): AnyDefinedApplication {
+  application.upgradeHook = { query: FORECAST_QUERY, forecast: forecastRequests, onSwitch: onVersionSwitch };
   application.job("$requests", object({}), {
     over: (_, state) => (state as State).operationRequests.by("requester"),
     each: ([[, id], request], state, context) => reviewRequest(id, request as OpenRequest, state as State, context),
@@ -68,7 +68,10 @@ export function reviewInUpgrades(application: Defined): Defined {
 }
 
 /** Starts the job that reviews waiting requests, and cancels the job of the previous upgrade. */
-function onSwitch({ version, previous }: Defined, state: State & { readonly $requests: Job<object, undefined> }): void {
+function onVersionSwitch(
+  { version, previous }: AnyDefinedApplication,
+  state: State & { readonly $requests: Job<object, undefined> },
+): void {
   state.$requests.cancel(`version ${previous?.version}`);
   if (state.operationRequests.by("requester").count({ limit: 1 }) > 0) state.$requests.start(`version ${version}`, {});
 }
@@ -76,10 +79,10 @@ function onSwitch({ version, previous }: Defined, state: State & { readonly $req
 /** Ends a request of an earlier version, or carries it over to the present version. */
 function reviewRequest(id: string, request: OpenRequest, state: State, context: CallContext): void {
   if (request.version === context.version && !lacksDigest(request, state)) return;
-  const status = statusOf(request, state, context);
-  if (status !== "waiting") end(id, request, status, state, context);
+  const status = computeStatus(request, state, context);
+  if (status !== "waiting") endRequest(id, request, status, state, context);
   else if (findRefusal(id, request, findOperation(context, request.operation), state))
-    end(id, request, "void", state, context);
+    endRequest(id, request, "void", state, context);
   else if (lacksDigest(request, state)) {
     const digest = hashCall(
       request.operation,
@@ -89,7 +92,7 @@ function reviewRequest(id: string, request: OpenRequest, state: State, context: 
     );
     const kept = { ...request, version: context.version, digest };
     state.operationRequests.set(id, kept);
-    register(id, kept, state);
+    registerRequest(id, kept, state);
   } else state.operationRequests.set(id, { ...request, version: context.version });
 }
 
@@ -100,21 +103,21 @@ function lacksDigest(request: OpenRequest, state: State): boolean {
 
 /** Predicts for a page of requests whether each survives the upgrade. @param now has the version of the state */
 function forecastRequests(
-  application: Defined,
-  { from, after }: ForecastQuestion,
+  application: AnyDefinedApplication,
+  { from, after }: ForecastRequest,
   state: View,
   now: Moment,
 ): ForecastPage {
   const hasBegun = now.version >= application.version;
   const outlasts = (id: string, request: OpenRequest): boolean => {
-    for (let each = application; each.version > now.version; each = each.previous as Defined)
-      if (!isKept(request, decisions.get(each))) return false;
+    for (let each = application; each.version > now.version; each = each.previous as AnyDefinedApplication)
+      if (!survivesUpgrade(request, keepDecisions.get(each))) return false;
     const operation = application.findOperation(request.operation);
-    return statusOf(request, state, now) === "waiting" && !findRefusal(id, request, operation, state, hasBegun);
+    return computeStatus(request, state, now) === "waiting" && !findRefusal(id, request, operation, state, hasBegun);
   };
-  const open = [...state.operationRequests.by("requester").entries({ after, limit: FORECAST_PAGE })];
+  const open = [...state.operationRequests.by("requester").entries({ after, limit: FORECAST_PAGE_SIZE })];
   const requests = (open as [readonly [string, string], OpenRequest][])
     .filter(([, request]) => isBeforeExpiry(request, { time: now.time, version: from }, state))
     .map(([[, id], request]) => ({ operation: request.operation, outlasts: outlasts(id, request) }));
-  return { requests, arePartiesChecked: hasBegun, next: open[FORECAST_PAGE - 1]?.[0] };
+  return { requests, arePartiesChecked: hasBegun, next: open[FORECAST_PAGE_SIZE - 1]?.[0] };
 }

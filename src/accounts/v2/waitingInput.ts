@@ -1,32 +1,32 @@
 /** Limits on the input of a waiting request. The list of another organisation shows it, so no input may make that query fail. */
-import { refuse } from "./state.ts";
+import { failOperation } from "./state.ts";
 
 /** Maximum size of a waiting input as JSON. The receipt of the last approval repeats the input. */
 const BYTES_MAX = 16_384;
 /** Maximum nesting of a waiting input. A query result may have 100 levels, and needs some of them around the input. */
-const LEVELS_MAX = 64;
+const DEPTH_MAX = 64;
 /** Range of the numbers other than 0. The runtime takes tens of thousands of steps to read or write one such as 5e-324. */
 const [NUMBER_MIN, NUMBER_MAX] = [1e-40, 1e40];
 
 export function requireListable(input: unknown): void {
-  if (utf8Length(JSON.stringify(input)) > BYTES_MAX) tooLarge(`has at most ${BYTES_MAX} bytes`);
-  requireCheap(input, 0);
+  if (countUtf8Bytes(JSON.stringify(input)) > BYTES_MAX) failInputTooLarge(`has at most ${BYTES_MAX} bytes`);
+  requireValueLimits(input, 0);
 }
 
-function requireCheap(value: unknown, level: number): void {
+function requireValueLimits(value: unknown, level: number): void {
   if (typeof value === "number" && value !== 0 && (Math.abs(value) < NUMBER_MIN || Math.abs(value) > NUMBER_MAX))
-    tooLarge("has no number nearer to 0 than 1e-40, or beyond 1e40; write it as text");
+    failInputTooLarge("has no number nearer to 0 than 1e-40, or beyond 1e40; write it as text");
   if (typeof value !== "object" || value === null) return;
-  if (level === LEVELS_MAX) tooLarge(`is nested at most ${LEVELS_MAX} levels deep`);
-  for (const member of Object.values(value)) requireCheap(member, level + 1);
+  if (level === DEPTH_MAX) failInputTooLarge(`is nested at most ${DEPTH_MAX} levels deep`);
+  for (const member of Object.values(value)) requireValueLimits(member, level + 1);
 }
 
-function tooLarge(rule: string): never {
-  return refuse("INPUT_TOO_LARGE", `an input that waits for approvals ${rule}`);
+function failInputTooLarge(rule: string): never {
+  return failOperation("INPUT_TOO_LARGE", `an input that waits for approvals ${rule}`);
 }
 
 /** `JSON.stringify` leaves no lone surrogate, so each surrogate is half of four bytes. */
-function utf8Length(json: string): number {
+function countUtf8Bytes(json: string): number {
   const count = (pattern: RegExp): number => json.match(pattern)?.length ?? 0;
   return json.length + count(/[\u0080-\uffff]/g) + count(/[\u0800-\ud7ff\ue000-\uffff]/g);
 }

@@ -4,23 +4,23 @@ import { BODY_MAX_BYTES, isDocumentId, PART_BYTES } from "../../../chain/documen
 import { route } from "../route.ts";
 import {
   type AnswerOf,
-  BLOCK_ID,
+  EXAMPLE_BLOCK_ID,
   BYTES_TYPE,
-  CHAIN_ID,
+  EXAMPLE_CHAIN_ID,
   count,
   flag,
   hex,
-  ID,
-  KEY,
-  PARENT_ID,
+  EXAMPLE_ID,
+  EXAMPLE_KEY,
+  EXAMPLE_PARENT_ID,
   rawBytes,
   time,
-  TIME,
+  EXAMPLE_TIME,
   wholeNumber,
 } from "../schemas.ts";
 
-const DOCUMENT_ID = `north-${ID}`;
-const BODY = { root: BLOCK_ID, bytes: 53_224 };
+const EXAMPLE_DOCUMENT_ID = `north-${EXAMPLE_ID}`;
+const BODY = { root: EXAMPLE_BLOCK_ID, bytes: 53_224 };
 
 const id = z.string().refine((text): boolean => isDocumentId(text), "must be the id of a document: ORGANISATION-HASH");
 const organisations = z.array(z.string());
@@ -28,14 +28,14 @@ const state = z.enum(["held", "fetching", "missing", "overQuota", "erased"]);
 const file = z.object({ id, root: hex, bytes: count.min(1).max(BODY_MAX_BYTES) });
 const part = wholeNumber(1, BODY_MAX_BYTES / PART_BYTES);
 const after = wholeNumber(0, Number.MAX_SAFE_INTEGER).default(0).meta({ example: "0" });
-const documentParams = z.object({ id: id.meta({ example: DOCUMENT_ID }) });
+const documentParams = z.object({ id: id.meta({ example: EXAMPLE_DOCUMENT_ID }) });
 const fileParams = documentParams.extend({ root: hex.meta({ example: BODY.root }) });
 const upload = z
   .string()
   .regex(/^[0-9a-f]{32}$/, "must be 32 lower-case hex digits")
-  .meta({ description: "a random name that the client chooses", example: ID.slice(0, 32) });
+  .meta({ description: "a random name that the client chooses", example: EXAMPLE_ID.slice(0, 32) });
 
-const common = { tag: "documents", notForKv: true } as const;
+const commonRouteFields = { tag: "documents", notForKv: true } as const;
 const headers = z.object({
   "cairn-account": z
     .string()
@@ -44,7 +44,7 @@ const headers = z.object({
       description:
         "KEY.EXPIRES.SIGNATURE in hex, milliseconds and base64url. An account's key signs `NODE SCOPE EXPIRES` as the kind " +
         "documentAccess, for at most 5 minutes. SCOPE is the document's id, `upload` or `list`.",
-      example: `${KEY}.${TIME}.c2lnbmF0dXJl`,
+      example: `${EXAMPLE_KEY}.${EXAMPLE_TIME}.c2lnbmF0dXJl`,
     }),
 });
 const ACCOUNT_ERRORS = ["ACCOUNT_REQUIRED", "NOT_A_HOLDER", "DOCUMENTS_BEHIND"] as const;
@@ -75,16 +75,16 @@ const statusSchema = z.object({
 /** What a node knows and holds of a document. */
 export type DocumentStatus = AnswerOf<typeof statusSchema>;
 
-const STATUS: DocumentStatus = {
-  id: DOCUMENT_ID,
+const EXAMPLE_STATUS: DocumentStatus = {
+  id: EXAMPLE_DOCUMENT_ID,
   record: {
     by: "north",
     about: "north/17",
-    hash: ID,
+    hash: EXAMPLE_ID,
     size: 52_000,
     files: [
       { ...BODY, by: "north" },
-      { root: PARENT_ID, bytes: 373, by: "north" },
+      { root: EXAMPLE_PARENT_ID, bytes: 373, by: "north" },
     ],
     recipients: [
       { organisation: "north", file: 1 },
@@ -97,18 +97,18 @@ const STATUS: DocumentStatus = {
 };
 
 export const documentNodeRoute = route({
-  ...common,
+  ...commonRouteFields,
   method: "GET",
   path: "/v1/documents/node",
   right: "read",
   operationId: "documentNode",
   summary: "The organisations whose documents this node holds",
   answer: z.object({ node: hex, chainId: hex, time, organisations }),
-  example: { node: KEY, chainId: CHAIN_ID, time: TIME, organisations: ["north"] },
+  example: { node: EXAMPLE_KEY, chainId: EXAMPLE_CHAIN_ID, time: EXAMPLE_TIME, organisations: ["north"] },
 });
 
 export const uploadPartRoute = route({
-  ...common,
+  ...commonRouteFields,
   method: "POST",
   path: "/v1/documents/uploads/:upload/parts/:part",
   right: "write",
@@ -126,7 +126,7 @@ export const uploadPartRoute = route({
 });
 
 export const finishUploadRoute = route({
-  ...common,
+  ...commonRouteFields,
   method: "POST",
   path: "/v1/documents/uploads/:upload",
   right: "write",
@@ -135,14 +135,14 @@ export const finishUploadRoute = route({
   description: "The root is the SHA-256 of the concatenated SHA-256 hashes of the parts. The request is idempotent.",
   params: z.object({ upload }),
   headers,
-  bodies: { "application/json": { schema: file, examples: { body: { id: DOCUMENT_ID, ...BODY } } } },
+  bodies: { "application/json": { schema: file, examples: { body: { id: EXAMPLE_DOCUMENT_ID, ...BODY } } } },
   answer: z.object({}),
   example: {},
   errors: [...ACCOUNT_ERRORS, "NOT_A_RECIPIENT", "UPLOAD_INVALID", "DOCUMENT_ERASED"],
 });
 
 export const listDocumentsRoute = route({
-  ...common,
+  ...commonRouteFields,
   method: "GET",
   path: "/v1/documents",
   right: "read",
@@ -154,12 +154,12 @@ export const listDocumentsRoute = route({
     documents: z.array(statusSchema),
     next: count.nullable().describe("the after of the next page, which can follow an empty one; null at the end"),
   }),
-  example: { documents: [STATUS], next: null },
+  example: { documents: [EXAMPLE_STATUS], next: null },
   errors: ACCOUNT_ERRORS,
 });
 
 export const documentStatusRoute = route({
-  ...common,
+  ...commonRouteFields,
   method: "GET",
   path: "/v1/documents/:id",
   right: "read",
@@ -170,14 +170,14 @@ export const documentStatusRoute = route({
   query: z.strictObject({ copies: flag.default(false).meta({ example: "false" }) }),
   headers,
   answer: statusSchema,
-  example: STATUS,
+  example: EXAMPLE_STATUS,
   errors: DOCUMENT_ERRORS,
 });
 
 const ageFile = { isLasting: true, answerType: BYTES_TYPE, answer: rawBytes, example: "age-encryption.org/v1" };
 
 export const documentFileRoute = route({
-  ...common,
+  ...commonRouteFields,
   ...ageFile,
   method: "GET",
   path: "/v1/documents/:id/files/:root",
@@ -194,7 +194,7 @@ export const documentFileRoute = route({
 const NEEDS_TOKEN = "The request needs a token even if the node has none configured.";
 
 export const documentBackupRoute = route({
-  ...common,
+  ...commonRouteFields,
   method: "GET",
   path: "/v1/documents/backup",
   right: "operate",
@@ -210,9 +210,9 @@ export const documentBackupRoute = route({
     isLast: z.boolean(),
   }),
   example: {
-    epoch: ID.slice(0, 32),
+    epoch: EXAMPLE_ID.slice(0, 32),
     organisations: ["north"],
-    entries: [{ id: DOCUMENT_ID, ...BODY }],
+    entries: [{ id: EXAMPLE_DOCUMENT_ID, ...BODY }],
     cursor: 1,
     isLast: true,
   },
@@ -220,7 +220,7 @@ export const documentBackupRoute = route({
 });
 
 export const documentBackupFileRoute = route({
-  ...common,
+  ...commonRouteFields,
   ...ageFile,
   method: "GET",
   path: "/v1/documents/backup/:id/:root",

@@ -1,6 +1,6 @@
 /** Checks a transaction before it enters a block. */
 import { fromUtf8 } from "../../../base/bytes.ts";
-import { repeatedName } from "../../../base/jsonText.ts";
+import { findRepeatedName } from "../../../base/jsonText.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import type {
   ApplicationRefusal,
@@ -14,12 +14,12 @@ import { JOB_OPERATION, NO_STATE } from "../jobs/progress.ts";
 import { refusePiece } from "../jobs/runJob.ts";
 import { DEPTH_MAX, encodePayload, findNonJson, type NamedValue, readOperations } from "../json.ts";
 import { NOT_JSON, parseJson } from "../parseJson.ts";
-import { KnownAuthor, type Operation } from "../running/operations.ts";
+import { AdmissionContextImpl, type Operation } from "../running/operations.ts";
 import { validate } from "../schema.ts";
 import { isSurelyKept } from "../shortcuts.ts";
-import { dropUnknownFields, fieldsText } from "../unknownFields.ts";
-import { isSettled, MIGRATION_KEY, readStateVersion } from "../upgrading/progress.ts";
-import { Definition } from "./definition.ts";
+import { dropUnknownFields, describeFields } from "../unknownFields.ts";
+import { isMigrationComplete, MIGRATION_KEY, readStateVersion } from "../upgrading/progress.ts";
+import { VersionDefinition } from "./versionDefinition.ts";
 import { getMigrator } from "./upgrades.ts";
 
 /** An operation of a transaction that has passed its schema. */
@@ -41,14 +41,14 @@ interface ParsedTransaction {
 }
 
 export function checkTransaction(
-  definition: Definition,
+  definition: VersionDefinition,
   payload: Uint8Array,
   read: StateView,
   version: number,
 ): Checked {
   const migration = version > 1 && read.get(MIGRATION_KEY);
   const inForce = definition.findInForce(migration ? getMigrator(definition).open(read, migration) : version);
-  if (!(inForce instanceof Definition)) return inForce.check(payload, read, version);
+  if (!(inForce instanceof VersionDefinition)) return inForce.check(payload, read, version);
   const transaction = parseTransaction(definition, payload, inForce, !!migration);
   const checked = transaction.ok ? checkHiddenData(definition, transaction.value) : transaction;
   return checked.ok || migration ? checked : retryWithStoredVersion(definition, checked, payload, read, version);
@@ -56,7 +56,7 @@ export function checkTransaction(
 
 /** Until the first block of a version, accepts the transactions of the earlier version if that may go on serving. */
 function retryWithStoredVersion(
-  definition: Definition,
+  definition: VersionDefinition,
   refusal: Checked,
   payload: Uint8Array,
   read: StateView,
@@ -69,8 +69,8 @@ function retryWithStoredVersion(
 }
 
 /** Whether any version checks more than its schemas. */
-export function needsScreening(definition: Definition): boolean {
-  const screens = (each: Definition): boolean =>
+export function needsScreening(definition: VersionDefinition): boolean {
+  const screens = (each: VersionDefinition): boolean =>
     each.isStrict ||
     each.admits.length > 0 ||
     [...each.operations.values()].some(({ guard }) => guard?.admit !== undefined);
@@ -79,15 +79,15 @@ export function needsScreening(definition: Definition): boolean {
 }
 
 export function screenTransaction(
-  definition: Definition,
+  definition: VersionDefinition,
   payload: Uint8Array,
   read: StateView,
   context: ScreenContext,
 ): Checked {
-  const isUnsettled = context.version > 1 && !isSettled(read, context.version);
+  const isUnsettled = context.version > 1 && !isMigrationComplete(read, context.version);
   const migration = isUnsettled && read.get(MIGRATION_KEY);
   const inForce = definition.findInForce(migration ? getMigrator(definition).open(read, migration) : context.version);
-  if (!(inForce instanceof Definition))
+  if (!(inForce instanceof VersionDefinition))
     return inForce.screen?.(payload, read, context) ?? inForce.check(payload, read, context.version);
   const transaction = parseTransaction(definition, payload, inForce, !!migration);
   const checked = transaction.ok ? checkHiddenData(definition, transaction.value) : transaction;
@@ -97,7 +97,7 @@ export function screenTransaction(
   if (isUnsettled && readStateVersion(read) < inForce.version) return checked;
   const { operations } = transaction.value;
   const state = inForce.states.getView(migration ? getMigrator(definition).state : read);
-  const known = new KnownAuthor(context);
+  const known = new AdmissionContextImpl(context);
   try {
     if (inForce.admits.length > 0) {
       const names = operations.map(({ name }) => name);
@@ -117,12 +117,12 @@ export function screenTransaction(
 }
 
 export function trimTransaction(
-  definition: Definition,
+  definition: VersionDefinition,
   payload: Uint8Array,
   version: number,
 ): TrimmedPayload | undefined {
   const inForce = definition.findInForce(version);
-  if (definition.isStrict || !(inForce instanceof Definition)) return undefined;
+  if (definition.isStrict || !(inForce instanceof VersionDefinition)) return undefined;
   const transaction = parseTransaction(definition, payload, inForce);
   if (!transaction.ok || transaction.value.unknown === undefined) return undefined;
   const { json, unknown } = transaction.value;
@@ -131,9 +131,9 @@ export function trimTransaction(
 
 /** Reads a payload by the schemas of the version in force. */
 function parseTransaction(
-  definition: Definition,
+  definition: VersionDefinition,
   payload: Uint8Array,
-  inForce: Definition,
+  inForce: VersionDefinition,
   isMigrating = false,
 ): Result<ParsedTransaction, ApplicationRefusal> {
   const text = fromUtf8(payload) ?? "";
@@ -146,7 +146,7 @@ function parseTransaction(
   // Parsing has refused numbers that are not finite, and each level of nesting takes two characters.
   const lost = text.length > 2 * DEPTH_MAX ? findNonJson(json) : undefined;
   if (lost !== undefined) return err({ code: "NOT_AN_OPERATION", message: `the transaction's JSON${lost}` });
-  const repeated = text === JSON.stringify(json) ? undefined : repeatedName(text)?.message;
+  const repeated = text === JSON.stringify(json) ? undefined : findRepeatedName(text)?.message;
   const operations: ParsedOperation[] = [];
   let unknown: string | undefined;
   for (let i = 0; i < named.value.length; i++) {
@@ -172,13 +172,13 @@ function parseTransaction(
     operations.push({ name, operation, input: input.value });
     if (isSurelyKept(value, input.value)) continue;
     const fields = dropUnknownFields(operation.schema, value, input.value);
-    if (fields.length > 0) unknown ??= `${name}: its schema does not have ${fieldsText(fields)}${later}`;
+    if (fields.length > 0) unknown ??= `${name}: its schema does not have ${describeFields(fields)}${later}`;
   }
   return ok({ json, operations, unknown, repeated });
 }
 
 /** Refuses data that no operation sees if the application is strict, and warns of it otherwise. */
-function checkHiddenData(definition: Definition, { unknown, repeated }: ParsedTransaction): Checked {
+function checkHiddenData(definition: VersionDefinition, { unknown, repeated }: ParsedTransaction): Checked {
   const twice = repeated && `the transaction's JSON ${repeated}`;
   if (!definition.isStrict) {
     const hidden = unknown ?? twice;

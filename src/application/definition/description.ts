@@ -1,13 +1,13 @@
 /** Describes an application: for clients by its schemas, and for the packer by its functions. */
 import type { ApplicationDescription } from "../../../chain/execution/application.ts";
-import { historyKeyNamesIn, versionedIn } from "../history/declarations.ts";
-import { historyName } from "../history/versions.ts";
+import { listHistoryKeyNames, listVersionedCollections } from "../history/declarations.ts";
+import { toHistoryName } from "../history/entryVersions.ts";
 import type { Kept } from "../indexes.ts";
 import { listJobParts } from "../jobs/definition.ts";
-import { eventSchemasIn, keptOf, keyNamesIn, type Parts } from "../parts.ts";
+import { listEventSchemas, getIndexDefinitions, listKeyNames, type Parts } from "../parts.ts";
 import type { Operation } from "../running/operations.ts";
-import { jsonSchemaOf, type Schema } from "../schema.ts";
-import { Definition, type Query } from "./definition.ts";
+import { toJsonSchema, type Schema } from "../schema.ts";
+import { VersionDefinition, type Query } from "./versionDefinition.ts";
 
 /** The parts and functions of a version, linked to the versions from which it inherits. */
 export interface Lineage {
@@ -18,7 +18,7 @@ export interface Lineage {
   readonly previous: Lineage | undefined;
 }
 
-export function describeLineage(definition: Definition): Lineage {
+export function describeLineage(definition: VersionDefinition): Lineage {
   const listCalls = (what: string, all: ReadonlyMap<string, Operation | Query>): Lineage["calls"] =>
     Array.from(all, ([name, call]) => ({ ...(call as Operation), title: `${what} ${name}` }));
   let lineage: Lineage | undefined;
@@ -37,13 +37,14 @@ export function describeLineage(definition: Definition): Lineage {
   return lineage as Lineage;
 }
 
-export function describeApplication(definition: Definition, version: number): ApplicationDescription {
+export function describeApplication(definition: VersionDefinition, version: number): ApplicationDescription {
   const inForce = definition.findInForce(version);
   let earlier: ApplicationDescription | undefined;
   if (inForce !== definition)
-    earlier = inForce instanceof Definition ? describeApplication(inForce, version) : inForce.describe?.(version);
+    earlier =
+      inForce instanceof VersionDefinition ? describeApplication(inForce, version) : inForce.describe?.(version);
   const toJsonSchemas = (all: ReadonlyMap<string, { readonly schema: Schema }>) =>
-    Object.fromEntries([...all].map(([name, { schema }]) => [name, jsonSchemaOf(schema) ?? {}]));
+    Object.fromEntries([...all].map(([name, { schema }]) => [name, toJsonSchema(schema) ?? {}]));
   const { collections, keyNames, versioned } = describeCollections(
     definition.listVersions().map((each) => each.parts),
     definition.findHandWritten()?.describe?.(),
@@ -52,14 +53,16 @@ export function describeApplication(definition: Definition, version: number): Ap
   return {
     operations: earlier?.operations ?? toJsonSchemas(definition.operations),
     queries: earlier?.queries ?? toJsonSchemas(definition.queries),
-    events: earlier?.events ?? eventSchemasIn(definition.parts),
+    events: earlier?.events ?? listEventSchemas(definition.parts),
     failures: earlier?.failures ?? [...definition.codes],
     collections,
     keyNames,
     ...(versionedNow.length > 0 && { versioned: versionedNow }),
     indexes:
       earlier?.indexes ??
-      listCollections(definition.parts).flatMap((name) => listIndexNames(name, keptOf(definition.parts, name))),
+      listCollections(definition.parts).flatMap((name) =>
+        listIndexNames(name, getIndexDefinitions(definition.parts, name)),
+      ),
   };
 }
 
@@ -75,9 +78,9 @@ function listCollections(parts: Parts): string[] {
 function describeCollections(versions: readonly Parts[], before: Partial<ApplicationDescription> = {}) {
   let { collections = [], keyNames = {}, versioned = [] } = before;
   for (const parts of versions) {
-    versioned = [...new Set([...versionedIn(parts), ...versioned])];
-    collections = [...new Set([...listCollections(parts), ...versioned.map(historyName), ...collections])];
-    keyNames = { ...keyNames, ...keyNamesIn(parts), ...historyKeyNamesIn(parts) };
+    versioned = [...new Set([...listVersionedCollections(parts), ...versioned])];
+    collections = [...new Set([...listCollections(parts), ...versioned.map(toHistoryName), ...collections])];
+    keyNames = { ...keyNames, ...listKeyNames(parts), ...listHistoryKeyNames(parts) };
   }
   return { collections, keyNames, versioned };
 }

@@ -2,37 +2,37 @@
 import type { ExecutionContext, StateAccess } from "../../../chain/execution/application.ts";
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import { isJobOperation, runJobOperation } from "../jobs/runJob.ts";
-import { decodeJson, findNonJson, readNamed, readOperations } from "../json.ts";
-import { prepareCall, refuse, running, type Scope } from "../running/operations.ts";
+import { decodeJson, findNonJson, readNamedValue, readOperations } from "../json.ts";
+import { prepareCall, failTransaction, currentCall, type TransactionScope } from "../running/operations.ts";
 import { encodeReceipt } from "../running/receipt.ts";
 import { watchRollbacks } from "../running/rollbacks.ts";
 import { isSurelyJson } from "../shortcuts.ts";
 import { MIGRATION_CALL, MIGRATION_KEY } from "../upgrading/progress.ts";
-import { Definition, replaceVersion } from "./definition.ts";
+import { VersionDefinition, replaceVersion } from "./versionDefinition.ts";
 import { getMigrator } from "./upgrades.ts";
 
 export function executeTransaction(
-  definition: Definition,
+  definition: VersionDefinition,
   payload: Uint8Array,
   access: StateAccess,
   context: ExecutionContext,
 ): Uint8Array {
   const migration = context.version > 1 && context.rules >= PIECE_RULES && access.get(MIGRATION_KEY);
-  if (migration) return executeMigrating(definition, decodeJson(payload), access, context, migration);
+  if (migration) return executeDuringMigration(definition, decodeJson(payload), access, context, migration);
   const inForce = definition.findInForce(context.version);
-  if (!(inForce instanceof Definition)) return inForce.execute(payload, access, context);
+  if (!(inForce instanceof VersionDefinition)) return inForce.execute(payload, access, context);
   return executeJson(inForce, decodeJson(payload), access, context);
 }
 
-function executeMigrating(
-  definition: Definition,
+function executeDuringMigration(
+  definition: VersionDefinition,
   json: unknown,
   access: StateAccess,
   context: ExecutionContext,
   migration: Uint8Array,
 ): Uint8Array {
   const migrator = getMigrator(definition);
-  if (context.isScheduled && readNamed(json)?.name === MIGRATION_CALL.name) {
+  if (context.isScheduled && readNamedValue(json)?.name === MIGRATION_CALL.name) {
     migrator.runPiece(access, migration, context);
     return encodeReceipt(undefined, []);
   }
@@ -40,11 +40,11 @@ function executeMigrating(
   // A write can change the migration's record, of which the opened state has a copy.
   const reopen = () => migrator.open(access, access.get(MIGRATION_KEY) as Uint8Array);
   const serving = watchRollbacks(replaceVersion(context, version), reopen);
-  return executeJson(definition.findInForce(version) as Definition, json, migrator.state, serving);
+  return executeJson(definition.findInForce(version) as VersionDefinition, json, migrator.state, serving);
 }
 
 function executeJson(
-  definition: Definition,
+  definition: VersionDefinition,
   json: unknown,
   access: StateAccess,
   context: ExecutionContext,
@@ -52,11 +52,11 @@ function executeJson(
   const operations = readOperations(json);
   // The receipt gives no reason, because another release might word it differently.
   if (!operations.ok || findNonJson(json) !== undefined)
-    return refuse("NOT_AN_OPERATION", `no transaction of ${definition.application.name}`);
+    return failTransaction("NOT_AN_OPERATION", `no transaction of ${definition.application.name}`);
   const scope = beginTransaction(definition, access, context);
   let isDone = false;
   definition.watcher?.begins(operations.value);
-  running.state = scope.state;
+  currentCall.state = scope.state;
   try {
     const isAlone = operations.value.length === 1;
     const results = operations.value.map((each) =>
@@ -68,12 +68,16 @@ function executeJson(
     isDone = true;
     return receipt;
   } finally {
-    running.state = undefined;
+    currentCall.state = undefined;
     definition.watcher?.ends(isDone);
   }
 }
 
-function beginTransaction(definition: Definition, access: StateAccess, context: ExecutionContext): Scope {
+function beginTransaction(
+  definition: VersionDefinition,
+  access: StateAccess,
+  context: ExecutionContext,
+): TransactionScope {
   const { application, operations, states } = definition;
   const { recorder } = states;
   const events = (states.events = []);
@@ -88,7 +92,7 @@ function beginTransaction(definition: Definition, access: StateAccess, context: 
  * @returns the function that executes one transaction, once `context` has its facts
  */
 export function prepareExecution(
-  definition: Definition,
+  definition: VersionDefinition,
   access: StateAccess,
   context: ExecutionContext,
 ): (payload: Uint8Array) => Uint8Array {
@@ -102,10 +106,10 @@ export function prepareExecution(
     if (context.version < definition.version) return executeTransaction(definition, payload, access, context);
     const json = decodeJson(payload);
     const migration = isUpgrade && context.rules >= PIECE_RULES && access.get(MIGRATION_KEY);
-    if (migration) return executeMigrating(definition, json, access, context, migration);
-    const only = readNamed(json);
+    if (migration) return executeDuringMigration(definition, json, access, context, migration);
+    const only = readNamedValue(json);
     const call = only && calls.get(only.name);
-    running.state = scope.state;
+    currentCall.state = scope.state;
     if (call && isSurelyJson(only.value)) return encodeReceipt(call(only.value), definition.states.events);
     return executeJson(definition, json, access, context);
   };

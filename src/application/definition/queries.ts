@@ -2,23 +2,23 @@
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { ApplicationRefusal, QueryContext, StateView } from "../../../chain/execution/application.ts";
 import { HISTORY_QUERY, VersionedCollection } from "../history/versionedCollection.ts";
-import type { VersionRange } from "../history/versions.ts";
+import type { VersionRange } from "../history/entryVersions.ts";
 import { findNonJson } from "../json.ts";
 import type { Key } from "../key.ts";
-import { refuse, running } from "../running/operations.ts";
+import { failTransaction, currentCall } from "../running/operations.ts";
 import { isPromise, validate } from "../schema.ts";
-import { isSettled, MIGRATION_KEY, readStateVersion } from "../upgrading/progress.ts";
-import { type Definition, replaceVersion } from "./definition.ts";
+import { isMigrationComplete, MIGRATION_KEY, readStateVersion } from "../upgrading/progress.ts";
+import { type VersionDefinition, replaceVersion } from "./versionDefinition.ts";
 import { getMigrator } from "./upgrades.ts";
 
 export function answerQuery(
-  definition: Definition,
+  definition: VersionDefinition,
   name: string,
   input: unknown,
   view: StateView,
   context: QueryContext,
 ): Result<unknown, ApplicationRefusal> {
-  if (!definition.previous || isSettled(view, definition.version))
+  if (!definition.previous || isMigrationComplete(view, definition.version))
     return runQuery(definition, name, input, view, context);
   const migration = view.get(MIGRATION_KEY);
   if (!migration) return runQuery(definition, name, input, view, context, readStateVersion(view));
@@ -28,7 +28,7 @@ export function answerQuery(
 }
 
 function runQuery(
-  definition: Definition,
+  definition: VersionDefinition,
   name: string,
   input: unknown,
   view: StateView,
@@ -63,10 +63,10 @@ function runQuery(
   }
   const read = validate(query.schema, input);
   if ("problem" in read) return err({ code: "INVALID_INPUT", message: `${name}: ${read.problem}` });
-  running.operations = definition.operations;
+  currentCall.operations = definition.operations;
   const answer = query.run(read.value as never, states.getView(view) as never, context);
   const lost = isPromise(answer) ? " comes later" : findNonJson(answer);
   if (lost === undefined) return ok(answer);
   const remedy = /Generator$|Iterator\b/.test(lost) ? "; return a list, such as [...tickets.values()]" : "";
-  return refuse("NOT_JSON", `what it returns${lost}${remedy}`);
+  return failTransaction("NOT_JSON", `what it returns${lost}${remedy}`);
 }

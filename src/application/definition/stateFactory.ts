@@ -3,20 +3,20 @@ import type { StateAccess, StateView } from "../../../chain/execution/applicatio
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import { StoredCollection } from "../collection.ts";
 import { isVersioned } from "../history/declarations.ts";
-import type { Forms } from "../history/forms.ts";
-import { Recorder } from "../history/recorder.ts";
+import type { FormChangesByCollection } from "../history/versionConversion.ts";
+import { HistoryRecorder } from "../history/historyRecorder.ts";
 import { VersionedCollection } from "../history/versionedCollection.ts";
 import type { DefinedJob } from "../jobs/definition.ts";
 import { type JobScope, StoredJob } from "../jobs/storedJob.ts";
 import type { NamedValue } from "../json.ts";
-import { keptOf, type Parts } from "../parts.ts";
+import { getIndexDefinitions, type Parts } from "../parts.ts";
 
 type State = Readonly<Record<string, unknown>>;
 
 interface Declarations {
   readonly parts: Parts;
   /** The changes of form in the histories; undefined in the first version. */
-  readonly forms: Forms | undefined;
+  readonly forms: FormChangesByCollection | undefined;
 }
 
 export class StateFactory {
@@ -24,10 +24,10 @@ export class StateFactory {
   events: NamedValue[] = [];
   /** The transaction or the `setUp` that is running, in which jobs schedule their calls. */
   scope: JobScope | undefined;
-  readonly recorder = new Recorder();
+  readonly recorder = new HistoryRecorder();
   readonly #declarations: Declarations;
   /** The last result of {@link getState}, which serves many transactions. */
-  #bound: { readonly access: StateAccess; readonly state: State } | undefined;
+  #cachedState: { readonly access: StateAccess; readonly state: State } | undefined;
   #viewed: { readonly access: StateView; readonly view: State } | undefined;
   #migrating: { readonly access: StateAccess; readonly state: State; readonly view: State } | undefined;
 
@@ -61,15 +61,15 @@ export class StateFactory {
   /** Returns the state as operations see it. The rules must stay the same as long as `access` does. */
   getState(access: StateAccess, rules: number): State {
     if (this.#migrating?.access === access) return this.#migrating.state;
-    if (this.#bound?.access !== access) this.#bound = { access, state: this.createState(access, rules) };
-    return this.#bound.state;
+    if (this.#cachedState?.access !== access) this.#cachedState = { access, state: this.createState(access, rules) };
+    return this.#cachedState.state;
   }
 
   /** @param unindexed names of the collections whose writes update no indexes */
   createState(
     access: StateAccess,
     rules: number,
-    findRecorder: (name: string) => Recorder | undefined = () => this.recorder,
+    findRecorder: (name: string) => HistoryRecorder | undefined = () => this.recorder,
     unindexed: readonly string[] = [],
   ): State {
     const state: Record<string, unknown> = {};
@@ -83,9 +83,15 @@ export class StateFactory {
     return state;
   }
 
-  #createCollection(name: string, access: StateView, isIndexed: boolean, rules?: number, recorder?: Recorder): object {
+  #createCollection(
+    name: string,
+    access: StateView,
+    isIndexed: boolean,
+    rules?: number,
+    recorder?: HistoryRecorder,
+  ): object {
     const { parts, forms } = this.#declarations;
-    const kept = isIndexed ? keptOf(parts, name) : undefined;
+    const kept = isIndexed ? getIndexDefinitions(parts, name) : undefined;
     return isVersioned(parts[name])
       ? new VersionedCollection(name, access, kept, rules, recorder, forms && (forms.get(name) ?? []))
       : new StoredCollection(name, access, kept, rules);

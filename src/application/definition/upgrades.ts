@@ -2,24 +2,25 @@
 import { utf8 } from "../../../base/bytes.ts";
 import type { Application, MigrationPlace, StateAccess } from "../../../chain/execution/application.ts";
 import { PIECE_RULES } from "../../../chain/versions.ts";
-import { versionedIn } from "../history/declarations.ts";
-import { Recorder } from "../history/recorder.ts";
+import { listVersionedCollections } from "../history/declarations.ts";
+import { HistoryRecorder } from "../history/historyRecorder.ts";
 import { VERSION_KEY } from "../indexes.ts";
 import type { Parts } from "../parts.ts";
 import { validate } from "../schema.ts";
 import { Migrator } from "../upgrading/migrator.ts";
 import { MIGRATION_KEY, readStateVersion } from "../upgrading/progress.ts";
-import { migrateInOneStep, runSteps, type Steps, type Upgrade } from "../upgrading/upgrade.ts";
-import type { Definition } from "./definition.ts";
+import { migrateInOneStep, runSteps, type MigrationSteps, type Upgrade } from "../upgrading/upgrade.ts";
+import type { VersionDefinition } from "./versionDefinition.ts";
 
 export function initializeState(
-  definition: Definition,
+  definition: VersionDefinition,
   initialState: unknown,
   access: StateAccess,
   version: number,
 ): void {
   const { application, states, genesis } = definition;
-  if (version < definition.version) return getPrevious(definition, version).initialize(initialState, access, version);
+  if (version < definition.version)
+    return getPreviousVersion(definition, version).initialize(initialState, access, version);
   const [first, ...heirs] = definition.listVersions(
     (later) => later.inherited !== undefined && later.genesis === undefined,
   );
@@ -37,7 +38,7 @@ export function initializeState(
   if (definition.previous !== undefined) access.put(VERSION_KEY, utf8(String(version)));
   states.scope = undefined;
   states.recorder.begin({ height: 0, version });
-  for (const name of versionedIn(definition.parts)) states.recorder.beginHistory(access, name, true);
+  for (const name of listVersionedCollections(definition.parts)) states.recorder.beginHistory(access, name, true);
   const state = states.getState(access, 1);
   for (const each of definition.listVersions((later) => later.inherited !== undefined))
     for (const run of each.setUps) run(state, initialState);
@@ -48,7 +49,7 @@ export function initializeState(
 }
 
 export function prepareState(
-  definition: Definition,
+  definition: VersionDefinition,
   access: StateAccess,
   version: number,
   rules: number,
@@ -58,23 +59,24 @@ export function prepareState(
   const canUseMigrator = rules >= PIECE_RULES && place && !definition.findHandWritten();
   if (canUseMigrator && definition.findInForce(version).version === version)
     return getMigrator(definition).prepare(access, version, rules, place);
-  if (version < definition.version) return getPrevious(definition, version).prepare?.(access, version, rules, place);
+  if (version < definition.version)
+    return getPreviousVersion(definition, version).prepare?.(access, version, rules, place);
   return readStateVersion(access) >= version ? undefined : upgradeState(definition, access, rules, place);
 }
 
 function* upgradeState(
-  definition: Definition,
+  definition: VersionDefinition,
   access: StateAccess,
   rules: number,
   place: MigrationPlace | undefined,
   initialState?: unknown,
-): Steps {
+): MigrationSteps {
   yield* runSteps(definition.previous?.prepare?.(access, definition.previous.version, rules, place));
   yield* migrateInOneStep(describeUpgrade(definition, initialState), access, rules, place);
 }
 
 /** Returns the previous version. Throws if the application has skipped the number `version`. */
-function getPrevious(definition: Definition, version: number): Application {
+function getPreviousVersion(definition: VersionDefinition, version: number): Application {
   const previous = definition.previous as Application;
   if (version <= previous.version) return previous;
   throw new Error(
@@ -83,20 +85,20 @@ function getPrevious(definition: Definition, version: number): Application {
 }
 
 /** Returns the state as this version sees it during a migration; undefined if an earlier version serves. */
-export function openServingState(definition: Definition, access: StateAccess): StateAccess | undefined {
+export function openServingState(definition: VersionDefinition, access: StateAccess): StateAccess | undefined {
   const migration = access.get(MIGRATION_KEY);
   if (migration === undefined) return access;
   const migrator = getMigrator(definition);
   return migrator.open(access, migration) === definition.version ? migrator.state : undefined;
 }
 
-export function getMigrator(definition: Definition): Migrator {
+export function getMigrator(definition: VersionDefinition): Migrator {
   if (definition.cachedMigrator) return definition.cachedMigrator;
   const upgraded = definition.listVersions().slice(1);
   return (definition.cachedMigrator = new Migrator(upgraded.map((each) => describeUpgrade(each))));
 }
 
-function describeUpgrade(definition: Definition, initialState?: unknown): Upgrade {
+function describeUpgrade(definition: VersionDefinition, initialState?: unknown): Upgrade {
   const { application, version, parts, converters, states } = definition;
   return {
     version,
@@ -111,7 +113,7 @@ function describeUpgrade(definition: Definition, initialState?: unknown): Upgrad
       return states.createState(...given);
     },
     setUp: (access, rules, place) => {
-      const recorder = new Recorder(place && { ...place, version });
+      const recorder = new HistoryRecorder(place && { ...place, version });
       const createState = () => states.createState(access, rules, () => recorder);
       states.scope =
         place?.time === undefined ? undefined : { context: { ...place, time: place.time, version, rules } };
@@ -122,8 +124,8 @@ function describeUpgrade(definition: Definition, initialState?: unknown): Upgrad
 }
 
 /** Finds the newest definition of a collection, event or job among the earlier versions. */
-function findEarlierPart(definition: Definition, name: string): Parts[string] | undefined {
-  const hasPart = (each: Definition): boolean => each !== definition && Object.hasOwn(each.parts, name);
+function findEarlierPart(definition: VersionDefinition, name: string): Parts[string] | undefined {
+  const hasPart = (each: VersionDefinition): boolean => each !== definition && Object.hasOwn(each.parts, name);
   const [found] = definition.listVersions((later) => !hasPart(later));
   return hasPart(found) ? found.parts[name] : undefined;
 }

@@ -14,13 +14,13 @@ import {
 } from "../../../chain/documents/records.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 import { AUTHOR_NAMES } from "../authorNames.ts";
-import { collectionPrefix } from "../collection.ts";
+import { toCollectionPrefix } from "../collection.ts";
 import { decodeKey, encodeKey, type Key } from "../key.ts";
 
 /** Maximum number of files in a record: the body, and a key file and its renewals for each recipient. */
 const FILES_MAX = 1 + RECIPIENTS_MAX * (1 + RENEWALS_MAX);
 /** Maximum number of listed organisations, which is above the limit of accounts. */
-const LISTED_MAX = 256;
+const ORGANISATIONS_MAX = 256;
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -40,8 +40,8 @@ export function readDocumentState(view: StateView): DocumentState {
       return isCount(last) ? last : 0;
     },
     listOrganisations() {
-      const prefix = collectionPrefix("organisations");
-      const rows = view.range(prefix, `${prefix}\xff`, LISTED_MAX);
+      const prefix = toCollectionPrefix("organisations");
+      const rows = view.range(prefix, `${prefix}\xff`, ORGANISATIONS_MAX);
       return rows.map(({ key }) => parseKey(key)).filter(isName);
     },
     listNodes(organisation) {
@@ -69,7 +69,7 @@ function listChanges(view: StateView, name: string, after: number, limit: number
 }
 
 export function toStateKey(collection: string, key: Key): string {
-  return collectionPrefix(collection) + encodeKey(key);
+  return toCollectionPrefix(collection) + encodeKey(key);
 }
 
 function parseKey(stateKey: string): unknown {

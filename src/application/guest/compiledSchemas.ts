@@ -17,11 +17,11 @@ export interface Zod {
 }
 
 interface ZodSchema {
-  readonly _zod: { readonly def: Definition };
+  readonly _zod: { readonly def: ZodDefinition };
 }
 
 /** Zod's definition of a schema. It has only the members of its type. */
-interface Definition extends Readonly<Record<"element" | "keyType" | "valueType" | "innerType", ZodSchema>> {
+interface ZodDefinition extends Readonly<Record<"element" | "keyType" | "valueType" | "innerType", ZodSchema>> {
   readonly type: string;
   readonly checks?: readonly ZodSchema[];
   readonly shape: Readonly<Record<string, ZodSchema>>;
@@ -35,11 +35,11 @@ const INVALID = Symbol.for("zod.compile.invalid");
 const parsers = new WeakMap<Schema, Parser>();
 
 /** The remaining budget for compiling. Each nested schema costs one unit. */
-interface Budget {
+interface CompileBudget {
   left: number;
 }
 
-export function compileSchema(schema: Schema, libraries: readonly Zod[], budget: Budget): void {
+export function compileSchema(schema: Schema, libraries: readonly Zod[], budget: CompileBudget): void {
   const version = (schema as { readonly _zod?: { readonly version: object } })._zod?.version;
   const zod = libraries.find((each) => each.core?.INVALID === INVALID && each.core.version === version);
   if (zod?.core?.compileFn === undefined) return;
@@ -59,10 +59,10 @@ const DEPTH_MAX = 16;
  * Whether a schema only describes its input. A refinement or a transform would run twice for refused input, and could accept it
  * the second time. Compiled code also differs in intersections, and makes a lazy schema anew in each call.
  */
-function isDeclarative(schema: ZodSchema, outer: readonly ZodSchema[], budget: Budget): boolean {
+function isDeclarative(schema: ZodSchema, outer: readonly ZodSchema[], budget: CompileBudget): boolean {
   if (--budget.left < 0 || outer.length === DEPTH_MAX || outer.includes(schema)) return false;
   const { def } = schema._zod;
-  if (def.checks?.length && !CHECKED.test(def.type)) return false;
+  if (def.checks?.length && !TYPES_WITH_CHECKS.test(def.type)) return false;
   const checks = [def, ...(def.checks ?? []).map((check) => check._zod.def)];
   if (checks.some((check) => isCustom(check, def.type))) return false;
   const path = [...outer, schema];
@@ -79,19 +79,19 @@ function isCustom(definition: object, type: string): boolean {
 }
 
 /** The schema types whose checks may be compiled, because a compiled check assumes the type of its value. */
-const CHECKED = /^(?:string|number|array)$/;
-const LEAF = /^(?:string|number|boolean|null|undefined|void|never|any|unknown|literal|enum|template_literal)$/;
-const WRAPPER = /^(?:optional|nonoptional|nullable|default|readonly)$/;
+const TYPES_WITH_CHECKS = /^(?:string|number|array)$/;
+const LEAF_TYPES = /^(?:string|number|boolean|null|undefined|void|never|any|unknown|literal|enum|template_literal)$/;
+const WRAPPER_TYPES = /^(?:optional|nonoptional|nullable|default|readonly)$/;
 
 /** Lists the schemas nested in a schema; undefined if its type is never compiled. */
-function listInnerSchemas(def: Definition): readonly ZodSchema[] | undefined {
+function listInnerSchemas(def: ZodDefinition): readonly ZodSchema[] | undefined {
   if (def.type === "object") return Object.values(def.shape).concat(def.catchall ?? []);
   if (def.type === "array") return [def.element];
   if (def.type === "tuple" && !def.rest) return def.items;
   if (def.type === "record") return [def.keyType, def.valueType];
   if (def.type === "union") return def.options;
-  if (WRAPPER.test(def.type)) return [def.innerType];
-  return LEAF.test(def.type) ? [] : undefined;
+  if (WRAPPER_TYPES.test(def.type)) return [def.innerType];
+  return LEAF_TYPES.test(def.type) ? [] : undefined;
 }
 
 export function tryValidate(schema: Schema, input: unknown): { readonly value: unknown } | undefined {

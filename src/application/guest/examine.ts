@@ -4,7 +4,7 @@
  */
 import type { Application } from "../../../chain/execution/application.ts";
 import type { Lineage } from "../definition/description.ts";
-import { findOldForm } from "../oldForm.ts";
+import { findRemovedFieldUses } from "../removedFields.ts";
 import { isPromise, type Schema } from "../schema.ts";
 import { isOwnFrame, listCallers } from "./callers.ts";
 import { clock } from "./clock.ts";
@@ -42,8 +42,8 @@ export async function examine(loadApplication: Loader, loadPackages: readonly Lo
   clock.read = () => 0;
   const calls = {
     exports: () => ({ failure, hasReadClock, members, applications: listApplications(exports) }),
-    oldForm: tryInherited,
-    asynchronous: listAsynchronous,
+    oldForm: probeInheritedHandlers,
+    asynchronous: listAsyncSchemas,
     values: () => {
       const schemas = Object.values(exports).map((each) => (Object(each) as Partial<Application>).describe?.());
       const values = [...variables, ["a schema", schemas] as const];
@@ -71,7 +71,7 @@ function stringifyData(data: unknown): string | undefined {
   }
 }
 
-function listAsynchronous(application: unknown): string[] {
+function listAsyncSchemas(application: unknown): string[] {
   const { lineage } = application as { readonly lineage?: Lineage };
   return (lineage?.calls ?? []).filter(({ schema }) => isAsynchronous(schema)).map(({ title }) => title);
 }
@@ -95,10 +95,10 @@ function listApplications(exports: Exports): object[] {
 }
 
 /** Probes inherited operations for removed fields. A stop cannot be caught, so the host says which probes to skip. */
-function tryInherited(application: unknown): unknown {
+function probeInheritedHandlers(application: unknown): unknown {
   const { lineage } = application as { readonly lineage?: Lineage };
   if (lineage === undefined) return [];
-  return findOldForm(lineage, (run) => {
+  return findRemovedFieldUses(lineage, (run) => {
     if (host.get("attempt") !== undefined) run();
   });
 }

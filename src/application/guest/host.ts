@@ -1,5 +1,5 @@
 /**
- * The functions of the node, as code in the runtime sees them (`../isolation/border.ts`). This folder is packed with each isolated
+ * The functions of the node, as code in the runtime sees them (`../isolation/hostFunctions.ts`). This folder is packed with each isolated
  * application. It runs only in the runtime, where a value of the state is its JSON text.
  */
 interface Host {

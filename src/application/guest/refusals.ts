@@ -2,8 +2,8 @@
 import { TransactionFailed } from "../../../chain/execution/application.ts";
 
 /** The first uncatchable failure. `serve.ts` checks it after loading and after each call. */
-export const refusal: { error: Error | undefined } = { error: undefined };
+export const fatalRefusal: { error: Error | undefined } = { error: undefined };
 
 export function refuseCall(why: string): never {
-  throw (refusal.error ??= new TransactionFailed("NOT_DETERMINISTIC", why));
+  throw (fatalRefusal.error ??= new TransactionFailed("NOT_DETERMINISTIC", why));
 }

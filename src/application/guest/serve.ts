@@ -12,17 +12,17 @@ import type {
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import { DefinedApplication } from "../define.ts";
 import { PLAIN_SUCCESS } from "../json.ts";
-import { readFixedTime } from "../running/timeless.ts";
+import { readFixedTime } from "../running/fixedClock.ts";
 import { isOwnFrame, listCallers } from "./callers.ts";
 import { clock } from "./clock.ts";
 import type { Zod } from "./compiledSchemas.ts";
 import { defineGlobals, host } from "./host.ts";
-import { refusal, refuseCall } from "./refusals.ts";
+import { fatalRefusal, refuseCall } from "./refusals.ts";
 import { warmUp } from "./warmUp.ts";
 
-type Defined = DefinedApplication<never, never, never>;
+type ServedApplication = DefinedApplication<never, never, never>;
 /** The context of a call: the application version, and then values that depend on the kind of call. */
-type Facts = readonly [version: number, ...more: never[]];
+type CallParameters = readonly [version: number, ...more: never[]];
 
 const { parse, stringify } = JSON;
 /** Casts a string to bytes, because the library represents UTF-8 data as strings inside the runtime. */
@@ -59,7 +59,7 @@ const savepoint: Savepoint = {
   rollBack: () => void host.fact("rollBack"),
 };
 
-function locateMigration([, rules, height, time, code]: Facts): MigrationPlace {
+function toMigrationPlace([, rules, height, time, code]: CallParameters): MigrationPlace {
   const runsCalls = (rules ?? 0) >= PIECE_RULES && host.fact("scheduler") === "true";
   return { height, time, code, ...(runsCalls && { scheduler }) } as never;
 }
@@ -74,7 +74,7 @@ class BlockContext implements ExecutionContext {
   rules = Number.POSITIVE_INFINITY;
   isScheduled = false;
 
-  fill(facts: Facts): this {
+  fill(facts: CallParameters): this {
     this.version = facts[0];
     this.height = facts[1] as never;
     this.time = facts[2] as never;
@@ -124,7 +124,7 @@ class BlockContext implements ExecutionContext {
 const KEYS_MAX = 200;
 
 /** One context serves all calls, because the node resets the memory after each. */
-const block = new BlockContext();
+const blockContext = new BlockContext();
 
 /** Height and times are asked for only when a query reads them, because the node notes whether an answer depends on them. */
 const queryContext = {
@@ -147,12 +147,12 @@ function stringifyResult(result: Result<unknown, unknown> | undefined): string {
   return value === undefined ? PLAIN_SUCCESS : `{"ok":true,"value":${value}}`;
 }
 
-function callsOf(
-  application: Defined,
+function createCallHandlers(
+  application: ServedApplication,
   zods: readonly Zod[],
-): Readonly<Record<string, (input: string, facts: Facts) => string>> {
+): Readonly<Record<string, (input: string, facts: CallParameters) => string>> {
   const { screen } = application;
-  let execute = (payload: Uint8Array): Uint8Array => application.execute(payload, state, block);
+  let execute = (payload: Uint8Array): Uint8Array => application.execute(payload, state, blockContext);
   let migration: Iterator<unknown> | undefined;
   return {
     outline: () => {
@@ -163,8 +163,8 @@ function callsOf(
       const { operations, queries } = application.schemas;
       warmUp(operations, queries, zods);
       // Stopping the call discards the warm-up, in which a package may have cached the failure.
-      if (refusal.error) host.refuse("Math.random()");
-      execute = application.prepareExecution(state, block);
+      if (fatalRefusal.error) host.refuse("Math.random()");
+      execute = application.prepareExecution(state, blockContext);
       return "";
     },
     describe: (_, [version]) => stringify(application.describe(version)),
@@ -174,12 +174,12 @@ function callsOf(
     },
     migrate: (_, facts) =>
       String(
-        (migration ??= application.prepare(state, facts[0], facts[1], locateMigration(facts)))?.next().done !== false,
+        (migration ??= application.prepare(state, facts[0], facts[1], toMigrationPlace(facts)))?.next().done !== false,
       ),
     check: (input, facts) => stringifyResult(application.check(asBytes(input), state, facts[0])),
-    screen: (input, facts) => stringifyResult(screen?.(asBytes(input), state, block.fill(facts))),
+    screen: (input, facts) => stringifyResult(screen?.(asBytes(input), state, blockContext.fill(facts))),
     trim: (input, facts) => stringify(application.trim(asBytes(input), facts[0]) ?? null),
-    execute: (input, facts) => (block.fill(facts), execute(input as never) as never),
+    execute: (input, facts) => (blockContext.fill(facts), execute(input as never) as never),
     ask: (given, facts) => {
       const { query, input } = parse(given) as { query: string; input: unknown };
       queryContext.version = facts[0];
@@ -190,11 +190,11 @@ function callsOf(
 }
 
 /** Finds the time that `Date` gives in a call. */
-function readTime(kind: string, facts: Facts): number {
+function readTime(kind: string, facts: CallParameters): number {
   switch (kind) {
     case "execute":
     case "screen":
-      return block.time;
+      return blockContext.time;
     case "ask":
     case "check":
     case "trim":
@@ -219,7 +219,7 @@ function readGenesisTime(): number {
     : 0;
 }
 
-function errorText(error: unknown): string {
+function stringifyError(error: unknown): string {
   if (!(error instanceof Error)) return stringify({ name: "", message: "", stack: "" });
   const { name, message, stack = "", code } = error as Error & { readonly code?: unknown };
   const texts = { name: String(name), message: String(message), stack: String(stack) };
@@ -230,21 +230,21 @@ function errorText(error: unknown): string {
 export function serve(application: unknown, zods: readonly Zod[]): void {
   if (!(application instanceof DefinedApplication) || !application.isAllDefined)
     throw new TypeError("every version of isolated code is made by application() of cairn-ledger/application");
-  const calls = callsOf(application as Defined, zods);
-  if (refusal.error) throw refusal.error;
+  const calls = createCallHandlers(application as ServedApplication, zods);
+  if (fatalRefusal.error) throw fatalRefusal.error;
   let runningKind = "";
-  let runningFacts: Facts = [0];
+  let runningFacts: CallParameters = [0];
   clock.read = () => readFixedTime() ?? readTime(runningKind, runningFacts);
   defineGlobals({
     cairnGuest: (kind: string, input: string, facts: string): string => {
       try {
         runningKind = kind;
-        runningFacts = parse(facts) as Facts;
+        runningFacts = parse(facts) as CallParameters;
         const answer = calls[kind]?.(input, runningFacts);
-        if (refusal.error) throw refusal.error;
+        if (fatalRefusal.error) throw fatalRefusal.error;
         return `+${answer}`;
       } catch (error) {
-        return `-${errorText(refusal.error ?? error)}`;
+        return `-${stringifyError(fatalRefusal.error ?? error)}`;
       }
     },
   });

@@ -2,7 +2,7 @@
  * Takes the place of `../shortcuts.ts` in the runtime. A function that begins with `try` gives the result of the library's
  * general code, or undefined. The runtime interprets each instruction, and iterators, closures and patterns take it many steps.
  */
-import { binaryOfText } from "./binaryText.ts";
+import { textToBinary } from "./binaryText.ts";
 
 export { TextMap } from "./corrections/textMap.ts";
 
@@ -16,18 +16,18 @@ const { isFinite } = Number;
 const escapeUri = encodeURI;
 
 /** Longer keys and deeper values go to the general code, which knows the limits. */
-const SHORT_KEY = 1_000;
-const SHALLOW = 20;
+const FAST_KEY_LENGTH_MAX = 1_000;
+const FAST_DEPTH_MAX = 20;
 
 // oxlint-disable-next-line no-control-regex -- a zero byte is escaped in keys
-const NOT_PLAIN = /[^\x01-\x7f]/;
+const NEEDS_ENCODING = /[^\x01-\x7f]/;
 
 export function isPlain(text: string): boolean {
-  return !NOT_PLAIN.test(text);
+  return !NEEDS_ENCODING.test(text);
 }
 
 export function byteLength(text: string): number {
-  return isPlain(text) ? text.length : binaryOfText(text).length;
+  return isPlain(text) ? text.length : textToBinary(text).length;
 }
 
 export const parseValue = JSON.parse;
@@ -35,23 +35,23 @@ export const parseValue = JSON.parse;
 /** @param isPart whether the key is an element of a list */
 export function tryEncodeKey(key: unknown, isPart?: true): string | undefined {
   if (typeof key !== "string") return !isPart && isArray(key) ? tryEncodeList(key) : tryEncodeNumber(key);
-  if (key.length > SHORT_KEY) return undefined;
+  if (key.length > FAST_KEY_LENGTH_MAX) return undefined;
   try {
     const escaped = escapeUri(key);
-    return escaped.length > key.length ? (knownTexts[key] ?? tryEncodeEscaped(key, escaped)) : `\x02${key}\0`;
+    return escaped.length > key.length ? (encodingCache[key] ?? tryEncodeEscaped(key, escaped)) : `\x02${key}\0`;
   } catch {
     return undefined; // The text is not well-formed.
   }
 }
 
 /** Encodings of the first texts of a call that have needed escapes. A text is often a part of several keys. */
-const knownTexts = Object.create(null) as Record<string, string>;
-let roomForTexts = 16;
+const encodingCache = Object.create(null) as Record<string, string>;
+let cacheSlotsLeft = 16;
 
 function tryEncodeEscaped(text: string, escaped: string): string | undefined {
   const encoded = `\x02${unescape(escaped)}\0`;
-  if (encoded.length > SHORT_KEY || text.includes("\0")) return undefined;
-  if (roomForTexts-- > 0) knownTexts[text] = encoded;
+  if (encoded.length > FAST_KEY_LENGTH_MAX || text.includes("\0")) return undefined;
+  if (cacheSlotsLeft-- > 0) encodingCache[text] = encoded;
   return encoded;
 }
 
@@ -62,17 +62,27 @@ function tryEncodeList(parts: readonly unknown[]): string | undefined {
     if (!part) return undefined;
     encoded += part;
   }
-  return parts.length < 2 || encoded.length > SHORT_KEY ? undefined : encoded;
+  return parts.length < 2 || encoded.length > FAST_KEY_LENGTH_MAX ? undefined : encoded;
 }
 
-const float = new Float64Array(1);
+const floatView = new Float64Array(1);
 /** WebAssembly is little-endian on every machine. */
-const bytes = new Uint8Array(float.buffer) as unknown as Record<0 | 1 | 2 | 3 | 4 | 5 | 6 | 7, number>;
+const floatBytes = new Uint8Array(floatView.buffer) as unknown as Record<0 | 1 | 2 | 3 | 4 | 5 | 6 | 7, number>;
 
 function tryEncodeNumber(value: unknown): string | undefined {
   if (!isFinite(value) || (value as number) < 0) return undefined;
-  float[0] = value as number;
-  return fromCharCode(0x21, bytes[7] | 0x80, bytes[6], bytes[5], bytes[4], bytes[3], bytes[2], bytes[1], bytes[0]);
+  floatView[0] = value as number;
+  return fromCharCode(
+    0x21,
+    floatBytes[7] | 0x80,
+    floatBytes[6],
+    floatBytes[5],
+    floatBytes[4],
+    floatBytes[3],
+    floatBytes[2],
+    floatBytes[1],
+    floatBytes[0],
+  );
 }
 
 export function tryDecodeKey(encoded: string): string | undefined {
@@ -81,7 +91,7 @@ export function tryDecodeKey(encoded: string): string | undefined {
 }
 
 export function isSurelyJson(value: unknown): boolean {
-  return typeof value === "string" || isFinite(value) || isOtherJson(value, SHALLOW);
+  return typeof value === "string" || isFinite(value) || isOtherJson(value, FAST_DEPTH_MAX);
 }
 
 /** Checks a value that is neither a text nor a finite number. */
@@ -100,7 +110,7 @@ function isOtherJson(value: unknown, levels: number): boolean {
 
 export function tryStringify(value: unknown): string | undefined {
   if (isFinite(value) || value === true) return `${value as number}`;
-  return typeof value === "string" || isOtherJson(value, SHALLOW) ? stringify(value) : undefined;
+  return typeof value === "string" || isOtherJson(value, FAST_DEPTH_MAX) ? stringify(value) : undefined;
 }
 
 export function isSurelyKept(input: unknown, output: unknown): boolean {

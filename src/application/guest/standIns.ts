@@ -3,23 +3,23 @@
  * text. `../packing/guestLibrary.ts` lists the modules that this one replaces.
  */
 import { err, ok, type Result } from "../../../base/result.ts";
-import { binaryOfBytes, binaryOfText, textOfBinary } from "./binaryText.ts";
+import { bytesToBinary, textToBinary, binaryToText } from "./binaryText.ts";
 import { host } from "./host.ts";
 
-const same = <T>(value: T): T => value;
+const identity = <T>(value: T): T => value;
 
-export const utf8 = same;
-export const exactText = same;
-export const toBinaryString = binaryOfText;
-export const fromBinaryString = textOfBinary;
-export const noteDefinition = same;
+export const utf8 = identity;
+export const fromUtf8KeepingBom = identity;
+export const toBinaryString = textToBinary;
+export const fromBinaryString = binaryToText;
+export const noteDefinition = identity;
 
 export function fromUtf8(text: string): string {
   return text.charCodeAt(0) === 0xfeff ? text.slice(1) : text;
 }
 
-export class Slabs {
-  readonly utf8 = same;
+export class SlabAllocator {
+  readonly encodeUtf8 = identity;
 }
 
 export const NOT_JSON = "is not JSON";
@@ -34,17 +34,17 @@ export function parseJson(text: string): Result<unknown, string> {
 }
 
 export function sha256(data: string | Uint8Array): string {
-  return host.hash(hashed(data), "");
+  return host.hash(encodeHashInput(data), "");
 }
 
 export function saltedHash(salt: string, data: string | Uint8Array): string {
   if (typeof salt !== "string" || !/^(?:[0-9a-f]{2}){16,}$/.test(salt))
     throw new TypeError("the salt comes first, and has at least 32 lower-case hex digits; newSalt() makes a salt");
-  return host.hash(hashed(data), salt);
+  return host.hash(encodeHashInput(data), salt);
 }
 
-function hashed(data: string | Uint8Array): string {
+function encodeHashInput(data: string | Uint8Array): string {
   if (typeof data === "string") return `t${data.toWellFormed()}`;
   if (!(data instanceof Uint8Array)) throw new TypeError("data to hash is a string or a Uint8Array");
-  return `b${binaryOfBytes(data)}`;
+  return `b${bytesToBinary(data)}`;
 }

@@ -2,7 +2,7 @@
  * Libraries and the runtime do much of their work at the first use of a schema or a built-in object. Whatever is not done before
  * the node takes the image of the memory is done again in every call.
  */
-import { jsonSchemaOf, type Schema, validate } from "../schema.ts";
+import { toJsonSchema, type Schema, validate } from "../schema.ts";
 import { compileSchema, type Zod } from "./compiledSchemas.ts";
 
 /** Most union variants and nesting levels for which sample inputs are made. */
@@ -26,9 +26,9 @@ interface JsonSchema {
 
 const PLAIN_SAMPLES: Readonly<Record<string, unknown>> = { string: "a", integer: 1, number: 1, boolean: true };
 
-function sampleOf(schema: JsonSchema | undefined, variant: number, depth = 0): unknown {
+function buildSample(schema: JsonSchema | undefined, variant: number, depth = 0): unknown {
   if (typeof schema !== "object" || depth > DEPTH_MAX) return null;
-  const within = (inner: JsonSchema | undefined): unknown => sampleOf(inner, variant, depth + 1);
+  const within = (inner: JsonSchema | undefined): unknown => buildSample(inner, variant, depth + 1);
   const variants = schema.anyOf ?? schema.oneOf;
   if (variants !== undefined) return within(variants[variant % variants.length]);
   if (schema.type === "array") return [within(schema.items)];
@@ -37,12 +37,14 @@ function sampleOf(schema: JsonSchema | undefined, variant: number, depth = 0): u
   return schema.const ?? schema.enum?.[0] ?? PLAIN_SAMPLES[schema.type] ?? null;
 }
 
-function samplesOf(schema: unknown): Set<string> {
-  return new Set(Array.from({ length: VARIANTS_MAX }, (_, at) => JSON.stringify(sampleOf(schema as JsonSchema, at))));
+function buildSamples(schema: unknown): Set<string> {
+  return new Set(
+    Array.from({ length: VARIANTS_MAX }, (_, at) => JSON.stringify(buildSample(schema as JsonSchema, at))),
+  );
 }
 
 /** Estimates the warm-up cost of a JSON Schema: one unit for two members, and more for long lists such as enums. */
-function measureSize(json: unknown): number {
+function estimateWarmUpCost(json: unknown): number {
   const text = JSON.stringify(json);
   return text.split('":').length / 2 + text.length / 500;
 }
@@ -54,10 +56,10 @@ export function warmUp(operations: readonly Schema[], queries: readonly Schema[]
   const schemas = [...new Set([...operations, ...queries])];
   const budget = { left: WORK_MAX };
   for (const [index, schema] of schemas.entries()) {
-    const json = jsonSchemaOf(schema) ?? {};
-    budget.left -= measureSize(json);
+    const json = toJsonSchema(schema) ?? {};
+    budget.left -= estimateWarmUpCost(json);
     if (budget.left < 0 && index >= operations.length) break;
-    for (const sample of samplesOf(json)) validate(schema, JSON.parse(sample));
+    for (const sample of buildSamples(json)) validate(schema, JSON.parse(sample));
   }
   for (const schema of schemas) if (budget.left > 0) compileSchema(schema, zods, budget);
   for (const name of Object.getOwnPropertyNames(globalThis)) {

@@ -4,22 +4,22 @@
  */
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import type { StateAccess, StateView } from "../../../chain/execution/application.ts";
-import { countKey } from "../indexes.ts";
-import { Recorder } from "./recorder.ts";
-import { historyName, historyPrefixes, type Since, type Version, Versions } from "./versions.ts";
+import { toCountKey } from "../indexes.ts";
+import { HistoryRecorder } from "./historyRecorder.ts";
+import { toHistoryName, toHistoryPrefixes, type HistoryStart, type Version, EntryVersions } from "./entryVersions.ts";
 
-type Upgrade = Since & { readonly version: number };
+type Upgrade = HistoryStart & { readonly version: number };
 
-export function deferralKey(collection: string): string {
-  return countKey(historyName(collection), "deferred");
+export function toDeferralKey(collection: string): string {
+  return toCountKey(toHistoryName(collection), "deferred");
 }
 
 export function deferVersions(state: StateAccess, collection: string, { height, time, version }: Upgrade): void {
-  state.put(deferralKey(collection), utf8(JSON.stringify({ height, time, version })));
+  state.put(toDeferralKey(collection), utf8(JSON.stringify({ height, time, version })));
 }
 
 export function endDeferral(state: StateAccess, collection: string): void {
-  state.delete(deferralKey(collection));
+  state.delete(toDeferralKey(collection));
 }
 
 /**
@@ -33,10 +33,10 @@ export function findPendingVersion(
   key: string,
   readEntry: () => Uint8Array | undefined,
 ): Version | undefined {
-  const deferral = state.get(deferralKey(collection));
+  const deferral = state.get(toDeferralKey(collection));
   if (deferral === undefined) return undefined;
   const { version, ...block } = JSON.parse(fromUtf8(deferral) as string) as Upgrade;
-  const versions = new Versions(state, collection, key);
+  const versions = new EntryVersions(state, collection, key);
   const count = versions.count();
   const last = count === 0 ? undefined : versions.get(count);
   const entry = last?.applicationVersion === version ? undefined : readEntry();
@@ -49,6 +49,6 @@ export function findPendingVersion(
 export function recordPendingVersion(state: StateAccess, collection: string, key: string, value: Uint8Array): void {
   const pending = findPendingVersion(state, collection, key, () => value);
   if (pending === undefined) return;
-  const recorder = new Recorder({ ...pending, version: pending.applicationVersion as number });
-  recorder.record(state, historyPrefixes(collection), key, value);
+  const recorder = new HistoryRecorder({ ...pending, version: pending.applicationVersion as number });
+  recorder.record(state, toHistoryPrefixes(collection), key, value);
 }

@@ -1,6 +1,6 @@
 /** Combines a stored history version with its converted value, for applications and clients. */
-import type { Conversion } from "./forms.ts";
-import type { Version } from "./versions.ts";
+import type { Conversion } from "./versionConversion.ts";
+import type { Version } from "./entryVersions.ts";
 
 export function applyConversion(stored: Version, { converted, unconverted }: Conversion): Version {
   if (converted === undefined && unconverted === undefined) return stored;

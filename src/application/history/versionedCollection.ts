@@ -5,22 +5,22 @@ import { FORM_RULES, RULES_VERSION } from "../../../chain/versions.ts";
 import { StoredCollection } from "../collection.ts";
 import type { Kept } from "../indexes.ts";
 import { encodeKey, type Key, KEY_MAX_BYTES } from "../key.ts";
-import { type Conversion, convertVersion, type FormChange, sparedKey } from "./forms.ts";
-import { deferralKey, findPendingVersion, recordPendingVersion } from "./pendingVersions.ts";
-import type { Recorder } from "./recorder.ts";
+import { type Conversion, convertVersion, type FormChange, toUnchangedMarkerKey } from "./versionConversion.ts";
+import { toDeferralKey, findPendingVersion, recordPendingVersion } from "./pendingVersions.ts";
+import type { HistoryRecorder } from "./historyRecorder.ts";
 import { applyConversion, describeOldForm } from "./typedVersion.ts";
 import {
   type History,
   type HistoryPrefixes,
-  historyPrefixes,
+  toHistoryPrefixes,
   type Moment,
   type Version,
   type VersionRange,
-  Versions,
-} from "./versions.ts";
+  EntryVersions,
+} from "./entryVersions.ts";
 
 /** Number of entries that get their first versions in one step. */
-const PAGE = 16;
+const PAGE_SIZE = 16;
 /** Length of an encoded number, which follows the entry's key in the key of a version. */
 const NUMBER_BYTES = 9;
 /** Size of the JSON at which a page of history versions ends. */
@@ -37,7 +37,7 @@ export interface VersionPage {
 export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K> implements History<V, K> {
   readonly #name: string;
   readonly #prefixes: HistoryPrefixes;
-  readonly #recorder: Recorder | undefined;
+  readonly #recorder: HistoryRecorder | undefined;
   readonly #changes: readonly FormChange[] | undefined;
   readonly #deferralKey: string;
   #isWritten = false;
@@ -51,15 +51,15 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
     state: StateView & Partial<StateAccess>,
     kept?: Kept,
     rules = RULES_VERSION,
-    recorder?: Recorder,
+    recorder?: HistoryRecorder,
     changes?: readonly FormChange[],
   ) {
     super(name, state, kept, rules);
     this.#name = name;
-    this.#prefixes = historyPrefixes(name);
+    this.#prefixes = toHistoryPrefixes(name);
     this.#recorder = recorder;
     this.#changes = rules >= FORM_RULES ? changes : undefined;
-    this.#deferralKey = deferralKey(name);
+    this.#deferralKey = toDeferralKey(name);
   }
 
   history(key: K, range: VersionRange = {}): IterableIterator<Version<V>> {
@@ -68,24 +68,24 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
     return (this.#changes?.length ? this.#convertEach(versions, stored) : stored) as IterableIterator<Version<V>>;
   }
 
-  *#convertEach(versions: Versions, stored: Iterable<Version>): IterableIterator<Version> {
+  *#convertEach(versions: EntryVersions, stored: Iterable<Version>): IterableIterator<Version> {
     for (const each of stored) yield applyConversion(each, this.#convert(versions, each));
   }
 
-  #convert(versions: Versions, stored: Version): Conversion {
+  #convert(versions: EntryVersions, stored: Version): Conversion {
     return convertVersion(this.store.state, versions, stored, this.#changes ?? []);
   }
 
-  #openVersions(key: string): Versions {
+  #openVersions(key: string): EntryVersions {
     const { state } = this.store;
     const pending = this.#changes && findPendingVersion(state, this.#name, key, () => state.get(this.begin + key));
-    return new Versions(state, this.#name, key, pending);
+    return new EntryVersions(state, this.#name, key, pending);
   }
 
   /** Reads versions as they are stored, each with its conversion. */
   readPage(key: K, range: VersionRange): VersionPage {
     const versions = this.#openVersions(encodeKey(key));
-    const storedCount = new Versions(this.store.state, this.#name, versions.key).count();
+    const storedCount = new EntryVersions(this.store.state, this.#name, versions.key).count();
     const page: VersionPage["versions"][number][] = [];
     let characters = 0;
     for (const each of versions.newestFirst(range)) {
@@ -105,17 +105,17 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
     const state = this.store.state as StateAccess;
     const before = state.get(this.begin + key);
     this.#isWritten = true;
-    if (textOf(before) === textOf(value)) return;
+    if (decodeValue(before) === decodeValue(value)) return;
     if (this.#changes && before && state.get(this.#deferralKey)) recordPendingVersion(state, this.#name, key, before);
     // The entry is written before its history, so both still agree if an operation catches a key or index error.
-    super.write(requireRoomForVersions(key), value);
+    super.write(requireVersionKeyFits(key), value);
     this.#recorder?.record(state, this.#prefixes, key, value);
   }
 
   /** Marks a non-empty collection as unchanged if the migration generator has written nothing to it. */
   noteIfSpared(version: number): void {
     if (this.#changes?.at(-1)?.version !== version || this.#isWritten || this.count({ limit: 1 }) === 0) return;
-    (this.store.state as StateAccess).put(sparedKey(this.#name, version), utf8("true"));
+    (this.store.state as StateAccess).put(toUnchangedMarkerKey(this.#name, version), utf8("true"));
   }
 
   /** Records the first history version of each stored entry, and yields after each page. */
@@ -123,9 +123,9 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
     const state = this.store.state as StateAccess;
     const end = `${this.begin}\xff`;
     let start = this.begin;
-    for (let rows = state.range(start, end, PAGE); rows.length > 0; rows = state.range(start, end, PAGE)) {
+    for (let rows = state.range(start, end, PAGE_SIZE); rows.length > 0; rows = state.range(start, end, PAGE_SIZE)) {
       for (const { key, value } of rows)
-        this.#recorder?.record(state, this.#prefixes, requireRoomForVersions(key.slice(this.begin.length)), value);
+        this.#recorder?.record(state, this.#prefixes, requireVersionKeyFits(key.slice(this.begin.length)), value);
       start = `${rows.at(-1)?.key}\0`;
       yield;
     }
@@ -133,12 +133,12 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
 }
 
 /** Fails the transaction if the keys of an entry's versions would be too long. */
-export function requireRoomForVersions(key: string): string {
+export function requireVersionKeyFits(key: string): string {
   const most = KEY_MAX_BYTES - NUMBER_BYTES;
   if (key.length > most) throw new TransactionFailed("INVALID_KEY", `a key of ${key.length} bytes, at most ${most}`);
   return key;
 }
 
-function textOf(value: Uint8Array | undefined): string | undefined {
+function decodeValue(value: Uint8Array | undefined): string | undefined {
   return value === undefined ? undefined : fromUtf8(value);
 }

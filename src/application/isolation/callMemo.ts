@@ -4,7 +4,7 @@
  */
 import { equalBytes } from "../../../base/bytes.ts";
 import type { Host, Machine } from "./machine.ts";
-import { tooManySteps } from "./stops.ts";
+import { createStepLimitError } from "./runtimeErrors.ts";
 
 /** Total size at which the cache is cleared, and size beyond which a call is not recorded. */
 const MEMO_MAX_BYTES = 64 * 1024 * 1024;
@@ -14,19 +14,19 @@ const OVERHEAD_BYTES = 200;
 
 /** The part of a machine that a host uses. */
 export type Meter = Pick<Machine, "charge" | "stepsSoFar">;
-type Texts = Parameters<Machine["call"]>[0];
-type Answer = ReturnType<Host>;
+type CallArguments = Parameters<Machine["call"]>[0];
+type HostResult = ReturnType<Host>;
 
-interface Exchange {
+interface RecordedHostCall {
   readonly question: Parameters<Host>;
   readonly stepsBefore: number;
   readonly stepsAfter: number;
-  readonly answer: Answer;
+  readonly answer: HostResult;
   readonly thrown?: { readonly error: unknown };
 }
 
 interface Recording {
-  readonly exchanges: readonly Exchange[];
+  readonly exchanges: readonly RecordedHostCall[];
   readonly result: string;
   readonly usedSteps: number;
 }
@@ -37,15 +37,15 @@ export class CallMemo {
   #bytes = 0;
 
   /** Does what {@link Machine.call} does on a machine that is reset. The host sees the same calls, each of them once. */
-  call(machine: Machine, texts: Texts, steps: number, makeHost: (meter: Meter) => Host): string {
+  call(machine: Machine, texts: CallArguments, steps: number, makeHost: (meter: Meter) => Host): string {
     const key = `${steps} ${texts[0]} ${texts[2]}\n${texts[1]}`;
-    const ask = meterHost(makeHost, steps);
+    const ask = createMeteredHost(makeHost, steps);
     const known = this.#recordings.get(key);
-    const exchanges: Exchange[] = [];
-    const isRepeated = (recorded: Exchange): boolean => {
+    const exchanges: RecordedHostCall[] = [];
+    const isRepeated = (recorded: RecordedHostCall): boolean => {
       const exchange = ask(recorded.question, recorded.stepsBefore);
       exchanges.push(exchange);
-      return isSame(exchange, recorded);
+      return matchesRecording(exchange, recorded);
     };
     if (known?.exchanges.every(isRepeated) === true) {
       machine.usedSteps = known.usedSteps;
@@ -63,11 +63,11 @@ export class CallMemo {
       return answer;
     });
     if (bytes <= CALL_MAX_BYTES)
-      this.#keep(key, { exchanges, result, usedSteps: machine.usedSteps }, bytes + result.length);
+      this.#storeRecording(key, { exchanges, result, usedSteps: machine.usedSteps }, bytes + result.length);
     return result;
   }
 
-  #keep(key: string, recording: Recording, bytes: number): void {
+  #storeRecording(key: string, recording: Recording, bytes: number): void {
     if ((this.#bytes += bytes) > MEMO_MAX_BYTES) {
       this.#recordings.clear();
       this.#bytes = bytes;
@@ -77,15 +77,15 @@ export class CallMemo {
 }
 
 /** Makes a host that counts its steps without a machine. */
-function meterHost(makeHost: (meter: Meter) => Host, stepsMax: number) {
+function createMeteredHost(makeHost: (meter: Meter) => Host, stepsMax: number) {
   const meter = {
     stepsSoFar: 0,
     charge: (steps: number): void => {
-      if ((meter.stepsSoFar += steps) > stepsMax) throw tooManySteps(stepsMax);
+      if ((meter.stepsSoFar += steps) > stepsMax) throw createStepLimitError(stepsMax);
     },
   };
   const host = makeHost(meter);
-  return (question: Parameters<Host>, stepsBefore: number): Exchange => {
+  return (question: Parameters<Host>, stepsBefore: number): RecordedHostCall => {
     meter.stepsSoFar = stepsBefore;
     try {
       const answer = host(...question);
@@ -96,7 +96,7 @@ function meterHost(makeHost: (meter: Meter) => Host, stepsMax: number) {
   };
 }
 
-function isSame({ answer, stepsAfter, thrown }: Exchange, recorded: Exchange): boolean {
+function matchesRecording({ answer, stepsAfter, thrown }: RecordedHostCall, recorded: RecordedHostCall): boolean {
   if (thrown !== undefined || stepsAfter !== recorded.stepsAfter) return false;
   return typeof answer === "object" && typeof recorded.answer === "object"
     ? equalBytes(answer, recorded.answer)

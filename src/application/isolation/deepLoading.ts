@@ -7,39 +7,42 @@ import { fileURLToPath } from "node:url";
 import { deserialize, serialize } from "node:v8";
 import type { Result } from "../../../base/result.ts";
 import { NodeFault } from "../../../chain/nodeFault.ts";
-import { hostOf } from "./border.ts";
-import { type GuestModule, modulesOf } from "./guestModules.ts";
+import { createHost } from "./hostFunctions.ts";
+import { type GuestModule, createModuleLoader } from "./guestModules.ts";
 import { type Image, Machine } from "./machine.ts";
-import { CHAIN_ROOM } from "./meter.ts";
-import { Stopped } from "./stops.ts";
+import { CHAIN_RESOURCES } from "./meter.ts";
+import { Stopped } from "./runtimeErrors.ts";
 
 export interface Program {
   readonly entry: string;
   readonly modules: readonly GuestModule[];
-  /** Whether the modules get {@link DEEP_FACTOR} times the usual stack while they load. */
+  /** Whether the modules get {@link DEEP_STACK_FACTOR} times the usual stack while they load. */
   readonly loadsDeeply?: true | undefined;
 }
 
 export type LoadRequest = Program & { readonly isFounding: boolean };
-export type LoadAnswer = Result<Image, Pick<Stopped, "code" | "message">>;
+export type LoadResponse = Result<Image, Pick<Stopped, "code" | "message">>;
 
-export const DEEP_FACTOR = 4;
+export const DEEP_STACK_FACTOR = 4;
 const V8_STACK_KIB = 1_000;
 /** Path of the child process's entry, which the build bundles with the command. */
-const PROGRAM = import.meta.url.endsWith(".ts") ? "loadProcess.ts" : "../../../command/loadProcess.js";
+const LOAD_PROCESS_PATH = import.meta.url.endsWith(".ts") ? "loadProcess.ts" : "../../../command/loadProcess.js";
 
 /** Evaluates the modules in a new machine. Throws Stopped, or a NodeFault. */
-export function loadProgram({ entry, modules, loadsDeeply }: Program, room = CHAIN_ROOM): Machine {
-  const host = hostOf({}, () => undefined);
-  if (!loadsDeeply) return Machine.load(modulesOf(entry, modules), host, room);
-  const args = [`--stack-size=${DEEP_FACTOR * V8_STACK_KIB}`, fileURLToPath(new URL(PROGRAM, import.meta.url))];
-  const input = serialize({ entry, modules, isFounding: room !== CHAIN_ROOM } satisfies LoadRequest);
+export function loadProgram({ entry, modules, loadsDeeply }: Program, room = CHAIN_RESOURCES): Machine {
+  const host = createHost({}, () => undefined);
+  if (!loadsDeeply) return Machine.load(createModuleLoader(entry, modules), host, room);
+  const args = [
+    `--stack-size=${DEEP_STACK_FACTOR * V8_STACK_KIB}`,
+    fileURLToPath(new URL(LOAD_PROCESS_PATH, import.meta.url)),
+  ];
+  const input = serialize({ entry, modules, isFounding: room !== CHAIN_RESOURCES } satisfies LoadRequest);
   const ended = spawnSync(process.execPath, args, { input, env: {}, maxBuffer: Number.POSITIVE_INFINITY });
   if (ended.status !== 0) {
     const why = ended.error?.message ?? ended.signal ?? String(ended.stderr);
     throw new NodeFault(`the process that loads the application has failed: ${why}`);
   }
-  const answer = deserialize(ended.stdout) as LoadAnswer;
+  const answer = deserialize(ended.stdout) as LoadResponse;
   if (!answer.ok) throw new Stopped(answer.error.code, answer.error.message);
   return Machine.restore(answer.value, room);
 }

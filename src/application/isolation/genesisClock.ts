@@ -5,14 +5,14 @@
 import { createHash } from "node:crypto";
 import type { StateAccess } from "../../../chain/execution/application.ts";
 import { NodeFault } from "../../../chain/nodeFault.ts";
-import { OTHER_TIME } from "../running/timeless.ts";
-import { Stopped } from "./stops.ts";
+import { PROBE_TIME_MS } from "../running/fixedClock.ts";
+import { Stopped } from "./runtimeErrors.ts";
 
 /**
  * Writes the initial state, and throws if it depends on the clock.
  * @param initialize returns whether it has read the clock
  */
-export function initializeTimeless(
+export function initializeWithoutClock(
   state: StateAccess,
   initialize: (state: StateAccess, time?: number) => boolean,
 ): void {
@@ -22,7 +22,7 @@ export function initializeTimeless(
   let at = 0;
   const second = traceState(state, () => answers[at++]);
   try {
-    initialize(second.state, OTHER_TIME);
+    initialize(second.state, PROBE_TIME_MS);
     if (first.digest() === second.digest()) return;
   } catch (error) {
     if (error instanceof NodeFault) throw error;

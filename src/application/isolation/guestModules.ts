@@ -1,7 +1,7 @@
 /** The modules of an isolated application, as its runtime finds them. No import leads out of the packed file. */
 import { posix } from "node:path";
 import type { Modules } from "./machine.ts";
-import { createFault } from "./stops.ts";
+import { createFault } from "./runtimeErrors.ts";
 
 export interface GuestModule {
   readonly path: string;
@@ -11,11 +11,11 @@ export interface GuestModule {
 }
 
 /** Path of the module that a specifier such as `cairn-ledger/application` names. */
-export function pathOfPackage(specifier: string): string {
+export function toPackagePath(specifier: string): string {
   return `node_modules/${specifier.replace(/^node:/, "")}.js`;
 }
 
-export function modulesOf(entry: string, modules: readonly GuestModule[]): Modules {
+export function createModuleLoader(entry: string, modules: readonly GuestModule[]): Modules {
   const byPath = new Map(modules.map((each) => [each.path, each]));
   return {
     entry,
@@ -25,7 +25,7 @@ export function modulesOf(entry: string, modules: readonly GuestModule[]): Modul
         ? (imports[specifier] as string)
         : specifier.startsWith(".")
           ? posix.join(posix.dirname(importer), specifier)
-          : pathOfPackage(specifier);
+          : toPackagePath(specifier);
       if (byPath.has(path)) return path;
       throw createFault(`${importer} imports ${specifier}, which isolated code does not have`);
     },

@@ -19,7 +19,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { deserialize, serialize } from "node:v8";
-import { MODES } from "../../system/ownership.ts";
+import { FILE_MODES } from "../../system/ownership.ts";
 import { readBytes } from "../../system/textFile.ts";
 
 /** Maximum size of all cached files. The least recently used ones are deleted first. */
@@ -45,8 +45,8 @@ export class ImageCache {
   /** Reads a cached value; undefined if its file is missing, damaged or writable by others. */
   read(key: string): unknown {
     return ignoreErrors(() => {
-      const file = this.#locate(key);
-      const bytes = isPrivate(lstatSync(this.#folder)) ? readPrivate(file) : undefined;
+      const file = this.#getFilePath(key);
+      const bytes = isPrivate(lstatSync(this.#folder)) ? readPrivateFile(file) : undefined;
       if (bytes === undefined) return undefined;
       const content = bytes.subarray(CHECKSUM_BYTES);
       if (!this.#hash(key, content).equals(bytes.subarray(0, CHECKSUM_BYTES))) return undefined;
@@ -61,19 +61,19 @@ export class ImageCache {
       if (!isPrivate(lstatSync(this.#folder))) return;
       const content = serialize(value);
       const bytes = Buffer.concat([this.#hash(key, content), content]);
-      this.#makeRoom(bytes.length);
+      this.#evictFiles(bytes.length);
       const unfinished = join(this.#folder, randomUUID() + SUFFIX);
       try {
         // No fsync is needed, because the checksum detects a torn file.
-        writeFileSync(unfinished, bytes, { flag: "wx", mode: MODES.ownerOnly });
-        renameSync(unfinished, this.#locate(key));
+        writeFileSync(unfinished, bytes, { flag: "wx", mode: FILE_MODES.ownerOnly });
+        renameSync(unfinished, this.#getFilePath(key));
       } finally {
         rmSync(unfinished, { force: true });
       }
     });
   }
 
-  #locate(key: string): string {
+  #getFilePath(key: string): string {
     return join(this.#folder, this.#hash(key, "").toString("hex") + SUFFIX);
   }
 
@@ -81,7 +81,7 @@ export class ImageCache {
     return createHash("sha256").update(`${this.#build} ${key}\n`).update(content).digest();
   }
 
-  #makeRoom(bytes: number): void {
+  #evictFiles(bytes: number): void {
     const files = readdirSync(this.#folder).flatMap((name) => {
       const file = join(this.#folder, name);
       const stats = lstatSync(file, { throwIfNoEntry: false });
@@ -96,7 +96,7 @@ export class ImageCache {
 /**
  * Reads a file that only this user can write. The descriptor is checked, because others may replace a parent folder.
  */
-function readPrivate(file: string): Buffer | undefined {
+function readPrivateFile(file: string): Buffer | undefined {
   const descriptor = openSync(file, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
   try {
     return isPrivate(fstatSync(descriptor)) ? readBytes(descriptor, CACHE_MAX_BYTES) : undefined;

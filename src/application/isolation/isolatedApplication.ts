@@ -1,5 +1,5 @@
 /** Puts an application that runs in the runtime behind the chain's interface. `src/application/guest/serve.ts` is the other side. */
-import { exactText, utf8 } from "../../../base/bytes.ts";
+import { fromUtf8KeepingBom, utf8 } from "../../../base/bytes.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import {
   type Application,
@@ -12,19 +12,19 @@ import {
 } from "../../../chain/execution/application.ts";
 import { CALL_STEPS_MAX, LOAD_STEPS_MAX, MIGRATION_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { NodeFault } from "../../../chain/nodeFault.ts";
-import { written } from "../indexes.ts";
+import { writeSlabs } from "../indexes.ts";
 import { decodeJson, PLAIN_SUCCESS, readOperations } from "../json.ts";
-import { findLoss } from "../parseJson.ts";
-import { guardEarlierFile } from "../upgrading/earlierFiles.ts";
-import { hostOf, type Reach } from "./border.ts";
+import { findLossyJson } from "../parseJson.ts";
+import { guardLegacyPackedFile } from "../upgrading/legacyPackedFiles.ts";
+import { createHost, type CallCapabilities } from "./hostFunctions.ts";
 import type { CallMemo, Meter } from "./callMemo.ts";
 import { loadProgram } from "./deepLoading.ts";
-import { initializeTimeless } from "./genesisClock.ts";
-import { readAnswer, requireReceipt, resultOf } from "./guestAnswers.ts";
-import { cacheResult, type IsolatedCode, machineOf } from "./loadMachine.ts";
+import { initializeWithoutClock } from "./genesisClock.ts";
+import { parseGuestResponse, requireReceipt, unwrapGuestResponse } from "./guestResponses.ts";
+import { cacheResult, type IsolatedCode, getMachine } from "./loadMachine.ts";
 import type { Host, Machine } from "./machine.ts";
-import { createFault, Stopped, tooManySteps } from "./stops.ts";
-import { FOUNDER_ROOM } from "./meter.ts";
+import { createFault, Stopped, createStepLimitError } from "./runtimeErrors.ts";
+import { FOUNDER_RESOURCES } from "./meter.ts";
 
 /** Step limit for removing unknown fields. Beyond it the payload stays unchanged, and the next check warns of them. */
 const TRIM_STEPS_MAX = CALL_STEPS_MAX / 10;
@@ -36,7 +36,7 @@ export interface IsolationOptions {
   readonly tracesStops?: boolean;
   /** Is called with the error of a call before it is thrown. */
   readonly onError?: (error: Error) => void;
-  /** Whether the application gets {@link FOUNDER_ROOM}. Blocks must never be executed with this option. */
+  /** Whether the application gets {@link FOUNDER_RESOURCES}. Blocks must never be executed with this option. */
   readonly isFounding?: boolean;
   /** Answers repeated calls, in tests and in `cairn dev`. */
   readonly memo?: CallMemo | undefined;
@@ -80,16 +80,16 @@ export function findIsolate(application: Application): Isolate | undefined {
 }
 
 /** Ends the work of {@link Isolate.tryWithin} when it has read too much. */
-const TOO_LONG = new NodeFault("the call is too long for this thread");
+const READ_LIMIT_EXCEEDED = new NodeFault("the call is too long for this thread");
 
 /**
  * Loads isolated code as an application. Code that cannot be loaded fails on every node alike. It is `unfit`, and fails
  * each transaction, so that the chain goes on and its producers can approve other code. Throws a NodeFault.
  */
-export function isolatedApplication(isolated: IsolatedCode, options: IsolationOptions = {}): Application {
+export function loadIsolatedApplication(isolated: IsolatedCode, options: IsolationOptions = {}): Application {
   const { name, version, code } = isolated;
   try {
-    return new Isolated(isolated, options).application();
+    return new IsolatedApplication(isolated, options).application();
   } catch (error) {
     if (error instanceof NodeFault) throw error;
     const unfit = `the isolated application cannot be loaded: ${(error as Error).message}`;
@@ -116,7 +116,7 @@ export function isolatedApplication(isolated: IsolatedCode, options: IsolationOp
   }
 }
 
-class Isolated implements Isolate {
+class IsolatedApplication implements Isolate {
   readonly #isolated: IsolatedCode;
   #options: IsolationOptions;
   readonly #descriptions = new Map<number, ApplicationDescription>();
@@ -124,7 +124,7 @@ class Isolated implements Isolate {
   #usedSteps = 0;
   #foundingMachine: Machine | undefined;
   /** Number of used steps at which the work of {@link tryWithin} ends. */
-  #trialEnd = Number.POSITIVE_INFINITY;
+  #trialStepLimit = Number.POSITIVE_INFINITY;
 
   constructor(isolated: IsolatedCode, options: IsolationOptions) {
     this.#isolated = isolated;
@@ -150,12 +150,12 @@ class Isolated implements Isolate {
     // Bytes are limited too, because a dry run reads the values that it replaces without using steps.
     const get: StateView["get"] = (key) => {
       const value = state.get(key);
-      if ((bytes += value?.length ?? 0) > steps) throw TOO_LONG;
+      if ((bytes += value?.length ?? 0) > steps) throw READ_LIMIT_EXCEEDED;
       return value;
     };
-    const isTooLong = (): boolean => bytes > steps || this.#usedSteps >= this.#trialEnd;
+    const isTooLong = (): boolean => bytes > steps || this.#usedSteps >= this.#trialStepLimit;
     this.#options = { ...options, ...recordOutput(output) };
-    this.#trialEnd = this.#usedSteps + steps;
+    this.#trialStepLimit = this.#usedSteps + steps;
     try {
       const result = work({ get, range: (...bounds) => state.range(...bounds) }, output);
       return isTooLong() ? undefined : result;
@@ -165,7 +165,7 @@ class Isolated implements Isolate {
     } finally {
       this.#options = options;
       if (!isTooLong()) this.emit(output);
-      this.#trialEnd = Number.POSITIVE_INFINITY;
+      this.#trialStepLimit = Number.POSITIVE_INFINITY;
     }
   }
 
@@ -178,7 +178,7 @@ class Isolated implements Isolate {
 
   application(): Application & { readonly [ISOLATE]: Isolate } {
     const { name, version, code } = this.#isolated;
-    const outline = readAnswer("outline", this.#call("outline", "", [], {}));
+    const outline = parseGuestResponse("outline", this.#call("outline", "", [], {}));
     if (outline.name !== name || outline.version !== version)
       throw createFault(`it has another name or version than its first line, which says ${version} of ${name}`);
     const application: Application & { readonly [ISOLATE]: Isolate } = {
@@ -189,7 +189,7 @@ class Isolated implements Isolate {
       usedSteps: () => this.#usedSteps,
       initialize: (initialState, state, inForce) => {
         const input = JSON.stringify({ initialState });
-        initializeTimeless(state, (traced, time) => {
+        initializeWithoutClock(state, (traced, time) => {
           const facts = time === undefined ? [inForce] : [inForce, null, 0, time];
           return this.#call("initialize", input, facts, { read: traced, write: traced }, LOAD_STEPS_MAX) === "clock";
         });
@@ -216,38 +216,44 @@ class Isolated implements Isolate {
       ask: (query, input, read, context) => {
         const given = JSON.stringify({ query, input });
         const facts = [context.version, context.rules];
-        const answer = readAnswer("answered", this.#call("ask", given, facts, { read, query: context }));
+        const answer = parseGuestResponse("answered", this.#call("ask", given, facts, { read, query: context }));
         return answer.ok ? ok(answer.value) : answer;
       },
       describe: (inForce = version) => this.#describe(inForce),
       watch: (watcher) => (this.#watcher = watcher),
     };
-    return outline.migratesInBackground ? application : guardEarlierFile(application);
+    return outline.migratesInBackground ? application : guardLegacyPackedFile(application);
   }
 
-  #call(kind: string, input: string, facts: readonly unknown[], reach: Reach, steps = CALL_STEPS_MAX): string {
-    const machine = this.#options.isFounding === true ? this.#forFounding() : machineOf(this.#isolated);
+  #call(
+    kind: string,
+    input: string,
+    facts: readonly unknown[],
+    reach: CallCapabilities,
+    steps = CALL_STEPS_MAX,
+  ): string {
+    const machine = this.#options.isFounding === true ? this.#getFoundingMachine() : getMachine(this.#isolated);
     // A description is cached, so it must not depend on the budget that `tryWithin` has left.
-    const allowed = kind === "describe" ? steps : Math.max(0, Math.min(steps, this.#trialEnd - this.#usedSteps));
+    const allowed = kind === "describe" ? steps : Math.max(0, Math.min(steps, this.#trialStepLimit - this.#usedSteps));
     const texts = [kind, input, JSON.stringify(facts)] as const;
     const { memo } = this.#options;
     try {
-      return this.#callIn(machine, () =>
+      return this.#runInMachine(machine, () =>
         memo === undefined
-          ? machine.call(texts, allowed, this.#hostOf(machine, reach))
-          : memo.call(machine, texts, allowed, (meter) => this.#hostOf(meter, reach)),
+          ? machine.call(texts, allowed, this.#createHost(machine, reach))
+          : memo.call(machine, texts, allowed, (meter) => this.#createHost(meter, reach)),
       );
     } finally {
       machine.reset();
     }
   }
 
-  #forFounding(): Machine {
-    return (this.#foundingMachine ??= loadProgram(this.#isolated, FOUNDER_ROOM));
+  #getFoundingMachine(): Machine {
+    return (this.#foundingMachine ??= loadProgram(this.#isolated, FOUNDER_RESOURCES));
   }
 
-  #hostOf(machine: Meter, reach: Reach): Host {
-    return hostOf(
+  #createHost(machine: Meter, reach: CallCapabilities): Host {
+    return createHost(
       reach,
       (steps) => machine.charge(steps),
       this.#options.print,
@@ -255,12 +261,12 @@ class Isolated implements Isolate {
     );
   }
 
-  #callIn(machine: Machine, call: () => string): string {
+  #runInMachine(machine: Machine, call: () => string): string {
     let answer: string | undefined;
     try {
       answer = call();
       this.#usedSteps += machine.usedSteps;
-      return resultOf(answer);
+      return unwrapGuestResponse(answer);
     } catch (error) {
       if (answer === undefined) this.#usedSteps += machine.usedSteps;
       if (error instanceof Stopped && this.#options.tracesStops === true)
@@ -292,10 +298,10 @@ class Isolated implements Isolate {
         savepoint: context.savepoint,
         isDryRun: context.isDryRun,
       };
-      const receipt = this.#call("execute", exactText(payload) ?? "", facts, reach, context.stepsMax);
+      const receipt = this.#call("execute", fromUtf8KeepingBom(payload) ?? "", facts, reach, context.stepsMax);
       requireReceipt(receipt);
       isDone = true;
-      return written.utf8(receipt);
+      return writeSlabs.encodeUtf8(receipt);
     } finally {
       watcher?.ends(isDone);
     }
@@ -305,22 +311,22 @@ class Isolated implements Isolate {
     kind: "check" | "screen",
     payload: Uint8Array,
     facts: readonly unknown[],
-    reach: Reach,
+    reach: CallCapabilities,
     steps?: number,
   ): Checked {
-    return refusing(() => {
-      const answer = this.#call(kind, submittedText(payload), facts, reach, steps);
+    return catchAsRefusal(() => {
+      const answer = this.#call(kind, decodeSubmittedPayload(payload), facts, reach, steps);
       if (answer === PLAIN_SUCCESS) return ok(undefined);
-      const checked = readAnswer("checked", answer);
+      const checked = parseGuestResponse("checked", answer);
       return checked.ok ? ok(checked.value) : checked;
     });
   }
 
   #trim(payload: Uint8Array, version: number, now: number) {
-    return refusing(() => {
-      const trimmed = readAnswer(
+    return catchAsRefusal(() => {
+      const trimmed = parseGuestResponse(
         "trimmed",
-        this.#call("trim", submittedText(payload), [version], { now }, TRIM_STEPS_MAX),
+        this.#call("trim", decodeSubmittedPayload(payload), [version], { now }, TRIM_STEPS_MAX),
       );
       const shorter = trimmed === null ? payload : utf8(trimmed.payload);
       return ok(trimmed !== null && shorter.length < payload.length ? { ...trimmed, payload: shorter } : undefined);
@@ -328,17 +334,17 @@ class Isolated implements Isolate {
   }
 
   /** Runs a migration in its own machine, because its variables must survive the queries between its steps. */
-  #prepare(state: StateAccess, facts: readonly unknown[], reach: Reach): Iterator<unknown> | undefined {
+  #prepare(state: StateAccess, facts: readonly unknown[], reach: CallCapabilities): Iterator<unknown> | undefined {
     if (facts[0] === 1) return undefined;
-    const machine = machineOf(this.#isolated).copy();
-    const host = this.#hostOf(machine, { ...reach, read: state, write: state });
+    const machine = getMachine(this.#isolated).copy();
+    const host = this.#createHost(machine, { ...reach, read: state, write: state });
     const texts = ["migrate", "", JSON.stringify(facts)] as const;
     let steps = 0;
     return {
       next: () => {
-        const isDone = this.#callIn(machine, () => machine.call(texts, CALL_STEPS_MAX, host)) === "true";
+        const isDone = this.#runInMachine(machine, () => machine.call(texts, CALL_STEPS_MAX, host)) === "true";
         steps += machine.usedSteps;
-        if (steps > MIGRATION_STEPS_MAX) throw tooManySteps(MIGRATION_STEPS_MAX);
+        if (steps > MIGRATION_STEPS_MAX) throw createStepLimitError(MIGRATION_STEPS_MAX);
         return { done: isDone, value: undefined };
       },
     };
@@ -357,7 +363,7 @@ class Isolated implements Isolate {
   #describe(version: number): ApplicationDescription {
     const known = this.#descriptions.get(version);
     if (known !== undefined) return known;
-    const read = refusing(() => ok(readAnswer("described", this.#callDescribe(version))));
+    const read = catchAsRefusal(() => ok(parseGuestResponse("described", this.#callDescribe(version))));
     const description = read.ok ? read.value : { operations: {}, queries: {} };
     this.#descriptions.set(version, description);
     return description;
@@ -365,15 +371,15 @@ class Isolated implements Isolate {
 }
 
 /** Decodes a payload, and refuses inexact numbers and deep nesting. That check would be slow in the runtime. */
-function submittedText(payload: Uint8Array): string {
-  const text = exactText(payload) ?? "";
-  const loss = findLoss(text);
+function decodeSubmittedPayload(payload: Uint8Array): string {
+  const text = fromUtf8KeepingBom(payload) ?? "";
+  const loss = findLossyJson(text);
   if (loss === undefined) return text;
   throw new TransactionFailed("NOT_AN_OPERATION", `the transaction's JSON ${loss}`);
 }
 
 /** Turns whatever an application throws into a refusal. */
-function refusing<T>(
+function catchAsRefusal<T>(
   run: () => Result<T, { readonly code: string; readonly message: string }>,
 ): ReturnType<typeof run> {
   try {

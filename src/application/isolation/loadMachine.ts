@@ -2,11 +2,11 @@
 import { join } from "node:path";
 import { CALL_STEPS_MAX, RUNTIME_HASH } from "../../../chain/execution/isolation.ts";
 import { VERSION } from "../../node/release.ts";
-import { hostOf } from "./border.ts";
+import { createHost } from "./hostFunctions.ts";
 import { loadProgram, type Program } from "./deepLoading.ts";
 import { ImageCache } from "./imageCache.ts";
 import { type Image, Machine } from "./machine.ts";
-import { Stopped } from "./stops.ts";
+import { Stopped } from "./runtimeErrors.ts";
 
 export interface IsolatedCode extends Program {
   readonly name: string;
@@ -38,7 +38,7 @@ export function disableImageCache(): void {
 }
 
 /** Returns the cached machine of some code, or loads one. Throws Stopped if the code cannot be loaded. */
-export function machineOf(isolated: IsolatedCode): Machine {
+export function getMachine(isolated: IsolatedCode): Machine {
   const { code } = isolated;
   const machine = machines.get(code) ?? loadMachine(isolated, cache);
   if (machines.size === 1 && machines.has(code)) return machine;
@@ -79,7 +79,7 @@ export function cacheResult<T>({ code }: IsolatedCode, name: string, work: () =>
 export function loadMachine({ code, ...program }: IsolatedCode, images: ImageCache | undefined): Machine {
   const image = images?.read(code) as Image | undefined;
   if (image !== undefined) return Machine.restore(image);
-  const host = hostOf({}, () => undefined);
+  const host = createHost({}, () => undefined);
   const machine = loadProgram(program);
   try {
     machine.call(["warmUp", "", "[]"], CALL_STEPS_MAX, host);

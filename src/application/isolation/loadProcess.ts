@@ -2,17 +2,24 @@
 import { buffer } from "node:stream/consumers";
 import { deserialize, serialize } from "node:v8";
 import { err, ok } from "../../../base/result.ts";
-import { hostOf } from "./border.ts";
-import { DEEP_FACTOR, type LoadAnswer, type LoadRequest } from "./deepLoading.ts";
-import { modulesOf } from "./guestModules.ts";
+import { createHost } from "./hostFunctions.ts";
+import { DEEP_STACK_FACTOR, type LoadResponse, type LoadRequest } from "./deepLoading.ts";
+import { createModuleLoader } from "./guestModules.ts";
 import { Machine } from "./machine.ts";
-import { CHAIN_ROOM, FOUNDER_ROOM } from "./meter.ts";
-import { Stopped } from "./stops.ts";
+import { CHAIN_RESOURCES, FOUNDER_RESOURCES } from "./meter.ts";
+import { Stopped } from "./runtimeErrors.ts";
 
-function load({ entry, modules, isFounding }: LoadRequest): LoadAnswer {
-  const host = hostOf({}, () => undefined);
+function load({ entry, modules, isFounding }: LoadRequest): LoadResponse {
+  const host = createHost({}, () => undefined);
   try {
-    return ok(Machine.load(modulesOf(entry, modules), host, isFounding ? FOUNDER_ROOM : CHAIN_ROOM, DEEP_FACTOR).image);
+    return ok(
+      Machine.load(
+        createModuleLoader(entry, modules),
+        host,
+        isFounding ? FOUNDER_RESOURCES : CHAIN_RESOURCES,
+        DEEP_STACK_FACTOR,
+      ).image,
+    );
   } catch (error) {
     if (!(error instanceof Stopped)) throw error;
     return err({ code: error.code, message: error.message });

@@ -7,8 +7,15 @@ import { isUtf8 } from "node:buffer";
 import { NodeFault } from "../../../chain/nodeFault.ts";
 import { LOAD_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { type Address, type RuntimeExports, compileRuntime } from "./runtime.ts";
-import { CHAIN_ROOM, imageStart, LIMIT, PAGE_BYTES, type Room } from "./meter.ts";
-import { createFault, notDeterministic, Stopped, tooDeep, tooManySteps, tooMuchMemory } from "./stops.ts";
+import { CHAIN_RESOURCES, computeImageStart, EXCEEDED_LIMIT, PAGE_BYTES, type ResourceLimits } from "./meter.ts";
+import {
+  createFault,
+  createNondeterminismError,
+  Stopped,
+  createDepthLimitError,
+  createStepLimitError,
+  createMemoryLimitError,
+} from "./runtimeErrors.ts";
 import { type Imports, Instance, Module, RuntimeError } from "./webAssembly.ts";
 
 /** Functions that an application finds in the global object `cairnHost`. Each takes up to two texts. */
@@ -45,7 +52,7 @@ const BYTE_STEPS = 2;
 /** Steps for each `,`, `[` or `{` in a text from the application: the host may parse it as JSON. */
 const ELEMENT_STEPS = 100;
 /** Memory that a call may allocate before the runtime looks for unreachable cycles. */
-const GARBAGE_BYTES = 4 * 1024 * 1024;
+const GC_THRESHOLD_BYTES = 4 * 1024 * 1024;
 const EVALUATE_MODULE = 1;
 const FULFILLED = 1;
 const ADDRESS_BYTES = 4;
@@ -54,7 +61,7 @@ const TEXT_MAX = 1_024;
 const STACK_TRACE_STEPS = 500_000;
 
 /** Addresses in the runtime's memory that the host uses in every call. */
-interface Places {
+interface RuntimeAddresses {
   /** The global function `cairnGuest`, and the value `undefined`. */
   readonly guest: Address;
   readonly nothing: Address;
@@ -67,17 +74,17 @@ interface Places {
 export interface Image {
   readonly memory: Uint8Array;
   readonly stackPointer: number;
-  readonly places: Places;
+  readonly places: RuntimeAddresses;
 }
 
 export class Machine {
   /** Steps of the last call. */
   usedSteps = 0;
-  readonly #room: Room;
+  readonly #room: ResourceLimits;
   readonly #runtime: RuntimeExports;
   readonly #memory: Buffer;
   readonly #image: Buffer;
-  #places: Places = { guest: 0, nothing: 0, length: 0, list: 0 };
+  #places: RuntimeAddresses = { guest: 0, nothing: 0, length: 0, list: 0 };
   #imagePages = 0;
   #imageStackPointer = 0;
   /** The module loader; undefined once loading has finished. */
@@ -86,14 +93,14 @@ export class Machine {
   #host: Host | undefined;
   #stepsMax = 0;
 
-  private constructor(room: Room) {
+  private constructor(room: ResourceLimits) {
     this.#room = room;
-    this.#runtime = instanceWith(room, (module) => this.#importsFor(module));
+    this.#runtime = instantiateRuntime(room, (module) => this.#createImports(module));
     this.#memory = Buffer.from(this.#runtime.memory.buffer);
-    this.#image = Buffer.from(this.#runtime.shadow.buffer, imageStart(room));
+    this.#image = Buffer.from(this.#runtime.shadow.buffer, computeImageStart(room));
   }
 
-  #importsFor(runtime: object): Imports {
+  #createImports(runtime: object): Imports {
     const refused = (name: string) => (): never => {
       throw createFault(`the engine has called ${name}`);
     };
@@ -102,22 +109,27 @@ export class Machine {
     Object.assign(imports["env"] as object, {
       host_get_timezone_offset: () => 0,
       host_call: (name: Address, _: number, __: Address, count: number, list: Address) =>
-        this.#asHost((host) => this.#answer(host, name, count, list)),
+        this.#runAsHost((host) => this.#onHostCall(host, name, count, list)),
       host_module_normalize: (importer: Address, specifier: Address) =>
-        this.#asHost(() => this.#write(this.#loading().resolve(this.#nameAt(specifier), this.#nameAt(importer))).at),
+        this.#runAsHost(
+          () =>
+            this.#allocateCString(
+              this.#requireModuleLoader().resolve(this.#readCString(specifier), this.#readCString(importer)),
+            ).at,
+        ),
       host_module_load: (path: Address, lengthAt: Address) =>
-        this.#asHost(() => {
-          const { at, length } = this.#write(this.#loading().text(this.#nameAt(path)));
-          this.#setNumber(lengthAt, length);
+        this.#runAsHost(() => {
+          const { at, length } = this.#allocateCString(this.#requireModuleLoader().text(this.#readCString(path)));
+          this.#writeInt32(lengthAt, length);
           return at;
         }),
     });
     // The runtime seeds its hash tables when it starts, and packages may do the same.
     Object.assign(imports["wasi_snapshot_preview1"] as object, {
       clock_time_get: (_: number, __: bigint, at: Address) => {
-        if (this.#modules === undefined) throw notDeterministic("new Date()");
-        this.#setNumber(at, 1);
-        this.#setNumber(at + ADDRESS_BYTES, 0);
+        if (this.#modules === undefined) throw createNondeterminismError("new Date()");
+        this.#writeInt32(at, 1);
+        this.#writeInt32(at + ADDRESS_BYTES, 0);
         return 0;
       },
       random_get: () => (this.#modules === undefined ? refused("random_get")() : 0),
@@ -126,19 +138,19 @@ export class Machine {
   }
 
   /** Evaluates the modules of an application. Throws Stopped if they throw or reach a limit. */
-  static load(modules: Modules, host: Host, room = CHAIN_ROOM, stackFactor = 1): Machine {
+  static load(modules: Modules, host: Host, room = CHAIN_RESOURCES, stackFactor = 1): Machine {
     const machine = new Machine(room);
     machine.#modules = modules;
-    machine.#limited(LOAD_STEPS_MAX, host, () => machine.#start(modules), stackFactor * STACK_MAX);
+    machine.#runWithLimits(LOAD_STEPS_MAX, host, () => machine.#start(modules), stackFactor * STACK_MAX);
     machine.#modules = undefined;
     machine.keep();
     return machine;
   }
 
   /** Creates a machine from a memory image. */
-  static restore(image: Image, room = CHAIN_ROOM): Machine {
-    const machine = Machine.#beginWith(image, room);
-    machine.#takeImage();
+  static restore(image: Image, room = CHAIN_RESOURCES): Machine {
+    const machine = Machine.#fromImage(image, room);
+    machine.#captureImage();
     return machine;
   }
 
@@ -147,15 +159,15 @@ export class Machine {
    * never execute a block.
    */
   static loadOnto(image: Image, modules: Modules, host: Host): Machine {
-    const machine = Machine.#beginWith(image, CHAIN_ROOM);
+    const machine = Machine.#fromImage(image, CHAIN_RESOURCES);
     machine.#modules = modules;
-    machine.#limited(LOAD_STEPS_MAX, host, () => machine.#evaluate(modules, machine.#runtime.qjs_get_global()));
+    machine.#runWithLimits(LOAD_STEPS_MAX, host, () => machine.#evaluate(modules, machine.#runtime.qjs_get_global()));
     machine.#modules = undefined;
-    machine.#takeImage();
+    machine.#captureImage();
     return machine;
   }
 
-  static #beginWith({ memory, stackPointer, places }: Image, room: Room): Machine {
+  static #fromImage({ memory, stackPointer, places }: Image, room: ResourceLimits): Machine {
     const machine = new Machine(room);
     machine.#places = places;
     machine.#memory.set(memory);
@@ -171,7 +183,7 @@ export class Machine {
 
   /** Creates another machine from this one's image. The copy cannot be reset. */
   copy(): Machine {
-    return Machine.#beginWith(this.image, this.#room);
+    return Machine.#fromImage(this.image, this.#room);
   }
 
   /**
@@ -180,7 +192,7 @@ export class Machine {
    */
   call(texts: readonly [kind: string, input: string, context: string], steps: number, host: Host): string {
     try {
-      return this.#limited(steps, host, () => this.#callGuest(texts));
+      return this.#runWithLimits(steps, host, () => this.#callGuest(texts));
     } catch (error) {
       // A state access that throws may have read much more than was charged, so the call pays all its steps.
       if (!(error instanceof Stopped)) this.usedSteps = steps;
@@ -191,10 +203,10 @@ export class Machine {
   #callGuest(texts: readonly string[]): string {
     const runtime = this.#runtime;
     const { guest, nothing, list } = this.#places;
-    const values = texts.map((text) => this.#valueOf(text));
-    for (const [index, value] of values.entries()) this.#setNumber(list + ADDRESS_BYTES * index, value);
+    const values = texts.map((text) => this.#createGuestString(text));
+    for (const [index, value] of values.entries()) this.#writeInt32(list + ADDRESS_BYTES * index, value);
     const answer = runtime.qjs_call(guest, nothing, values.length, list);
-    const text = this.#textOf(answer);
+    const text = this.#readGuestString(answer);
     // The values are freed, because a migration continues in this memory without a reset.
     for (const value of [answer, ...values]) runtime.qjs_free_value(value);
     return text;
@@ -203,7 +215,9 @@ export class Machine {
   /** Reads the application's stack trace after a stop, if that is still possible. This may run application code. */
   stoppedAt(): string {
     try {
-      return this.#limited(STACK_TRACE_STEPS, undefined, () => this.#memberOf(this.#runtime.qjs_new_error(), "stack"));
+      return this.#runWithLimits(STACK_TRACE_STEPS, undefined, () =>
+        this.#readStringProperty(this.#runtime.qjs_new_error(), "stack"),
+      );
     } catch (error) {
       if (!(error instanceof Stopped)) throw error;
       return "";
@@ -211,9 +225,9 @@ export class Machine {
   }
 
   /** Reads a string property, truncated; empty if the property is not a string. */
-  #memberOf(object: Address, name: string): string {
-    const value = this.#runtime.qjs_get_prop_string(object, this.#write(name).at);
-    return this.#runtime.qjs_is_string(value) ? this.#textOf(value).slice(0, TEXT_MAX) : "";
+  #readStringProperty(object: Address, name: string): string {
+    const value = this.#runtime.qjs_get_prop_string(object, this.#allocateCString(name).at);
+    return this.#runtime.qjs_is_string(value) ? this.#readGuestString(value).slice(0, TEXT_MAX) : "";
   }
 
   /** Puts the memory back to the image. */
@@ -229,14 +243,14 @@ export class Machine {
   /** Makes the present memory the image. Throws Stopped. */
   keep(): void {
     const runtime = this.#runtime;
-    this.#limited(LOAD_STEPS_MAX, undefined, () => {
+    this.#runWithLimits(LOAD_STEPS_MAX, undefined, () => {
       runtime.qjs_run_gc();
-      runtime.qjs_set_gc_threshold(runtime.pages.value * PAGE_BYTES + GARBAGE_BYTES);
+      runtime.qjs_set_gc_threshold(runtime.pages.value * PAGE_BYTES + GC_THRESHOLD_BYTES);
     });
-    this.#takeImage();
+    this.#captureImage();
   }
 
-  #takeImage(): void {
+  #captureImage(): void {
     const runtime = this.#runtime;
     this.#imagePages = runtime.pages.value;
     this.#imageStackPointer = runtime.__stack_pointer.value;
@@ -258,40 +272,50 @@ export class Machine {
     this.#places = { guest: nothing, nothing, length, list };
     const [global, host] = [runtime.qjs_get_global(), runtime.qjs_new_object()];
     for (const [index, name] of HOST_FUNCTIONS.entries()) {
-      const hostFunction = runtime.qjs_new_host_function(this.#write(String(index)).at, 1, 2);
-      runtime.qjs_set_prop_string(host, this.#write(name).at, hostFunction);
+      const hostFunction = runtime.qjs_new_host_function(this.#allocateCString(String(index)).at, 1, 2);
+      runtime.qjs_set_prop_string(host, this.#allocateCString(name).at, hostFunction);
     }
-    runtime.qjs_set_prop_string(global, this.#write("cairnHost").at, host);
+    runtime.qjs_set_prop_string(global, this.#allocateCString("cairnHost").at, host);
     this.#evaluate(modules, global);
   }
 
   #evaluate(modules: Modules, global: Address): void {
     const runtime = this.#runtime;
-    const source = this.#write(modules.text(modules.entry));
-    const evaluated = runtime.qjs_eval(source.at, source.length, this.#write(modules.entry).at, EVALUATE_MODULE);
-    if (runtime.qjs_is_exception(evaluated)) throw this.#notLoaded(runtime.qjs_get_exception());
+    const source = this.#allocateCString(modules.text(modules.entry));
+    const evaluated = runtime.qjs_eval(
+      source.at,
+      source.length,
+      this.#allocateCString(modules.entry).at,
+      EVALUATE_MODULE,
+    );
+    if (runtime.qjs_is_exception(evaluated)) throw this.#createLoadError(runtime.qjs_get_exception());
     while (runtime.qjs_is_job_pending()) runtime.qjs_execute_pending_job();
     if (runtime.qjs_promise_state(evaluated) !== FULFILLED)
-      throw this.#notLoaded(runtime.qjs_promise_result(evaluated));
-    this.#places = { ...this.#places, guest: runtime.qjs_get_prop_string(global, this.#write("cairnGuest").at) };
+      throw this.#createLoadError(runtime.qjs_promise_result(evaluated));
+    this.#places = {
+      ...this.#places,
+      guest: runtime.qjs_get_prop_string(global, this.#allocateCString("cairnGuest").at),
+    };
   }
 
-  #notLoaded(error: Address): Stopped {
-    const [name, message, stack] = ["name", "message", "stack"].map((member) => this.#memberOf(error, member));
+  #createLoadError(error: Address): Stopped {
+    const [name, message, stack] = ["name", "message", "stack"].map((member) =>
+      this.#readStringProperty(error, member),
+    );
     const place = /at .*/.exec(stack ?? "")?.[0] ?? "";
     return createFault(name === "" ? "it does not finish loading" : `${name}: ${message} ${place}`.trimEnd());
   }
 
-  #limited<T>(steps: number, host: Host | undefined, run: () => T, stack = STACK_MAX): T {
+  #runWithLimits<T>(steps: number, host: Host | undefined, run: () => T, stack = STACK_MAX): T {
     const runtime = this.#runtime;
     runtime.steps.value = this.#stepsMax = steps;
     runtime.stack.value = stack;
-    runtime.limit.value = LIMIT.none;
+    runtime.limit.value = EXCEEDED_LIMIT.none;
     this.#host = host;
     try {
       return run();
     } catch (error) {
-      if (error instanceof RuntimeError) throw this.#causeOfTrap();
+      if (error instanceof RuntimeError) throw this.#classifyTrap();
       // V8 has run out of stack or memory. That concerns only this node, so it must not become a receipt.
       if (error instanceof RangeError)
         throw new NodeFault(`the runtime cannot run: ${error.message}`, { cause: error });
@@ -302,12 +326,14 @@ export class Machine {
     }
   }
 
-  #causeOfTrap(): Stopped {
+  #classifyTrap(): Stopped {
     const { limit, __stack_pointer: stackPointer } = this.#runtime;
-    if (limit.value === LIMIT.steps) return tooManySteps(this.#stepsMax);
-    if (limit.value === LIMIT.memory) return tooMuchMemory(this.#memory.length);
+    if (limit.value === EXCEEDED_LIMIT.steps) return createStepLimitError(this.#stepsMax);
+    if (limit.value === EXCEEDED_LIMIT.memory) return createMemoryLimitError(this.#memory.length);
     // The stack of the runtime's C code ends at address 0.
-    return limit.value === LIMIT.stack || stackPointer.value < 0 ? tooDeep() : createFault("the engine has crashed");
+    return limit.value === EXCEEDED_LIMIT.stack || stackPointer.value < 0
+      ? createDepthLimitError()
+      : createFault("the engine has crashed");
   }
 
   /** Refills the step budget of the running call. Block execution must never use this. */
@@ -325,10 +351,10 @@ export class Machine {
     if (steps === 0 || !this.#room.countsSteps) return;
     const left = this.#runtime.steps.value - steps;
     this.#runtime.steps.value = Math.max(0, left);
-    if (left < 0) throw tooManySteps(this.#stepsMax);
+    if (left < 0) throw createStepLimitError(this.#stepsMax);
   }
 
-  #asHost<T>(run: (host: Host) => T): T {
+  #runAsHost<T>(run: (host: Host) => T): T {
     const host = this.#host;
     if (host === undefined) throw createFault("the host is called at the wrong time");
     this.#host = undefined;
@@ -338,48 +364,48 @@ export class Machine {
     return result;
   }
 
-  #answer(host: Host, nameAt: Address, count: number, list: Address): Address {
+  #onHostCall(host: Host, nameAt: Address, count: number, list: Address): Address {
     const name = HOST_FUNCTIONS[(this.#memory[nameAt] ?? 0) - 0x30];
     if (name === undefined) throw createFault("the host has no such function");
-    const first = count > 0 ? this.#textOf(this.#numberAt(list)) : "";
-    const second = count > 1 ? this.#textOf(this.#numberAt(list + ADDRESS_BYTES)) : "";
+    const first = count > 0 ? this.#readGuestString(this.#readInt32(list)) : "";
+    const second = count > 1 ? this.#readGuestString(this.#readInt32(list + ADDRESS_BYTES)) : "";
     const answer = host(name, first, second);
-    return answer === undefined ? this.#runtime.qjs_get_undefined() : this.#valueOf(answer);
+    return answer === undefined ? this.#runtime.qjs_get_undefined() : this.#createGuestString(answer);
   }
 
-  #loading(): Modules {
+  #requireModuleLoader(): Modules {
     if (this.#modules === undefined) throw createFault("modules are imported only while the application is loaded");
     return this.#modules;
   }
 
   /** Returns an address, or throws Stopped if `length` bytes from there are out of bounds. */
-  #within(at: Address, length: number): Address {
+  #requireInBounds(at: Address, length: number): Address {
     if (at <= 0 || at + length > this.#memory.length) throw createFault("the engine has given a wrong address");
     return at;
   }
 
-  #numberAt(at: Address): number {
-    return this.#memory.readInt32LE(this.#within(at, ADDRESS_BYTES));
+  #readInt32(at: Address): number {
+    return this.#memory.readInt32LE(this.#requireInBounds(at, ADDRESS_BYTES));
   }
 
-  #setNumber(at: Address, value: number): void {
-    this.#memory.writeInt32LE(value, this.#within(at, ADDRESS_BYTES));
+  #writeInt32(at: Address, value: number): void {
+    this.#memory.writeInt32LE(value, this.#requireInBounds(at, ADDRESS_BYTES));
     this.#runtime.mark(at, ADDRESS_BYTES);
   }
 
   /** Reads a string that ends with a zero byte. */
-  #nameAt(at: Address): string {
-    const length = this.#memory.subarray(this.#within(at, 1), at + TEXT_MAX).indexOf(0);
+  #readCString(at: Address): string {
+    const length = this.#memory.subarray(this.#requireInBounds(at, 1), at + TEXT_MAX).indexOf(0);
     if (length < 0) throw createFault("the name of a module is too long");
-    return this.#decode(at, length);
+    return this.#decodeUtf8(at, length);
   }
 
   /** Writes UTF-8 and a zero byte into newly allocated memory. */
-  #write(data: string | Uint8Array): { readonly at: Address; readonly length: number } {
+  #allocateCString(data: string | Uint8Array): { readonly at: Address; readonly length: number } {
     const length = typeof data === "string" ? Buffer.byteLength(data) : data.length;
-    if (length >= this.#memory.length) throw tooMuchMemory(this.#memory.length);
+    if (length >= this.#memory.length) throw createMemoryLimitError(this.#memory.length);
     this.charge(BYTE_STEPS * length);
-    const at = this.#within(this.#runtime.malloc(length + 1), length + 1);
+    const at = this.#requireInBounds(this.#runtime.malloc(length + 1), length + 1);
     this.#runtime.mark(at, length + 1);
     if (typeof data === "string") this.#memory.write(data, at, length);
     else this.#memory.set(data, at);
@@ -387,27 +413,27 @@ export class Machine {
     return { at, length };
   }
 
-  #valueOf(data: string | Uint8Array): Address {
-    const { at, length } = this.#write(data);
+  #createGuestString(data: string | Uint8Array): Address {
+    const { at, length } = this.#allocateCString(data);
     const value = this.#runtime.qjs_new_string(at, length);
     this.#runtime.free(at);
     return value;
   }
 
   /** Reads a string from the runtime. Other values are refused, because converting them would run application code. */
-  #textOf(value: Address): string {
+  #readGuestString(value: Address): string {
     const runtime = this.#runtime;
     if (!runtime.qjs_is_string(value)) throw createFault("the application has given something else than text");
     const at = runtime.qjs_get_string_len(value, this.#places.length);
-    const length = this.#numberAt(this.#places.length) >>> 0;
+    const length = this.#readInt32(this.#places.length) >>> 0;
     this.charge(BYTE_STEPS * length);
-    this.charge(ELEMENT_STEPS * elementsIn(this.#memory, this.#within(at, length), length));
-    const text = this.#decode(at, length);
+    this.charge(ELEMENT_STEPS * countJsonElements(this.#memory, this.#requireInBounds(at, length), length));
+    const text = this.#decodeUtf8(at, length);
     runtime.qjs_free_cstring(at);
     return text;
   }
 
-  #decode(at: Address, length: number): string {
+  #decodeUtf8(at: Address, length: number): string {
     const text = this.#memory.toString("utf8", at, at + length);
     if (text.includes("\ufffd") && !isUtf8(this.#memory.subarray(at, at + length)))
       throw createFault("the application has given text that is not well-formed Unicode");
@@ -415,7 +441,7 @@ export class Machine {
   }
 }
 
-function elementsIn(memory: Uint8Array, from: Address, length: number): number {
+function countJsonElements(memory: Uint8Array, from: Address, length: number): number {
   let count = 0;
   for (let at = from; at < from + length; at++)
     if (memory[at] === 0x2c || memory[at] === 0x5b || memory[at] === 0x7b) count++;
@@ -423,7 +449,7 @@ function elementsIn(memory: Uint8Array, from: Address, length: number): number {
 }
 
 /** Instantiates the runtime. Any failure is a NodeFault, because it is local to this node. */
-function instanceWith(room: Room, imports: (module: object) => Imports): RuntimeExports {
+function instantiateRuntime(room: ResourceLimits, imports: (module: object) => Imports): RuntimeExports {
   try {
     const module = compileRuntime(room);
     return new Instance(module, imports(module)).exports as RuntimeExports;

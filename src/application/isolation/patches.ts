@@ -1,5 +1,5 @@
 /** Corrects bugs of QuickJS that no JavaScript can work around. The rules name the hash of the result. */
-import { OP, SECTION, Sections, sized } from "./wasmFormat.ts";
+import { OP, SECTION, Sections, prefixWithSize } from "./wasmFormat.ts";
 
 /**
  * `js_bigint_float64_cmp` ignores the sign if the exponents differ, so that `-5n < -100.5` is true. The patch lets the sign, in
@@ -11,7 +11,7 @@ const BIGINT_COMPARISON = {
   insert: [OP.localGet, 3, OP.xor],
 };
 
-export function patched(binary: Uint8Array): Uint8Array {
+export function applyPatches(binary: Uint8Array): Uint8Array {
   const sections = new Sections(binary);
   const { after, insert } = BIGINT_COMPARISON;
   const bodies = sections.read(SECTION.code, (reader, index) => {
@@ -20,6 +20,6 @@ export function patched(binary: Uint8Array): Uint8Array {
     const at = Buffer.from(body).indexOf(after) + after.length;
     return [body.subarray(0, at), insert, body.subarray(at)];
   });
-  sections.replace(SECTION.code, bodies.map(sized));
+  sections.replace(SECTION.code, bodies.map(prefixWithSize));
   return sections.encode();
 }

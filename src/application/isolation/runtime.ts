@@ -5,8 +5,8 @@ import { fileURLToPath } from "node:url";
 import { setFlagsFromString } from "node:v8";
 import { sha256Hex } from "../../../base/hash.ts";
 import { RUNTIME_HASH } from "../../../chain/execution/isolation.ts";
-import { CHAIN_ROOM, meter, type MeterExports, type Room } from "./meter.ts";
-import { patched } from "./patches.ts";
+import { CHAIN_RESOURCES, addMetering, type MeterExports, type ResourceLimits } from "./meter.ts";
+import { applyPatches } from "./patches.ts";
 import { type Global, type Memory, Module } from "./webAssembly.ts";
 
 /** Address in the runtime's memory. A value of JavaScript is known by the address of its handle. */
@@ -55,35 +55,35 @@ function locateQuickJs(): string {
     : fileURLToPath(QUICKJS_FILE);
 }
 
-export function buildRuntime(room = CHAIN_ROOM): Uint8Array {
-  return meter(patched(readFileSync(locateQuickJs())), room);
+export function buildRuntime(room = CHAIN_RESOURCES): Uint8Array {
+  return addMetering(applyPatches(readFileSync(locateQuickJs())), room);
 }
 
 /**
  * Makes V8 optimize only those parts of the runtime that run for long. In a command that makes a few short calls, optimizing takes
  * more time than the calls. Modules that are loaded afterwards cannot use their compiled code.
  */
-export function expectFewCalls(): void {
+export function tuneV8ForShortRuns(): void {
   setFlagsFromString("--wasm-tiering-budget=2000000000");
 }
 
-let compiled: object | undefined;
+let compiledModule: object | undefined;
 
 /** Throws if the installed files give another runtime than the rules name. */
-export function compileRuntime(room: Room = CHAIN_ROOM): object {
-  const checked = checkedModule();
-  return room === CHAIN_ROOM ? checked : new Module(buildRuntime(room));
+export function compileRuntime(room: ResourceLimits = CHAIN_RESOURCES): object {
+  const checked = loadVerifiedModule();
+  return room === CHAIN_RESOURCES ? checked : new Module(buildRuntime(room));
 }
 
-function checkedModule(): object {
-  if (compiled !== undefined) return compiled;
+function loadVerifiedModule(): object {
+  if (compiledModule !== undefined) return compiledModule;
   const built = existsSync(METERED_FILE) ? readFileSync(METERED_FILE) : undefined;
-  if (built !== undefined && sha256Hex(built) === RUNTIME_HASH) return (compiled = new Module(built));
+  if (built !== undefined && sha256Hex(built) === RUNTIME_HASH) return (compiledModule = new Module(built));
   const binary = buildRuntime();
   const hash = sha256Hex(binary);
   if (hash !== RUNTIME_HASH)
     throw new Error(
       `${locateQuickJs()} gives the runtime ${hash}, and the rules name ${RUNTIME_HASH}; install cairn-ledger again`,
     );
-  return (compiled = new Module(binary));
+  return (compiledModule = new Module(binary));
 }

@@ -70,12 +70,12 @@ export const MISCELLANEOUS = { lastTruncation: 7, memoryCopy: 10, memoryFill: 11
 export const VECTOR = { load: 0, store: 11, anyTrue: 83 };
 
 /** Encodes a number as unsigned LEB128. */
-export function unsigned(value: number): Code {
-  return value < 128 ? value : [(value & 127) | 128, unsigned(value >>> 7)];
+export function encodeUnsignedLeb(value: number): Code {
+  return value < 128 ? value : [(value & 127) | 128, encodeUnsignedLeb(value >>> 7)];
 }
 
-export function signed(value: number): Code {
-  return value >= -64 && value < 64 ? value & 127 : [(value & 127) | 128, signed(value >> 7)];
+export function encodeSignedLeb(value: number): Code {
+  return value >= -64 && value < 64 ? value & 127 : [(value & 127) | 128, encodeSignedLeb(value >> 7)];
 }
 
 export class Reader {
@@ -142,13 +142,13 @@ export class Writer {
   }
 }
 
-export function bytesOf(code: Code): Uint8Array {
+export function encodeCode(code: Code): Uint8Array {
   return new Writer().write(code).bytes;
 }
 
-export function sized(code: Code): Code {
-  const bytes = code instanceof Uint8Array ? code : bytesOf(code);
-  return [unsigned(bytes.length), bytes];
+export function prefixWithSize(code: Code): Code {
+  const bytes = code instanceof Uint8Array ? code : encodeCode(code);
+  return [encodeUnsignedLeb(bytes.length), bytes];
 }
 
 const HEADER_BYTES = 8;
@@ -166,26 +166,26 @@ export class Sections {
   }
 
   read<T>(id: number, read: (reader: Reader, index: number) => T): T[] {
-    return this.#reader(id).list(read);
+    return this.#openSection(id).list(read);
   }
 
   replace(id: number, items: readonly Code[]): void {
-    this.#byId.set(id, bytesOf([unsigned(items.length), items]));
+    this.#byId.set(id, encodeCode([encodeUnsignedLeb(items.length), items]));
   }
 
   /** @returns the index of the first new item in the section */
   append(id: number, items: readonly Code[]): number {
-    const reader = this.#reader(id);
+    const reader = this.#openSection(id);
     const count = reader.number();
-    this.#byId.set(id, bytesOf([unsigned(count + items.length), reader.bytes.subarray(reader.at), items]));
+    this.#byId.set(id, encodeCode([encodeUnsignedLeb(count + items.length), reader.bytes.subarray(reader.at), items]));
     return count;
   }
 
   encode(): Uint8Array {
-    return bytesOf([this.#header, [...this.#byId].map(([id, bytes]) => [id, sized(bytes)])]);
+    return encodeCode([this.#header, [...this.#byId].map(([id, bytes]) => [id, prefixWithSize(bytes)])]);
   }
 
-  #reader(id: number): Reader {
+  #openSection(id: number): Reader {
     const section = this.#byId.get(id);
     if (section === undefined) throw new RangeError(`the WebAssembly module has no section ${id}`);
     return new Reader(section);

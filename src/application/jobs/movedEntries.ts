@@ -4,25 +4,25 @@
  * one list, so their number adds nothing to the cost of a write.
  */
 import type { StateAccess, StateView } from "../../../chain/execution/application.ts";
-import { type IndexWatch, watchKey, written } from "../indexes.ts";
+import { type IndexWatch, toWatchKey, writeSlabs } from "../indexes.ts";
 import { parseValue } from "../shortcuts.ts";
-import { type JobRecord, type Notes, notesPrefix } from "./progress.ts";
+import { type JobRecord, type VisitedSetId, toVisitedPrefix } from "./progress.ts";
 
 interface SharedWatch extends IndexWatch {
   readonly jobs: number;
   /** Identifies the list of moved entries, which is stored and deleted like a job's set of visited entries. */
-  readonly notes: Notes;
+  readonly notes: VisitedSetId;
 }
 
 function readWatch(state: StateView, index: string): SharedWatch | undefined {
-  const stored = state.get(watchKey(index));
+  const stored = state.get(toWatchKey(index));
   return stored && parseValue<SharedWatch>(stored);
 }
 
-function countJobs(state: StateAccess, index: string, watch: SharedWatch, more: 1 | -1): void {
+function adjustJobCount(state: StateAccess, index: string, watch: SharedWatch, more: 1 | -1): void {
   const jobs = watch.jobs + more;
-  if (jobs === 0) state.delete(watchKey(index));
-  else state.put(watchKey(index), written.utf8(JSON.stringify({ ...watch, jobs })));
+  if (jobs === 0) state.delete(toWatchKey(index));
+  else state.put(toWatchKey(index), writeSlabs.encodeUtf8(JSON.stringify({ ...watch, jobs })));
 }
 
 /**
@@ -32,14 +32,14 @@ function countJobs(state: StateAccess, index: string, watch: SharedWatch, more: 
  */
 export function beginWatch(state: StateAccess, record: JobRecord, index: string, height: number): void {
   const notes = { name: `${record.name}.moved`, id: record.id, height };
-  countJobs(state, index, readWatch(state, index) ?? { jobs: 0, notes, list: notesPrefix(notes) }, 1);
+  adjustJobCount(state, index, readWatch(state, index) ?? { jobs: 0, notes, list: toVisitedPrefix(notes) }, 1);
   record.watched = index;
 }
 
 /** Unregisters a job from an index. @returns the list, if it has entries and no other job needs it */
-export function endWatch(state: StateAccess, index: string): Notes | undefined {
+export function endWatch(state: StateAccess, index: string): VisitedSetId | undefined {
   const watch = readWatch(state, index) as SharedWatch;
-  countJobs(state, index, watch, -1);
+  adjustJobCount(state, index, watch, -1);
   return watch.jobs === 1 && state.range(watch.list, `${watch.list}\xff`, 1).length > 0 ? watch.notes : undefined;
 }
 

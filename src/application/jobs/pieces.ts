@@ -12,7 +12,7 @@ import {
 /** Step limit of one piece of background work. The chain normally ends a piece far earlier. */
 const PIECE_STEPS = 10_000_000;
 /** Most rows that are read ahead. */
-const PAGE = 32;
+const READ_AHEAD_ROWS = 32;
 
 export interface PieceCall {
   /** Key of the call. It begins with `cairn/`, which applications cannot use. */
@@ -42,7 +42,7 @@ export class Piece {
   readonly #key: string;
   #entries = 0;
   /** Whether budget is reserved for an entry that has not begun. */
-  #hasSpare = false;
+  #hasReservedBudget = false;
 
   /** Schedules the next piece first, so that the entries cannot use up the budget for it. */
   constructor(context: ExecutionContext, call: PieceCall) {
@@ -57,16 +57,17 @@ export class Piece {
    */
   admit(label: () => string): boolean {
     if (!this.reserve()) return false;
-    this.#hasSpare = false;
+    this.#hasReservedBudget = false;
     if (this.#entries++ === 0) this.#context.piece?.label(label());
     return true;
   }
 
   /** Makes sure that the next {@link admit} succeeds. Call it before reading an entry, which may be large. */
   reserve(): boolean {
-    if (!this.#hasSpare && !this.isFull) this.#hasSpare = this.#context.piece?.admit() ?? this.#entries === 0;
-    this.isFull = !this.#hasSpare;
-    return this.#hasSpare;
+    if (!this.#hasReservedBudget && !this.isFull)
+      this.#hasReservedBudget = this.#context.piece?.admit() ?? this.#entries === 0;
+    this.isFull = !this.#hasReservedBudget;
+    return this.#hasReservedBudget;
   }
 
   /**
@@ -74,7 +75,7 @@ export class Piece {
    */
   *rows(state: StateView, start: string, end: string, label: (key: string) => string): Generator<Row, void, undefined> {
     for (let from = start; this.reserve();) {
-      const asked = Math.min(PAGE, Math.max(1, this.#entries));
+      const asked = Math.min(READ_AHEAD_ROWS, Math.max(1, this.#entries));
       const rows = state.range(from, end, asked);
       for (const row of rows) {
         if (!this.admit(() => label(row.key))) return;

@@ -8,13 +8,13 @@
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import type { Application, ApplicationRefusal, StateView } from "../../../chain/execution/application.ts";
 import { findFailedCall } from "../../../chain/execution/failedCalls.ts";
-import { keyOfName } from "../../../chain/execution/calls/records.ts";
-import { decodeJson, encodePayload, readNamed } from "../json.ts";
+import { toCallIndexKey } from "../../../chain/execution/calls/records.ts";
+import { decodeJson, encodePayload, readNamedValue } from "../json.ts";
 import { encodeParts, type Key } from "../key.ts";
 import type { PieceCall } from "./pieces.ts";
 import type { JobProgress } from "./types.ts";
 
-const RECORDS = "\0job/r";
+const RECORD_PREFIX = "\0job/r";
 /** The operations that work on a job's entries, and that delete its set of visited entries. */
 export const JOB_OPERATION = "cairn.job";
 export const SWEEP_OPERATION = "cairn.sweep";
@@ -47,31 +47,31 @@ export interface JobRecord extends JobName {
 }
 
 /** Identifies the stored set of entries that a job has visited. */
-export interface Notes extends JobName {
+export interface VisitedSetId extends JobName {
   readonly height: number;
 }
 
-export function recordKey({ name, id }: JobName): string {
-  return RECORDS + encodeParts([name, id]);
+export function toJobRecordKey({ name, id }: JobName): string {
+  return RECORD_PREFIX + encodeParts([name, id]);
 }
 
-export function notesPrefix({ name, id, height }: Notes): string {
+export function toVisitedPrefix({ name, id, height }: VisitedSetId): string {
   return `\0job/s${encodeParts([name, id, height])}`;
 }
 
-export function describePiece({ name, id }: JobName): PieceCall {
+export function toPieceCall({ name, id }: JobName): PieceCall {
   return { key: `cairn/job/${name}/${id}`, name: JOB_OPERATION, input: { name, id } };
 }
 
 export function readRecord(state: StateView, job: JobName): JobRecord | undefined {
-  const stored = isJobName(job) ? state.get(recordKey(job)) : undefined;
+  const stored = isJobName(job) ? state.get(toJobRecordKey(job)) : undefined;
   return stored === undefined ? undefined : (JSON.parse(fromUtf8(stored) as string) as JobRecord);
 }
 
 /** Reads a job's status. A job without a scheduled piece has failed. */
 export function readStatus(state: StateView, job: JobName): Pick<JobProgress, "status" | "failure"> {
-  const { key } = describePiece(job);
-  if (state.get(keyOfName(key)) !== undefined) return { status: "running" };
+  const { key } = toPieceCall(job);
+  if (state.get(toCallIndexKey(key)) !== undefined) return { status: "running" };
   const failed = findFailedCall(state, key);
   return { status: "failed", ...(failed && { failure: { code: failed.code, message: failed.message } }) };
 }
@@ -90,12 +90,12 @@ export type ListedJob = JobName & Omit<JobProgress, "input" | "total"> & { reado
 
 /** Lists jobs by name and id. Invalid records are skipped, because applications can write them directly. */
 export function listJobs(state: StateView, limit: number, after?: JobName): ListedJob[] {
-  const start = after === undefined ? RECORDS : `${recordKey(after)}\0`;
-  return state.range(start, `${RECORDS}\xff`, limit).flatMap(({ value }) => {
+  const start = after === undefined ? RECORD_PREFIX : `${toJobRecordKey(after)}\0`;
+  return state.range(start, `${RECORD_PREFIX}\xff`, limit).flatMap(({ value }) => {
     const record = Object(decodeJson(value)) as JobRecord;
     const { name, id, entries, startedAt } = record;
     if (!isJobName(record) || !Number.isSafeInteger(entries) || !Number.isSafeInteger(startedAt)) return [];
-    return { name, id, key: describePiece(record).key, entries, startedAt, ...readStatus(state, record) };
+    return { name, id, key: toPieceCall(record).key, entries, startedAt, ...readStatus(state, record) };
   });
 }
 
@@ -110,7 +110,7 @@ export function checkWaitingCall(
   version: number,
   time: number,
 ): ApplicationRefusal | undefined {
-  const call = readNamed(decodeJson(utf8(payload)));
+  const call = readNamedValue(decodeJson(utf8(payload)));
   const record = call?.name === JOB_OPERATION ? readRecord(state, Object(call.value) as JobName) : undefined;
   if (record === undefined && call?.name.startsWith("cairn.") === true) return undefined;
   const bytes = record ? encodePayload({ [JOB_OPERATION]: { ...record, total: undefined } }) : utf8(payload);

@@ -5,31 +5,31 @@
  */
 import { type ApplicationRefusal, type StateAccess, TransactionFailed } from "../../../chain/execution/application.ts";
 import { type IndexedEntries, type Range, StoredEntries } from "../collection.ts";
-import { written } from "../indexes.ts";
+import { writeSlabs } from "../indexes.ts";
 import { findNonJson, type NamedValue, RECEIPT_MAX_BYTES } from "../json.ts";
 import { decodeKey, type Key } from "../key.ts";
 import type { Parts } from "../parts.ts";
-import { makeContext, refuse, requireDone, type Scope } from "../running/operations.ts";
+import { makeContext, failTransaction, requireSyncResult, type TransactionScope } from "../running/operations.ts";
 import { validate } from "../schema.ts";
 import { convertTotal, findJob } from "./definition.ts";
 import { beginWatch, readMovedKeys } from "./movedEntries.ts";
 import { Piece } from "./pieces.ts";
 import {
-  describePiece,
+  toPieceCall,
   JOB_OPERATION,
   type JobRecord,
-  notesPrefix,
+  toVisitedPrefix,
   ONLY_SCHEDULED,
   readRecord,
   SWEEP_OPERATION,
 } from "./progress.ts";
-import { describeSweep, endJob, type JobScope, leaveIndex, writeRecord } from "./storedJob.ts";
+import { toSweepCall, endJob, type JobScope, unwatchIndex, writeRecord } from "./storedJob.ts";
 
 /** Characters of events after which a piece ends. A character has at most three bytes. */
 const EVENTS_LENGTH = RECEIPT_MAX_BYTES / 4;
 
-export interface PieceSetting {
-  readonly scope: Scope & JobScope;
+export interface PieceEnvironment {
+  readonly scope: TransactionScope & JobScope;
   readonly parts: Parts;
   readonly access: StateAccess;
   /** The events of the transaction so far. */
@@ -41,8 +41,8 @@ export function isJobOperation(name: string): boolean {
 }
 
 /** Runs a scheduled piece of a job, or of its cleanup. @returns the result for the receipt */
-export function runJobOperation(setting: PieceSetting, { name, value }: NamedValue): unknown {
-  if (name === SWEEP_OPERATION) return sweep(setting, value as JobRecord);
+export function runJobOperation(setting: PieceEnvironment, { name, value }: NamedValue): unknown {
+  if (name === SWEEP_OPERATION) return sweepVisitedSet(setting, value as JobRecord);
   const record = readRecord(setting.access, value as JobRecord);
   return record && runPiece(setting, record);
 }
@@ -62,13 +62,13 @@ export function refusePiece(parts: Parts, view: unknown, record: unknown): Appli
 /** Resolves a job's definition, input and range. Fails with JOB_CHANGED if this version cannot continue it. */
 function openJob(parts: Parts, state: unknown, record: JobRecord) {
   const refuseChange = (why: string): never =>
-    refuse("JOB_CHANGED", `job ${record.name}: ${why}; cancel it, or keep its definition until it has ended`);
+    failTransaction("JOB_CHANGED", `job ${record.name}: ${why}; cancel it, or keep its definition until it has ended`);
   const job = findJob(parts, record.name) ?? refuseChange("this version lacks it");
   const read = validate(job.schema, record.input);
   const input = "value" in read ? read.value : refuseChange("this version refuses its input");
   const entries = job.over(input, state);
   if (!(entries instanceof StoredEntries))
-    refuse("INVALID_SCHEDULE", `job ${record.name}: over must return a collection, or the result of its by()`);
+    failTransaction("INVALID_SCHEDULE", `job ${record.name}: over must return a collection, or the result of its by()`);
   const range = job.range?.(input) ?? {};
   const [, collection, index] = /^(\w+)(\.\w+.$)?/.exec(entries.begin) ?? [];
   const noted = index && collection;
@@ -79,8 +79,8 @@ function openJob(parts: Parts, state: unknown, record: JobRecord) {
   return { job, input, entries: entries as StoredEntries<unknown, Key>, range, source, noted, collection };
 }
 
-function runPiece({ scope, parts, access, events }: PieceSetting, record: JobRecord): unknown {
-  const piece = new Piece(scope.context, describePiece(record));
+function runPiece({ scope, parts, access, events }: PieceEnvironment, record: JobRecord): unknown {
+  const piece = new Piece(scope.context, toPieceCall(record));
   const { name, id } = record;
   const { version } = scope.context;
   scope.recorder.runs(name, undefined);
@@ -89,12 +89,14 @@ function runPiece({ scope, parts, access, events }: PieceSetting, record: JobRec
   // Another version may have given the index another order. The visited set keeps the job from repeating an entry.
   if (noted && (record.version !== version || record.source !== source)) record.movedCursor = record.cursor = undefined;
   if (noted && record.watched !== entries.begin) {
-    leaveIndex(access, scope, record);
+    unwatchIndex(access, scope, record);
     beginWatch(access, record, entries.begin, scope.context.height);
   }
   scope.job = Object.assign(record, { total: convertTotal(job, record), version, source, noted });
   const context = Object.assign(makeContext(scope), { id, input, total: record.total });
-  const rest = noted ? readUnseen(access, entries as WholeIndex, range, record) : readRest(entries, range, record);
+  const rest = noted
+    ? readUnvisitedEntries(access, entries as WholeIndex, range, record)
+    : readRemainingEntries(entries, range, record);
   let eventsLength = 0;
   while (eventsLength < EVENTS_LENGTH && piece.reserve()) {
     const turn = record.entries >= (range.limit ?? Number.POSITIVE_INFINITY) ? undefined : rest.next().value;
@@ -102,14 +104,14 @@ function runPiece({ scope, parts, access, events }: PieceSetting, record: JobRec
       piece.admit(() => "the end");
       writeRecord(access, record);
       endJob(access, scope, record);
-      requireDone(name, job.done?.(record.total, scope.state, context));
+      requireSyncResult(name, job.done?.(record.total, scope.state, context));
       return { entries: record.entries, isDone: true };
     }
     const { entry, own } = turn;
     piece.admit(() => `${collection} ${JSON.stringify(own === undefined ? entry?.[0] : decodeKey(own))}`);
     if (entry === undefined) continue;
     const emitted = events.length;
-    const total = requireDone(name, job.each(entry, scope.state, context));
+    const total = requireSyncResult(name, job.each(entry, scope.state, context));
     if (total !== undefined && job.total !== undefined) context.total = record.total = total;
     record.entries++;
     eventsLength += copyEvents(events, emitted);
@@ -122,7 +124,7 @@ function runPiece({ scope, parts, access, events }: PieceSetting, record: JobRec
 type WholeIndex = IndexedEntries<unknown, Key>;
 
 /** An entry that a piece has read. */
-interface Turn {
+interface ScannedEntry {
   /** The entry; undefined if it was already visited or is out of range. */
   readonly entry: [Key, unknown] | undefined;
   /** The entry's encoded key in the collection, if the job goes through a whole index. */
@@ -130,11 +132,11 @@ interface Turn {
 }
 
 /** Reads the entries after the cursor, and moves it. The first comes alone, because a budget may have room for only one. */
-function* readRest(
+function* readRemainingEntries(
   entries: StoredEntries<unknown, Key>,
   range: Range<Key>,
   record: JobRecord,
-): Generator<Turn & { entry: [Key, unknown] }, undefined> {
+): Generator<ScannedEntry & { entry: [Key, unknown] }, undefined> {
   const bound = range.reverse === true ? "before" : "after";
   for (const limit of [1, undefined])
     for (const entry of entries.entries({ ...range, [bound]: record.cursor ?? range[bound], limit })) {
@@ -145,29 +147,29 @@ function* readRest(
 }
 
 /** Reads the rest of a range in a whole index, and then the entries that have moved. */
-function* readUnseen(
+function* readUnvisitedEntries(
   access: StateAccess,
   index: WholeIndex,
   range: Range<Key>,
   record: JobRecord,
-): Generator<Turn, undefined> {
-  const notes = notesPrefix(record);
+): Generator<ScannedEntry, undefined> {
+  const notes = toVisitedPrefix(record);
   if (record.movedCursor === undefined)
-    for (const { entry } of readRest(index, range, record)) {
+    for (const { entry } of readRemainingEntries(index, range, record)) {
       const own = index.findEntryKey(entry[0]);
-      yield { entry: noteOnce(access, notes + own) ? entry : undefined, own };
+      yield { entry: markVisited(access, notes + own) ? entry : undefined, own };
     }
   for (const own of readMovedKeys(access, record)) {
     const entry = access.get(notes + own) === undefined ? index.findEntry(own, range) : undefined;
-    if (entry !== undefined) noteOnce(access, notes + own);
+    if (entry !== undefined) markVisited(access, notes + own);
     yield { entry, own };
   }
 }
 
 /** Marks an entry as visited, and returns false if it already was. */
-function noteOnce(access: StateAccess, key: string): boolean {
+function markVisited(access: StateAccess, key: string): boolean {
   if (access.get(key) !== undefined) return false;
-  access.put(key, written.utf8("true"));
+  access.put(key, writeSlabs.encodeUtf8("true"));
   return true;
 }
 
@@ -185,9 +187,9 @@ function copyEvents(events: NamedValue[], from: number): number {
 }
 
 /** Deletes one piece of the visited set of a job that has ended. */
-function sweep({ scope, access }: PieceSetting, ended: JobRecord): void {
-  const piece = new Piece(scope.context, describeSweep(ended));
-  const notes = notesPrefix(ended);
+function sweepVisitedSet({ scope, access }: PieceEnvironment, ended: JobRecord): void {
+  const piece = new Piece(scope.context, toSweepCall(ended));
+  const notes = toVisitedPrefix(ended);
   for (const { key } of piece.rows(access, notes, `${notes}\xff`, () => "a note")) access.delete(key);
   if (!piece.isFull) piece.end();
 }

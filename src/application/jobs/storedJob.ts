@@ -2,22 +2,22 @@
 import type { Scheduler, StateAccess, StateView } from "../../../chain/execution/application.ts";
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import type { Principal } from "../guard.ts";
-import { written } from "../indexes.ts";
+import { writeSlabs } from "../indexes.ts";
 import { findNonJson } from "../json.ts";
-import { refuse } from "../running/operations.ts";
+import { failTransaction } from "../running/operations.ts";
 import { stringifyInput } from "../scheduling.ts";
 import { convertTotal, type DefinedJob } from "./definition.ts";
 import { endWatch } from "./movedEntries.ts";
 import { type PieceCall, schedulePiece } from "./pieces.ts";
 import {
-  describePiece,
+  toPieceCall,
   ID_MAX_BYTES,
   isJobName,
   type JobRecord,
-  type Notes,
+  type VisitedSetId,
   readRecord,
   readStatus,
-  recordKey,
+  toJobRecordKey,
   SWEEP_OPERATION,
 } from "./progress.ts";
 import type { Job, JobProgress } from "./types.ts";
@@ -60,15 +60,18 @@ export class StoredJob implements Job<unknown, unknown> {
   start(id: string, given: unknown): void {
     const [name, { context, principal }] = [this.#name, this.#requireScope()];
     if (!isJobName({ name, id }))
-      refuse(
+      failTransaction(
         "INVALID_SCHEDULE",
         `job ${name}: start takes an id as text of at most ${ID_MAX_BYTES} bytes, and an input`,
       );
     const input: unknown = JSON.parse(stringifyInput(name, this.#job.schema, given));
     if (this.#read(id) !== undefined)
-      refuse("JOB_EXISTS", `job ${name} ${JSON.stringify(id)} has not ended; wait for it, retry it or cancel it`);
+      failTransaction(
+        "JOB_EXISTS",
+        `job ${name} ${JSON.stringify(id)} has not ended; wait for it, retry it or cancel it`,
+      );
     const { time: startedAt, height, version } = context;
-    schedulePiece(context.scheduler as Scheduler, { ...describePiece({ name, id }), party: principal?.party });
+    schedulePiece(context.scheduler as Scheduler, { ...toPieceCall({ name, id }), party: principal?.party });
     writeRecord(this.#state, { name, id, input, startedAt, height, version, total: this.#job.total, entries: 0 });
   }
 
@@ -82,7 +85,7 @@ export class StoredJob implements Job<unknown, unknown> {
     const record = this.#read(id);
     if (record === undefined || readStatus(this.#state, record).status === "running") return false;
     const { context, principal } = this.#requireScope();
-    schedulePiece(context.scheduler as Scheduler, { ...describePiece(record), party: principal?.party });
+    schedulePiece(context.scheduler as Scheduler, { ...toPieceCall(record), party: principal?.party });
     return true;
   }
 
@@ -95,38 +98,44 @@ export class StoredJob implements Job<unknown, unknown> {
   #requireScope(): JobScope {
     const scope = this.#findScope?.();
     if (scope !== undefined && scope.context.rules < PIECE_RULES)
-      refuse("INVALID_SCHEDULE", "jobs need version 7 of the rules; cairn producers propose --upgrade brings it");
+      failTransaction(
+        "INVALID_SCHEDULE",
+        "jobs need version 7 of the rules; cairn producers propose --upgrade brings it",
+      );
     if (scope?.context.scheduler !== undefined) return scope;
-    return refuse("INVALID_SCHEDULE", `job ${this.#name}: nothing can be scheduled here; do it in an operation`);
+    return failTransaction(
+      "INVALID_SCHEDULE",
+      `job ${this.#name}: nothing can be scheduled here; do it in an operation`,
+    );
   }
 }
 
 export function writeRecord(state: StateAccess, record: JobRecord): void {
   const lost = findNonJson(record.total);
-  if (lost !== undefined) refuse("NOT_JSON", `the total of ${record.name}${lost}`);
-  state.put(recordKey(record), written.utf8(JSON.stringify(record)));
+  if (lost !== undefined) failTransaction("NOT_JSON", `the total of ${record.name}${lost}`);
+  state.put(toJobRecordKey(record), writeSlabs.encodeUtf8(JSON.stringify(record)));
 }
 
 /** Deletes a job, and has its visited set deleted in the background. */
 export function endJob(state: StateAccess, scope: JobScope, record: JobRecord): void {
   const scheduler = scope.context.scheduler as Scheduler;
   if (scope.job === record) scope.job = undefined;
-  state.delete(recordKey(record));
-  scheduler.cancel(describePiece(record).key);
+  state.delete(toJobRecordKey(record));
+  scheduler.cancel(toPieceCall(record).key);
   if (record.noted !== undefined) scheduleSweep(scope, record);
-  leaveIndex(state, scope, record);
+  unwatchIndex(state, scope, record);
 }
 
 /** Ends a job's watch of its index, if it has one. */
-export function leaveIndex(state: StateAccess, scope: JobScope, { watched }: JobRecord): void {
+export function unwatchIndex(state: StateAccess, scope: JobScope, { watched }: JobRecord): void {
   const list = watched && endWatch(state, watched);
   if (list) scheduleSweep(scope, list);
 }
 
-function scheduleSweep({ context, principal }: JobScope, notes: Notes): void {
-  schedulePiece(context.scheduler as Scheduler, { ...describeSweep(notes), party: principal?.party });
+function scheduleSweep({ context, principal }: JobScope, notes: VisitedSetId): void {
+  schedulePiece(context.scheduler as Scheduler, { ...toSweepCall(notes), party: principal?.party });
 }
 
-export function describeSweep({ name, id, height }: Notes): PieceCall {
+export function toSweepCall({ name, id, height }: VisitedSetId): PieceCall {
   return { key: `cairn/sweep/${name}/${id}/${height}`, name: SWEEP_OPERATION, input: { name, id, height } };
 }

@@ -3,16 +3,16 @@ import inspector from "node:inspector";
 import { join } from "node:path";
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { Application } from "../../../chain/execution/application.ts";
-import { placedText } from "../faultMessages.ts";
-import { isolatedApplication, type IsolationOptions } from "../isolation/isolatedApplication.ts";
-import { Stopped } from "../isolation/stops.ts";
+import { formatErrorWithLocation } from "../faultMessages.ts";
+import { loadIsolatedApplication, type IsolationOptions } from "../isolation/isolatedApplication.ts";
+import { Stopped } from "../isolation/runtimeErrors.ts";
 import { type PackFailure, packIsolated, type PackRequest, type PackResult } from "../packing/packIsolated.ts";
 import { findProjectFolder } from "../packing/sourceFiles.ts";
 import { loadForTest } from "../trusted/loadTrusted.ts";
 import { withStepLimit } from "../trusted/sandbox.ts";
 import { repeatInNode } from "./repeatInNode.ts";
 
-export interface Reports {
+export interface SourceListeners {
   /** Receives a warning if a debugger cannot show what the runtime has executed. */
   readonly warn: (text: string) => void;
   /** Receives the error and source location of a call that the runtime has stopped. */
@@ -28,20 +28,20 @@ interface SourceOptions extends Pick<IsolationOptions, "isFounding" | "memo"> {
 
 export function loadIsolatedSource(
   request: PackRequest,
-  { warn, stopped }: Reports = { warn: (text) => process.emitWarning(text) },
+  { warn, stopped }: SourceListeners = { warn: (text) => process.emitWarning(text) },
   { made = packIsolated(request), ...options }: SourceOptions = {},
 ): Result<Application, PackFailure> {
   if (!made.ok) return made;
   const { packed, exported } = made.value;
   const folder = findProjectFolder(request.file);
   let isRepeated = false;
-  const isolated = isolatedApplication(packed, {
+  const isolated = loadIsolatedApplication(packed, {
     ...options,
     print: (line) => (isRepeated ? undefined : console.log(line)),
     tracesStops: true,
     onError: (error) => {
-      completeError(error, folder);
-      if (error instanceof Stopped) stopped?.(placedText(error));
+      restoreErrorDetails(error, folder);
+      if (error instanceof Stopped) stopped?.(formatErrorWithLocation(error));
     },
   });
   if (isolated.unfit !== undefined) return err({ code: "notIsolated", message: isolated.unfit });
@@ -59,7 +59,7 @@ export function isDebuggedOrCovered(): boolean {
 }
 
 /** Gives an error from the runtime its built-in class, and the whole paths of the application's files. */
-function completeError(error: Error, folder: string): void {
+function restoreErrorDetails(error: Error, folder: string): void {
   const { prototype } = ERROR_CLASSES.find(({ name }) => name === error.name) ?? {};
   if (prototype !== undefined) Object.setPrototypeOf(error, prototype);
   error.stack = (error.stack ?? "").replaceAll(

@@ -4,31 +4,31 @@ import { createRequire } from "node:module";
 import { join, resolve } from "node:path";
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { Application } from "../../../chain/execution/application.ts";
-import { messageOf } from "../../system/systemError.ts";
+import { getErrorMessage } from "../../system/systemError.ts";
 import { CallMemo } from "../isolation/callMemo.ts";
-import { isolatedApplication } from "../isolation/isolatedApplication.ts";
-import { printerFor } from "../isolation/printer.ts";
-import { explainFailure, type PackAnswer } from "../packing/packIsolated.ts";
-import { forgetFiles, noteHashes } from "../packing/sourceFiles.ts";
+import { loadIsolatedApplication } from "../isolation/isolatedApplication.ts";
+import { createConsolePrinter } from "../isolation/consolePrinter.ts";
+import { explainFailure, type PackResponse } from "../packing/packIsolated.ts";
+import { removeRecordedFiles, recordFileHashes } from "../packing/sourceFiles.ts";
 import { loadTrustedPacked, loadTrustedSource } from "../trusted/loadTrusted.ts";
 import { APPLICATION_NAMES, applicationByName } from "./applicationByName.ts";
-import { loadIsolatedSource, type Reports } from "./isolatedSource.ts";
+import { loadIsolatedSource, type SourceListeners } from "./isolatedSource.ts";
 import { isPackedFile, type Packed, readPacked } from "./packedFile.ts";
 
 /** Whether unpacked source files run as isolated or as trusted code. */
 export type SourceKind = "isolated" | "trusted";
 
 /** The listeners of {@link isolateAllSources}; undefined until it is called. */
-let reports: Reports | undefined;
+let sourceListeners: SourceListeners | undefined;
 const isolatedSources = new Map<string, Application>();
 
 /** Makes {@link loadApplication} run all source files as isolated code, in this process. */
-export function isolateAllSources(given: Reports): void {
-  reports = given;
+export function isolateAllSources(given: SourceListeners): void {
+  sourceListeners = given;
 }
 
 /** A source file that another process has packed. */
-export interface PackedSource extends PackAnswer {
+export interface PackedSource extends PackResponse {
   readonly file: string;
 }
 
@@ -38,8 +38,8 @@ let packedSource: PackedSource | undefined;
 export function replaceSource(source: PackedSource): void {
   packedSource = source;
   isolatedSources.clear();
-  forgetFiles(() => true);
-  noteHashes(source.hashes);
+  removeRecordedFiles(() => true);
+  recordFileHashes(source.hashes);
 }
 
 /**
@@ -55,8 +55,9 @@ export function loadApplication(name: string, from: string, kind: SourceKind = "
   }
   const file = resolveSource(name, from);
   if (!file.ok) return file;
-  const loaded = kind === "trusted" && reports === undefined ? loadTrustedSource(file.value) : loadIsolated(file.value);
-  const why = loaded.ok ? whyNameIsTaken(loaded.value.name) : loaded.error;
+  const loaded =
+    kind === "trusted" && sourceListeners === undefined ? loadTrustedSource(file.value) : loadIsolated(file.value);
+  const why = loaded.ok ? findNameConflict(loaded.value.name) : loaded.error;
   return why === undefined ? loaded : err(`application ${name}: ${why}`);
 }
 
@@ -65,7 +66,7 @@ export function resolveSource(name: string, from: string): Result<string, string
   try {
     return ok(createRequire(resolve(from, "noop.js")).resolve(name));
   } catch {
-    noteHashes([[resolve(from, name), ""]]);
+    recordFileHashes([[resolve(from, name), ""]]);
     const remedy = existsSync(join(from, name)) ? `; for the file, write ./${name}` : "";
     return err(`application ${name}: there is no such file or package, seen from ${from}${remedy}`);
   }
@@ -75,11 +76,11 @@ function loadIsolated(file: string): Result<Application, string> {
   const known = isolatedSources.get(file);
   if (known !== undefined) return ok(known);
   const made = packedSource?.file === file ? packedSource.result : undefined;
-  const loaded = loadIsolatedSource({ file }, reports, { made, memo: made && new CallMemo() });
+  const loaded = loadIsolatedSource({ file }, sourceListeners, { made, memo: made && new CallMemo() });
   if (!loaded.ok) {
     const why = explainFailure(loaded.error, "--trusted of cairn dev or cairn pack");
     const remedy = "If the chain began with trusted code, bring that packed file here with cairn code fetch";
-    return err(reports === undefined ? `${why}\n${remedy}` : why);
+    return err(sourceListeners === undefined ? `${why}\n${remedy}` : why);
   }
   isolatedSources.set(file, loaded.value);
   return loaded;
@@ -87,17 +88,17 @@ function loadIsolated(file: string): Result<Application, string> {
 
 /** Evaluates a packed file. If it is trusted code, the caller has decided by its hash that it may run. */
 export function loadPacked(packed: Packed): Result<Application, string> {
-  const taken = whyNameIsTaken(packed.name);
+  const taken = findNameConflict(packed.name);
   if (taken !== undefined) return err(`application code ${packed.code}: ${taken}`);
   if (!packed.isIsolated) return loadTrustedPacked(packed);
   try {
-    return ok(isolatedApplication(packed, { print: printerFor(packed.name) }));
+    return ok(loadIsolatedApplication(packed, { print: createConsolePrinter(packed.name) }));
   } catch (error) {
-    return err(`application code ${packed.code}: ${messageOf(error)}`);
+    return err(`application code ${packed.code}: ${getErrorMessage(error)}`);
   }
 }
 
-function whyNameIsTaken(name: string): string | undefined {
+function findNameConflict(name: string): string | undefined {
   return APPLICATION_NAMES.includes(name)
     ? `${name} is the name of a built-in application; give it another one`
     : undefined;

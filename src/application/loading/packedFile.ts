@@ -21,16 +21,16 @@ import { z } from "zod";
 import { sha256Hex } from "../../../base/hash.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { VERSION_MAX } from "../../../chain/versions.ts";
-import { whyNotRead } from "../../system/systemError.ts";
-import { decompressStart, decompressUpTo } from "../../system/zstd.ts";
-import { PACKED_MAX_BYTES } from "../../../chain/constants.ts";
-import { fileText } from "../../../base/fileText.ts";
-// oxlint-disable-next-line no-restricted-imports -- A packed file is hashed as bytes, after `asWritten` has decoded it.
+import { describeReadError } from "../../system/systemError.ts";
+import { decompressFileStart, decompressUpTo } from "../../system/zstd.ts";
+import { PACKED_CODE_MAX_BYTES } from "../../../chain/constants.ts";
+import { decodeFileText } from "../../../base/fileText.ts";
+// oxlint-disable-next-line no-restricted-imports -- A packed file is hashed as bytes, after `restoreOriginalBytes` has decoded it.
 import { readBytes, readFirstLine } from "../../system/textFile.ts";
 
 /** Beginning of the lines that divide the file. */
-const MARK = "//// cairn ";
-const FIRST_LINE = `${MARK}packed `;
+const SEPARATOR_PREFIX = "//// cairn ";
+const FIRST_LINE = `${SEPARATOR_PREFIX}packed `;
 const [TRUSTED_FORMAT, ISOLATED_FORMAT, DEEP_FORMAT] = ["1 ", "2 ", "3 "];
 export const PACKED_SUFFIX = ".cairn";
 
@@ -64,32 +64,34 @@ export interface Packed extends PackedContent {
 }
 
 /** The header of a packed file, which is its first line. */
-export type PackedHead = Omit<PackedContent, "modules">;
+export type PackedHeader = Omit<PackedContent, "modules">;
 
 /** Number of bytes that are read for the header. For a longer header, the whole file is read. */
-const HEAD_BYTES = 1_024;
+const HEADER_READ_BYTES = 1_024;
 
 const pathSchema = z.string().refine((path) => path.split("/").every((part) => !/^\.{0,2}$|[\\\p{Cc}]/u.test(part)));
-const headSchema = z.strictObject({
+const headerSchema = z.strictObject({
   name: z.string().regex(/^[\w-]{1,64}$/),
   version: z.int().min(1).max(VERSION_MAX),
   entry: pathSchema,
 });
-const isolatedHeadSchema = headSchema.extend({ changesProducers: z.literal(true).optional() });
+const isolatedHeaderSchema = headerSchema.extend({ changesProducers: z.literal(true).optional() });
 const moduleSchema = z.tuple([pathSchema, z.record(z.string(), pathSchema)]);
 
 /** Removes a byte order mark, and ends every line with LF. */
-export function plainText(text: string): string {
+export function normalizeText(text: string): string {
   const plain = text.replace(/^\ufeff/, "").replaceAll(/\r\n?/g, "\n");
   return plain.endsWith("\n") ? plain : `${plain}\n`;
 }
 
 export function encodePacked(content: PackedContent): Result<Packed, string> {
   const { name, version, isIsolated, changesProducers, entry, modules } = content;
-  const marked = modules.find(({ text }) => `\n${text}`.includes(`\n${MARK}`));
-  if (marked !== undefined) return err(`${marked.path} has a line that begins with "${MARK}"; change that line`);
+  const marked = modules.find(({ text }) => `\n${text}`.includes(`\n${SEPARATOR_PREFIX}`));
+  if (marked !== undefined)
+    return err(`${marked.path} has a line that begins with "${SEPARATOR_PREFIX}"; change that line`);
   const sections = modules.map(
-    ({ path, imports, text }) => `${MARK}file ${JSON.stringify(path)} ${JSON.stringify(imports)}\n${plainText(text)}`,
+    ({ path, imports, text }) =>
+      `${SEPARATOR_PREFIX}file ${JSON.stringify(path)} ${JSON.stringify(imports)}\n${normalizeText(text)}`,
   );
   const format = content.loadsDeeply ? DEEP_FORMAT : isIsolated ? ISOLATED_FORMAT : TRUSTED_FORMAT;
   const head = `${FIRST_LINE}${format}${JSON.stringify({ name, version, changesProducers, entry })}\n`;
@@ -97,25 +99,25 @@ export function encodePacked(content: PackedContent): Result<Packed, string> {
 }
 
 export function decodePacked(bytes: Uint8Array): Result<Packed, string> {
-  if (bytes.length > PACKED_MAX_BYTES) return err(tooLarge(bytes.length));
+  if (bytes.length > PACKED_CODE_MAX_BYTES) return err(describeOversize(bytes.length));
   const whole = Buffer.from(bytes).toString();
   if (!whole.startsWith(FIRST_LINE)) return err("it is not a packed application; cairn pack makes such a file");
   if (!isUtf8(bytes)) return err("it is damaged: it has bytes that are not UTF-8");
   if (whole.includes("\r")) return err("its line endings were changed; copy it as a binary file");
-  const [head = "", ...sections] = whole.slice(FIRST_LINE.length).split(`\n${MARK}file `);
+  const [head = "", ...sections] = whole.slice(FIRST_LINE.length).split(`\n${SEPARATOR_PREFIX}file `);
   if (!isKnownFormat(head)) return err("a later release has packed it; install that release");
   try {
     const modules = sections.map((section) => {
       const end = section.indexOf("\n") < 0 ? section.length : section.indexOf("\n");
       const [, path, imports] = /^("(?:[^"\\]|\\.)*") (.*)$/s.exec(section.slice(0, end)) ?? [];
       const line = moduleSchema.parse(JSON.parse(`[${path},${imports}]`));
-      return { path: line[0], imports: line[1], text: plainText(section.slice(end + 1)) };
+      return { path: line[0], imports: line[1], text: normalizeText(section.slice(end + 1)) };
     });
     // Duplicate paths are refused, or a reviewer might read another file than the one that runs.
     if (new Set(modules.map(({ path }) => path)).size < modules.length) return err("it has two files with one path");
-    return ok({ ...parseHead(head), modules, code: sha256Hex(bytes), bytes });
+    return ok({ ...parsePackedHeader(head), modules, code: sha256Hex(bytes), bytes });
   } catch {
-    return err(`it is damaged: a line that begins with "${MARK}" cannot be read`);
+    return err(`it is damaged: a line that begins with "${SEPARATOR_PREFIX}" cannot be read`);
   }
 }
 
@@ -124,27 +126,27 @@ function isKnownFormat(head: string): boolean {
 }
 
 /** Parses the header of a packed file, and throws if it is damaged. */
-function parseHead(head: string): PackedHead {
+function parsePackedHeader(head: string): PackedHeader {
   const isIsolated = !head.startsWith(TRUSTED_FORMAT);
   const loadsDeeply = head.startsWith(DEEP_FORMAT);
   const json: unknown = JSON.parse(head.slice(TRUSTED_FORMAT.length));
   return {
-    ...(isIsolated ? isolatedHeadSchema : headSchema).parse(json),
+    ...(isIsolated ? isolatedHeaderSchema : headerSchema).parse(json),
     isIsolated,
     ...(loadsDeeply && { loadsDeeply }),
   };
 }
 
 /** Reads only the first line of a packed file. If that fails, {@link readPacked} tells why. */
-export function readPackedHead(file: string): PackedHead | undefined {
+export function readPackedHeader(file: string): PackedHeader | undefined {
   try {
     // A compressed file has no first line of text, so its start is decompressed.
     const text =
-      readFirstLine(file, HEAD_BYTES).text ??
-      decompressStart(file, PACKED_MAX_BYTES)?.toString("utf8", 0, HEAD_BYTES).split("\n")[0] ??
+      readFirstLine(file, HEADER_READ_BYTES).text ??
+      decompressFileStart(file, PACKED_CODE_MAX_BYTES)?.toString("utf8", 0, HEADER_READ_BYTES).split("\n")[0] ??
       "";
     const head = text.slice(FIRST_LINE.length);
-    return text.startsWith(FIRST_LINE) && isKnownFormat(head) ? parseHead(head) : undefined;
+    return text.startsWith(FIRST_LINE) && isKnownFormat(head) ? parsePackedHeader(head) : undefined;
   } catch {
     return undefined;
   }
@@ -156,29 +158,31 @@ export function readPacked(file: string): Result<Packed, string> {
     const { size } = statSync(file);
     // UTF-16 with CRLF takes up to four bytes for one.
     const packed =
-      size > 4 * PACKED_MAX_BYTES ? err(tooLarge(size)) : decodeFile(readBytes(file, 4 * PACKED_MAX_BYTES));
+      size > 4 * PACKED_CODE_MAX_BYTES
+        ? err(describeOversize(size))
+        : decodeFile(readBytes(file, 4 * PACKED_CODE_MAX_BYTES));
     return packed.ok ? packed : err(`${file}: ${packed.error}`);
   } catch (error) {
-    return err(whyNotRead(file, error));
+    return err(describeReadError(file, error));
   }
 }
 
 /** Decodes a packed file. Isolated code may be compressed, as it is in backups. */
 function decodeFile(bytes: Buffer): Result<Packed, string> {
-  const plain = decompressUpTo(bytes, PACKED_MAX_BYTES);
+  const plain = decompressUpTo(bytes, PACKED_CODE_MAX_BYTES);
   const packed = plain && decodePacked(plain);
-  return packed?.ok === true && packed.value.isIsolated ? packed : decodePacked(asWritten(bytes));
+  return packed?.ok === true && packed.value.isIsolated ? packed : decodePacked(restoreOriginalBytes(bytes));
 }
 
 /** Undoes the changes of encoding and line endings that git, an editor or a shell may have made. */
-function asWritten(bytes: Buffer): Uint8Array {
-  if (bytes.toString("latin1", 0, MARK.length) === MARK && !bytes.includes("\r")) return bytes;
-  const text = fileText(bytes);
+function restoreOriginalBytes(bytes: Buffer): Uint8Array {
+  if (bytes.toString("latin1", 0, SEPARATOR_PREFIX.length) === SEPARATOR_PREFIX && !bytes.includes("\r")) return bytes;
+  const text = decodeFileText(bytes);
   return text === undefined ? bytes : Buffer.from(text.replaceAll("\r\n", "\n"));
 }
 
 /** Returns the packed file if it has the given hash, if necessary after adding or removing a final newline. */
-export function packedAs(packed: Packed, code: string): Packed | undefined {
+export function matchPackedHash(packed: Packed, code: string): Packed | undefined {
   const { bytes } = packed;
   if (packed.code === code) return packed;
   const others = [Buffer.concat([bytes, Buffer.from("\n")]), ...(bytes.at(-1) === 0x0a ? [bytes.subarray(0, -1)] : [])];
@@ -199,6 +203,6 @@ export function isPackedFile(file: string): boolean {
   }
 }
 
-function tooLarge(bytes: number): string {
-  return `it has ${bytes} bytes, and a packed application has at most ${PACKED_MAX_BYTES}; use fewer or smaller packages`;
+function describeOversize(bytes: number): string {
+  return `it has ${bytes} bytes, and a packed application has at most ${PACKED_CODE_MAX_BYTES}; use fewer or smaller packages`;
 }

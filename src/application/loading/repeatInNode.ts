@@ -12,20 +12,20 @@ import type {
   StateView,
 } from "../../../chain/execution/application.ts";
 import { ISOLATE } from "../isolation/isolatedApplication.ts";
-import { STOP_CODES, Stopped } from "../isolation/stops.ts";
-import { Tape } from "./tape.ts";
+import { STOP_CODES, Stopped } from "../isolation/runtimeErrors.ts";
+import { CallRecording } from "./callRecording.ts";
 
 /** Longest result that a warning shows. */
-const SHOWN = 200;
+const DISPLAY_LENGTH_MAX = 200;
 
 /** @param warn receives a message for the first call whose result differs in Node.js */
 export function repeatInNode(isolated: Application, trusted: Application, warn: (text: string) => void): Application {
-  return new Pair(isolated, trusted, warn).application();
+  return new DualRunner(isolated, trusted, warn).application();
 }
 
 type Outcome<T> = { readonly value: T } | { readonly error: unknown };
 
-function outcomeOf<T>(run: () => T): Outcome<T> {
+function captureOutcome<T>(run: () => T): Outcome<T> {
   try {
     return { value: run() };
   } catch (error) {
@@ -34,7 +34,7 @@ function outcomeOf<T>(run: () => T): Outcome<T> {
 }
 
 /** Formats an outcome for comparison, without the messages of built-in errors, which differ between QuickJS and V8. */
-function textOf(outcome: Outcome<unknown>): string {
+function formatOutcome(outcome: Outcome<unknown>): string {
   if ("value" in outcome)
     return (outcome.value instanceof Uint8Array ? fromUtf8(outcome.value) : JSON.stringify(outcome.value)) ?? "";
   const { name, code, message } = Object(outcome.error) as Readonly<Record<string, string | undefined>>;
@@ -49,9 +49,9 @@ function wasStopped(outcome: Outcome<unknown>): boolean {
 }
 
 /** Makes a host call and records it in the first run, and replays its result in the second. */
-type Once = Tape["record"];
+type RecordOrReplay = CallRecording["record"];
 
-function tapeScheduler(real: Scheduler | undefined, once: Once): Scheduler | undefined {
+function createRecordedScheduler(real: Scheduler | undefined, once: RecordOrReplay): Scheduler | undefined {
   return (
     real && {
       schedule: (...call) => once([{ call }], () => real.schedule(...call)),
@@ -61,7 +61,7 @@ function tapeScheduler(real: Scheduler | undefined, once: Once): Scheduler | und
   );
 }
 
-class Pair {
+class DualRunner {
   readonly #isolated: Application;
   readonly #trusted: Application;
   readonly #report: (text: string) => void;
@@ -80,21 +80,21 @@ class Pair {
       // The debugger sees only this thread.
       [ISOLATE]: undefined,
       initialize: (initialState, state, version, rules) =>
-        this.#both(state, (each, taped) => each.initialize(initialState, taped, version, rules)),
+        this.#runInBoth(state, (each, taped) => each.initialize(initialState, taped, version, rules)),
       prepare: (...given) => this.#prepare(...given),
-      check: (payload, state, ...rest) => this.#both(state, (each, taped) => each.check(payload, taped, ...rest)),
+      check: (payload, state, ...rest) => this.#runInBoth(state, (each, taped) => each.check(payload, taped, ...rest)),
       screen:
         isolated.screen &&
         ((payload, state, context) =>
-          this.#both(state, (each, taped) =>
+          this.#runInBoth(state, (each, taped) =>
             (each.screen as NonNullable<Application["screen"]>)(payload, taped, context),
           )),
       execute: (payload, state, context) =>
-        this.#both(state, (each, taped, tape) => {
-          const once: Once = each === isolated ? tape.record.bind(tape) : tape.replay.bind(tape);
+        this.#runInBoth(state, (each, taped, tape) => {
+          const once: RecordOrReplay = each === isolated ? tape.record.bind(tape) : tape.replay.bind(tape);
           const proposeProducers: ExecutionContext["proposeProducers"] = (keys) =>
             once([keys], () => context.proposeProducers(keys));
-          const scheduler = tapeScheduler(context.scheduler, once);
+          const scheduler = createRecordedScheduler(context.scheduler, once);
           const real = context.piece;
           const piece: ExecutionContext["piece"] = real && {
             admit: (steps) => once([{ admit: true }], () => real.admit(steps)),
@@ -107,13 +107,15 @@ class Pair {
           return each.execute(payload, taped, { ...context, proposeProducers, scheduler, piece, savepoint });
         }),
       ask: (name, input, state, context) =>
-        this.#both(state, (each, taped) => (each.ask as NonNullable<Application["ask"]>)(name, input, taped, context)),
+        this.#runInBoth(state, (each, taped) =>
+          (each.ask as NonNullable<Application["ask"]>)(name, input, taped, context),
+        ),
     };
   }
 
-  #both<T>(state: StateView, run: (application: Application, state: StateAccess, tape: Tape) => T): T {
-    const tape = new Tape();
-    return this.#compared(
+  #runInBoth<T>(state: StateView, run: (application: Application, state: StateAccess, tape: CallRecording) => T): T {
+    const tape = new CallRecording();
+    return this.#runAndCompare(
       tape,
       () => run(this.#isolated, tape.recording(state), tape),
       () => run(this.#trusted, tape.replaying, tape),
@@ -123,8 +125,9 @@ class Pair {
   #prepare(
     ...[state, version, rules, place]: Parameters<NonNullable<Application["prepare"]>>
   ): Iterator<unknown> | undefined {
-    const tape = new Tape();
-    const locate = (once: Once) => place && { ...place, scheduler: tapeScheduler(place.scheduler, once) };
+    const tape = new CallRecording();
+    const locate = (once: RecordOrReplay) =>
+      place && { ...place, scheduler: createRecordedScheduler(place.scheduler, once) };
     const first = this.#isolated.prepare?.(tape.recording(state), version, rules, locate(tape.record.bind(tape)));
     let second: Iterator<unknown> | undefined;
     const inNode = () =>
@@ -132,29 +135,29 @@ class Pair {
         .done !== false;
     return (
       first && {
-        next: () => ({ done: this.#compared(tape, () => first.next().done === true, inNode), value: undefined }),
+        next: () => ({ done: this.#runAndCompare(tape, () => first.next().done === true, inNode), value: undefined }),
       }
     );
   }
 
-  #compared<T>(tape: Tape, inRuntime: () => T, inNode: () => T): T {
-    const first = outcomeOf(inRuntime);
+  #runAndCompare<T>(tape: CallRecording, inRuntime: () => T, inNode: () => T): T {
+    const first = captureOutcome(inRuntime);
     // A call that the runtime or a budget has stopped might run for ever in Node.js.
     const isStopped = tape.hasThrown || wasStopped(first);
-    const second = isStopped && inspector.url() === undefined ? first : outcomeOf(inNode);
-    const isSame = tape.finish() && textOf(first) === textOf(second);
-    if (!isSame && !isStopped) this.#warn(textOf(first), textOf(second));
+    const second = isStopped && inspector.url() === undefined ? first : captureOutcome(inNode);
+    const isSame = tape.finish() && formatOutcome(first) === formatOutcome(second);
+    if (!isSame && !isStopped) this.#warnOfMismatch(formatOutcome(first), formatOutcome(second));
     if ("value" in first) return first.value;
     throw first.error;
   }
 
-  #warn(isolated: string, trusted: string): void {
+  #warnOfMismatch(isolated: string, trusted: string): void {
     if (this.#hasWarned) return;
     this.#hasWarned = true;
     const what =
       isolated === trusted
         ? "writes other values"
-        : `gives ${trusted.slice(0, SHOWN)}, and not ${isolated.slice(0, SHOWN)}`;
+        : `gives ${trusted.slice(0, DISPLAY_LENGTH_MAX)}, and not ${isolated.slice(0, DISPLAY_LENGTH_MAX)}`;
     this.#report(`as trusted code, ${this.#trusted.name} ${what}. The results of isolated code count here`);
   }
 }

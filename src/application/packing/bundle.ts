@@ -6,14 +6,14 @@ import { isBuiltin } from "node:module";
 import { posix, relative, sep } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import type { Plugin } from "rolldown";
-import { messageOf } from "../../system/systemError.ts";
-import { type Packed, type PackedModule, plainText } from "../loading/packedFile.ts";
-import type { OldFormUse } from "../oldForm.ts";
+import { getErrorMessage } from "../../system/systemError.ts";
+import { type Packed, type PackedModule, normalizeText } from "../loading/packedFile.ts";
+import type { RemovedFieldUse } from "../removedFields.ts";
 import { LIBRARY } from "./guestLibrary.ts";
-import { placeless } from "./placeless.ts";
-import { reuseResult } from "./reuse.ts";
-import { sloppyMode } from "./sloppyMode.ts";
-import { findProjectFolder, type ImportingFile, isInProject, isOfNode, readModuleType } from "./sourceFiles.ts";
+import { createStableIdPlugin } from "./stableModuleIds.ts";
+import { memoizeResult } from "./packCache.ts";
+import { sloppyModePlugin } from "./sloppyMode.ts";
+import { findProjectFolder, type ImportingFile, isInProject, isCairnSpecifier, readModuleType } from "./sourceFiles.ts";
 import { readLossyText } from "../../system/textFile.ts";
 
 const PACKAGES = "node_modules";
@@ -32,7 +32,7 @@ export interface Bundle {
 export interface PackedApplication extends Pick<Bundle, "packages" | "outside"> {
   readonly packed: Packed;
   /** Inherited uses of removed fields and indexes; undefined if the search did not finish. */
-  readonly oldForm: readonly OldFormUse[] | undefined;
+  readonly oldForm: readonly RemovedFieldUse[] | undefined;
 }
 
 interface BundleOptions {
@@ -72,18 +72,18 @@ export async function bundleApplication(
     const targets = imports
       .map(([specifier, to]) => [specifier, isOwn(to) ? pathOf(to) : entryOf(specifier, to)] as const)
       .filter(([specifier, to]) => !/^\.\.?\//.test(specifier) || posix.join(posix.dirname(path), specifier) !== to);
-    return { path, imports: Object.fromEntries(targets), text: plainText(readLossyText(file)) };
+    return { path, imports: Object.fromEntries(targets), text: normalizeText(readLossyText(file)) };
   });
   const commonJs = own.find(({ path }) => !/\.(?:m?[jt]s|json)$/.test(path));
   if (commonJs !== undefined)
     throw new BundleError(`${commonJs.path}: an application's own files are ES modules or JSON`);
   try {
     const inputs = ["packages", folder, [...entries], [...entries.keys()].map(options.listMembers), options];
-    const { modules, packages } = await reuseResult(inputs, () => bundlePackages(entries, folder, isOwn, options));
+    const { modules, packages } = await memoizeResult(inputs, () => bundlePackages(entries, folder, isOwn, options));
     const paths = new Map([...entries.keys()].map((file) => [file, entryOf("", file)]));
     return { entry: pathOf(entry), modules: [...own, ...modules], paths, packages, outside: [...new Set(outside)] };
   } catch (error) {
-    throw new BundleError(`its packages cannot be bundled: ${stripVTControlCharacters(messageOf(error))}`, {
+    throw new BundleError(`its packages cannot be bundled: ${stripVTControlCharacters(getErrorMessage(error))}`, {
       cause: error,
     });
   }
@@ -102,7 +102,7 @@ async function bundlePackages(
   const inputOf = (file: string, name: string): string => {
     const members = listMembers(file);
     if (members === undefined) return file;
-    stubs.set(`${name}.mjs`, writeStub(file, members));
+    stubs.set(`${name}.mjs`, generateEsmWrapper(file, members));
     return `${name}.mjs`;
   };
   const ofStubs: Plugin = {
@@ -121,8 +121,8 @@ async function bundlePackages(
     // Many packages look for a variable that turns on their checks for development.
     ...(isIsolated && { transform: { define: { "process.env": "({})" } } }),
     tsconfig: false,
-    external: (specifier) => isBuiltin(specifier) || isOfNode(specifier),
-    plugins: [ofStubs, placeless(folder, isOwn, packages), isIsolated && sloppyMode],
+    external: (specifier) => isBuiltin(specifier) || isCairnSpecifier(specifier),
+    plugins: [ofStubs, createStableIdPlugin(folder, isOwn, packages), isIsolated && sloppyModePlugin],
     onLog: (_, { code, message }) => {
       if (code === "UNRESOLVED_IMPORT") throw new Error(message);
     },
@@ -155,7 +155,7 @@ async function bundlePackages(
 }
 
 /** Writes an ES module that exports the members of a CommonJS file by name, as Node does. */
-function writeStub(file: string, members: readonly string[]): string {
+function generateEsmWrapper(file: string, members: readonly string[]): string {
   // The bundler finds no default export in a script that only has side effects, such as a polyfill.
   const isUntyped = file.endsWith(".js") && readModuleType(file) !== "commonjs";
   if (members.length === 0 && isUntyped && !/\b(?:exports|module)\b/.test(readLossyText(file)))

@@ -1,13 +1,13 @@
 /** Runs an application in the runtime before it is packed. `../guest/examine.ts` is the other side, whose answers are untrusted. */
 import { z } from "zod";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
-import { hostOf } from "../isolation/border.ts";
+import { createHost } from "../isolation/hostFunctions.ts";
 import { loadProgram, type Program } from "../isolation/deepLoading.ts";
 import type { Host, Machine } from "../isolation/machine.ts";
-import { Stopped } from "../isolation/stops.ts";
-import type { OldFormUse } from "../oldForm.ts";
+import { Stopped } from "../isolation/runtimeErrors.ts";
+import type { RemovedFieldUse } from "../removedFields.ts";
 import type { Bundle } from "./bundle.ts";
-import { isolateForExamination } from "./guestLibrary.ts";
+import { buildExaminationProgram } from "./guestLibrary.ts";
 import { loadWithParsedPackages } from "./parsedPackages.ts";
 
 /**
@@ -27,7 +27,7 @@ const exportsSchema = z.object({
     z.object({ name: z.string(), version: z.number(), exported: z.tuple([z.string()], z.string()), stack: z.string() }),
   ),
 });
-const oldFormSchema = z.array(
+const removedFieldsSchema = z.array(
   z.object({
     call: z.string(),
     collection: z.string(),
@@ -40,7 +40,7 @@ const oldFormSchema = z.array(
 
 export interface Examination extends z.output<typeof exportsSchema> {
   /** Finds inherited uses of removed fields; undefined if the runtime stops too many probes. */
-  readonly findOldForm: (exported: string) => OldFormUse[] | undefined;
+  readonly findOldForm: (exported: string) => RemovedFieldUse[] | undefined;
   readonly loadsDeeply: Program["loadsDeeply"];
   /** Lists the operations, queries and jobs whose schemas always answer with a promise. */
   readonly listAsynchronous: (exported: string) => readonly string[];
@@ -48,7 +48,7 @@ export interface Examination extends z.output<typeof exportsSchema> {
   readonly readValues: () => Readonly<Record<string, string>>;
 }
 
-const HOST = hostOf({}, () => undefined);
+const HOST = createHost({}, () => undefined);
 
 /**
  * Loads a bundle in the runtime to inspect its exports. Throws Stopped.
@@ -56,11 +56,11 @@ const HOST = hostOf({}, () => undefined);
  * @param time the time while loading
  */
 export async function examineBundle(bundle: Bundle, packages: readonly string[], time = 0): Promise<Examination> {
-  const { machine, loadsDeeply } = loadAtAnyDepth(await isolateForExamination(bundle, packages, time));
+  const { machine, loadsDeeply } = loadAtAnyDepth(await buildExaminationProgram(bundle, packages, time));
   const answer = exportsSchema.parse(JSON.parse(machine.call(["exports", "", ""], CALL_STEPS_MAX, HOST)));
   return {
     ...answer,
-    findOldForm: (exported) => searchOldForm(machine, exported),
+    findOldForm: (exported) => searchRemovedFieldUses(machine, exported),
     loadsDeeply,
     listAsynchronous: (exported) => z.array(z.string()).parse(tryCall(machine, "asynchronous", exported) ?? []),
     readValues: () => z.record(z.string(), z.string()).parse(tryCall(machine, "values", "") ?? {}),
@@ -87,7 +87,7 @@ function tryCall(machine: Machine, kind: string, input: string): unknown {
   }
 }
 
-function searchOldForm(machine: Machine, exported: string): OldFormUse[] | undefined {
+function searchRemovedFieldUses(machine: Machine, exported: string): RemovedFieldUse[] | undefined {
   const stopped = new Set<number>();
   while (stopped.size < SEARCHES_MAX) {
     let attempt = 0;
@@ -98,7 +98,7 @@ function searchOldForm(machine: Machine, exported: string): OldFormUse[] | undef
     };
     machine.reset();
     try {
-      return oldFormSchema.parse(JSON.parse(machine.call(["oldForm", exported, ""], CALL_STEPS_MAX, host)));
+      return removedFieldsSchema.parse(JSON.parse(machine.call(["oldForm", exported, ""], CALL_STEPS_MAX, host)));
     } catch (error) {
       if (!(error instanceof Stopped)) throw error;
       if (stopped.has(attempt)) break;

@@ -5,16 +5,16 @@
 import { statSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { type AnyNode, getLineInfo, parse } from "acorn";
-import { withoutTypes } from "../../system/typeScript.ts";
-import { plainText } from "../loading/packedFile.ts";
-import { reuseResult } from "./reuse.ts";
-import { placeSyntaxError, refuseBuiltIn, whyUnsupported } from "./sourceErrors.ts";
+import { stripTypes } from "../../system/typeScript.ts";
+import { normalizeText } from "../loading/packedFile.ts";
+import { memoizeResult } from "./packCache.ts";
+import { addSyntaxErrorLocation, refuseBuiltIn, findUnsupportedReason } from "./sourceErrors.ts";
 import {
   findProjectFolder,
   type ImportingFile,
   isInProject,
-  isOfNode,
-  noteFile,
+  isCairnSpecifier,
+  recordLoadedFile,
   readModuleType,
   walkImports,
 } from "./sourceFiles.ts";
@@ -32,12 +32,12 @@ export function findImports(entry: string): Imports {
   const folder = findProjectFolder(entry);
   const isOwn = (file: string): boolean => isInProject(file, folder);
   const names = new Map<string, string[]>();
-  noteFile(pathToFileURL(entry).href);
+  recordLoadedFile(pathToFileURL(entry).href);
   const files = walkImports(entry, isOwn, (file) => {
     const imports = new Map<string, string>();
     for (const statement of parseOwnFile(file)) {
       const specifier = "source" in statement && statement.source?.type === "Literal" && statement.source.value;
-      if (typeof specifier !== "string" || isOfNode(specifier)) continue;
+      if (typeof specifier !== "string" || isCairnSpecifier(specifier)) continue;
       const imported = resolveImport(specifier, file);
       imports.set(specifier, imported);
       if (!isOwn(imported)) names.set(imported, [...(names.get(imported) ?? []), ...listImportedNames(statement)]);
@@ -48,8 +48,8 @@ export function findImports(entry: string): Imports {
 }
 
 function readScript(file: string): string {
-  const text = plainText(readLossyText(file));
-  return file.endsWith("ts") ? reuseResult(["script", text], () => withoutTypes(text)) : text;
+  const text = normalizeText(readLossyText(file));
+  return file.endsWith("ts") ? memoizeResult(["script", text], () => stripTypes(text)) : text;
 }
 
 /** Parses a source file, refuses unsupported syntax, and returns its imports and re-exports. */
@@ -58,18 +58,18 @@ function parseOwnFile(file: string): readonly AnyNode[] {
     if (file.endsWith(".json")) JSON.parse(readScript(file));
     if (!/\.m?[jt]s$/.test(file)) return [];
     const text = readScript(file);
-    return reuseResult(["imports", text], () => {
+    return memoizeResult(["imports", text], () => {
       const program = parse(text, { ecmaVersion: "latest", sourceType: "module" });
       refuseUnsupported(program, text);
       return program.body.filter((statement) => "source" in statement && statement.source);
     });
   } catch (error) {
-    throw placeSyntaxError(file, error);
+    throw addSyntaxErrorLocation(file, error);
   }
 }
 
 function refuseUnsupported(node: AnyNode, text: string): void {
-  const why = whyUnsupported(node);
+  const why = findUnsupportedReason(node);
   if (why !== undefined) {
     const { line, column } = getLineInfo(text, node.start);
     throw new SyntaxError(`${why} (${line}:${column})`);
@@ -85,7 +85,7 @@ function resolveImport(specifier: string, importer: string): string {
   const found = file && statSync(file, { throwIfNoEntry: false });
   if (file === undefined || (found && !found.isFile()))
     throw new Error(`${importer} imports ${specifier}, which is not a file; name a file, with its extension`);
-  noteFile(url);
+  recordLoadedFile(url);
   if (!found) throw new Error(`Cannot find module '${file}' imported from ${importer}`);
   return file;
 }

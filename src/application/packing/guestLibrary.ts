@@ -4,22 +4,22 @@
  */
 import { extname, posix } from "node:path";
 import { fileURLToPath } from "node:url";
-import { withoutTypes } from "../../system/typeScript.ts";
-import { pathOfPackage } from "../isolation/guestModules.ts";
-import { releaseOf } from "./sourceFiles.ts";
+import { stripTypes } from "../../system/typeScript.ts";
+import { toPackagePath } from "../isolation/guestModules.ts";
+import { getPackageRelease } from "./sourceFiles.ts";
 import type { PackedContent, PackedModule } from "../loading/packedFile.ts";
-import { placeless } from "./placeless.ts";
-import { reuseResult } from "./reuse.ts";
+import { createStableIdPlugin } from "./stableModuleIds.ts";
+import { memoizeResult } from "./packCache.ts";
 
 /** A file of this package, by its path from `src/application` without the extension. */
-function fileOf(path: string): string {
+function resolveLibraryFile(path: string): string {
   return fileURLToPath(new URL(`../${path}${extname(import.meta.url)}`, import.meta.url));
 }
 
 /** Modules that `guest/standIns.ts` replaces. */
-const REPLACED = ["../../base/bytes", "../../base/memory", "callSites", "parseJson", "saltedHash"];
+const REPLACED_MODULES = ["../../base/bytes", "../../base/memory", "callSites", "parseJson", "saltedHash"];
 
-interface Part {
+interface LibraryModule {
   /** The import specifier of the library module. */
   readonly name: string;
   readonly path: string;
@@ -29,24 +29,24 @@ interface Part {
   readonly isGlobal?: true;
 }
 
-const builtIn = (name: string, file: string, usedBy?: RegExp): Part => ({
+const defineBuiltIn = (name: string, file: string, usedBy?: RegExp): LibraryModule => ({
   name,
   path: `guest/builtIns/${file}`,
   ...(usedBy && { usedBy }),
   isGlobal: true,
 });
 
-const SERVE: Part = { name: "cairn-ledger/serve", path: "guest/serve" };
-const PARTS: readonly Part[] = [
-  builtIn("cairn-ledger/console", "console"),
-  builtIn("cairn-ledger/corrections", "corrections"),
-  builtIn("cairn-ledger/text", "text", /\bText(?:En|De)coder\b/),
-  builtIn("cairn-ledger/structuredClone", "structuredClone", /\bstructuredClone\b/),
-  builtIn("cairn-ledger/lastMatch", "lastMatch", /\bRegExp\.\$\d/),
-  builtIn("cairn-ledger/collation", "collation", /\blocaleCompare\b/),
-  builtIn("cairn-ledger/dateTimeFormat", "dateTimeFormat", /\bnew Intl\.DateTimeFormat\b/),
-  builtIn("buffer", "buffer", /\bBuffer\b|["'](?:node:)?buffer["']/),
-  builtIn("url", "url", /\bURL(?:SearchParams)?\b|["'](?:node:)?url["']/),
+const SERVE_MODULE: LibraryModule = { name: "cairn-ledger/serve", path: "guest/serve" };
+const LIBRARY_MODULES: readonly LibraryModule[] = [
+  defineBuiltIn("cairn-ledger/console", "console"),
+  defineBuiltIn("cairn-ledger/corrections", "corrections"),
+  defineBuiltIn("cairn-ledger/text", "text", /\bText(?:En|De)coder\b/),
+  defineBuiltIn("cairn-ledger/structuredClone", "structuredClone", /\bstructuredClone\b/),
+  defineBuiltIn("cairn-ledger/lastMatch", "lastMatch", /\bRegExp\.\$\d/),
+  defineBuiltIn("cairn-ledger/collation", "collation", /\blocaleCompare\b/),
+  defineBuiltIn("cairn-ledger/dateTimeFormat", "dateTimeFormat", /\bnew Intl\.DateTimeFormat\b/),
+  defineBuiltIn("buffer", "buffer", /\bBuffer\b|["'](?:node:)?buffer["']/),
+  defineBuiltIn("url", "url", /\bURL(?:SearchParams)?\b|["'](?:node:)?url["']/),
   { name: "module", path: "guest/builtIns/module", usedBy: /["'](?:node:)?module["']/ },
   { name: "cairn-ledger/application", path: "index" },
   { name: "cairn-ledger/accounts/v1", path: "../accounts/v1/index", usedBy: /["']cairn-ledger\/accounts\/v1["']/ },
@@ -59,9 +59,9 @@ const PARTS: readonly Part[] = [
 ];
 
 /** The library's entry file and its packed path. An import by file path must not bundle a second copy. */
-export const LIBRARY = { file: fileOf("index"), path: pathOfPackage("cairn-ledger/application") };
-const MAIN = pathOfPackage("cairn-ledger/main");
-const EXAMINE: Part = { name: "cairn-ledger/examine", path: "guest/examine" };
+export const LIBRARY = { file: resolveLibraryFile("index"), path: toPackagePath("cairn-ledger/application") };
+const MAIN_MODULE_PATH = toPackagePath("cairn-ledger/main");
+const EXAMINE_MODULE: LibraryModule = { name: "cairn-ledger/examine", path: "guest/examine" };
 
 type Program = Pick<PackedContent, "entry" | "modules">;
 
@@ -69,10 +69,13 @@ type Program = Pick<PackedContent, "entry" | "modules">;
  * Adds the library and the main module that isolated code needs.
  * @param exported name under which the entry exports the application
  */
-export async function isolate(content: Omit<PackedContent, "isIsolated">, exported: string): Promise<PackedContent> {
-  const zods = findZods(content.modules);
-  const program = await addLibrary(content, SERVE, [
-    `import { serve } from "${SERVE.name}";`,
+export async function buildIsolatedContent(
+  content: Omit<PackedContent, "isIsolated">,
+  exported: string,
+): Promise<PackedContent> {
+  const zods = findZodModules(content.modules);
+  const program = await addLibrary(content, SERVE_MODULE, [
+    `import { serve } from "${SERVE_MODULE.name}";`,
     `import { ${JSON.stringify(exported)} as application } from "application";`,
     ...zods.map((path, index) => `import * as zod${index} from ${JSON.stringify(`../../${path}`)};`),
     `serve(application, [${zods.map((_, index) => `zod${index}`).join(", ")}]);`,
@@ -82,35 +85,46 @@ export async function isolate(content: Omit<PackedContent, "isIsolated">, export
 }
 
 /** Finds the paths of the modules that the code imports as Zod, whose compiler the library uses. */
-function findZods(modules: readonly PackedModule[]): string[] {
+function findZodModules(modules: readonly PackedModule[]): string[] {
   const specifiers = ["zod", "zod/v4", "zod/mini"];
   return [...new Set(modules.flatMap(({ imports }) => specifiers.flatMap((each) => imports[each] ?? [])))];
 }
 
 /** Makes a program that answers questions about an application, and about the packages at these paths. No chain runs it. */
-export function isolateForExamination(program: Program, packages: readonly string[], time: number): Promise<Program> {
+export function buildExaminationProgram(program: Program, packages: readonly string[], time: number): Promise<Program> {
   const loaders = packages.map((path) => `() => import(${JSON.stringify(`../../${path}`)})`);
-  return addLibrary(program, EXAMINE, [
-    `import { examine } from "${EXAMINE.name}";`,
+  return addLibrary(program, EXAMINE_MODULE, [
+    `import { examine } from "${EXAMINE_MODULE.name}";`,
     `await examine(() => import("application"), [${loaders.join(", ")}], ${time});`,
   ]);
 }
 
 /** @param server the part that answers the host @param start lines of the main module that start that part */
-async function addLibrary({ entry, modules }: Program, server: Part, start: readonly string[]): Promise<Program> {
-  const parts = [...PARTS.filter(({ usedBy }) => modules.some(({ text }) => usedBy?.test(text) ?? true)), server];
+async function addLibrary(
+  { entry, modules }: Program,
+  server: LibraryModule,
+  start: readonly string[],
+): Promise<Program> {
+  const parts = [
+    ...LIBRARY_MODULES.filter(({ usedBy }) => modules.some(({ text }) => usedBy?.test(text) ?? true)),
+    server,
+  ];
   const lines = [...parts.flatMap(({ name, isGlobal }) => (isGlobal ? `import "${name}";` : [])), ...start];
-  const main = { path: MAIN, imports: { application: entry }, text: lines.join("\n") };
+  const main = { path: MAIN_MODULE_PATH, imports: { application: entry }, text: lines.join("\n") };
   return {
-    entry: MAIN,
-    modules: [...modules.map(asJavaScript), main, ...(await reuseResult(["library", parts], () => bundled(parts)))],
+    entry: MAIN_MODULE_PATH,
+    modules: [
+      ...modules.map(toJavaScript),
+      main,
+      ...(await memoizeResult(["library", parts], () => bundleLibrary(parts))),
+    ],
   };
 }
 
 /** Converts TypeScript or JSON to JavaScript. Types become spaces, so errors keep their line numbers. */
-function asJavaScript(module: PackedModule): PackedModule {
+function toJavaScript(module: PackedModule): PackedModule {
   const { path, text } = module;
-  if (path.endsWith("ts")) return { ...module, text: reuseResult(["script", text], () => withoutTypes(text)) };
+  if (path.endsWith("ts")) return { ...module, text: memoizeResult(["script", text], () => stripTypes(text)) };
   if (!path.endsWith(".json")) return module;
   // In an object literal, the key `__proto__` would set the prototype.
   return {
@@ -119,21 +133,24 @@ function asJavaScript(module: PackedModule): PackedModule {
   };
 }
 
-async function bundled(parts: readonly Part[]): Promise<PackedModule[]> {
+async function bundleLibrary(parts: readonly LibraryModule[]): Promise<PackedModule[]> {
   const { rolldown } = await import("rolldown");
-  const replaced = new Set(REPLACED.map(fileOf));
+  const replaced = new Set(REPLACED_MODULES.map(resolveLibraryFile));
   const replacement = (file: string): string => {
-    if (parts.includes(EXAMINE) && file === fileOf("callSites")) return fileOf("guest/definitionStacks");
-    if (file === fileOf("shortcuts")) return fileOf("guest/shortcuts");
-    if (replaced.has(file)) return fileOf("guest/standIns");
-    return releaseOf(file)?.release.startsWith("tr46@") === true ? fileOf("guest/builtIns/hostNames") : file;
+    if (parts.includes(EXAMINE_MODULE) && file === resolveLibraryFile("callSites"))
+      return resolveLibraryFile("guest/definitionStacks");
+    if (file === resolveLibraryFile("shortcuts")) return resolveLibraryFile("guest/shortcuts");
+    if (replaced.has(file)) return resolveLibraryFile("guest/standIns");
+    return getPackageRelease(file)?.release.startsWith("tr46@") === true
+      ? resolveLibraryFile("guest/builtIns/hostNames")
+      : file;
   };
   const build = await rolldown({
-    input: Object.fromEntries(parts.map(({ name, path }) => [name, fileOf(path)])),
+    input: Object.fromEntries(parts.map(({ name, path }) => [name, resolveLibraryFile(path)])),
     platform: "neutral",
     resolve: { mainFields: ["main"] },
     tsconfig: false,
-    plugins: [placeless("", () => false, new Set(), replacement)],
+    plugins: [createStableIdPlugin("", () => false, new Set(), replacement)],
     onLog: (_, { code, message }) => {
       if (code === "UNRESOLVED_IMPORT") throw new Error(message);
     },

@@ -3,24 +3,24 @@
  * would be those of 1970 for ever. Many packages read the clock without using it, so only loading at two times can tell.
  */
 import { type AnyNode, parse } from "acorn";
-import { withoutTypes } from "../../system/typeScript.ts";
+import { stripTypes } from "../../system/typeScript.ts";
 import type { PackedModule } from "../loading/packedFile.ts";
-import { OTHER_TIME } from "../running/timeless.ts";
+import { PROBE_TIME_MS } from "../running/fixedClock.ts";
 import type { Bundle } from "./bundle.ts";
 import { examineBundle } from "./examination.ts";
 
 /** Gives the name of a top-level variable, or of another value, that depends on the time of loading. */
-export async function findTimedValue(bundle: Bundle): Promise<string | undefined> {
+export async function findTimeDependentValue(bundle: Bundle): Promise<string | undefined> {
   const reporting = { ...bundle, modules: bundle.modules.map(reportVariables) };
   const first = (await examineBundle(reporting, [])).readValues();
-  const second = (await examineBundle(reporting, [], OTHER_TIME)).readValues();
+  const second = (await examineBundle(reporting, [], PROBE_TIME_MS)).readValues();
   return Object.keys(second).find((name) => name in first && first[name] !== second[name]);
 }
 
 function reportVariables(module: PackedModule): PackedModule {
   const { path, text } = module;
   if (path.startsWith("node_modules/") || path.endsWith(".json")) return module;
-  const script = path.endsWith("ts") ? withoutTypes(text) : text;
+  const script = path.endsWith("ts") ? stripTypes(text) : text;
   const names = parse(script, { ecmaVersion: "latest", sourceType: "module" }).body.flatMap(listVariables);
   return { ...module, text: `${text};cairnVariables(${JSON.stringify(path)}, { ${names.join(", ")} });\n` };
 }

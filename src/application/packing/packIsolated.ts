@@ -3,9 +3,9 @@ import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { deserialize } from "node:v8";
 import { err, type Result } from "../../../base/result.ts";
-import { PACKED_MAX_BYTES } from "../../../chain/constants.ts";
+import { PACKED_CODE_MAX_BYTES } from "../../../chain/constants.ts";
 import type { PackedApplication } from "./bundle.ts";
-import { noteHashes } from "./sourceFiles.ts";
+import { recordFileHashes } from "./sourceFiles.ts";
 
 export interface PackRequest {
   /** The module that exports the application. */
@@ -23,20 +23,20 @@ export interface PackFailure {
 
 export type PackResult = Result<PackedApplication & { readonly exported: string }, PackFailure>;
 
-export interface PackAnswer {
+export interface PackResponse {
   readonly result: PackResult;
   /** Hashes of the files that were read or missed. */
   readonly hashes: ReadonlyMap<string, string>;
 }
 
 /** Path of the packing process's entry, which the build bundles with the command. */
-const PROGRAM = import.meta.url.endsWith(".ts") ? "packProcess.ts" : "../../../command/packProcess.mjs";
+const PACK_PROCESS_PATH = import.meta.url.endsWith(".ts") ? "packProcess.ts" : "../../../command/packProcess.mjs";
 
 /**
  * Returns the arguments and environment of the packing process. Packing needs its own process, because the bundler is
  * asynchronous, and no environment variable may change the hash.
  */
-export function describePackProcess(): { readonly args: readonly string[]; readonly env: NodeJS.ProcessEnv } {
+export function getPackProcessOptions(): { readonly args: readonly string[]; readonly env: NodeJS.ProcessEnv } {
   const { NODE_COMPILE_CACHE, NODE_DISABLE_COMPILE_CACHE } = process.env;
   return {
     // Pauses do not matter while packing, so the garbage collector is tuned for the least CPU time.
@@ -44,24 +44,24 @@ export function describePackProcess(): { readonly args: readonly string[]; reado
       "--no-memory-reducer",
       "--single-threaded-gc",
       "--experimental-import-meta-resolve",
-      fileURLToPath(new URL(PROGRAM, import.meta.url)),
+      fileURLToPath(new URL(PACK_PROCESS_PATH, import.meta.url)),
     ],
     env: { NODE_COMPILE_CACHE, NODE_DISABLE_COMPILE_CACHE },
   };
 }
 
 export function packIsolated(request: PackRequest): PackResult {
-  const { args, env } = describePackProcess();
+  const { args, env } = getPackProcessOptions();
   const { status, signal, output, error } = spawnSync(process.execPath, [...args, JSON.stringify(request)], {
     env,
     stdio: ["ignore", "ignore", "pipe", "pipe"],
-    maxBuffer: 8 * PACKED_MAX_BYTES,
+    maxBuffer: 8 * PACKED_CODE_MAX_BYTES,
   });
   const [, , errors, written] = output ?? [];
   if (status !== 0 || !written)
     return err({ code: "invalid", message: `it cannot be packed: ${error?.message ?? signal ?? String(errors)}` });
-  const { result, hashes } = deserialize(written) as PackAnswer;
-  noteHashes(hashes);
+  const { result, hashes } = deserialize(written) as PackResponse;
+  recordFileHashes(hashes);
   return result;
 }
 

@@ -7,44 +7,52 @@ import { writeFileSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
 import { serialize } from "node:v8";
 import { err, ok } from "../../../base/result.ts";
-import { printable } from "../../system/shownText.ts";
-import { placedText } from "../faultMessages.ts";
+import { toPrintable } from "../../system/displayText.ts";
+import { formatErrorWithLocation } from "../faultMessages.ts";
 import { cacheImage } from "../isolation/loadMachine.ts";
-import { Stopped } from "../isolation/stops.ts";
+import { Stopped } from "../isolation/runtimeErrors.ts";
 import { encodePacked } from "../loading/packedFile.ts";
 import { type Bundle, BundleError, bundleApplication } from "./bundle.ts";
 import { type Examination, examineBundle } from "./examination.ts";
 import { findImports } from "./findImports.ts";
-import { isolate } from "./guestLibrary.ts";
-import { findTimedValue } from "./loadingClock.ts";
-import type { PackAnswer, PackRequest, PackResult } from "./packIsolated.ts";
-import { keepParsedPackages } from "./parsedPackages.ts";
-import { Installation, keepResults } from "./reuse.ts";
+import { buildIsolatedContent } from "./guestLibrary.ts";
+import { findTimeDependentValue } from "./loadingClock.ts";
+import type { PackResponse, PackRequest, PackResult } from "./packIsolated.ts";
+import { enableParsedPackageCache } from "./parsedPackages.ts";
+import { PackageChangeDetector, enableResultCache } from "./packCache.ts";
 import { explainImportError, NOT_AN_APPLICATION } from "./sourceErrors.ts";
-import { codeOfApplications, findProjectFolder, forgetFiles, isInProject, takeNotedFiles } from "./sourceFiles.ts";
+import {
+  getApplicationFileHashes,
+  findProjectFolder,
+  removeRecordedFiles,
+  isInProject,
+  drainRecordedFiles,
+} from "./sourceFiles.ts";
 
 /** Most times that an application is loaded to find the members of its packages. */
 const ROUNDS_MAX = 3;
 
-const ASYNCHRONOUS =
+const ASYNC_SCHEMA_MESSAGE =
   "its schema always answers with a promise, so every call would be refused. Use a synchronous schema, such as one of Zod or Valibot";
-const TIMED = "depends on the clock, which stands at 1970 while modules load. Compute it in the operation or query";
+const TIME_DEPENDENT_MESSAGE =
+  "depends on the clock, which stands at 1970 while modules load. Compute it in the operation or query";
 
 async function pack({ file, wanted, findsOldForm }: PackRequest): Promise<PackResult> {
   const { bundle, examination } = await bundleAndExamine(file);
   const { failure, applications, findOldForm, loadsDeeply } = examination;
-  if (failure !== undefined) return refuseUnloadable(placedText(Object.assign(new Error(), { stack: failure })));
+  if (failure !== undefined)
+    return refuseUnloadable(formatErrorWithLocation(Object.assign(new Error(), { stack: failure })));
   const chosen = chooseExport(applications, bundle.entry, wanted);
   if (chosen === undefined) return err({ code: "notExported", message: NOT_AN_APPLICATION });
   const { name, version } = chosen;
   const exported = chosen.exported.includes("default") ? "default" : chosen.exported[0];
   const [asynchronous] = examination.listAsynchronous(exported);
   if (asynchronous !== undefined)
-    return err({ code: "invalid", message: `${printable(asynchronous)}: ${ASYNCHRONOUS}` });
-  const timed = findsOldForm === true && examination.hasReadClock ? await findTimedValue(bundle) : undefined;
-  if (timed !== undefined) return err({ code: "invalid", message: `${printable(timed)} ${TIMED}` });
+    return err({ code: "invalid", message: `${toPrintable(asynchronous)}: ${ASYNC_SCHEMA_MESSAGE}` });
+  const timed = findsOldForm === true && examination.hasReadClock ? await findTimeDependentValue(bundle) : undefined;
+  if (timed !== undefined) return err({ code: "invalid", message: `${toPrintable(timed)} ${TIME_DEPENDENT_MESSAGE}` });
   const { entry, modules, packages, outside } = bundle;
-  const packed = encodePacked(await isolate({ name, version, entry, modules, loadsDeeply }, exported));
+  const packed = encodePacked(await buildIsolatedContent({ name, version, entry, modules, loadsDeeply }, exported));
   if (!packed.ok) return err({ code: "invalid", message: packed.error });
   const oldForm = findsOldForm === true ? findOldForm(exported) : undefined;
   // The image is cached for the caller, because this process has already compiled the runtime.
@@ -79,10 +87,10 @@ function chooseExport(applications: Examination["applications"], entry: string, 
 }
 
 function refuseUnloadable(why: string): PackResult {
-  return err({ code: "notIsolated", message: `the isolated application cannot be loaded: ${printable(why)}` });
+  return err({ code: "notIsolated", message: `the isolated application cannot be loaded: ${toPrintable(why)}` });
 }
 
-async function answerRequest(request: PackRequest): Promise<PackAnswer> {
+async function onPackRequest(request: PackRequest): Promise<PackResponse> {
   const result = await pack(request).catch((error: unknown): PackResult =>
     error instanceof Stopped
       ? refuseUnloadable(error.message)
@@ -91,26 +99,26 @@ async function answerRequest(request: PackRequest): Promise<PackAnswer> {
           message: explainImportError(error, findProjectFolder(request.file)),
         }),
   );
-  return { result, hashes: codeOfApplications() };
+  return { result, hashes: getApplicationFileHashes() };
 }
 
 /** Serves packing requests until the installed packages change. */
-async function answerMessages(): Promise<void> {
-  const installation = new Installation();
-  keepParsedPackages();
+async function servePackRequests(): Promise<void> {
+  const installation = new PackageChangeDetector();
+  enableParsedPackageCache();
   for await (const [request] of on(process, "message", { close: ["disconnect"] }) as AsyncIterable<[PackRequest]>) {
     if (installation.hasChanged()) return;
     const [since, folder] = [Date.now(), findProjectFolder(request.file)];
     const isOwn = (file: string): boolean => isInProject(file, folder);
-    forgetFiles(isOwn);
-    const answer = await answerRequest(request);
-    installation.add(takeNotedFiles(), isOwn, since);
+    removeRecordedFiles(isOwn);
+    const answer = await onPackRequest(request);
+    installation.add(drainRecordedFiles(), isOwn, since);
     process.send?.(answer);
   }
 }
 
-keepResults();
+enableResultCache();
 const [, , given] = process.argv;
-if (given === undefined) await answerMessages();
-else writeFileSync(3, serialize(await answerRequest(JSON.parse(given) as PackRequest)));
+if (given === undefined) await servePackRequests();
+else writeFileSync(3, serialize(await onPackRequest(JSON.parse(given) as PackRequest)));
 process.exit(0);

@@ -1,6 +1,6 @@
 /** Packs an application after each edit. Its process stays, with the bundles of the packages and with what V8 has compiled. */
 import { type ChildProcess, type Serializable, spawn } from "node:child_process";
-import { describePackProcess, type PackAnswer, type PackRequest } from "./packIsolated.ts";
+import { getPackProcessOptions, type PackResponse, type PackRequest } from "./packIsolated.ts";
 
 export class Packer {
   #child: ChildProcess | undefined;
@@ -10,15 +10,15 @@ export class Packer {
    * Packs an application, and aborts an earlier request that is still running.
    * @returns undefined if this request is aborted, or if no process answers
    */
-  async pack(request: PackRequest): Promise<PackAnswer | undefined> {
+  async pack(request: PackRequest): Promise<PackResponse | undefined> {
     if (this.#isBusy) this.close();
     this.#isBusy = true;
     const kept = this.#child;
-    let child = kept ?? this.#start();
-    let answer = await askChild<PackAnswer>(child, request);
+    let child = kept ?? this.#spawnChild();
+    let answer = await requestFromChild<PackResponse>(child, request);
     // The process ends without an answer if the installed packages have changed.
     if (answer === undefined && kept !== undefined && this.#child === kept)
-      answer = await askChild<PackAnswer>((child = this.#start()), request);
+      answer = await requestFromChild<PackResponse>((child = this.#spawnChild()), request);
     if (this.#child === child) this.#isBusy = false;
     return answer;
   }
@@ -28,8 +28,8 @@ export class Packer {
     this.#child = undefined;
   }
 
-  #start(): ChildProcess {
-    const { args, env } = describePackProcess();
+  #spawnChild(): ChildProcess {
+    const { args, env } = getPackProcessOptions();
     return (this.#child = spawn(process.execPath, args, {
       env,
       stdio: ["ignore", "ignore", "ignore", "ipc"],
@@ -39,7 +39,7 @@ export class Packer {
 }
 
 /** Sends a message to a child process, and resolves with its reply; undefined if the child ends first. */
-export function askChild<T>(child: ChildProcess, request: Serializable): Promise<T | undefined> {
+export function requestFromChild<T>(child: ChildProcess, request: Serializable): Promise<T | undefined> {
   return new Promise((resolve) => {
     const onAnswer = (answer?: T): void => {
       child.off("message", onAnswer).off("disconnect", onAnswer);

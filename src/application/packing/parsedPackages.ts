@@ -3,19 +3,19 @@
  * parsed, and have not run. No chain uses that image.
  */
 import { isDeepStrictEqual } from "node:util";
-import { hostOf } from "../isolation/border.ts";
-import { type GuestModule, modulesOf } from "../isolation/guestModules.ts";
+import { createHost } from "../isolation/hostFunctions.ts";
+import { type GuestModule, createModuleLoader } from "../isolation/guestModules.ts";
 import { type Image, Machine } from "../isolation/machine.ts";
-import { Stopped } from "../isolation/stops.ts";
+import { Stopped } from "../isolation/runtimeErrors.ts";
 import type { PackedContent } from "../loading/packedFile.ts";
 
-const HOST = hostOf({}, () => undefined);
+const HOST = createHost({}, () => undefined);
 
-let kept: { readonly packages: readonly GuestModule[]; readonly image: Image | undefined } | undefined;
+let cachedImage: { readonly packages: readonly GuestModule[]; readonly image: Image | undefined } | undefined;
 
 /** Turns {@link loadWithParsedPackages} on. */
-export function keepParsedPackages(): void {
-  kept = { packages: [], image: undefined };
+export function enableParsedPackageCache(): void {
+  cachedImage = { packages: [], image: undefined };
 }
 
 /** Loads a program on the cached image of its packages; undefined if that fails, or if the cache is off. */
@@ -23,11 +23,12 @@ export function loadWithParsedPackages({
   entry,
   modules,
 }: Pick<PackedContent, "entry" | "modules">): Machine | undefined {
-  if (kept === undefined) return undefined;
+  if (cachedImage === undefined) return undefined;
   const packages = modules.filter(({ path }) => path.startsWith("node_modules/") && path !== entry);
-  if (!isDeepStrictEqual(packages, kept.packages)) kept = { packages, image: ignoreStop(() => parseModules(packages)) };
-  const { image } = kept;
-  return image && ignoreStop(() => Machine.loadOnto(image, modulesOf(entry, modules), HOST));
+  if (!isDeepStrictEqual(packages, cachedImage.packages))
+    cachedImage = { packages, image: ignoreStop(() => parseModules(packages)) };
+  const { image } = cachedImage;
+  return image && ignoreStop(() => Machine.loadOnto(image, createModuleLoader(entry, modules), HOST));
 }
 
 /**
@@ -41,7 +42,7 @@ function parseModules(modules: readonly GuestModule[]): Image {
     "<all>": paths.map((path) => `import ${JSON.stringify(`./${path}`)};`).join("\n"),
     "<stop>": 'throw "parsed";',
   }).map(([path, text]) => ({ path, imports: {}, text }));
-  return Machine.load(modulesOf("<parse>", [...modules, ...added]), HOST).image;
+  return Machine.load(createModuleLoader("<parse>", [...modules, ...added]), HOST).image;
 }
 
 function ignoreStop<T>(run: () => T): T | undefined {

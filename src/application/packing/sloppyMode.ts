@@ -6,21 +6,21 @@ import { tokenizer, tokTypes } from "acorn";
 import type { Plugin } from "rolldown";
 
 /** The bundler's text before the function of a CommonJS file. */
-const WRAPPER = /^var require_[\w$]+ = (?:\/\* @__PURE__ \*\/ )?__commonJS(?:Min)?\(/m;
+const COMMONJS_WRAPPER = /^var require_[\w$]+ = (?:\/\* @__PURE__ \*\/ )?__commonJS(?:Min)?\(/m;
 /** Names that the bundler makes for other modules, and for its helpers. */
-const GENERATED = /^(?:require_|init_|__)|_exports(?:\$\d+)?$/;
+const GENERATED_NAMES = /^(?:require_|init_|__)|_exports(?:\$\d+)?$/;
 
-export const sloppyMode: Plugin = {
+export const sloppyModePlugin: Plugin = {
   name: "sloppy-mode",
   renderChunk(code, { modules }) {
     let changed = code;
     let generated: readonly string[] | undefined;
     for (const [id, module] of Object.entries(modules)) {
       const text = module.code ?? "";
-      const wrapper = WRAPPER.exec(text);
+      const wrapper = COMMONJS_WRAPPER.exec(text);
       if (wrapper === null || id.endsWith(".json") || isStrict(this.getModuleInfo(id)?.code ?? "")) continue;
       const [start, end] = [wrapper.index + wrapper[0].length, text.lastIndexOf(");")];
-      const sloppy = writeSloppy(text.slice(start, end), (generated ??= listGeneratedNames(code)));
+      const sloppy = generateSloppyWrapper(text.slice(start, end), (generated ??= listGeneratedNames(code)));
       changed = changed.replace(text.slice(wrapper.index, end), () => wrapper[0] + sloppy);
     }
     return changed === code ? null : changed;
@@ -37,10 +37,10 @@ function isStrict(source: string): boolean {
 
 function listGeneratedNames(chunk: string): string[] {
   const declarations = chunk.match(/^(?:(?:var|function) [\w$]+|import \{[^}\n]*\})/gm) ?? [];
-  return [...new Set(declarations.join(" ").match(/[\w$]+/g))].filter((name) => GENERATED.test(name));
+  return [...new Set(declarations.join(" ").match(/[\w$]+/g))].filter((name) => GENERATED_NAMES.test(name));
 }
 
-function writeSloppy(closure: string, generated: readonly string[]): string {
+function generateSloppyWrapper(closure: string, generated: readonly string[]): string {
   const words = new Set(closure.match(/[\w$]+/g));
   const names = generated.filter((name) => words.has(name)).join(", ");
   const literal = `\`(${names}) => ${closure.replaceAll(/\\|`|\$\{/g, "\\$&")}\``;

@@ -1,22 +1,22 @@
 /** The mistakes in an application's own files that isolated and trusted code have in common, and their messages. */
 import { isBuiltin } from "node:module";
 import type { AnyNode } from "acorn";
-import { messageOf } from "../../system/systemError.ts";
+import { getErrorMessage } from "../../system/systemError.ts";
 
 export const NOT_AN_APPLICATION =
   "its default export is not an application; docs/guides/applications.md explains how to write one";
-const HOW_TO_HASH = ". To hash, import sha256 or saltedHash from cairn-ledger/application, or use @noble/hashes";
+const HASHING_HINT = ". To hash, import sha256 or saltedHash from cairn-ledger/application, or use @noble/hashes";
 
 /** Throws if a file imports a module of Node.js. */
 export function refuseBuiltIn(file: string, specifier: string): void {
   if (isBuiltin(specifier))
     throw new Error(
-      `${file} imports ${specifier}: an application has no I/O${specifier.endsWith("crypto") ? HOW_TO_HASH : ""}`,
+      `${file} imports ${specifier}: an application has no I/O${specifier.endsWith("crypto") ? HASHING_HINT : ""}`,
     );
 }
 
 /** Gives the reason to refuse syntax that runs asynchronously, or that shows the file's path. Old blocks depend on this list. */
-export function whyUnsupported(node: AnyNode): string | undefined {
+export function findUnsupportedReason(node: AnyNode): string | undefined {
   if (("async" in node && node.async) || ("await" in node && node.await) || node.type === "AwaitExpression")
     return "async and await: an operation is done when it returns";
   if (node.type === "ImportExpression") return "import() answers later; import at the top of the file";
@@ -25,13 +25,13 @@ export function whyUnsupported(node: AnyNode): string | undefined {
 }
 
 /** Adds the file to a syntax error, and the line, which Node.js gives only at the start of the stack. */
-export function placeSyntaxError(file: string, error: unknown): SyntaxError {
+export function addSyntaxErrorLocation(file: string, error: unknown): SyntaxError {
   const line = /^:\d+(?=\n)/.exec((error as Error).stack ?? "")?.[0] ?? "";
-  return new SyntaxError(`${file}${line}: ${messageOf(error)}`, { cause: error });
+  return new SyntaxError(`${file}${line}: ${getErrorMessage(error)}`, { cause: error });
 }
 
 /** Gives the message of an error, with the remedy if a package is missing. */
 export function explainImportError(error: unknown, folder: string): string {
   const remedy = `; install the application's packages (npm install in ${folder}), or give the node one file that contains them (cairn pack)`;
-  return messageOf(error) + (messageOf(error).startsWith("Cannot find package ") ? remedy : "");
+  return getErrorMessage(error) + (getErrorMessage(error).startsWith("Cannot find package ") ? remedy : "");
 }

@@ -4,66 +4,66 @@ import { existsSync, readFileSync } from "node:fs";
 import { dirname, join, sep } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { sha256Hex } from "../../../base/hash.ts";
-import { plainText } from "../loading/packedFile.ts";
+import { normalizeText } from "../loading/packedFile.ts";
 import { readLossyText } from "../../system/textFile.ts";
-import { reuseResult } from "./reuse.ts";
+import { memoizeResult } from "./packCache.ts";
 
 const PACKAGE = "cairn-ledger";
 /** URLs of Cairn's own source folders, whose files never count as application code. Examples and tests can. */
-const PROGRAM = ["base", "chain", "src", "dist"].map(
+const CAIRN_SOURCE_URLS = ["base", "chain", "src", "dist"].map(
   (folder) => pathToFileURL(join(findProjectFolder(fileURLToPath(import.meta.url)), folder, sep)).href,
 );
 
 /** Hashes of files by their paths; empty for files that do not exist. */
-const files = new Map<string, string>();
+const fileHashes = new Map<string, string>();
 
 /**
  * Files that applications have loaded, or tried to load, without those of installed packages. What an application does
  * can only change with one of them.
  */
-export function filesOfApplications(): readonly string[] {
-  return [...files.keys()];
+export function listApplicationFiles(): readonly string[] {
+  return [...fileHashes.keys()];
 }
 
-/** Hashes of {@link filesOfApplications}, as they were when they were loaded. */
-export function codeOfApplications(): ReadonlyMap<string, string> {
-  return files;
+/** Hashes of {@link listApplicationFiles}, as they were when they were loaded. */
+export function getApplicationFileHashes(): ReadonlyMap<string, string> {
+  return fileHashes;
 }
 
-/** Adds files with their hashes to {@link codeOfApplications}. */
-export function noteHashes(hashes: Iterable<readonly [file: string, hash: string]>): void {
-  for (const [file, hash] of hashes) files.set(file, hash);
+/** Adds files with their hashes to {@link getApplicationFileHashes}. */
+export function recordFileHashes(hashes: Iterable<readonly [file: string, hash: string]>): void {
+  for (const [file, hash] of hashes) fileHashes.set(file, hash);
 }
 
-/** Removes files from {@link codeOfApplications}. */
-export function forgetFiles(isForgotten: (file: string) => boolean): void {
-  for (const file of files.keys()) if (isForgotten(file)) files.delete(file);
+/** Removes files from {@link getApplicationFileHashes}. */
+export function removeRecordedFiles(isForgotten: (file: string) => boolean): void {
+  for (const file of fileHashes.keys()) if (isForgotten(file)) fileHashes.delete(file);
 }
 
-const notedUrls = new Set<string>();
+const recordedUrls = new Set<string>();
 
-/** Lists all files that {@link noteFile} has got since the last call, with those of installed packages. */
-export function takeNotedFiles(): string[] {
-  const noted = [...notedUrls].map((url) => fileURLToPath(url));
-  notedUrls.clear();
+/** Lists all files that {@link recordLoadedFile} has got since the last call, with those of installed packages. */
+export function drainRecordedFiles(): string[] {
+  const noted = [...recordedUrls].map((url) => fileURLToPath(url));
+  recordedUrls.clear();
   return noted;
 }
 
-/** Adds the file of a URL to {@link filesOfApplications}. */
-export function noteFile(url: string): void {
+/** Adds the file of a URL to {@link listApplicationFiles}. */
+export function recordLoadedFile(url: string): void {
   if (!url.startsWith("file:")) return;
-  notedUrls.add(url);
-  if (url.includes("/node_modules/") || isOfProgram(url)) return;
+  recordedUrls.add(url);
+  if (url.includes("/node_modules/") || isCairnSource(url)) return;
   const file = fileURLToPath(url);
-  files.set(file, existsSync(file) ? sha256Hex(readFileSync(file)) : "");
+  fileHashes.set(file, existsSync(file) ? sha256Hex(readFileSync(file)) : "");
 }
 
-export function isOfProgram(url: string): boolean {
-  return PROGRAM.some((folder) => url.startsWith(folder));
+export function isCairnSource(url: string): boolean {
+  return CAIRN_SOURCE_URLS.some((folder) => url.startsWith(folder));
 }
 
 /** Whether an import specifier names Cairn's own package, which is not bundled with the application's packages. */
-export function isOfNode(specifier: string): boolean {
+export function isCairnSpecifier(specifier: string): boolean {
   return specifier.startsWith(`${PACKAGE}/`);
 }
 
@@ -77,7 +77,7 @@ export function findProjectFolder(file: string): string {
 /** Whether a file lies in a project's folder, and belongs neither to one of its packages nor to this program. */
 export function isInProject(file: string, folder: string): boolean {
   const isInFolder = file.startsWith(folder) && !file.slice(folder.length).includes("node_modules");
-  return isInFolder && !isOfProgram(pathToFileURL(file).href);
+  return isInFolder && !isCairnSource(pathToFileURL(file).href);
 }
 
 /** Reads the field `type` of the package.json that applies to a file. */
@@ -85,19 +85,19 @@ export function readModuleType(file: string): unknown {
   const folder = findProjectFolder(file);
   const manifest = join(folder, "package.json");
   if (!isInProject(file, folder) || !existsSync(manifest)) return undefined;
-  return (JSON.parse(plainText(readLossyText(manifest))) as { readonly type?: unknown }).type;
+  return (JSON.parse(normalizeText(readLossyText(manifest))) as { readonly type?: unknown }).type;
 }
 
 /** The package to which a file belongs, such as `zod@4.1.0`, and its folder; undefined if no package.json names one. */
-export function releaseOf(file: string): { readonly release: string; readonly folder: string } | undefined {
-  return reuseResult(["release", dirname(file)], () => findRelease(file));
+export function getPackageRelease(file: string): { readonly release: string; readonly folder: string } | undefined {
+  return memoizeResult(["release", dirname(file)], () => findRelease(file));
 }
 
-function findRelease(file: string): ReturnType<typeof releaseOf> {
+function findRelease(file: string): ReturnType<typeof getPackageRelease> {
   for (let folder = dirname(file); folder !== dirname(folder); folder = dirname(folder)) {
     const manifest = join(folder, "package.json");
     if (!existsSync(manifest)) continue;
-    const { name, version = "0" } = JSON.parse(plainText(readLossyText(manifest))) as Record<string, string>;
+    const { name, version = "0" } = JSON.parse(normalizeText(readLossyText(manifest))) as Record<string, string>;
     if (name !== undefined) return { release: `${name}@${version}`, folder };
   }
   return undefined;

@@ -2,10 +2,10 @@
 import { type ExecutionContext, type ScreenContext, TransactionFailed } from "../../../chain/execution/application.ts";
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import type { AdmissionContext, CallContext, Guard, Principal } from "../guard.ts";
-import type { Recorder } from "../history/recorder.ts";
+import type { HistoryRecorder } from "../history/historyRecorder.ts";
 import type { NamedValue } from "../json.ts";
 import type { Parts } from "../parts.ts";
-import { isOwnKey, scheduleCall } from "../scheduling.ts";
+import { isApplicationKey, scheduleCall } from "../scheduling.ts";
 import { isPromise, type Schema, validate } from "../schema.ts";
 
 export interface Operation {
@@ -15,11 +15,11 @@ export interface Operation {
 }
 
 /** The state and context that all operations of a transaction share. */
-export interface Scope {
+export interface TransactionScope {
   /** Name of the application. */
   readonly name: string;
   readonly operations: ReadonlyMap<string, Operation>;
-  readonly recorder: Recorder;
+  readonly recorder: HistoryRecorder;
   readonly state: unknown;
   /** The events that the transaction has emitted so far. */
   readonly events: NamedValue[];
@@ -29,20 +29,20 @@ export interface Scope {
 }
 
 /** The values that `context.call` passes to a nested operation. */
-interface Nesting {
+interface NestedCallOptions {
   readonly note: unknown;
   readonly principal: Principal | undefined;
 }
 
 /** The current call, for library functions such as `requireSealed` that get no context argument. */
-export const running: {
+export const currentCall: {
   /** The state of the transaction or the policy that is running. */
   state: unknown;
   /** The operations of the version that answers a query. */
-  operations: Scope["operations"] | undefined;
+  operations: TransactionScope["operations"] | undefined;
 } = { state: undefined, operations: undefined };
 
-export function refuse(code: string, message: string): never {
+export function failTransaction(code: string, message: string): never {
   throw new TransactionFailed(code, message);
 }
 
@@ -51,27 +51,27 @@ export function refuse(code: string, message: string): never {
  * @returns the function that makes the call with the JSON of its input. It may be used once
  */
 export function prepareCall(
-  scope: Scope,
+  scope: TransactionScope,
   name: string,
   isAlone: boolean,
-  nesting?: Nesting,
+  nesting?: NestedCallOptions,
 ): (sent: unknown) => unknown {
   const operation = scope.operations.get(name) ?? refuseInput(scope, name);
   const outer = nesting?.principal;
   let input: unknown;
-  let unused: KnownContext | undefined = new KnownContext(scope, outer);
+  let unused: CallContextImpl | undefined = new CallContextImpl(scope, outer);
   const next = (added?: object, principal = outer): unknown => {
     scope.recorder.runs(name, principal);
     scope.principal = principal;
     // A guard may run the operation several times.
-    const context = unused ?? new KnownContext(scope, outer);
+    const context = unused ?? new CallContextImpl(scope, outer);
     unused = undefined;
     setPrincipal(context, principal);
     const result = operation.run(input as never, scope.state as never, added ? Object.assign(context, added) : context);
-    return result && isPromise(result) ? refuseLate(name) : result;
+    return result && isPromise(result) ? refuseAsyncResult(name) : result;
   };
   const guard = operation.guard;
-  const guardContext = guard && new KnownContext(scope, outer);
+  const guardContext = guard && new CallContextImpl(scope, outer);
   const call = guard && {
     name,
     input,
@@ -90,13 +90,13 @@ export function prepareCall(
     scope.recorder.runs(name, outer);
     scope.principal = outer;
     const result = guard.run(call, scope.state as never, guardContext as CallContext, next);
-    return result && isPromise(result) ? refuseLate(name) : result;
+    return result && isPromise(result) ? refuseAsyncResult(name) : result;
   };
 }
 
 /** Creates the context for a piece of a job. */
-export function makeContext(scope: Scope): CallContext {
-  return new KnownContext(scope, undefined);
+export function makeContext(scope: TransactionScope): CallContext {
+  return new CallContextImpl(scope, undefined);
 }
 
 export function findExecution(context: CallContext): ExecutionContext {
@@ -104,23 +104,23 @@ export function findExecution(context: CallContext): ExecutionContext {
 }
 
 /** Returns the result of an author's function, unless it is a promise. */
-export function requireDone<T>(name: string, result: T): T {
-  return result && isPromise(result) ? refuseLate(name) : result;
+export function requireSyncResult<T>(name: string, result: T): T {
+  return result && isPromise(result) ? refuseAsyncResult(name) : result;
 }
 
-function refuseInput(scope: Scope, name: string): never {
-  return refuse("INVALID_INPUT", `not what ${name} takes in this version of ${scope.name}`);
+function refuseInput(scope: TransactionScope, name: string): never {
+  return failTransaction("INVALID_INPUT", `not what ${name} takes in this version of ${scope.name}`);
 }
 
-function refuseLate(name: string): never {
-  return refuse("ASYNCHRONOUS", `${name} answers later; an operation is done when it returns`);
+function refuseAsyncResult(name: string): never {
+  return failTransaction("ASYNCHRONOUS", `${name} answers later; an operation is done when it returns`);
 }
 
 function refuseUnsigned(): never {
-  return refuse("NOT_SIGNED", "this needs a transaction that its author has signed");
+  return failTransaction("NOT_SIGNED", "this needs a transaction that its author has signed");
 }
 
-export class KnownAuthor implements AdmissionContext {
+export class AdmissionContextImpl implements AdmissionContext {
   readonly #context: ScreenContext;
   constructor(context: ScreenContext) {
     this.#context = context;
@@ -140,26 +140,26 @@ export class KnownAuthor implements AdmissionContext {
 }
 
 /** Changes a context's principal. It is not a method, because applications must not be able to call it. */
-let setPrincipal: (context: KnownContext, principal: Principal | undefined) => void;
+let setPrincipal: (context: CallContextImpl, principal: Principal | undefined) => void;
 
 /** Finds an operation of the version that runs with this context. */
 export let findOperation: (context: CallContext, name: string) => Operation | undefined;
-export let findScope: (context: CallContext) => Scope;
+export let findScope: (context: CallContext) => TransactionScope;
 
 /**
- * The context of an operation. It does not extend {@link KnownAuthor}, because a second constructor would double its
+ * The context of an operation. It does not extend {@link AdmissionContextImpl}, because a second constructor would double its
  * steps.
  */
-class KnownContext implements CallContext {
-  readonly #scope: Scope;
+class CallContextImpl implements CallContext {
+  readonly #scope: TransactionScope;
   #principal: Principal | undefined;
   #call: CallContext["call"] | undefined;
   static {
-    findOperation = (context, name) => (context as KnownContext).#scope.operations.get(name);
+    findOperation = (context, name) => (context as CallContextImpl).#scope.operations.get(name);
     setPrincipal = (context, principal) => void (context.#principal = principal);
-    findScope = (context) => (context as KnownContext).#scope;
+    findScope = (context) => (context as CallContextImpl).#scope;
   }
-  constructor(scope: Scope, principal: Principal | undefined) {
+  constructor(scope: TransactionScope, principal: Principal | undefined) {
     this.#scope = scope;
     this.#principal = principal;
   }
@@ -187,11 +187,12 @@ class KnownContext implements CallContext {
   }
   get cancel(): CallContext["cancel"] {
     const { context } = this.#scope;
-    return (key) => isOwnKey(context, key) && context.scheduler?.cancel(key) === true;
+    return (key) => isApplicationKey(context, key) && context.scheduler?.cancel(key) === true;
   }
   get retry(): CallContext["retry"] {
     const { context } = this.#scope;
-    return (key) => context.rules >= PIECE_RULES && isOwnKey(context, key) && context.scheduler?.retry(key) === true;
+    return (key) =>
+      context.rules >= PIECE_RULES && isApplicationKey(context, key) && context.scheduler?.retry(key) === true;
   }
   // Guards that were written for earlier releases may add fields of these names.
   set isScheduled(value) {

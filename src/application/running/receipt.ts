@@ -1,8 +1,8 @@
 /** Encodes the receipt of a successful transaction. */
 import { utf8 } from "../../../base/bytes.ts";
 import { TransactionFailed } from "../../../chain/execution/application.ts";
-import { written } from "../indexes.ts";
-import { type DoneReceipt, findNonJson, type NamedValue, PLAIN_SUCCESS, RECEIPT_MAX_BYTES } from "../json.ts";
+import { writeSlabs } from "../indexes.ts";
+import { type SuccessReceipt, findNonJson, type NamedValue, PLAIN_SUCCESS, RECEIPT_MAX_BYTES } from "../json.ts";
 import { byteLength, tryStringify } from "../shortcuts.ts";
 
 const PLAIN_RECEIPT = utf8(PLAIN_SUCCESS);
@@ -10,7 +10,7 @@ const PLAIN_RECEIPT = utf8(PLAIN_SUCCESS);
 export function encodeReceipt(result: unknown, events: readonly NamedValue[]): Uint8Array {
   if (result === undefined && events.length === 0) return PLAIN_RECEIPT;
   const text = tryStringifyReceipt(result, events) ?? stringifyReceipt(result, events);
-  const bytes = written.utf8(text);
+  const bytes = writeSlabs.encodeUtf8(text);
   // A unit of UTF-16 has at most three bytes.
   if (3 * text.length <= RECEIPT_MAX_BYTES || byteLength(bytes) <= RECEIPT_MAX_BYTES) return bytes;
   const message = `result and events have ${byteLength(bytes)} bytes, at most ${RECEIPT_MAX_BYTES}`;
@@ -19,7 +19,7 @@ export function encodeReceipt(result: unknown, events: readonly NamedValue[]): U
 
 function stringifyReceipt(result: unknown, emitted: readonly NamedValue[]): string {
   const events = emitted.map(({ name, value }) => ({ [name]: value }));
-  const receipt: DoneReceipt = { ok: true, result, ...(events.length > 0 && { events }) };
+  const receipt: SuccessReceipt = { ok: true, result, ...(events.length > 0 && { events }) };
   const lost = findNonJson(receipt);
   if (lost !== undefined) throw new TransactionFailed("NOT_JSON", `the receipt's ${lost.slice(1)}`);
   return JSON.stringify(receipt);

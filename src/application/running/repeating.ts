@@ -1,8 +1,8 @@
 /** The guard of an operation that runs again and again. */
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import { type Guard, onlyScheduled } from "../guard.ts";
-import { REPEATING } from "../scheduling.ts";
-import { findExecution, refuse } from "./operations.ts";
+import { REPEATING_GUARD_SOURCE } from "../scheduling.ts";
+import { findExecution, failTransaction } from "./operations.ts";
 
 const INTERVAL_MIN_MS = 1_000;
 
@@ -37,14 +37,14 @@ export function repeating<Input = unknown>(
     if (typeof every === "number") return after - ((after - plannedAt) % every) + every;
     const next = every(after, input);
     if (next === null || (Number.isFinite(next) && next > after)) return next;
-    return refuse(
+    return failTransaction(
       "INVALID_SCHEDULE",
       `a repeating call: its function must return null, or a time in ms after ${after}`,
     );
   };
   return {
     ...onlyScheduled,
-    source: REPEATING,
+    source: REPEATING_GUARD_SOURCE,
     run: (call, state, context, next) =>
       onlyScheduled.run(call, state, context, () => {
         const execution = findExecution(context);
@@ -55,7 +55,7 @@ export function repeating<Input = unknown>(
         if (at !== null) {
           const payload = JSON.stringify({ [call.name]: call.sent });
           const refusal = execution.scheduler?.schedule(key, at, payload, { steps, kind: "flexible", repeats: true });
-          if (refusal !== undefined) refuse(refusal.code, refusal.message);
+          if (refusal !== undefined) failTransaction(refusal.code, refusal.message);
         }
         return next({ scheduledFor: plannedAt });
       }),

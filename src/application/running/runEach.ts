@@ -3,7 +3,7 @@ import { NodeFault } from "../../../chain/nodeFault.ts";
 import type { CallContext } from "../guard.ts";
 import { RECEIPT_MAX_BYTES } from "../json.ts";
 import { byteLength } from "../shortcuts.ts";
-import { findScope, refuse } from "./operations.ts";
+import { findScope, failTransaction } from "./operations.ts";
 import { encodeReceipt } from "./receipt.ts";
 
 const CODE_LENGTH = 64;
@@ -11,15 +11,15 @@ const MESSAGE_LENGTH = 200;
 /** Bytes of a receipt besides its result and its events. */
 const ENVELOPE_BYTES = '{"ok":true,"result":,"events":[]}'.length;
 
-export interface PartFailure {
+export interface ItemFailure {
   readonly code: string;
   readonly message: string;
 }
 
 /** The callbacks that give each item's outcome. The list of outcomes must be the whole result of the transaction. */
-interface Runner<Part, Outcome> {
+interface ItemCallbacks<Part, Outcome> {
   readonly run: (part: Part) => Outcome;
-  readonly onFailed: (part: Part, error: PartFailure) => Outcome;
+  readonly onFailed: (part: Part, error: ItemFailure) => Outcome;
   /**
    * Gives the outcome of an item that does not fit into the transaction. All such outcomes must be ASCII of equal
    * length.
@@ -31,7 +31,7 @@ interface Runner<Part, Outcome> {
 export function runEach<Part, Outcome>(
   parts: readonly Part[],
   context: CallContext,
-  { run, onFailed, onSkipped }: Runner<Part, Outcome>,
+  { run, onFailed, onSkipped }: ItemCallbacks<Part, Outcome>,
 ): Outcome[] {
   const {
     events,
@@ -57,7 +57,8 @@ export function runEach<Part, Outcome>(
     let bytes: number;
     try {
       bytes = measure((outcome = run(part)));
-      if (isFirst && bytes > room) refuse("RECEIPT_TOO_LARGE", "its result and events leave no room; send it alone");
+      if (isFirst && bytes > room)
+        failTransaction("RECEIPT_TOO_LARGE", "its result and events leave no room; send it alone");
     } catch (error) {
       const failure = describeFailure(error);
       undo();
@@ -76,14 +77,14 @@ export function runEach<Part, Outcome>(
  * Converts an error for a receipt, and rethrows a NodeFault. The messages of JavaScript's own errors differ among
  * nodes, so only their names are kept.
  */
-export function describeFailure(error: unknown): PartFailure {
+export function describeFailure(error: unknown): ItemFailure {
   if (error instanceof NodeFault) throw error;
   const { name, code, message } = Object(error) as Readonly<Record<string, unknown>>;
   return name === "TransactionFailed"
-    ? { code: shorten(code, CODE_LENGTH), message: shorten(message, MESSAGE_LENGTH) }
-    : { code: "TRANSACTION_FAILED", message: shorten(name, MESSAGE_LENGTH) };
+    ? { code: truncateText(code, CODE_LENGTH), message: truncateText(message, MESSAGE_LENGTH) }
+    : { code: "TRANSACTION_FAILED", message: truncateText(name, MESSAGE_LENGTH) };
 }
 
-function shorten(text: unknown, length: number): string {
+function truncateText(text: unknown, length: number): string {
   return typeof text === "string" ? text.slice(0, length).toWellFormed() : "";
 }

@@ -1,6 +1,6 @@
 /** The time that trusted code and its packages get from `Date`. */
 import { CLOCK_RULES, RULES_VERSION } from "../../../chain/versions.ts";
-import { readFixedTime } from "../running/timeless.ts";
+import { readFixedTime } from "../running/fixedClock.ts";
 import { intercept } from "./hiding.ts";
 
 type Clock = () => number | undefined;

@@ -3,7 +3,7 @@
  * also the wrong results, so its output must not change. instrument.ts has the present rules.
  */
 import { type AnyNode, getLineInfo, parse } from "acorn";
-import { whyUnsupported } from "../packing/sourceErrors.ts";
+import { findUnsupportedReason } from "../packing/sourceErrors.ts";
 import { SANDBOXED_NAMES, SANDBOX_NAME } from "./earlierGlobals.ts";
 
 /** Functions of the sandbox, by names that no application uses. */
@@ -118,7 +118,7 @@ export function mayEnd(node: AnyNode): boolean {
  * that depend on the Node.js release.
  */
 export function whyRefused(node: AnyNode): string | undefined {
-  const unsupported = whyUnsupported(node);
+  const unsupported = findUnsupportedReason(node);
   if (unsupported !== undefined) return unsupported;
   if (!HAS_EXACT_POWERS && mayBeInexactPower(node))
     return `powers have other last digits under Node.js ${process.versions.node} than on other nodes; use Node.js 24 or newer`;

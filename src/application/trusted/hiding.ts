@@ -3,7 +3,7 @@
  * Node.js 22.15. The node shares these objects, and its libraries use newer members even during a transaction. So a
  * hidden member becomes a getter that asks who reads it.
  */
-import { callSites } from "../callSites.ts";
+import { listCallSites } from "../callSites.ts";
 import { builtIns, unlistedKeys } from "./allowList.ts";
 
 /** The sandbox of version 5 of the rules, or that of earlier versions. */
@@ -37,7 +37,7 @@ let isForApplication = false;
 
 function callerOf(called: (...given: never[]) => unknown): Caller {
   if (running !== "present") return undefined;
-  return isForApplication ? "own" : sandboxedModules.get(callSites(called, 6)[0]?.file ?? "");
+  return isForApplication ? "own" : sandboxedModules.get(listCallSites(called, 6)[0]?.file ?? "");
 }
 
 /** Reads a member as an application would. */

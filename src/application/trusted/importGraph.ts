@@ -2,8 +2,8 @@
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
-import { plainText } from "../loading/packedFile.ts";
-import { type ImportingFile, releaseOf, walkImports } from "../packing/sourceFiles.ts";
+import { normalizeText } from "../loading/packedFile.ts";
+import { type ImportingFile, getPackageRelease, walkImports } from "../packing/sourceFiles.ts";
 import { readLossyText } from "../../system/textFile.ts";
 
 /** Files by the specifiers that import them, by the URL of the importing file. */
@@ -23,8 +23,8 @@ export function filesFrom(entry: string, follows: (file: string) => boolean): Im
 /** SHA-256 over the texts of an application's own files, and the names and versions of the packages that they import. */
 export function digestOf(entry: string, isOwn: (file: string) => boolean): string {
   const parts = filesFrom(entry, isOwn).map(({ file, imports }) => [
-    plainText(readLossyText(file)),
-    ...imports.flatMap(([, imported]) => (isOwn(imported) ? [] : (releaseOf(imported)?.release ?? ""))),
+    normalizeText(readLossyText(file)),
+    ...imports.flatMap(([, imported]) => (isOwn(imported) ? [] : (getPackageRelease(imported)?.release ?? ""))),
   ]);
   return sha256Hex(utf8(JSON.stringify(parts)));
 }

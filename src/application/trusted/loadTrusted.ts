@@ -7,10 +7,21 @@ import { join, resolve, sep } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import type { Application } from "../../../chain/execution/application.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
-import { withoutTypes } from "../../system/typeScript.ts";
+import { stripTypes } from "../../system/typeScript.ts";
 import type { Packed } from "../loading/packedFile.ts";
-import { explainImportError, NOT_AN_APPLICATION, placeSyntaxError, refuseBuiltIn } from "../packing/sourceErrors.ts";
-import { findProjectFolder, isInProject, isOfNode, isOfProgram, noteFile } from "../packing/sourceFiles.ts";
+import {
+  explainImportError,
+  NOT_AN_APPLICATION,
+  addSyntaxErrorLocation,
+  refuseBuiltIn,
+} from "../packing/sourceErrors.ts";
+import {
+  findProjectFolder,
+  isInProject,
+  isCairnSpecifier,
+  isCairnSource,
+  recordLoadedFile,
+} from "../packing/sourceFiles.ts";
 import { byRules, withStepLimit } from "./sandbox.ts";
 import { installEarlierGlobals } from "./earlierGlobals.ts";
 import { instrumentEarlier } from "./earlierInstrument.ts";
@@ -182,9 +193,9 @@ export function installHooks(): void {
       const isCopied =
         isImported &&
         /^file:[^?#]*$/.test(found.url) &&
-        !isOfProgram(found.url) &&
-        !isOfProgram(context.parentURL ?? "");
-      return isCopied && !isOfNode(specifier) ? { ...found, url: found.url + query } : found;
+        !isCairnSource(found.url) &&
+        !isCairnSource(context.parentURL ?? "");
+      return isCopied && !isCairnSpecifier(specifier) ? { ...found, url: found.url + query } : found;
     },
     load: loadModule,
   });
@@ -193,7 +204,7 @@ export function installHooks(): void {
 const resolveImport: module.ResolveHookSync = (specifier, context, next) => {
   const isOfApplication = runningEdition() !== undefined && isOwn(context.parentURL);
   if (isOfApplication) refuseBuiltIn(fileURLToPath(context.parentURL as string), specifier);
-  if (isOfNode(specifier) && packedText(context.parentURL ?? "") !== undefined)
+  if (isCairnSpecifier(specifier) && packedText(context.parentURL ?? "") !== undefined)
     return next(specifier, { ...context, parentURL: import.meta.url });
   const packed = packedUrl(specifier, context.parentURL);
   if (packed !== undefined) {
@@ -202,12 +213,12 @@ const resolveImport: module.ResolveHookSync = (specifier, context, next) => {
   }
   try {
     const found = next(specifier, context);
-    if (isOfApplication && !isOfNode(specifier)) noteImport(context.parentURL as string, specifier, found.url);
+    if (isOfApplication && !isCairnSpecifier(specifier)) noteImport(context.parentURL as string, specifier, found.url);
     return found;
   } catch (error) {
-    if (/^\.{1,2}\//.test(specifier)) noteFile(new URL(specifier, context.parentURL).href);
+    if (/^\.{1,2}\//.test(specifier)) recordLoadedFile(new URL(specifier, context.parentURL).href);
     // The application imports this package, which may be installed globally only.
-    if (!isOfNode(specifier)) throw error;
+    if (!isCairnSpecifier(specifier)) throw error;
     return next(specifier, { ...context, parentURL: import.meta.url });
   }
 };
@@ -218,9 +229,9 @@ const loadModule: module.LoadHookSync = (urlOfCopy, context, next) => {
     return { format: "module", source: `export * as copy from ${JSON.stringify(copy)};`, shortCircuit: true };
   const url = originalOf(urlOfCopy);
   const packed = packedText(url);
-  if (packed === undefined && !sources.has(url)) noteFile(url);
+  if (packed === undefined && !sources.has(url)) recordLoadedFile(url);
   const edition = runningEdition();
-  if (edition === undefined || !url.startsWith("file:") || isOfProgram(url)) return next(urlOfCopy, context);
+  if (edition === undefined || !url.startsWith("file:") || isCairnSource(url)) return next(urlOfCopy, context);
   const file = fileURLToPath(url);
   if (edition === "present")
     for (const name of [urlOfCopy, file]) sandboxedModules.set(name, isOwn(url) ? "own" : "package");
@@ -232,14 +243,14 @@ const loadModule: module.LoadHookSync = (urlOfCopy, context, next) => {
   const text = packed ?? sources.get(url) ?? readFileSync(file, "utf8");
   sources.set(url, text);
   try {
-    const plain = url.endsWith("ts") ? withoutTypes(text) : text;
+    const plain = url.endsWith("ts") ? stripTypes(text) : text;
     const rewritten = edition === "present" ? instrument(plain, format) : undefined;
     if (rewritten !== undefined) newerUses.set(url, rewritten.newer);
     const source = rewritten?.source ?? instrumentEarlier(plain);
     const map = inspector.url() === undefined ? "" : mapOfLines(url, source);
     return { format, source: source + map, shortCircuit: true };
   } catch (error) {
-    throw placeSyntaxError(file, error);
+    throw addSyntaxErrorLocation(file, error);
   }
 };
 

@@ -2,10 +2,10 @@
 import { createRequire } from "node:module";
 import { types } from "node:util";
 import { err, ok, type Result } from "../../../base/result.ts";
-import { messageOf } from "../../system/systemError.ts";
+import { getErrorMessage } from "../../system/systemError.ts";
 import type { Lineage } from "../definition/description.ts";
 import { encodePacked } from "../loading/packedFile.ts";
-import { findOldForm, type OldFormUse } from "../oldForm.ts";
+import { findRemovedFieldUses, type RemovedFieldUse } from "../removedFields.ts";
 import { bundleApplication, type PackedApplication } from "../packing/bundle.ts";
 import { findProjectFolder, isInProject } from "../packing/sourceFiles.ts";
 import { filesFrom } from "./importGraph.ts";
@@ -19,7 +19,7 @@ export async function packTrusted(file: string): Promise<Result<PackedApplicatio
   try {
     return await loadAndPack(file);
   } catch (error) {
-    return err(messageOf(error));
+    return err(getErrorMessage(error));
   } finally {
     Object.assign(process.env, saved);
   }
@@ -47,9 +47,9 @@ function listMembers(file: string): string[] | undefined {
   return types.isModuleNamespaceObject(exported) ? undefined : Object.keys(Object(exported) as object);
 }
 
-function tryInherited(file: string): OldFormUse[] {
+function tryInherited(file: string): RemovedFieldUse[] {
   const exports = loadForTest(file);
   if (!exports.ok) throw new Error(exports.error);
   const { lineage } = exports.value["default"] as { readonly lineage?: Lineage };
-  return lineage === undefined ? [] : findOldForm(lineage, counted);
+  return lineage === undefined ? [] : findRemovedFieldUses(lineage, counted);
 }

@@ -7,8 +7,15 @@ import {
 } from "../../../chain/execution/application.ts";
 import { Piece, schedulePiece } from "../jobs/pieces.ts";
 import { byteLength, parseValue } from "../shortcuts.ts";
-import { type Changes, listChanges } from "./changes.ts";
-import { abandonBuilding, advanceMigration, beginBuilding, type Goal, openPhase, type Plan } from "./phases.ts";
+import { type CollectionChanges, listChanges } from "./collectionChanges.ts";
+import {
+  abandonBuilding,
+  advanceMigration,
+  beginBuilding,
+  type MigrationTarget,
+  openPhaseState,
+  type MigrationPlan,
+} from "./phases.ts";
 import {
   MIGRATION_CALL,
   MIGRATION_KEY,
@@ -16,15 +23,15 @@ import {
   type MigrationRecord,
   readMigration,
   readStateVersion,
-  refuseCode,
+  failIncompatibleCode,
 } from "./progress.ts";
-import { migrateInOneStep, type Steps, type Upgrade } from "./upgrade.ts";
-import { type Portion, saveRecord } from "./walks.ts";
+import { migrateInOneStep, type MigrationSteps, type Upgrade } from "./upgrade.ts";
+import { type WorkBudget, saveRecord } from "./scans.ts";
 
 /** Most entries, and bytes of their values, that are migrated in the upgrade's block. Results depend on them. */
-const SMALL = { entries: 500, bytes: 1024 * 1024 } as const;
+const INLINE_MIGRATION_LIMITS = { entries: 500, bytes: 1024 * 1024 } as const;
 /** Number of rows that a step of the upgrade's block reads. */
-const PAGE = 8;
+const PAGE_SIZE = 8;
 
 export class Migrator {
   /** The state of the last {@link open}. It is always the same object, so the runtime's image can hold collections for it. */
@@ -36,30 +43,30 @@ export class Migrator {
   };
   #opened!: StateAccess;
   readonly #upgrades: readonly Upgrade[];
-  readonly #plans = new Map<Upgrade, Plan>();
+  readonly #plans = new Map<Upgrade, MigrationPlan>();
 
   /** @param upgrades oldest first */
   constructor(upgrades: readonly Upgrade[]) {
     this.#upgrades = upgrades;
-    for (const newest of upgrades.slice(-1)) this.#plan(newest);
+    for (const newest of upgrades.slice(-1)) this.#getPlan(newest);
   }
 
   /** Points {@link state} at a state with an unfinished migration. @returns the version that serves */
   open(state: StateView, stored: Uint8Array): number {
     const record = parseValue<MigrationRecord>(stored);
     const plan = this.#findPlan(record);
-    this.#opened = plan ? openPhase(state as StateAccess, record, plan.changes) : (state as StateAccess);
+    this.#opened = plan ? openPhaseState(state as StateAccess, record, plan.changes) : (state as StateAccess);
     return record.phase === "building" ? record.from : record.version;
   }
 
   /** Returns the migration steps that run before a block's first transaction; undefined if there are none. */
-  prepare(state: StateAccess, target: number, rules: number, place: MigrationPlace): Steps | undefined {
+  prepare(state: StateAccess, target: number, rules: number, place: MigrationPlace): MigrationSteps | undefined {
     const stored = state.get(MIGRATION_KEY);
     const record = stored && parseValue<MigrationRecord>(stored);
     const goal = { target, code: place.code };
     // A migration also resumes with an unchanged goal, if code that could not continue it has been replaced again.
     const hasWork = record
-      ? adoptGoal(record, goal) || readMigration(state)?.failure?.code === MIGRATION_MISSING
+      ? setMigrationTarget(record, goal) || readMigration(state)?.failure?.code === MIGRATION_MISSING
       : readStateVersion(state) < target;
     return hasWork ? this.#prepare(state, record, goal, rules, place) : undefined;
   }
@@ -67,10 +74,10 @@ export class Migrator {
   *#prepare(
     state: StateAccess,
     record: MigrationRecord | undefined,
-    goal: Goal,
+    goal: MigrationTarget,
     rules: number,
     place: MigrationPlace,
-  ): Steps {
+  ): MigrationSteps {
     const pending = this.#listPending(state, goal);
     const findScheduler = (rest: readonly Upgrade[]) => (rest.every(isGradual) ? place.scheduler : undefined);
     if (record !== undefined) {
@@ -80,14 +87,14 @@ export class Migrator {
         saveRecord(state, record);
         return schedulePiece(scheduler, MIGRATION_CALL);
       }
-      while (!advanceMigration(state, record, plan, new Step(), place)) yield;
+      while (!advanceMigration(state, record, plan, new InlineMigrationStep(), place)) yield;
       state.delete(MIGRATION_KEY);
       place.scheduler?.cancel(MIGRATION_CALL.key);
     }
     for (const [index, upgrade] of pending.entries()) {
       const scheduler = findScheduler(pending.slice(index));
-      if (scheduler !== undefined && !isSmall(state, this.#plan(upgrade).changes)) {
-        saveRecord(state, beginBuilding(state, this.#plan(upgrade), goal));
+      if (scheduler !== undefined && !fitsInlineMigration(state, this.#getPlan(upgrade).changes)) {
+        saveRecord(state, beginBuilding(state, this.#getPlan(upgrade), goal));
         return schedulePiece(scheduler, MIGRATION_CALL);
       }
       yield* migrateInOneStep(upgrade, state, rules, place);
@@ -100,7 +107,10 @@ export class Migrator {
    */
   mayBeginBuilding(state: StateView, target: number): boolean {
     const pending = this.#listPending(state, { target });
-    return pending.every(isGradual) && pending.some((each) => !isSmall(state, this.#plan(each).changes, PAGE));
+    return (
+      pending.every(isGradual) &&
+      pending.some((each) => !fitsInlineMigration(state, this.#getPlan(each).changes, PAGE_SIZE))
+    );
   }
 
   runPiece(state: StateAccess, stored: Uint8Array, context: ExecutionContext): void {
@@ -109,7 +119,7 @@ export class Migrator {
     const goal = { target: context.version, code: context.producers.code };
     const record = parseValue<MigrationRecord>(stored);
     // Code whose own upgrade has failed is in force all the same.
-    adoptGoal(record, goal);
+    setMigrationTarget(record, goal);
     if (!advanceMigration(state, record, this.#findPlan(record), piece, { height, time, scheduler }))
       return saveRecord(state, record);
     const [next] = this.#listPending(state, goal);
@@ -117,26 +127,26 @@ export class Migrator {
       state.delete(MIGRATION_KEY);
       return piece.end();
     }
-    if (!isGradual(next)) refuseCode(`version ${next.version} has a generator, so propose it anew`);
-    saveRecord(state, beginBuilding(state, this.#plan(next), goal));
+    if (!isGradual(next)) failIncompatibleCode(`version ${next.version} has a generator, so propose it anew`);
+    saveRecord(state, beginBuilding(state, this.#getPlan(next), goal));
   }
 
-  #listPending(state: StateView, { target }: Goal): Upgrade[] {
+  #listPending(state: StateView, { target }: MigrationTarget): Upgrade[] {
     const present = readStateVersion(state);
     return this.#upgrades.filter(({ version }) => version > present && version <= target);
   }
 
   /** Finds a migration's plan; undefined if building is abandoned. Throws if this code lacks a needed converter. */
-  #findPlan(record: MigrationRecord): Plan | undefined {
+  #findPlan(record: MigrationRecord): MigrationPlan | undefined {
     const upgrade = this.#upgrades.findLast((each) => each.version === record.version);
-    const plan = upgrade && !record.isAbandoned ? this.#plan(upgrade) : undefined;
+    const plan = upgrade && !record.isAbandoned ? this.#getPlan(upgrade) : undefined;
     if (record.phase === "building" || (plan && canConvert(plan.changes, record))) return plan;
-    return refuseCode(
+    return failIncompatibleCode(
       `the entries are being converted to version ${record.version}: propose code that has its migration`,
     );
   }
 
-  #plan(upgrade: Upgrade): Plan {
+  #getPlan(upgrade: Upgrade): MigrationPlan {
     let plan = this.#plans.get(upgrade);
     if (plan === undefined) this.#plans.set(upgrade, (plan = { upgrade, changes: listChanges(upgrade) }));
     return plan;
@@ -147,7 +157,7 @@ function isGradual({ converters }: Upgrade): boolean {
   return converters !== undefined;
 }
 
-function canConvert(changes: Changes, { passes, converted }: MigrationRecord): boolean {
+function canConvert(changes: CollectionChanges, { passes, converted }: MigrationRecord): boolean {
   return passes.every(({ collection }) => {
     const change = changes.get(collection);
     return change !== undefined && (change.convert !== undefined) === converted.includes(collection);
@@ -158,37 +168,41 @@ function canConvert(changes: Changes, { passes, converted }: MigrationRecord): b
  * Sets the target version and code of a migration. Building restarts, because other code may index differently.
  * @returns whether the goal is new
  */
-function adoptGoal(record: MigrationRecord, goal: Goal): boolean {
+function setMigrationTarget(record: MigrationRecord, goal: MigrationTarget): boolean {
   if (record.target === goal.target && record.code === goal.code) return false;
   Object.assign(record, goal);
   if (record.phase === "building") abandonBuilding(record);
   return true;
 }
 
-function isSmall(state: StateView, changes: Changes, entriesMax: number = SMALL.entries): boolean {
+function fitsInlineMigration(
+  state: StateView,
+  changes: CollectionChanges,
+  entriesMax: number = INLINE_MIGRATION_LIMITS.entries,
+): boolean {
   let [entries, bytes] = [0, 0];
   for (const { prefix } of changes.values()) {
-    const readPage = (start: string) => state.range(start, `${prefix}\xff`, PAGE);
+    const readPage = (start: string) => state.range(start, `${prefix}\xff`, PAGE_SIZE);
     for (let rows = readPage(prefix); rows.length > 0; rows = readPage(`${rows.at(-1)?.key}\0`)) {
       entries += rows.length;
       for (const { value } of rows) bytes += byteLength(value);
-      if (entries > entriesMax || bytes > SMALL.bytes) return false;
+      if (entries > entriesMax || bytes > INLINE_MIGRATION_LIMITS.bytes) return false;
     }
   }
   return true;
 }
 
 /** One step of a migration within the upgrade's block, which reads one page of rows. */
-class Step implements Portion {
+class InlineMigrationStep implements WorkBudget {
   isFull = false;
 
   admit(): boolean {
     return !this.isFull;
   }
 
-  *rows(state: StateView, start: string, end: string): ReturnType<Portion["rows"]> {
-    const rows = state.range(start, end, PAGE);
-    this.isFull = rows.length === PAGE;
+  *rows(state: StateView, start: string, end: string): ReturnType<WorkBudget["rows"]> {
+    const rows = state.range(start, end, PAGE_SIZE);
+    this.isFull = rows.length === PAGE_SIZE;
     yield* rows;
   }
 }

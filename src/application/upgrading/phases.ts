@@ -3,24 +3,28 @@ import { utf8 } from "../../../base/bytes.ts";
 import type { MigrationPlace, StateAccess } from "../../../chain/execution/application.ts";
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import { deferVersions, endDeferral } from "../history/pendingVersions.ts";
-import { Recorder } from "../history/recorder.ts";
+import { HistoryRecorder } from "../history/historyRecorder.ts";
 import { VERSION_KEY } from "../indexes.ts";
-import { badEntryKey, BuildingState } from "./building.ts";
-import { type Changes, isRewritten } from "./changes.ts";
-import { ConvertingState } from "./converting.ts";
+import { toBadEntryKey, BuildingState } from "./buildingPhase.ts";
+import { type CollectionChanges, isRewritten } from "./collectionChanges.ts";
+import { ConvertingState } from "./convertingPhase.ts";
 import { CONVERTING_SUFFIX, isUnfinished, type MigrationRecord, readStateVersion } from "./progress.ts";
 import type { Upgrade } from "./upgrade.ts";
-import { advanceSweep, beginPass, findFirstKey, type Portion } from "./walks.ts";
+import { advanceSweep, beginScan, findFirstKey, type WorkBudget } from "./scans.ts";
 
-export interface Plan {
+export interface MigrationPlan {
   readonly upgrade: Upgrade;
-  readonly changes: Changes;
+  readonly changes: CollectionChanges;
 }
 
 /** The version and the code that the chain names. */
-export type Goal = Pick<MigrationRecord, "target" | "code">;
+export type MigrationTarget = Pick<MigrationRecord, "target" | "code">;
 
-export function beginBuilding(state: StateAccess, { upgrade, changes }: Plan, goal: Goal): MigrationRecord {
+export function beginBuilding(
+  state: StateAccess,
+  { upgrade, changes }: MigrationPlan,
+  goal: MigrationTarget,
+): MigrationRecord {
   const all = [...changes.values()];
   const walked = all.filter((each) => isRewritten(each) || each.indexes.length > 0 || each.total !== undefined);
   const record: MigrationRecord = {
@@ -30,9 +34,9 @@ export function beginBuilding(state: StateAccess, { upgrade, changes }: Plan, go
     phase: "building",
     entries: 0,
     converted: all.filter(({ convert }) => convert !== undefined).map(({ name }) => name),
-    passes: walked.map(({ name }) => beginPass(state, name)),
+    passes: walked.map(({ name }) => beginScan(state, name)),
     sweeps: all.flatMap(({ dropped }) => dropped.map((prefix) => ({ prefix }))),
-    built: walked.flatMap(({ name, added }) => [...added, badEntryKey(name, "")]),
+    built: walked.flatMap(({ name, added }) => [...added, toBadEntryKey(name, "")]),
   };
   // Code that has dropped an index without a new version has left its rows behind.
   if (record.built.some((prefix) => findFirstKey(state, prefix) !== undefined)) abandonBuilding(record);
@@ -54,13 +58,13 @@ export function abandonBuilding(record: MigrationRecord): void {
 export function advanceMigration(
   state: StateAccess,
   record: MigrationRecord,
-  plan: Plan | undefined,
-  piece: Portion,
+  plan: MigrationPlan | undefined,
+  piece: WorkBudget,
   place: MigrationPlace,
 ): boolean {
   while (!piece.isFull) {
     const pass = record.passes.find(isUnfinished);
-    if (plan && pass) openPhase(state, record, plan.changes).advance(pass, piece);
+    if (plan && pass) openPhaseState(state, record, plan.changes).advance(pass, piece);
     else if (plan && record.phase === "building") {
       new BuildingState(state, record, plan.changes).requireConvertible(piece);
       if (piece.admit(() => `setUp of version ${record.version}`)) switchVersion(state, record, plan, place);
@@ -76,24 +80,24 @@ export function advanceMigration(
 }
 
 /** Gives the state as the serving version sees it. */
-export function openPhase(
+export function openPhaseState(
   state: StateAccess,
   record: MigrationRecord,
-  changes: Changes,
+  changes: CollectionChanges,
 ): BuildingState | ConvertingState {
   return new (record.phase === "building" ? BuildingState : ConvertingState)(state, record, changes);
 }
 
-function switchVersion(state: StateAccess, record: MigrationRecord, plan: Plan, place: MigrationPlace): void {
+function switchVersion(state: StateAccess, record: MigrationRecord, plan: MigrationPlan, place: MigrationPlace): void {
   const { upgrade, changes } = plan;
   const rewritten = [...changes.values()].filter(isRewritten);
   const cause = { ...place, version: upgrade.version };
-  const recorder = new Recorder(cause);
+  const recorder = new HistoryRecorder(cause);
   record.phase = "converting";
   record.switched = { height: place.height, time: place.time };
   record.entries = 0;
   record.built = [];
-  record.passes = rewritten.map(({ name }) => beginPass(state, name));
+  record.passes = rewritten.map(({ name }) => beginScan(state, name));
   for (const { name, beginsHistory, addsVersions } of rewritten) {
     if (beginsHistory) recorder.beginHistory(state, name, upgrade.isNewPart(name));
     if (addsVersions) deferVersions(state, name, cause);

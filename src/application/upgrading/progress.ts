@@ -7,10 +7,10 @@
  *     shipments#_new\0 KEY        converting: the entry was written ahead of the cursor, so it has the new form
  *     shipments._0\0 VALUE KEY    the shadow of the first index, if its rows change; its numbers are in shipments#_0
  */
-import { exactText, fromUtf8 } from "../../../base/bytes.ts";
+import { fromUtf8KeepingBom, fromUtf8 } from "../../../base/bytes.ts";
 import { type StateView, TransactionFailed } from "../../../chain/execution/application.ts";
 import { findFailedCall } from "../../../chain/execution/failedCalls.ts";
-import { countKey, VERSION_KEY } from "../indexes.ts";
+import { toCountKey, VERSION_KEY } from "../indexes.ts";
 
 export const MIGRATION_KEY = "\0migration";
 
@@ -18,7 +18,7 @@ export const MIGRATION_KEY = "\0migration";
 export const MIGRATION_CALL = { key: "cairn/migration", name: "cairn.migrate", input: {} } as const;
 
 /** A scan of the entries that a collection had when the scan began. Its keys are encoded. */
-export interface Pass {
+export interface CollectionScan {
   readonly collection: string;
   /** The last key that is done; empty at first. */
   cursor: string;
@@ -29,7 +29,7 @@ export interface Pass {
 }
 
 /** A scan that deletes or moves all keys with a prefix. */
-export interface Sweep {
+export interface PrefixSweep {
   readonly prefix: string;
   /** The prefix to which the keys move; absent if they are only deleted. */
   readonly into?: string;
@@ -50,9 +50,9 @@ export interface MigrationRecord {
   entries: number;
   /** Collections that have a converter. */
   readonly converted: readonly string[];
-  passes: Pass[];
+  passes: CollectionScan[];
   /** The deletions and moves of index rows that run after all passes. */
-  sweeps: Sweep[];
+  sweeps: PrefixSweep[];
   /** Prefixes of all keys that building may have written. */
   built: string[];
   /** Set while the partly built indexes are deleted, because the chain has named other code. Building then restarts. */
@@ -96,18 +96,18 @@ function parseRecord(stored: Uint8Array): MigrationRecord | undefined {
   }
 }
 
-export function isUnfinished(pass: Pass): boolean {
+export function isUnfinished(pass: CollectionScan): boolean {
   return pass.cursor < pass.last;
 }
 
 /** Whether an encoded key is in the part of a collection that a pass has not reached. */
-export function isAhead(pass: Pass, key: string): boolean {
+export function isAheadOfCursor(pass: CollectionScan, key: string): boolean {
   return key > pass.cursor && key <= pass.last;
 }
 
 /** The key that marks an entry which was written ahead of the cursor while converting. */
-export function newFormKey(collection: string, key: string): string {
-  return countKey(collection, "_new", key);
+export function toConvertedMarkerKey(collection: string, key: string): string {
+  return toCountKey(collection, "_new", key);
 }
 
 /**
@@ -118,8 +118,8 @@ export function newFormKey(collection: string, key: string): string {
 export function awaitsRewrite(state: Readable, migration: MigrationRecord, collection: string, key: string): boolean {
   return (
     migration.phase === "converting" &&
-    migration.passes.some((pass) => pass.collection === collection && isAhead(pass, key)) &&
-    state.get(newFormKey(collection, key)) === undefined
+    migration.passes.some((pass) => pass.collection === collection && isAheadOfCursor(pass, key)) &&
+    state.get(toConvertedMarkerKey(collection, key)) === undefined
   );
 }
 
@@ -136,18 +136,18 @@ export function readStateVersion(state: Readable): number {
   return stored === undefined ? 1 : Number(fromUtf8(stored));
 }
 
-/** Suffix of the stored version while converting. It parses as the same number, and saves {@link isSettled} a read. */
+/** Suffix of the stored version while converting. It parses as the same number, and saves {@link isMigrationComplete} a read. */
 export const CONVERTING_SUFFIX = ".0";
 
 /** Whether the migration to a version above 1 has ended, and no later version has begun to serve. */
-export function isSettled(state: Readable, version: number): boolean {
+export function isMigrationComplete(state: Readable, version: number): boolean {
   const stored = state.get(VERSION_KEY);
-  return stored !== undefined && exactText(stored) === `${version}`;
+  return stored !== undefined && fromUtf8KeepingBom(stored) === `${version}`;
 }
 
 export const MIGRATION_MISSING = "MIGRATION_MISSING";
 
 /** Fails a call of code that cannot go on with the unfinished migration. */
-export function refuseCode(message: string): never {
+export function failIncompatibleCode(message: string): never {
   throw new TransactionFailed(MIGRATION_MISSING, message);
 }

@@ -1,6 +1,6 @@
 /** Helps readers that show stored bytes without running application code, while a migration rewrites the entries. */
 import type { StateAccess, StateView } from "../../../chain/execution/application.ts";
-import { ConvertingState } from "./converting.ts";
+import { ConvertingState } from "./convertingPhase.ts";
 import { awaitsRewrite, isUnfinished, readMigration } from "./progress.ts";
 
 type Readable = Pick<StateView, "get">;
@@ -15,14 +15,14 @@ export function hasMixedForms(state: Readable): boolean {
  * Shows the indexes of the serving version, whose rows may still have a temporary prefix. Entries stay as they are
  * stored.
  */
-export function viewIndexes(state: StateView): StateView {
+export function createIndexView(state: StateView): StateView {
   const migration = readMigration(state);
   if (migration?.phase !== "converting") return state;
   return new ConvertingState(state as StateAccess, { ...migration, passes: [] }, new Map());
 }
 
 /** Makes a function that tells whether the entry under a key of the state still has the earlier version's form. */
-export function makeOldFormTest(state: Readable): (key: string) => boolean {
+export function createOldFormPredicate(state: Readable): (key: string) => boolean {
   const migration = readMigration(state);
   if (migration === undefined) return () => false;
   return (key) => {

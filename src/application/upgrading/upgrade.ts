@@ -2,15 +2,15 @@
 import { utf8 } from "../../../base/bytes.ts";
 import type { MigrationPlace, StateAccess } from "../../../chain/execution/application.ts";
 import { type Collection, StoredCollection } from "../collection.ts";
-import { isVersioned, versionedIn } from "../history/declarations.ts";
-import type { Converters } from "../history/forms.ts";
-import { Recorder } from "../history/recorder.ts";
+import { isVersioned, listVersionedCollections } from "../history/declarations.ts";
+import type { Converters } from "../history/versionConversion.ts";
+import { HistoryRecorder } from "../history/historyRecorder.ts";
 import { VersionedCollection } from "../history/versionedCollection.ts";
-import { forget, VERSION_KEY } from "../indexes.ts";
-import { keptOf, type Parts } from "../parts.ts";
-import { callTimeless } from "../running/timeless.ts";
+import { deleteIndexes, VERSION_KEY } from "../indexes.ts";
+import { getIndexDefinitions, type Parts } from "../parts.ts";
+import { callWithFixedClock } from "../running/fixedClock.ts";
 
-export type Steps = Generator<void, void, undefined>;
+export type MigrationSteps = Generator<void, void, undefined>;
 
 export interface Upgrade {
   readonly version: number;
@@ -27,15 +27,15 @@ export interface Upgrade {
   makeState(
     state: StateAccess,
     rules: number,
-    findRecorder: (name: string) => Recorder | undefined,
+    findRecorder: (name: string) => HistoryRecorder | undefined,
     plain: readonly string[],
   ): object;
   /** Runs the version's own functions of `setUp`. */
   setUp(state: StateAccess, rules: number, place: MigrationPlace | undefined): void;
 }
 
-export function listBegunHistories(upgrade: Upgrade): string[] {
-  return versionedIn(upgrade.parts).filter((name) => !isVersioned(upgrade.findEarlierPart(name)));
+export function listNewHistories(upgrade: Upgrade): string[] {
+  return listVersionedCollections(upgrade.parts).filter((name) => !isVersioned(upgrade.findEarlierPart(name)));
 }
 
 export function* migrateInOneStep(
@@ -43,15 +43,17 @@ export function* migrateInOneStep(
   state: StateAccess,
   rules: number,
   place: MigrationPlace | undefined,
-): Steps {
+): MigrationSteps {
   const { version, before, parts } = upgrade;
   // An index is made anew, unless the earlier version has defined this very one. That happens after the migration,
   // since an index may not understand entries of the earlier version.
-  const remade = Object.keys({ ...before, ...parts }).filter((name) => keptOf(before, name) !== keptOf(parts, name));
-  for (const name of remade) yield* forget(state, name);
+  const remade = Object.keys({ ...before, ...parts }).filter(
+    (name) => getIndexDefinitions(before, name) !== getIndexDefinitions(parts, name),
+  );
+  for (const name of remade) yield* deleteIndexes(state, name);
   // A new history begins with the entries as the migration leaves them.
-  const recorder = new Recorder(place && { ...place, version });
-  const begun = listBegunHistories(upgrade);
+  const recorder = new HistoryRecorder(place && { ...place, version });
+  const begun = listNewHistories(upgrade);
   const migrated = upgrade.makeState(state, rules, (name) => (begun.includes(name) ? undefined : recorder), remade);
   yield* runSteps(upgrade.migrate?.(migrated as never));
   for (const [name, each] of Object.entries(migrated))
@@ -60,7 +62,7 @@ export function* migrateInOneStep(
     recorder.beginHistory(state, name, upgrade.isNewPart(name));
     yield* new VersionedCollection(name, state, undefined, rules, recorder).recordAll();
   }
-  for (const name of remade) yield* new StoredCollection(name, state, keptOf(parts, name), rules).fill();
+  for (const name of remade) yield* new StoredCollection(name, state, getIndexDefinitions(parts, name), rules).fill();
   upgrade.setUp(state, rules, place);
   state.put(VERSION_KEY, utf8(String(version)));
 }
@@ -68,13 +70,13 @@ export function* migrateInOneStep(
 export function* convertEach(
   converters: Readonly<Record<string, (value: unknown, key: string) => unknown>>,
   state: Readonly<Record<string, Collection<unknown>>>,
-): Steps {
+): MigrationSteps {
   for (const [name, convert] of Object.entries(converters)) {
     const entries = state[name] as Collection<unknown>;
     for (const [key, value] of entries.entries()) {
       entries.set(
         key,
-        callTimeless(convert, value, key, () => entries.get(key)),
+        callWithFixedClock(convert, value, key, () => entries.get(key)),
       );
       yield;
     }
@@ -82,6 +84,6 @@ export function* convertEach(
 }
 
 /** Yields once for each step of an optional iterator. */
-export function* runSteps(steps: Iterator<unknown> | undefined): Steps {
+export function* runSteps(steps: Iterator<unknown> | undefined): MigrationSteps {
   if (steps !== undefined) for (let step = steps.next(); step.done !== true; step = steps.next()) yield;
 }

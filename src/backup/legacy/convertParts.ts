@@ -1,25 +1,25 @@
 /** Converts backups in the formats 1 and 2 into page files. */
 import { join } from "node:path";
 import { decodeBlock } from "../../../chain/block/block.ts";
-import type { OpenedEntry } from "../../../chain/history/historyPage.ts";
+import type { VerifiedPageEntry } from "../../../chain/history/historyPage.ts";
 import { findCode } from "../../directory/codeFiles.ts";
 import { readSnapshot } from "../../snapshot/snapshotFile.ts";
-import { BACKUP_FORMAT, BackupError, type Entry, type Part, readEntry } from "../backupFolder.ts";
+import { BACKUP_FORMAT, BackupError, type ManifestEntry, type BackupPart, readEntry } from "../backupFolder.ts";
 import { checkSnapshot } from "../backupSnapshot.ts";
 import { readOldParts } from "./oldParts.ts";
-import type { Run } from "../run.ts";
-import { writeParts, type Writer } from "../writeParts.ts";
+import type { BackupRun } from "../backupRun.ts";
+import { writeParts, type PartWriterContext } from "../writeParts.ts";
 import { describeLoss, fetchPart, hasBlocks, storeCode } from "../repairBackup.ts";
 
 /** Rewrites the parts of the formats 1 and 2 as pages. These get their receipts in a later step. */
-export async function convertParts(run: Run): Promise<void> {
+export async function convertParts(run: BackupRun): Promise<void> {
   const { folder, manifest, damaged } = run;
   const { parts } = manifest;
   const gaps = await run.source.gaps();
   const lost = parts.find((part) => damaged.has(part.file) && !hasBlocks(gaps, part));
   if (lost !== undefined) throw new BackupError(describeLoss(run, lost));
-  const blocks = async function* (): AsyncGenerator<OpenedEntry, void, undefined> {
-    const intact: Part[] = [];
+  const blocks = async function* (): AsyncGenerator<VerifiedPageEntry, void, undefined> {
+    const intact: BackupPart[] = [];
     for (const part of parts) {
       if (damaged.has(part.file)) {
         yield* readOldParts(folder, intact.splice(0));
@@ -37,20 +37,23 @@ export async function convertParts(run: Run): Promise<void> {
 
 /** Writes the blocks of a backup in the format 1 or 2 as pages, after those that its snapshot holds. */
 export async function writeOldBlocks(
-  writer: Writer,
-  { folder, manifest: { base, chainId } }: Pick<Run, "folder" | "manifest">,
-  blocks: AsyncIterable<OpenedEntry>,
-): Promise<Part[]> {
+  writer: PartWriterContext,
+  { folder, manifest: { base, chainId } }: Pick<BackupRun, "folder" | "manifest">,
+  blocks: AsyncIterable<VerifiedPageEntry>,
+): Promise<BackupPart[]> {
   if (base === undefined) return (await writeParts(writer, "genesis", blocks)).parts;
   const { deleted } = await checkSnapshot(join(folder, base.file), chainId, readEntry(folder, base));
-  const all = async function* (): AsyncGenerator<OpenedEntry, void, undefined> {
+  const all = async function* (): AsyncGenerator<VerifiedPageEntry, void, undefined> {
     yield* readBaseBlocks(folder, base);
     yield* blocks;
   };
   return (await writeParts(writer, deleted.frontier, all())).parts;
 }
 
-async function* readBaseBlocks(folder: string, base: Entry): AsyncGenerator<OpenedEntry, void, undefined> {
+async function* readBaseBlocks(
+  folder: string,
+  base: ManifestEntry,
+): AsyncGenerator<VerifiedPageEntry, void, undefined> {
   for await (const record of readSnapshot(readEntry(folder, base))) {
     const block = record.kind === "block" ? decodeBlock(record.block) : undefined;
     if (block?.ok === true) yield { block: block.value };

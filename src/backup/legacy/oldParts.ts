@@ -1,19 +1,19 @@
 /** Reads the parts of backups in the formats 1 and 2, which releases up to 0.4.0 write. */
 import { join } from "node:path";
 import { type Block, BLOCK_MAX_BYTES, decodeBlock } from "../../../chain/block/block.ts";
-import type { ReadBlock } from "../../inspect/exportChain.ts";
+import type { LoadedBlock } from "../../inspect/exportChain.ts";
 import { MessageStreamError, readMessages } from "../../system/messageStream.ts";
 // oxlint-disable-next-line no-restricted-imports -- The parts of a backup are binary.
 import { readChunks } from "../../system/textFile.ts";
-import { damaged, type Part, readEntry, wrongEnd } from "../backupFolder.ts";
+import { createDamageError, type BackupPart, readEntry, createWrongEndError } from "../backupFolder.ts";
 
 /** Reads consecutive parts of the formats 1 and 2. */
 export async function* readOldParts(
   folder: string,
-  parts: readonly Part[],
-): AsyncGenerator<ReadBlock, void, undefined> {
+  parts: readonly BackupPart[],
+): AsyncGenerator<LoadedBlock, void, undefined> {
   // A block waits for the next record, which may be its certificate, also in the next part.
-  let held: ReadBlock | undefined;
+  let held: LoadedBlock | undefined;
   try {
     for (const part of parts) {
       for await (const record of readOldRecords(join(folder, part.file), readEntry(folder, part))) {
@@ -24,7 +24,8 @@ export async function* readOldParts(
         }
       }
       if (held === undefined && part.from > part.height) continue;
-      if (held?.block.id !== part.id || held.block.header.height !== part.height) throw wrongEnd(folder, part);
+      if (held?.block.id !== part.id || held.block.header.height !== part.height)
+        throw createWrongEndError(folder, part);
     }
   } catch (error) {
     if (held !== undefined) yield held;
@@ -44,9 +45,9 @@ export async function* readOldRecords(
       const block = tag === "b" ? decodeBlock(content) : undefined;
       if (tag === "c") yield content;
       else if (block?.ok === true) yield block.value;
-      else throw damaged(file, "a record is wrong");
+      else throw createDamageError(file, "a record is wrong");
     }
   } catch (error) {
-    throw error instanceof MessageStreamError ? damaged(file, error.message) : error;
+    throw error instanceof MessageStreamError ? createDamageError(file, error.message) : error;
   }
 }

@@ -1,8 +1,15 @@
 /** Declares `cairn backup`, `import` and `snapshot`. */
 import type { Command, OptionValues } from "@commander-js/extra-typings";
-import { APPLICATION, AUDIT, examples, type Runs, withNewNodeFlags, type InferFlags } from "../flags.ts";
+import {
+  APPLICATION_HELP,
+  AUDIT_HELP,
+  formatExamples,
+  type ActionFactory,
+  withNewNodeFlags,
+  type InferFlags,
+} from "../flags.ts";
 
-const GENESIS = "the genesis to trust (default: the genesis in the backup)";
+const GENESIS_HELP = "the genesis to trust (default: the genesis in the backup)";
 
 function withCheckFlags<Opts extends OptionValues>(command: Command<[], Opts>) {
   return command
@@ -18,11 +25,11 @@ function withCheckFlags<Opts extends OptionValues>(command: Command<[], Opts>) {
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: Runs) {
-  return { ...addBackup(program, runs), ...addSnapshot(program, runs) };
+export function addCommands(program: Command, runs: ActionFactory) {
+  return { ...addBackupCommands(program, runs), ...addSnapshotCommands(program, runs) };
 }
 
-function addBackup(program: Command, runs: Runs) {
+function addBackupCommands(program: Command, runs: ActionFactory) {
   const backup = program
     .command("backup")
     .description("back up the whole history of a chain, verify the backup, or restore a node from it");
@@ -35,7 +42,7 @@ function addBackup(program: Command, runs: Runs) {
     .option("--token <token>", "token of the node at a URL (default: CAIRN_TOKEN)")
     .option("--json", "print JSON")
     .addHelpText(
-      ...examples(
+      ...formatExamples(
         "cairn backup create /var/lib/cairn /backup/cairn",
         "cairn backup create http://10.0.0.1:26601 backup",
       ),
@@ -44,17 +51,17 @@ function addBackup(program: Command, runs: Runs) {
   const verify = withCheckFlags(backup.command("verify"))
     .description("verify a whole backup: hashes, signatures, certificates and every transaction's result")
     .argument("<folder>", "a folder from backup create")
-    .option("--genesis <file>", GENESIS)
-    .option("--audit <folder>", AUDIT)
-    .addHelpText(...examples("cairn backup verify /backup/cairn --genesis genesis.json"));
+    .option("--genesis <file>", GENESIS_HELP)
+    .option("--audit <folder>", AUDIT_HELP)
+    .addHelpText(...formatExamples("cairn backup verify /backup/cairn --genesis genesis.json"));
   verify.action(runs(() => import("./restore.ts"), "backupVerifyCommand"));
   const restore = withNewNodeFlags(withCheckFlags(backup.command("restore")))
     .description("create the directory of a follower with a new key from the snapshot and the blocks of a backup")
     .argument("<folder>", "a folder from backup create")
     .argument("<dir>", "a new or empty directory")
-    .option("--genesis <file>", GENESIS)
+    .option("--genesis <file>", GENESIS_HELP)
     .option("--execute", "execute all blocks, not only those after the snapshot")
-    .addHelpText(...examples("cairn backup restore /backup/cairn me --genesis genesis.json"));
+    .addHelpText(...formatExamples("cairn backup restore /backup/cairn me --genesis genesis.json"));
   restore.action(runs(() => import("./restore.ts"), "backupRestoreCommand"));
   const fill = backup
     .command("fill")
@@ -62,7 +69,7 @@ function addBackup(program: Command, runs: Runs) {
     .argument("<folder>", "a folder from backup create")
     .argument("<dir>", "a node's directory, running or stopped")
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn backup fill /backup/cairn /var/lib/cairn"));
+    .addHelpText(...formatExamples("cairn backup fill /backup/cairn /var/lib/cairn"));
   fill.action(runs(() => import("./fill.ts"), "backupFillCommand"));
   const importBlocks = withNewNodeFlags(withCheckFlags(program.command("import")))
     .description("verify exported blocks, and create the directory of a follower with a new key and these blocks")
@@ -70,7 +77,7 @@ function addBackup(program: Command, runs: Runs) {
     .argument("<dir>", "a new or empty directory")
     .requiredOption("--genesis <file>", "genesis.json of the chain")
     .addHelpText(
-      ...examples(
+      ...formatExamples(
         "cairn import blocks.jsonl me --genesis genesis.json",
         "cat 2025.jsonl 2026.jsonl | cairn import - me --genesis genesis.json",
       ),
@@ -79,7 +86,7 @@ function addBackup(program: Command, runs: Runs) {
   return { create, verify, restore, fill, importBlocks };
 }
 
-function addSnapshot(program: Command, runs: Runs) {
+function addSnapshotCommands(program: Command, runs: ActionFactory) {
   const snapshot = program
     .command("snapshot")
     .description("save the state of a chain to a file, or create a node from that file");
@@ -88,7 +95,9 @@ function addSnapshot(program: Command, runs: Runs) {
       .option("--token <token>", "token of the node at a URL (default: CAIRN_TOKEN)")
       .option("--json", "print JSON");
   const trusting = (command: Command) =>
-    common(command).option("--genesis <file>", "the genesis to trust").option("--application <module>", APPLICATION);
+    common(command)
+      .option("--genesis <file>", "the genesis to trust")
+      .option("--application <module>", APPLICATION_HELP);
   const snapshotCreate = common(snapshot.command("create"))
     .description("write a snapshot of the state, for a new node; to keep the history, use cairn backup")
     .argument("<where>", "a node's directory, running or stopped, or its URL")
@@ -98,7 +107,7 @@ function addSnapshot(program: Command, runs: Runs) {
       "take the newest state that producers have signed, even if it lacks later writes; a URL gives it if there is one",
     )
     .addHelpText(
-      ...examples(
+      ...formatExamples(
         "cairn snapshot create node4",
         "cairn snapshot create http://127.0.0.1:26641 --out - > state.snapshot",
       ),
@@ -107,13 +116,13 @@ function addSnapshot(program: Command, runs: Runs) {
   const snapshotVerify = trusting(snapshot.command("verify"))
     .description("verify that a snapshot is intact, and show how much of it a quorum has signed")
     .argument("<file>", "a file from snapshot create; - for standard input")
-    .addHelpText(...examples("cairn snapshot verify devnet-120.snapshot --genesis genesis.json"));
+    .addHelpText(...formatExamples("cairn snapshot verify devnet-120.snapshot --genesis genesis.json"));
   snapshotVerify.action(runs(() => import("./snapshot.ts"), "snapshotVerifyCommand"));
   const snapshotRestore = withNewNodeFlags(trusting(snapshot.command("restore")))
     .description("create the directory of a new follower from a snapshot")
     .argument("<from>", "a file, - for standard input, or a node's URL")
     .argument("<dir>", "a new or empty directory")
-    .addHelpText(...examples("cairn snapshot restore http://10.0.0.1:26601 me --genesis genesis.json"));
+    .addHelpText(...formatExamples("cairn snapshot restore http://10.0.0.1:26601 me --genesis genesis.json"));
   snapshotRestore.action(runs(() => import("./snapshot.ts"), "snapshotRestoreCommand"));
   return { snapshotCreate, snapshotVerify, snapshotRestore };
 }

@@ -2,7 +2,7 @@
 import { documentBackupRoute } from "../../api/documents/routes.ts";
 import { type CheckedDocuments, checkDocuments } from "../../backup/backupDocuments.ts";
 import type { DocumentSource } from "../../backup/documentSource.ts";
-import { call } from "../../client/call.ts";
+import { callRoute } from "../../client/call.ts";
 import { type CairnClient, ClientError } from "../../client/index.ts";
 import { describeNaming } from "../../node/documents/holderSteps.ts";
 import { withProgress } from "./progressLine.ts";
@@ -11,7 +11,7 @@ import { fetchBytes } from "./snapshot.ts";
 export function openUrlDocuments(client: CairnClient, url: string, token: string | undefined): DocumentSource {
   return {
     list: (after) =>
-      call(client, documentBackupRoute, { query: { after } }).catch((error: unknown) => {
+      callRoute(client, documentBackupRoute, { query: { after } }).catch((error: unknown) => {
         const status = error instanceof ClientError ? error.details.httpStatus : undefined;
         if (status !== 401 && status !== 403) throw error;
         throw new Error("they need a token that may operate; give it as --token, or back up the node's directory");

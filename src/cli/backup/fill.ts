@@ -1,28 +1,28 @@
 /** `cairn backup fill`: copies old blocks and receipts from a backup into a node that lacks them. */
-import { endOf } from "../../backup/backupFolder.ts";
-import { fillNode, readHeld } from "../../backup/fillNode.ts";
+import { getLastEntry } from "../../backup/backupFolder.ts";
+import { fillNode, readStoredHeights } from "../../backup/fillNode.ts";
 import { findPart } from "../../backup/readParts.ts";
 import { requestRecheck } from "../../backup/rereadFiles.ts";
-import { checkLines, listCheck } from "../../inspect/report.ts";
+import { formatCheckLines, listCheck } from "../../inspect/report.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
-import { fields, printError, printResult } from "../terminal.ts";
+import { formatFields, printError, printResult } from "../terminal.ts";
 import { withProgress } from "./progressLine.ts";
-import { openTrustedBackup, withErrors } from "./restore.ts";
+import { openTrustedBackup, withBackupErrors } from "./restore.ts";
 import { join } from "node:path";
 import { NODE_FILES } from "../../directory/directory.ts";
 import type { Flags } from "./commands.ts";
 
 export function backupFillCommand(folder: string, dir: string, flags: Flags["fill"]): Promise<ExitStatus> {
-  return withErrors(dir, flags, async () => {
+  return withBackupErrors(dir, flags, async () => {
     const backup = await openTrustedBackup(folder, join(dir, NODE_FILES.genesis));
-    const before = readHeld(dir, backup.genesis);
+    const before = readStoredHeights(dir, backup.genesis);
     const { faults, ...held } = await withProgress((show) =>
       fillNode(backup, dir, (height) => show(() => `copying block ${height}, downward`)),
     );
     const { firstHeight, firstReceiptHeight, height } = held;
     for (const fault of faults) printError(fault);
     if (faults.length > 0) requestRecheck(folder);
-    if (height < (endOf(backup.manifest)?.height ?? 0))
+    if (height < (getLastEntry(backup.manifest)?.height ?? 0))
       printError(
         `warning: ${dir} ends with block ${height}. It takes later blocks of the backup once it has a newer state from its peers`,
       );
@@ -35,7 +35,8 @@ export function backupFillCommand(folder: string, dir: string, flags: Flags["fil
     printResult(
       flags,
       { ok, ...held, checks },
-      () => `${fields(checkLines(checks)) || "nothing was added"}\n${dir} has blocks ${firstHeight} to ${height}`,
+      () =>
+        `${formatFields(formatCheckLines(checks)) || "nothing was added"}\n${dir} has blocks ${firstHeight} to ${height}`,
     );
     if (ok) return EXIT.ok;
     if (firstHeight <= 1) {

@@ -1,7 +1,7 @@
 /** Shows the progress of a long command in one line of the terminal. */
-import { durationText } from "../terminal.ts";
+import { formatSeconds } from "../terminal.ts";
 
-const EVERY_MS = 200;
+const REDRAW_INTERVAL_MS = 200;
 
 /** Updates the progress line. The callback gets the elapsed seconds, and runs only when the line is redrawn. */
 export type ShowProgress = (textOf: (seconds: number) => string) => void;
@@ -12,7 +12,7 @@ export async function withProgress<T>(work: (show: ShowProgress) => Promise<T>):
   let shownAt = Number.NEGATIVE_INFINITY;
   try {
     return await work((textOf) => {
-      if (!process.stderr.isTTY || performance.now() < shownAt + EVERY_MS) return;
+      if (!process.stderr.isTTY || performance.now() < shownAt + REDRAW_INTERVAL_MS) return;
       shownAt = performance.now();
       // A line that wraps cannot be overwritten.
       const text = textOf((shownAt - started) / 1000).slice(0, (process.stderr.columns || 80) - 1);
@@ -24,8 +24,8 @@ export async function withProgress<T>(work: (show: ShowProgress) => Promise<T>):
 }
 
 /** Formats progress, such as "40 %, 12 s left". */
-export function shareText(done: number, total: number, seconds: number): string {
+export function formatPercentDone(done: number, total: number, seconds: number): string {
   const share = total === 0 ? 1 : Math.min(1, done / total);
-  const left = share === 0 || seconds < 1 ? "" : `, ${durationText((seconds / share) * (1 - share))} left`;
+  const left = share === 0 || seconds < 1 ? "" : `, ${formatSeconds((seconds / share) * (1 - share))} left`;
   return `${Math.floor(100 * share)} %${left}`;
 }

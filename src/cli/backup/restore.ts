@@ -6,7 +6,7 @@ import {
   type Backup,
   BackupError,
   BACKUP_FORMAT,
-  endOf,
+  getLastEntry,
   FileDamaged,
   listBackupGaps,
   listRanges,
@@ -15,49 +15,56 @@ import {
 import { type CheckedDocuments, listBackupOrganisations } from "../../backup/backupDocuments.ts";
 import { disableImageCache } from "../../application/isolation/loadMachine.ts";
 import { copyIsolatedCode, restoreHistory } from "../../backup/fillNode.ts";
-import { type Plan, planRestore, planVerification, type Stage } from "../../backup/replayPlan.ts";
+import { type ReplayPlan, planRestore, planVerification, type ReplayStage } from "../../backup/replayPlan.ts";
 import { RECHECK_FILE, requestRecheck } from "../../backup/rereadFiles.ts";
 import { AuditError, readAuditedHeight } from "../../inspect/replay/audit.ts";
 import { formatRanges, type HeightRange } from "../../../chain/history/heightRanges.ts";
-import { withoutManifest } from "../../backup/lostManifest.ts";
-import { type Log, type Replayed, replayLog } from "../../backup/replayLog.ts";
+import { rebuildManifest } from "../../backup/rebuildManifest.ts";
+import { type ReplayableLog, type ReplayResult, replayLog } from "../../backup/replayLog.ts";
 import { writeCode } from "../../directory/codeFiles.ts";
 import { isNodeDirectory } from "../../directory/findApplication.ts";
-import { FIRST_STATE_FILE, firstStateBeside } from "../../directory/firstStateFile.ts";
+import { FIRST_STATE_FILE, getFirstStatePath } from "../../directory/firstStateFile.ts";
 import { readGenesisFile, toGenesis } from "../../directory/genesisFile.ts";
 import { generateNodeKey } from "../../directory/keys.ts";
 import { makeRestoredNode } from "../../directory/restoredNode.ts";
-import { ExportError, type ReadBlock, readExport } from "../../inspect/exportChain.ts";
-import { checkLines, type Counts, type Fault, FaultFound, faultText, listCheck } from "../../inspect/report.ts";
+import { ExportError, type LoadedBlock, readExport } from "../../inspect/exportChain.ts";
+import {
+  formatCheckLines,
+  type VerifiedCounts,
+  type Fault,
+  FaultFound,
+  formatFault,
+  listCheck,
+} from "../../inspect/report.ts";
 import { listMissingCode, listNamedCode } from "../../snapshot/snapshotCode.ts";
 import { StorageError } from "../../storage/types.ts";
-import { printable, shortId, timeText } from "../../system/shownText.ts";
-import { whyNotRead } from "../../system/systemError.ts";
+import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
+import { describeReadError } from "../../system/systemError.ts";
 import { CliError, EXIT, type ExitStatus, orThrow, isSystemError, throwWriteError } from "../error.ts";
-import { nameOfInput, wholeNumber } from "../input.ts";
-import { nameOf, settingsOfFlags } from "../setup/init.ts";
-import { chosenApplication } from "../setup/project.ts";
-import { colour, fields, printError, printJson, printResult } from "../terminal.ts";
+import { getInputName, parseIntegerFlag } from "../input.ts";
+import { deriveNodeName, toNodeSettings } from "../setup/init.ts";
+import { resolveApplicationChoice } from "../setup/project.ts";
+import { colourize, formatFields, printError, printJson, printResult } from "../terminal.ts";
 import { checkWithProgress, describeHolderSteps } from "./documents.ts";
-import { codeOfLog, type LogCode } from "./logCode.ts";
-import { shareText, withProgress } from "./progressLine.ts";
+import { resolveReplayCode, type ReplayCode } from "./replayCode.ts";
+import { formatPercentDone, withProgress } from "./progressLine.ts";
 // oxlint-disable-next-line no-restricted-imports -- An export may be binary, and `readExport` decodes one that is text.
 import { readChunks } from "../../system/textFile.ts";
 import type { Flags } from "./commands.ts";
 
 /** A backup or export that is open for replay. `share` gives the progress, with a total of 0 if that is unknown. */
-interface OpenLog extends Log, LogCode {
-  readonly blocks: Stage["blocks"];
+interface OpenLog extends ReplayableLog, ReplayCode {
+  readonly blocks: ReplayStage["blocks"];
   /** Height of the last block that is wanted; default: all. */
   readonly to: number | undefined;
   /** The organisations whose private documents a backup has. */
   readonly organisations?: readonly string[];
-  readonly share: (counts: Counts) => readonly [done: number, total: number];
+  readonly getProgress: (counts: VerifiedCounts) => readonly [done: number, total: number];
 }
 
 type BackupLog = Omit<OpenLog, "blocks">;
 
-interface Outcome extends Replayed {
+interface RestoreOutcome extends ReplayResult {
   readonly documents?: CheckedDocuments | undefined;
   readonly gaps?: readonly HeightRange[];
   /** The blocks that a restored node copies and checks after its start. */
@@ -74,14 +81,14 @@ export function backupVerifyCommand(folder: string, flags: Flags["verify"]): Pro
     const place =
       audit === undefined ? undefined : { folder: audit, height: readAuditedHeight(audit, toGenesis(log.genesis)) };
     const plan = await planVerification(backup, log, place);
-    const replayed = await replayPlan(log, plan, undefined);
+    const replayed = await executeReplayPlan(log, plan, undefined);
     if (plan.damages.length > 0) throw new Damaged(plan.damages.map(({ message }) => message).join("\n"), 0);
     const documents = await checkWithProgress(folder);
     if (documents?.damaged.length) throw new Damaged(describeDamage(documents), 0);
     const gaps = listBackupGaps(backup.manifest);
     const verdict = replayed.spoiled === undefined ? "everything checked is right" : "the backup can be restored";
-    const end = gaps.length === 0 ? colour("green", `ok: ${verdict}`) : `ok: ${verdict}, but blocks are missing`;
-    return report({ ...log, ...plan.last }, { ...replayed, gaps, documents }, flags, end);
+    const end = gaps.length === 0 ? colourize("green", `ok: ${verdict}`) : `ok: ${verdict}, but blocks are missing`;
+    return printReport({ ...log, ...plan.last }, { ...replayed, gaps, documents }, flags, end);
   });
 }
 
@@ -92,7 +99,7 @@ export function backupRestoreCommand(folder: string, dir: string, flags: Flags["
     if (plan.damages.length > 0) requestRecheck(folder);
     return restore({ ...log, ...plan.last }, dir, flags, async (unfinished) => {
       const replayed = {
-        ...(await replayPlan(log, plan, unfinished)),
+        ...(await executeReplayPlan(log, plan, unfinished)),
         gaps: listBackupGaps(backup.manifest).filter(({ to }) => to < (log.to ?? Infinity)),
         documents: await checkWithProgress(folder, unfinished),
       };
@@ -115,8 +122,8 @@ export function backupRestoreCommand(folder: string, dir: string, flags: Flags["
 }
 
 export function importCommand(file: string, dir: string, flags: Flags["importBlocks"]): Promise<ExitStatus> {
-  return withErrors(dir, flags, () => {
-    const log = exportLog(file, flags);
+  return withBackupErrors(dir, flags, () => {
+    const log = openExportLog(file, flags);
     return restore(log, dir, flags, (unfinished) => replay(log, unfinished));
   });
 }
@@ -128,10 +135,10 @@ function withBackup(
   flags: Flags["verify"],
   use: (backup: Backup, log: BackupLog) => Promise<ExitStatus>,
 ): Promise<ExitStatus> {
-  return withErrors(written, flags, async () => {
+  return withBackupErrors(written, flags, async () => {
     const backup = await openTrustedBackup(folder, flags.genesis);
     try {
-      return await use(backup, backupLog(backup, flags));
+      return await use(backup, openBackupLog(backup, flags));
     } catch (error) {
       const isDamage = error instanceof Damaged || error instanceof FileDamaged;
       if (isDamage && !requestRecheck(folder))
@@ -140,7 +147,7 @@ function withBackup(
         );
       const isOfBackup =
         error instanceof Error && "path" in error && dirname(resolve(String(error.path))) === resolve(folder);
-      throw isOfBackup ? readFailure(folder, error) : error;
+      throw isOfBackup ? toReadError(folder, error) : error;
     }
   });
 }
@@ -149,9 +156,9 @@ function withBackup(
 export async function openTrustedBackup(folder: string, trusted: string | undefined): Promise<Backup> {
   let backup: Backup;
   try {
-    backup = (await withoutManifest(folder)) ?? openBackup(folder);
+    backup = (await rebuildManifest(folder)) ?? openBackup(folder);
   } catch (error) {
-    throw readFailure(folder, error);
+    throw toReadError(folder, error);
   }
   const { genesis } = backup;
   const { chainId } = trusted === undefined ? genesis : orThrow(readGenesisFile(trusted));
@@ -161,14 +168,14 @@ export async function openTrustedBackup(folder: string, trusted: string | undefi
   );
 }
 
-function backupLog(backup: Backup, flags: Flags["verify"]): BackupLog {
+function openBackupLog(backup: Backup, flags: Flags["verify"]): BackupLog {
   const { folder, genesis, manifest } = backup;
-  const to = flags.to === undefined ? undefined : wholeNumber("--to", flags.to, 1);
-  const height = to ?? endOf(manifest)?.height ?? 0;
+  const to = flags.to === undefined ? undefined : parseIntegerFlag("--to", flags.to, 1);
+  const height = to ?? getLastEntry(manifest)?.height ?? 0;
   return {
     name: folder,
     genesis,
-    ...codeOfLog(genesis, flags.application, {
+    ...resolveReplayCode(genesis, flags.application, {
       beside: [flags.genesis],
       backup: { ...backup, isTrusted: flags.genesis !== undefined },
     }),
@@ -178,15 +185,15 @@ function backupLog(backup: Backup, flags: Flags["verify"]): BackupLog {
       ...rest,
       bytes: Buffer.from(evidence, "base64url"),
     })),
-    trusted: trustedOf(flags),
+    trusted: parseTrustedBlock(flags),
     mayBeSpoiled: true,
     organisations: listBackupOrganisations(folder),
-    share: ({ blocks }) => [blocks, height],
+    getProgress: ({ blocks }) => [blocks, height],
   };
 }
 
-function exportLog(file: string, flags: Flags["importBlocks"]): OpenLog {
-  const name = nameOfInput(file);
+function openExportLog(file: string, flags: Flags["importBlocks"]): OpenLog {
+  const name = getInputName(file);
   const genesis = orThrow(readGenesisFile(flags.genesis));
   let [done, total] = [0, 0];
   const chunks = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
@@ -200,40 +207,40 @@ function exportLog(file: string, flags: Flags["importBlocks"]): OpenLog {
   return {
     name,
     genesis,
-    ...codeOfLog(genesis, flags.application, { beside: [flags.genesis, file === "-" ? undefined : file] }),
-    firstState: firstStateBeside(flags.genesis),
+    ...resolveReplayCode(genesis, flags.application, { beside: [flags.genesis, file === "-" ? undefined : file] }),
+    firstState: getFirstStatePath(flags.genesis),
     blocks: () => readExport(chunks()),
-    to: flags.to === undefined ? undefined : wholeNumber("--to", flags.to, 1),
+    to: flags.to === undefined ? undefined : parseIntegerFlag("--to", flags.to, 1),
     evidence: [],
-    trusted: trustedOf(flags),
-    share: () => [done, total],
+    trusted: parseTrustedBlock(flags),
+    getProgress: () => [done, total],
   };
 }
 
-function trustedOf({ trust }: Flags["verify"]): Log["trusted"] {
+function parseTrustedBlock({ trust }: Flags["verify"]): ReplayableLog["trusted"] {
   if (trust === undefined) return undefined;
   const [, height, id] = /^(\d{1,15}):([0-9a-f]{64})$/i.exec(trust) ?? [];
   if (id !== undefined) return { height: Number(height), id: id.toLowerCase() };
   throw new CliError(EXIT.usage, `--trust ${trust}: must be HEIGHT:ID, with an id of 64 hex digits`);
 }
 
-async function* reading<T>(name: string, source: AsyncIterable<T>): AsyncGenerator<T, void, undefined> {
+async function* withReadErrors<T>(name: string, source: AsyncIterable<T>): AsyncGenerator<T, void, undefined> {
   try {
     yield* source;
   } catch (error) {
-    throw readFailure(name, error);
+    throw toReadError(name, error);
   }
 }
 
-function readFailure(name: string, error: unknown): unknown {
+function toReadError(name: string, error: unknown): unknown {
   if (error instanceof ExportError) return new BackupError(`${name} is not a complete export: ${error.message}`);
   if (!isSystemError(error)) return error;
-  return new CliError(EXIT.unreachable, whyNotRead("path" in error ? String(error.path) : name, error));
+  return new CliError(EXIT.unreachable, describeReadError("path" in error ? String(error.path) : name, error));
 }
 
 /** Replays each range of a backup that has gaps. Only the last range is stored in `dir`. */
-async function replayPlan(log: BackupLog, plan: Plan, dir: string | undefined): Promise<Replayed> {
-  const results: Replayed[] = [];
+async function executeReplayPlan(log: BackupLog, plan: ReplayPlan, dir: string | undefined): Promise<ReplayResult> {
+  const results: ReplayResult[] = [];
   for (const stage of plan.earlier) {
     const result = await replay({ ...log, ...stage, to: undefined, evidence: [] }, undefined);
     if (result.irreversibleHeight < result.blocks)
@@ -244,7 +251,8 @@ async function replayPlan(log: BackupLog, plan: Plan, dir: string | undefined): 
   }
   const last = await replay({ ...log, ...plan.last }, dir);
   results.push(last);
-  const sum = (count: (result: Replayed) => number): number => results.reduce((total, each) => total + count(each), 0);
+  const sum = (count: (result: ReplayResult) => number): number =>
+    results.reduce((total, each) => total + count(each), 0);
   const checks = new Map(
     [...results, plan].flatMap((each) => each.checks).map((check) => [`${check.kind} ${check.from}`, check]),
   );
@@ -259,20 +267,20 @@ async function replayPlan(log: BackupLog, plan: Plan, dir: string | undefined): 
   };
 }
 
-async function replay(log: OpenLog, dir: string | undefined): Promise<Replayed> {
+async function replay(log: OpenLog, dir: string | undefined): Promise<ReplayResult> {
   if ((log.base ?? log.start) === undefined && log.genesis.firstState !== undefined && !existsSync(log.firstState))
     throw new BackupError(`${log.firstState} is missing: this chain began with that state`);
-  const textOf = (counts: Counts, seconds: number): string => {
-    const [done, total] = log.share(counts);
-    const share = total === 0 ? "" : `: ${shareText(done, total, seconds)}`;
+  const formatProgress = (counts: VerifiedCounts, seconds: number): string => {
+    const [done, total] = log.getProgress(counts);
+    const share = total === 0 ? "" : `: ${formatPercentDone(done, total, seconds)}`;
     return `checking block ${counts.blocks}, ${counts.transactions} transactions${share}`;
   };
   // The blocks before a damage are checked, too, so that the error can name the last good one.
   let damage: BackupError | undefined;
-  const blocks = async function* (from: number): AsyncGenerator<ReadBlock, void, undefined> {
+  const blocks = async function* (from: number): AsyncGenerator<LoadedBlock, void, undefined> {
     try {
       if (log.to !== undefined && log.to < from) return;
-      for await (const read of reading(log.name, log.blocks(from))) {
+      for await (const read of withReadErrors(log.name, log.blocks(from))) {
         yield read;
         if (read.block.header.height === log.to) return;
       }
@@ -294,7 +302,7 @@ async function replay(log: OpenLog, dir: string | undefined): Promise<Replayed> 
     },
   };
   const replayed = await withProgress((show) =>
-    replayLog(shortened, dir, (counts) => show((seconds) => textOf(counts, seconds))),
+    replayLog(shortened, dir, (counts) => show((seconds) => formatProgress(counts, seconds))),
   ).catch((error: unknown) => {
     if (!(error instanceof FaultFound)) throw damage ?? error;
     const { kind } = error.fault;
@@ -303,7 +311,7 @@ async function replay(log: OpenLog, dir: string | undefined): Promise<Replayed> 
       kind === "block id" || (kind === "chain row" && (damage === undefined || log.trusted !== undefined))
         ? 0
         : (error.lastGood ?? 0);
-    throw new Damaged(damage?.message ?? wrongText(error), lastGood, error.fault);
+    throw new Damaged(damage?.message ?? formatVerifyFailure(error), lastGood, error.fault);
   });
   if (damage !== undefined) throw new Damaged(damage.message, replayed.blocks);
   if (replayed.blocks < (log.to ?? 0))
@@ -328,20 +336,21 @@ async function restore(
   log: OpenLog,
   dir: string,
   flags: Flags["restore"],
-  replayInto: (unfinished: string) => Promise<Outcome>,
+  replayInto: (unfinished: string) => Promise<RestoreOutcome>,
 ): Promise<ExitStatus> {
   if (log.module !== undefined && isNodeDirectory(log.module))
     throw new CliError(EXIT.usage, `--application ${log.module}: a new node needs the application's file or package`);
   const { organisations = [] } = log;
   const settings = {
-    ...settingsOfFlags(dir, flags.name ?? nameOf(dir), flags, chosenApplication(log.module)),
+    ...toNodeSettings(dir, flags.name ?? deriveNodeName(dir), flags, resolveApplicationChoice(log.module)),
     ...(organisations.length > 0 && { "documents.organisations": organisations }),
   };
   const firstState = existsSync(log.firstState) ? log.firstState : undefined;
   const node = { genesis: log.genesis, key: generateNodeKey(), settings, firstState };
-  const fill = async (unfinished: string): Promise<Outcome> => {
+  const fill = async (unfinished: string): Promise<RestoreOutcome> => {
     const result = await replayInto(unfinished);
-    for (const packed of log.files(listNamedCode(unfinished, log.genesis))) writeCode(unfinished, "installed", packed);
+    for (const packed of log.listFiles(listNamedCode(unfinished, log.genesis)))
+      writeCode(unfinished, "installed", packed);
     return result;
   };
   const replayed = orThrow(await makeRestoredNode(dir, node, fill));
@@ -349,7 +358,7 @@ async function restore(
     const what = `${log.name} has not given the application code ${code}, which a verification of its blocks needs`;
     printError(`warning: ${what}; get it with cairn code fetch, and add it with cairn code install`);
   }
-  const status = report(log, replayed, flags, `made ${dir}: a follower with a new key; next: cairn start ${dir}`);
+  const status = printReport(log, replayed, flags, `made ${dir}: a follower with a new key; next: cairn start ${dir}`);
   if (organisations.length > 0)
     printError(
       describeHolderSteps(
@@ -366,9 +375,9 @@ async function restore(
   throw new CliError(EXIT.no, [...replayed.faults, lack].join("\n"));
 }
 
-function report(
-  { genesis: { name, chainId }, base }: Log,
-  replayed: Outcome,
+function printReport(
+  { genesis: { name, chainId }, base }: ReplayableLog,
+  replayed: RestoreOutcome,
   flags: Flags["verify"],
   end: string,
 ): ExitStatus {
@@ -409,20 +418,20 @@ function report(
         ({ kind, from, to }) => kind === "executed" && from === (base?.height ?? 0) + 1 && to === blocks,
       );
       const lines: [string, string][] = [
-        ["chain", `${printable(name)} (${chainId})`],
+        ["chain", `${toPrintable(name)} (${chainId})`],
         [
           "blocks",
           `${base ? `${blocks - base.height} after a signed snapshot at height ${base.height}` : blocks}${isExecuted ? ", executed again" : ""}; irreversible up to height ${irreversibleHeight}`,
         ],
-        ["newest block", `${blocks}:${id}  ${timeText(time)}`],
+        ["newest block", `${blocks}:${id}  ${formatUtcTime(time)}`],
         ["transactions", String(transactions)],
         ["signatures", String(signatures)],
         ["certificates", `${certificates}, up to height ${certifiedHeight}`],
       ];
-      const signers = replayed.signers.map((each) => printable(each.name) || shortId(each.key));
+      const signers = replayed.signers.map((each) => toPrintable(each.name) || shortenId(each.key));
       if (signers.length > 0) lines.push(["signed by", signers.join(", ")]);
       if (replayed.evidence > 0) lines.push(["evidence", `${replayed.evidence} against producers`]);
-      lines.push(...checkLines(checks));
+      lines.push(...formatCheckLines(checks));
       if (documents)
         lines.push([
           "documents",
@@ -431,7 +440,7 @@ function report(
       if (gaps.length > 0) lines.push(["missing", `blocks ${formatRanges(gaps)}`]);
       if (backfill)
         lines.push(["history", `the running node copies blocks ${formatRanges([backfill])}, and checks their hashes`]);
-      return `${fields(lines)}\n\n${end}`;
+      return `${formatFields(lines)}\n\n${end}`;
     },
   );
 }
@@ -440,7 +449,7 @@ function report(
  * Explains the errors of a backup command, and prints damage as JSON after `--json`.
  * @param written the path to which the command writes
  */
-export async function withErrors(
+export async function withBackupErrors(
   written: string,
   { json }: Flags["verify"],
   work: () => Promise<ExitStatus>,
@@ -466,8 +475,8 @@ function describeDamage({ damaged }: CheckedDocuments): string {
     .join("\n");
 }
 
-function wrongText({ fault }: FaultFound): string {
-  const lines = `wrong: ${faultText(fault)}`.split("\n").map(printable);
+function formatVerifyFailure({ fault }: FaultFound): string {
+  const lines = `wrong: ${formatFault(fault)}`.split("\n").map(toPrintable);
   if (fault.kind === "link" && fault.height === 1)
     lines.push("the blocks belong to another chain, or to another application");
   return lines.join("\n");

@@ -7,70 +7,70 @@ import type { Application } from "../../../chain/execution/application.ts";
 import { disableImageCache } from "../../application/isolation/loadMachine.ts";
 import type { Packed } from "../../application/loading/packedFile.ts";
 import type { ChosenApplication } from "../../directory/chosenApplication.ts";
-import { fetchableCode, findCode, writeCode } from "../../directory/codeFiles.ts";
+import { findFetchableCode, findCode, writeCode } from "../../directory/codeFiles.ts";
 import { InstalledCode } from "../../directory/installedCode.ts";
-import { findBeside, offerFiles } from "../../directory/codeSources.ts";
-import { nodeSource, type Source } from "../../inspect/source/source.ts";
-import { bringCode } from "./logCode.ts";
-import { baseUrl, findToken } from "../../client/request/nodes.ts";
-import { type GenesisFile, parseGenesis, readGenesisFile, saysPrivate } from "../../directory/genesisFile.ts";
+import { findPackedBeside, createFileCodeSource } from "../../directory/codeSources.ts";
+import { createNodeSource, type ChainSource } from "../../inspect/source/source.ts";
+import { exportIsolatedCode } from "./replayCode.ts";
+import { normalizeBaseUrl, findToken } from "../../client/request/nodePool.ts";
+import { type GenesisFile, parseGenesis, readGenesisFile, isPrivateGenesis } from "../../directory/genesisFile.ts";
 import { generateNodeKey } from "../../directory/keys.ts";
-import { inChunks } from "../../inspect/exportChain.ts";
-import { type AnyCheck, beginCheck, installSnapshot } from "../../snapshot/installSnapshot.ts";
-import { ProvenCheck } from "../../snapshot/snapshotCheck.ts";
-import { laterCodeIn } from "../../snapshot/snapshotCode.ts";
+import { joinIntoChunks } from "../../inspect/exportChain.ts";
+import { type SnapshotVerifier, createSnapshotVerifier, installSnapshot } from "../../snapshot/installSnapshot.ts";
+import { SignedSnapshotVerifier } from "../../snapshot/snapshotVerifier.ts";
+import { listUpgradeCodes } from "../../snapshot/snapshotCode.ts";
 import { readSnapshot, SnapshotError, type SnapshotRecord, writeSnapshot } from "../../snapshot/snapshotFile.ts";
-import { bestSnapshot, completeSnapshot } from "../../snapshot/takeSnapshot.ts";
+import { readBestSnapshot, readCompleteSnapshot } from "../../snapshot/takeSnapshot.ts";
 import { replayJournalIfPossible } from "../../storage/chain/journalReplay.ts";
 import { toStorageError } from "../../storage/errors.ts";
-import { printable } from "../../system/shownText.ts";
-import { messageOf, systemCode, whyNotRead } from "../../system/systemError.ts";
+import { toPrintable } from "../../system/displayText.ts";
+import { getErrorMessage, getSystemErrorCode, describeReadError } from "../../system/systemError.ts";
 import { writeNewFile } from "../../system/streamedFile.ts";
-import { isUrlOf } from "../inspect/openSource.ts";
+import { isUrlArgument } from "../inspect/openSource.ts";
 import { withProgress } from "./progressLine.ts";
-import { type ClientFlags, clientOf, resolveTokens } from "../client.ts";
+import { type ClientFlags, createCliClient, resolveTokens } from "../client.ts";
 import { CliError, EXIT, type ExitStatus, orThrow, isSystemError, throwWriteError } from "../error.ts";
-import { nameOf, settingsOfFlags } from "../setup/init.ts";
-import { applicationOfChain, chosenApplication } from "../setup/project.ts";
-import { durationText, fields, print, printError, printJson, printResult } from "../terminal.ts";
+import { deriveNodeName, toNodeSettings } from "../setup/init.ts";
+import { loadChainApplication, resolveApplicationChoice } from "../setup/project.ts";
+import { formatSeconds, formatFields, print, printError, printJson, printResult } from "../terminal.ts";
 // oxlint-disable-next-line no-restricted-imports -- A snapshot is binary.
 import { readChunks } from "../../system/textFile.ts";
-import { checkLines, listCheck } from "../../inspect/report.ts";
+import { formatCheckLines, listCheck } from "../../inspect/report.ts";
 import type { Flags } from "./commands.ts";
 
 type SnapshotFlags = Omit<ClientFlags, "url">;
 
 export async function snapshotCreateCommand(where: string, flags: Flags["snapshotCreate"]): Promise<ExitStatus> {
-  return withErrors(where, async () => {
-    if (isUrlOf(where)) {
+  return withSnapshotErrors(where, async () => {
+    if (isUrlArgument(where)) {
       const { bytes, newest } = await fetchSnapshot(where, flags);
-      return write(readSnapshot(bytes), codeAt(where, flags), flags, newest);
+      return saveSnapshotFile(readSnapshot(bytes), createCodeFetcher(where, flags), flags, newest);
     }
     replayJournalIfPossible(where);
-    return write(
-      flags.signed === true ? bestSnapshot(where) : completeSnapshot(where),
+    return saveSnapshotFile(
+      flags.signed === true ? readBestSnapshot(where) : readCompleteSnapshot(where),
       async (hash) => findCode(where, hash),
       flags,
     );
   });
 }
 
-function codeAt(url: string, { token }: SnapshotFlags): Source["code"] {
-  const source = nodeSource(clientOf({ url, token }));
+function createCodeFetcher(url: string, { token }: SnapshotFlags): ChainSource["code"] {
+  const source = createNodeSource(createCliClient({ url, token }));
   return (hash) => source.code(hash);
 }
 
 /** Returns the unvalidated genesis from a snapshot's first record. */
-function genesisIn(first: SnapshotRecord): unknown {
+function extractGenesis(first: SnapshotRecord): unknown {
   if (first.kind === "head") return first.head.genesis;
   return first.kind === "offer" ? first.offer.genesis : undefined;
 }
 
 /** Returns the default file name, `CHAIN-HEIGHT.snapshot`. */
-function fileNameOf(first: SnapshotRecord): string {
+function getDefaultFileName(first: SnapshotRecord): string {
   const nameWith = (genesis: unknown, height: number): string => {
     const { name } = genesis as { readonly name?: unknown };
-    return `${nameOf(typeof name === "string" ? name : "chain")}-${height}.snapshot`;
+    return `${deriveNodeName(typeof name === "string" ? name : "chain")}-${height}.snapshot`;
   };
   if (first.kind === "head") return nameWith(first.head.genesis, first.head.state.height);
   const offer = first.kind === "offer" ? snapshotOfferMessage.decode(first.offer.offer) : undefined;
@@ -80,23 +80,23 @@ function fileNameOf(first: SnapshotRecord): string {
 
 /** Starts the download of a node's snapshot, and also returns the node's irreversible height. */
 async function fetchSnapshot(url: string, flags: SnapshotFlags) {
-  const { irreversible } = await clientOf({ ...flags, url }).status(); // says why a node cannot be asked
+  const { irreversible } = await createCliClient({ ...flags, url }).status(); // says why a node cannot be asked
   return { bytes: await fetchBytes(url, "/v1/snapshot", flags), newest: irreversible.height };
 }
 
 /** Downloads from a node. Failures are CliErrors. */
 export async function fetchBytes(url: string, path: string, flags: SnapshotFlags): Promise<AsyncIterable<Uint8Array>> {
   const token = findToken(resolveTokens({ ...flags, url }), url);
-  const response = await download(baseUrl(url) + path, token).catch((error: unknown) => {
-    throw new CliError(EXIT.unreachable, `cannot reach ${url}: ${messageOf(error)}`);
+  const response = await download(normalizeBaseUrl(url) + path, token).catch((error: unknown) => {
+    throw new CliError(EXIT.unreachable, `cannot reach ${url}: ${getErrorMessage(error)}`);
   });
   if (response.status !== 200 || response.body === null) {
     const { error } = (await response.json().catch(() => ({}))) as { readonly error?: Partial<Record<string, string>> };
     const why = error === undefined ? "" : ` ${error["code"]}): ${error["message"]}`;
     throw new CliError(EXIT.no, `the node refused the request (${response.status}${why || ")"}`);
   }
-  const whyBroken = (error: unknown): string => `the connection to ${url} broke: ${messageOf(error)}; try again`;
-  return orThrowing(Readable.fromWeb(response.body as never), whyBroken);
+  const whyBroken = (error: unknown): string => `the connection to ${url} broke: ${getErrorMessage(error)}; try again`;
+  return withStreamErrors(Readable.fromWeb(response.body as never), whyBroken);
 }
 
 /** Follows a redirect without the token, since even another path of the same proxy may lead to another node. */
@@ -111,7 +111,7 @@ async function download(url: string, token: string | undefined): Promise<Respons
 }
 
 /** Passes a stream of bytes through, and turns its errors into CliError 3. */
-async function* orThrowing(
+async function* withStreamErrors(
   source: AsyncIterable<Uint8Array>,
   textOf: (error: unknown) => string,
 ): AsyncGenerator<Uint8Array, void, undefined> {
@@ -123,9 +123,9 @@ async function* orThrowing(
 }
 
 /** @param known height of the newest irreversible block that the source is known to have */
-async function write(
+async function saveSnapshotFile(
   records: AsyncIterableIterator<SnapshotRecord>,
-  code: Source["code"],
+  code: ChainSource["code"],
   flags: Flags["snapshotCreate"],
   known = 0,
 ): Promise<ExitStatus> {
@@ -140,7 +140,7 @@ async function write(
     }
   };
   const bytes = writeSnapshot(all());
-  const out = flags.out ?? fileNameOf(first.value);
+  const out = flags.out ?? getDefaultFileName(first.value);
   if (out === "-") {
     for await (const chunk of bytes) if (!process.stdout.write(chunk)) await once(process.stdout, "drain");
     return EXIT.ok;
@@ -149,16 +149,20 @@ async function write(
   await writeNewFile(
     out,
     async (sink) => {
-      for await (const chunk of inChunks(bytes)) {
+      for await (const chunk of joinIntoChunks(bytes)) {
         written += chunk.length;
         await sink(chunk);
       }
     },
-    { isPrivate: saysPrivate(genesisIn(first.value)) },
+    { isPrivate: isPrivateGenesis(extractGenesis(first.value)) },
   ).catch((error: unknown) => throwWriteError(out, error));
-  await bringCode({ code, genesis: async () => genesisIn(first.value) }, laterCodeIn(first.value), out);
+  await exportIsolatedCode(
+    { code, genesis: async () => extractGenesis(first.value) },
+    listUpgradeCodes(first.value),
+    out,
+  );
   const signed = first.value.kind === "offer";
-  const made = { file: out, bytes: written, signed, ...placeOf(newest) };
+  const made = { file: out, bytes: written, signed, ...decodeHeightAndTime(newest) };
   if (made.height < known) {
     printError(
       `the node has blocks up to ${known}: to include the later blocks in a snapshot, name its directory, not ` +
@@ -166,14 +170,14 @@ async function write(
     );
   }
   return printResult(flags, made, ({ height, time }) => {
-    const age = durationText(Math.max(0, Date.now() - time) / 1000);
+    const age = formatSeconds(Math.max(0, Date.now() - time) / 1000);
     const whose = signed ? "which producers have signed" : "which nobody has signed";
     return `wrote ${out}, ${made.bytes} bytes: the state at height ${height}, ${whose}; its newest block is ${age} old`;
   });
 }
 
 /** Height and time of the newest block of a snapshot. */
-function placeOf(encoded: Uint8Array | undefined): { readonly height: number; readonly time: number } {
+function decodeHeightAndTime(encoded: Uint8Array | undefined): { readonly height: number; readonly time: number } {
   const block = decodeBlock(encoded ?? new Uint8Array(0));
   if (!block.ok) throw new SnapshotError("it has no blocks");
   const { height, time } = block.value.header;
@@ -182,18 +186,22 @@ function placeOf(encoded: Uint8Array | undefined): { readonly height: number; re
 
 export async function snapshotVerifyCommand(file: string, flags: Flags["snapshotVerify"]): Promise<ExitStatus> {
   disableImageCache();
-  return withErrors(file, async () => {
+  return withSnapshotErrors(file, async () => {
     const { records, applicationOf } = await openSnapshot(file, flags);
-    const check = await beginCheck(records, applicationOf);
-    refuseOtherChain(check.genesis, flags);
-    for await (const record of records) check.take(record);
-    if (check instanceof ProvenCheck) {
-      check.end();
-      return report(check, flags, "ok: a quorum has signed for all of it");
+    const check = await createSnapshotVerifier(records, applicationOf);
+    assertSameChain(check.genesis, flags);
+    for await (const record of records) check.verifyRecord(record);
+    if (check instanceof SignedSnapshotVerifier) {
+      check.finish();
+      return printReport(check, flags, "ok: a quorum has signed for all of it");
     }
-    check.end(applicationOf(check.genesis));
+    check.finish(applicationOf(check.genesis));
     const state = check.isStateCertified ? "which name its state" : "and nobody for its state";
-    return report(check, flags, `ok: a quorum has signed for its blocks up to ${check.certified?.height}, ${state}`);
+    return printReport(
+      check,
+      flags,
+      `ok: a quorum has signed for its blocks up to ${check.certified?.height}, ${state}`,
+    );
   });
 }
 
@@ -202,17 +210,17 @@ export async function snapshotRestoreCommand(
   dir: string,
   flags: Flags["snapshotRestore"],
 ): Promise<ExitStatus> {
-  return withErrors(from, async () => {
+  return withSnapshotErrors(from, async () => {
     const settingsWith = (chosen: ChosenApplication | undefined) =>
-      settingsOfFlags(dir, flags.name ?? nameOf(dir), flags, chosen);
+      toNodeSettings(dir, flags.name ?? deriveNodeName(dir), flags, chosen);
     const plain = settingsWith(undefined);
     const { records, firstCode, laterCode, applicationOf } = await openSnapshot(from, flags);
-    const settings = firstCode === undefined ? settingsWith(chosenApplication(flags.application)) : plain;
+    const settings = firstCode === undefined ? settingsWith(resolveApplicationChoice(flags.application)) : plain;
     const installed = await withProgress((show) =>
       installSnapshot(dir, records, {
         node: { key: generateNodeKey(), settings, firstCode },
-        applicationOf: (genesis) => {
-          refuseOtherChain(genesis, flags);
+        resolveApplication: (genesis) => {
+          assertSameChain(genesis, flags);
           return applicationOf(genesis);
         },
         onProgress: ({ entries, stateBytes, blocks }) =>
@@ -220,29 +228,29 @@ export async function snapshotRestoreCommand(
       }),
     ).catch((error: unknown) => {
       // At this point, a system or SQLite error can only come from writing the new directory.
-      throw systemCode(error) === undefined ? error : toStorageError(error, dir, "derived");
+      throw getSystemErrorCode(error) === undefined ? error : toStorageError(error, dir, "derived");
     });
     const check = orThrow(installed);
     for (const packed of await laterCode()) writeCode(dir, "received", packed);
-    if (!(check instanceof ProvenCheck)) {
+    if (!(check instanceof SignedSnapshotVerifier)) {
       printError(
         `keep ${from}: nobody has signed it, so it is the only source from which this node's state.db can be ` +
           "rebuilt",
       );
     }
-    printError(provenText(check));
-    return report(check, flags, `made ${dir}: a follower; next: cairn start ${dir}`);
+    printError(describeAvailableProofs(check));
+    return printReport(check, flags, `made ${dir}: a follower; next: cairn start ${dir}`);
   });
 }
 
 /** Describes which proofs a node can give after it has been restored from this snapshot. */
-function provenText(check: AnyCheck): string {
+function describeAvailableProofs(check: SnapshotVerifier): string {
   const whole = "cairn backup restore makes a node that proves everything";
-  if (check instanceof ProvenCheck) {
+  if (check instanceof SignedSnapshotVerifier) {
     const values = "this node can give proofs once it has received a certificate from another node";
     return `${values}, but none of transactions up to block ${check.height}; ${whole}`;
   }
-  if (check.givesProofs) {
+  if (check.supportsProofs) {
     const { firstHeight } = check.head;
     return firstHeight === 1
       ? "this node has all blocks"
@@ -254,7 +262,7 @@ function provenText(check: AnyCheck): string {
 }
 
 /** Throws SnapshotError if the snapshot is not of the chain of `--genesis`. */
-function refuseOtherChain({ chainId }: GenesisFile, { genesis: file }: Flags["snapshotVerify"]): void {
+function assertSameChain({ chainId }: GenesisFile, { genesis: file }: Flags["snapshotVerify"]): void {
   const trusted = file === undefined ? chainId : orThrow(readGenesisFile(file)).chainId;
   if (trusted !== chainId)
     throw new SnapshotError(`it belongs to chain ${chainId}, but ${file} is the genesis of ${trusted}`);
@@ -262,19 +270,22 @@ function refuseOtherChain({ chainId }: GenesisFile, { genesis: file }: Flags["sn
 
 /** Opens a snapshot, and finds its code: isolated code comes from the node, or from beside the files. */
 async function openSnapshot(from: string, flags: Flags["snapshotVerify"]) {
-  const rest = await recordsOf(from, flags);
+  const rest = await openSnapshotRecords(from, flags);
   const first = await rest.next();
-  const genesis = first.done === true ? undefined : parseGenesis(genesisIn(first.value));
-  const code = genesis?.ok === true && flags.application === undefined ? fetchableCode(genesis.value) : undefined;
-  const isFile = from !== "-" && !isUrlOf(from);
-  const received = (hash: string) => findBeside([flags.genesis, isFile ? from : undefined], hash)?.packed;
-  const store = new InstalledCode(genesis?.ok === true ? genesis.value.application.name : "", offerFiles({ received }));
+  const genesis = first.done === true ? undefined : parseGenesis(extractGenesis(first.value));
+  const code = genesis?.ok === true && flags.application === undefined ? findFetchableCode(genesis.value) : undefined;
+  const isFile = from !== "-" && !isUrlArgument(from);
+  const received = (hash: string) => findPackedBeside([flags.genesis, isFile ? from : undefined], hash)?.packed;
+  const store = new InstalledCode(
+    genesis?.ok === true ? genesis.value.application.name : "",
+    createFileCodeSource({ findReceived: received }),
+  );
   const isolated = (hash: string) =>
-    store.fetch(hash, async () => (isUrlOf(from) ? codeAt(from, flags)(hash) : undefined));
+    store.fetch(hash, async () => (isUrlArgument(from) ? createCodeFetcher(from, flags)(hash) : undefined));
   const firstCode = code === undefined ? undefined : await isolated(code);
   const laterCode = async (): Promise<Packed[]> => {
     const files: Packed[] = [];
-    for (const hash of first.done === true ? [] : laterCodeIn(first.value)) {
+    for (const hash of first.done === true ? [] : listUpgradeCodes(first.value)) {
       // The restored node fetches missing code from its peers when it starts.
       const found = await isolated(hash).catch(() => undefined);
       if (found !== undefined) files.push(found);
@@ -285,23 +296,26 @@ async function openSnapshot(from: string, flags: Flags["snapshotVerify"]) {
     if (first.done !== true) yield first.value;
     yield* rest;
   })();
-  const applicationOf = (chain: GenesisFile): Application =>
+  const resolveApplication = (chain: GenesisFile): Application =>
     firstCode
-      ? orThrow(store.withCode(firstCode.code, firstCode.version))
-      : applicationOfChain(chain, flags.application);
-  return { records, firstCode, laterCode, applicationOf };
+      ? orThrow(store.loadByHash(firstCode.code, firstCode.version))
+      : loadChainApplication(chain, flags.application);
+  return { records, firstCode, laterCode, applicationOf: resolveApplication };
 }
 
-export async function recordsOf(from: string, flags: SnapshotFlags): Promise<AsyncIterableIterator<SnapshotRecord>> {
-  if (isUrlOf(from)) return readSnapshot((await fetchSnapshot(from, flags)).bytes);
+export async function openSnapshotRecords(
+  from: string,
+  flags: SnapshotFlags,
+): Promise<AsyncIterableIterator<SnapshotRecord>> {
+  if (isUrlArgument(from)) return readSnapshot((await fetchSnapshot(from, flags)).bytes);
   const source = from === "-" ? process.stdin : readChunks(from);
-  return readSnapshot(orThrowing(source, (error) => whyNotRead(from, error)));
+  return readSnapshot(withStreamErrors(source, (error) => describeReadError(from, error)));
 }
 
-function report(check: AnyCheck, { json, genesis }: Flags["snapshotVerify"], end: string): ExitStatus {
+function printReport(check: SnapshotVerifier, { json, genesis }: Flags["snapshotVerify"], end: string): ExitStatus {
   const { entries, stateBytes, blocks, signers } = check;
   const { name, chainId } = check.genesis;
-  const proven = check instanceof ProvenCheck;
+  const proven = check instanceof SignedSnapshotVerifier;
   const height = proven ? check.height : check.head.state.height;
   const irreversible = proven ? height : check.head.irreversible.height;
   const checks = listCheck("hashes", irreversible - blocks + 1, irreversible);
@@ -318,7 +332,7 @@ function report(check: AnyCheck, { json, genesis }: Flags["snapshotVerify"], end
       checks,
       proven,
       signers: signers.map(({ key }) => key),
-      givesProofs: proven || check.givesProofs,
+      givesProofs: proven || check.supportsProofs,
     });
     return EXIT.ok;
   }
@@ -326,11 +340,11 @@ function report(check: AnyCheck, { json, genesis }: Flags["snapshotVerify"], end
     ["chain", `${name} (${chainId})`],
     ["state", `${entries} entries, ${stateBytes} bytes, at height ${height}`],
     ["blocks", `${blocks}, up to height ${irreversible}`],
-    ...checkLines(checks),
+    ...formatCheckLines(checks),
   ];
-  const names = signers.map(({ key, name: signer }) => printable(signer) || key).join(", ");
+  const names = signers.map(({ key, name: signer }) => toPrintable(signer) || key).join(", ");
   lines.push(proven ? ["signed by", `${signers.length} producers: ${names}`] : ["certified by", names]);
-  print(fields(lines));
+  print(formatFields(lines));
   if (genesis === undefined) printError("without --genesis FILE nothing proves that this is the right chain");
   if (!proven && check.trustsProducers)
     printError("the producers have changed since the genesis, and nothing proves who they are");
@@ -339,11 +353,11 @@ function report(check: AnyCheck, { json, genesis }: Flags["snapshotVerify"], end
 }
 
 /** Runs a snapshot command, and adds the name of its file or node to error messages. */
-async function withErrors(what: string, work: () => Promise<ExitStatus>): Promise<ExitStatus> {
+async function withSnapshotErrors(what: string, work: () => Promise<ExitStatus>): Promise<ExitStatus> {
   try {
     return await work();
   } catch (error) {
     if (error instanceof SnapshotError) throw new CliError(EXIT.no, `${what}: ${error.message}`);
-    throw isSystemError(error) ? new CliError(EXIT.unreachable, whyNotRead(what, error)) : error;
+    throw isSystemError(error) ? new CliError(EXIT.unreachable, describeReadError(what, error)) : error;
   }
 }

@@ -1,32 +1,32 @@
 /** Reads what a backup needs from a node over HTTP. */
-import { hexBytes } from "../../../base/bytes.ts";
+import { fromTrustedHex } from "../../../base/bytes.ts";
 import { decodeBlock } from "../../../chain/block/block.ts";
 import { headerMessage } from "../../../chain/block/header.ts";
 import type { HeightRange } from "../../../chain/history/heightRanges.ts";
-import type { OpenedEntry } from "../../../chain/history/historyPage.ts";
+import type { VerifiedPageEntry } from "../../../chain/history/historyPage.ts";
 import { extractFrontier, type Frontier } from "../../../chain/history/merkle.ts";
 import { pageRoute } from "../../api/blocks.ts";
 import { headProofRoute } from "../../api/proofs.ts";
 import { evidenceSchema } from "../../backup/backupFolder.ts";
 import type { BackupSource } from "../../backup/backupSource.ts";
 import { findCertifiedHeader } from "../../inspect/replay/chainVerifier.ts";
-import { call } from "../../client/call.ts";
+import { callRoute } from "../../client/call.ts";
 import { type CairnClient, ClientError } from "../../client/index.ts";
 import type { OnStale } from "../../client/request/stale.ts";
 import { parseGenesis } from "../../directory/genesisFile.ts";
-import { nodeSource, type Source } from "../../inspect/source/source.ts";
+import { createNodeSource, type ChainSource } from "../../inspect/source/source.ts";
 import { SnapshotError } from "../../snapshot/snapshotFile.ts";
-import { clientOf } from "../client.ts";
+import { createCliClient } from "../client.ts";
 import { CliError, EXIT, toCliError } from "../error.ts";
 import { openUrlDocuments } from "./documents.ts";
-import { recordsOf } from "./snapshot.ts";
+import { openSnapshotRecords } from "./snapshot.ts";
 
-export async function urlSource(url: string, token: string | undefined, onStale: OnStale): Promise<BackupSource> {
-  const client = clientOf({ url, token }, undefined, onStale);
-  const node = nodeSource(client);
+export async function openUrlSource(url: string, token: string | undefined, onStale: OnStale): Promise<BackupSource> {
+  const client = createCliClient({ url, token }, undefined, onStale);
+  const node = createNodeSource(client);
   const genesis = parseGenesis(await node.genesis());
   if (!genesis.ok) throw new CliError(EXIT.no, `the node's genesis is wrong: ${genesis.error.message}`);
-  const evidence = evidenceSchema.safeParse(await node.evidence());
+  const evidence = evidenceSchema.safeParse(await node.listEvidence());
   if (!evidence.success) throw new CliError(EXIT.no, "the node's evidence against producers has a wrong form");
   const { irreversible, snapshot, backfill, documents } = await client.status({ current: true });
   return {
@@ -39,17 +39,17 @@ export async function urlSource(url: string, token: string | undefined, onStale:
     evidence: evidence.data,
     ...(documents && { documents: openUrlDocuments(client, url, token) }),
     gaps: () => node.gaps(),
-    async *blocks(range) {
+    async *readBlocks(range) {
       try {
         yield* fetchPages(client, node, range);
       } catch (error) {
         if (!(error instanceof ClientError && error.details.nodeCode === "BLOCKS_GONE")) throw error;
       }
     },
-    frontier: (height) => fetchFrontier(client, height),
-    async *snapshot() {
+    getFrontier: (height) => fetchFrontier(client, height),
+    async *readSnapshot() {
       try {
-        yield* await recordsOf(url, token === undefined ? {} : { token });
+        yield* await openSnapshotRecords(url, token === undefined ? {} : { token });
       } catch (error) {
         const expected = toCliError(error);
         throw expected ? new SnapshotError(expected.message) : error;
@@ -62,11 +62,11 @@ export async function urlSource(url: string, token: string | undefined, onStale:
 
 async function* fetchPages(
   client: CairnClient,
-  node: Source,
+  node: ChainSource,
   { from, to }: HeightRange,
-): AsyncGenerator<OpenedEntry, void, undefined> {
+): AsyncGenerator<VerifiedPageEntry, void, undefined> {
   for (let next = from; next <= to;) {
-    const page = await call(client, pageRoute, { query: { from: next, to } }).catch((error: unknown) => {
+    const page = await callRoute(client, pageRoute, { query: { from: next, to } }).catch((error: unknown) => {
       if (!(error instanceof ClientError && error.details.httpStatus === 404)) throw error;
     });
     if (page === undefined) return yield* fetchJsonBlocks(node, { from: next, to });
@@ -84,8 +84,11 @@ async function* fetchPages(
 }
 
 /** Releases up to 0.4.0 have no pages, and give receipts only in a form that their hashes do not cover. */
-async function* fetchJsonBlocks(node: Source, { from, to }: HeightRange): AsyncGenerator<OpenedEntry, void, undefined> {
-  for await (const { read, isIrreversible } of node.exported(from, to)) {
+async function* fetchJsonBlocks(
+  node: ChainSource,
+  { from, to }: HeightRange,
+): AsyncGenerator<VerifiedPageEntry, void, undefined> {
+  for await (const { read, isIrreversible } of node.exportBlocks(from, to)) {
     // Behind a load balancer, another node may answer, for which the block is still uncommitted.
     if (!isIrreversible) return;
     yield read();
@@ -93,7 +96,7 @@ async function* fetchJsonBlocks(node: Source, { from, to }: HeightRange): AsyncG
 }
 
 async function fetchFrontier(client: CairnClient, height: number): Promise<Frontier | undefined> {
-  const proof = await call(client, headProofRoute, { query: { from: height } }).catch((error: unknown) => {
+  const proof = await callRoute(client, headProofRoute, { query: { from: height } }).catch((error: unknown) => {
     const code = error instanceof ClientError ? error.details.nodeCode : undefined;
     if (code !== "NO_PROOF" && code !== "BLOCKS_GONE") throw error;
   });
@@ -101,5 +104,5 @@ async function fetchFrontier(client: CairnClient, height: number): Promise<Front
   const encoded = findCertifiedHeader(Buffer.from(proof.certificate, "base64url"));
   const header = encoded && headerMessage.decode(encoded);
   if (header?.ok !== true || header.value.height <= height) return undefined;
-  return extractFrontier(height, header.value.height, proof.historyPath.map(hexBytes));
+  return extractFrontier(height, header.value.height, proof.historyPath.map(fromTrustedHex));
 }

@@ -2,37 +2,37 @@
 import { existsSync } from "node:fs";
 import { codeRoute } from "../../api/upgrade.ts";
 import { decodePacked, type Packed, readPacked } from "../../application/loading/packedFile.ts";
-import { call } from "../../client/call.ts";
+import { callRoute } from "../../client/call.ts";
 import { producersRoute } from "../../api/node.ts";
 import { ClientError } from "../../client/index.ts";
-import { codeFile, findCode } from "../../directory/codeFiles.ts";
-import { onceArrived } from "../../governance/arrival.ts";
+import { getCodePath, findCode } from "../../directory/codeFiles.ts";
+import { pollForCode } from "../../governance/pollForCode.ts";
 import { installCode } from "../../governance/consent.ts";
-import { proposalsAt } from "../../governance/published.ts";
-import { asHex } from "../../system/shownText.ts";
-import { type ClientFlags, clientOf } from "../client.ts";
+import { fetchProposals } from "../../governance/publishedProposals.ts";
+import { normalizeHex } from "../../system/displayText.ts";
+import { type ClientFlags, createCliClient } from "../client.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
-import { fields, printResult } from "../terminal.ts";
+import { formatFields, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
-import { factsOf, linesOf, writePacked } from "./packedOutput.ts";
+import { toPackedJson, listPackedFields, writePacked } from "./packedOutput.ts";
 
-const HASH = /^[0-9a-f]{64}$/;
+const HASH_PATTERN = /^[0-9a-f]{64}$/;
 
 export async function codeFetchCommand(hash: string, flags: Flags["fetch"]): Promise<ExitStatus> {
-  if (!/^[0-9a-f]{12,64}$/.test(asHex(hash)))
+  if (!/^[0-9a-f]{12,64}$/.test(normalizeHex(hash)))
     throw new CliError(EXIT.usage, `${hash}: the hash of a packed application has 64 hex digits; give at least 12`);
-  const code = await wholeHash(asHex(hash), flags);
+  const code = await expandHashPrefix(normalizeHex(hash), flags);
   const packed = await fetchCode(code, flags);
   const file = writePacked(flags.out ?? `${packed.name}-${packed.version}-${code.slice(0, 12)}.cairn`, packed);
-  return printResult(flags, factsOf(file, packed), () => fields(linesOf(file, packed)));
+  return printResult(flags, toPackedJson(file, packed), () => formatFields(listPackedFields(file, packed)));
 }
 
 export async function codeInstallCommand(dir: string, given: string, flags: ClientFlags): Promise<ExitStatus> {
-  const code = asHex(given);
+  const code = normalizeHex(given);
   const packed =
-    HASH.test(code) && !existsSync(given)
+    HASH_PATTERN.test(code) && !existsSync(given)
       ? flags.url === undefined
-        ? await onceArrived(() => findCode(dir, code))
+        ? await pollForCode(() => findCode(dir, code))
         : (findCode(dir, code) ?? (await fetchCode(code, flags)))
       : orThrow(readPacked(given), EXIT.usage);
   if (packed === undefined) {
@@ -40,17 +40,17 @@ export async function codeInstallCommand(dir: string, given: string, flags: Clie
     throw new CliError(EXIT.no, `${dir} has not received the code ${code}; ${remedy}`);
   }
   installCode(dir, packed);
-  const file = codeFile(dir, "installed", packed.code);
-  const text = `${fields(linesOf(file, packed))}\n\nThe node runs this code once the chain names it. It needs no restart.`;
-  return printResult(flags, factsOf(file, packed), () => text);
+  const file = getCodePath(dir, "installed", packed.code);
+  const text = `${formatFields(listPackedFields(file, packed))}\n\nThe node runs this code once the chain names it. It needs no restart.`;
+  return printResult(flags, toPackedJson(file, packed), () => text);
 }
 
 /** Expands a hash prefix to the full hash of code that is in force or proposed. Throws CliError. */
-async function wholeHash(start: string, flags: ClientFlags): Promise<string> {
-  if (HASH.test(start)) return start;
-  const client = clientOf(flags);
-  const now = await call(client, producersRoute, {});
-  const { proposals } = await proposalsAt(client);
+async function expandHashPrefix(start: string, flags: ClientFlags): Promise<string> {
+  if (HASH_PATTERN.test(start)) return start;
+  const client = createCliClient(flags);
+  const now = await callRoute(client, producersRoute, {});
+  const { proposals } = await fetchProposals(client);
   const named = [
     ...[now, now.waiting, now.change].map((each) => each?.terms.code),
     ...proposals.flatMap(({ difference: { code } }) => [code?.from, code?.to]),
@@ -67,8 +67,8 @@ async function fetchCode(code: string, flags: ClientFlags): Promise<Packed> {
     if (error instanceof ClientError && error.details.nodeCode === "NO_CODE") return undefined;
     throw error;
   };
-  const client = clientOf(flags);
-  const answer = await onceArrived(() => call(client, codeRoute, { params: { hash: code } }).catch(unlessMissing));
+  const client = createCliClient(flags);
+  const answer = await pollForCode(() => callRoute(client, codeRoute, { params: { hash: code } }).catch(unlessMissing));
   if (answer === undefined) {
     const remedy = "Compare the hash with the proposal in cairn producers, or ask another node with --url";
     throw new CliError(EXIT.no, `the node has no packed application with the hash ${code}\n${remedy}`);

@@ -1,13 +1,13 @@
 /** Declares the commands for packed applications: `pack`, `code fetch` and `code install`. */
 import type { Command } from "@commander-js/extra-typings";
-import { DEFAULT_URL, examples, type Runs, type InferFlags } from "../flags.ts";
+import { DEFAULT_URL, formatExamples, type ActionFactory, type InferFlags } from "../flags.ts";
 
 const URL_HELP = `a node that has the file (default: CAIRN_URL, or ${DEFAULT_URL})`;
 const TOKEN_HELP = "token of that node (default: CAIRN_TOKEN)";
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: Runs) {
+export function addCommands(program: Command, runs: ActionFactory) {
   const commands = () => import("./code.ts");
   const pack = program
     .command("pack")
@@ -16,7 +16,7 @@ export function addCommands(program: Command, runs: Runs) {
     .option("--out <file>", "output file (default: NAME-VERSION.cairn)")
     .option("--trusted", "write code that runs faster, without isolation; each operator has to consent to it")
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn pack", "cairn pack ./src/application.ts --out tickets.cairn"));
+    .addHelpText(...formatExamples("cairn pack", "cairn pack ./src/application.ts --out tickets.cairn"));
   pack.action(runs(() => import("./pack.ts"), "packCommand"));
   const code = program.command("code").description("fetch and install packed applications");
   const fetch = code
@@ -27,7 +27,9 @@ export function addCommands(program: Command, runs: Runs) {
     .option("--url <url>", URL_HELP)
     .option("--token <token>", TOKEN_HELP)
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn code fetch HASH --out proposed.cairn && diff tickets-1.cairn proposed.cairn"));
+    .addHelpText(
+      ...formatExamples("cairn code fetch HASH --out proposed.cairn && diff tickets-1.cairn proposed.cairn"),
+    );
   fetch.action(runs(commands, "codeFetchCommand"));
   code
     .command("install")
@@ -37,7 +39,7 @@ export function addCommands(program: Command, runs: Runs) {
     .option("--url <url>", "a node from which to fetch the file, if the directory lacks it")
     .option("--token <token>", TOKEN_HELP)
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn code install node4 tickets-2.cairn", "cairn code install node4 HASH"))
+    .addHelpText(...formatExamples("cairn code install node4 tickets-2.cairn", "cairn code install node4 HASH"))
     .action(runs(commands, "codeInstallCommand"));
   return { pack, fetch };
 }

@@ -1,20 +1,20 @@
 /** `cairn pack`: makes a packed application. */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import { expectFewCalls } from "../../application/isolation/runtime.ts";
+import { tuneV8ForShortRuns } from "../../application/isolation/runtime.ts";
 import { APPLICATION_NAMES } from "../../application/loading/applicationByName.ts";
 import { loadPacked, resolveSource } from "../../application/loading/loadApplication.ts";
-import type { OldFormUse } from "../../application/oldForm.ts";
+import type { RemovedFieldUse } from "../../application/removedFields.ts";
 import type { PackedApplication } from "../../application/packing/bundle.ts";
 import { explainFailure, type PackFailure, packIsolated } from "../../application/packing/packIsolated.ts";
 import { packTrusted } from "../../application/trusted/packTrusted.ts";
 import { isPackedFile } from "../../application/loading/packedFile.ts";
-import { printable } from "../../system/shownText.ts";
+import { toPrintable } from "../../system/displayText.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { locateApplication } from "../setup/project.ts";
-import { fields, printError, printResult } from "../terminal.ts";
+import { formatFields, printError, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
-import { factsOf, linesOf, writePacked } from "./packedOutput.ts";
+import { toPackedJson, listPackedFields, writePacked } from "./packedOutput.ts";
 
 export async function packCommand(module: string | undefined, flags: Flags["pack"]): Promise<ExitStatus> {
   const { packed, packages, outside } = await pack(findEntry(module), flags.trusted !== true);
@@ -23,8 +23,8 @@ export async function packCommand(module: string | undefined, flags: Flags["pack
     printError(`warning: ${path} lies outside the project, so it runs like a package, without the sandbox. ${harm}`);
   }
   const file = writePacked(flags.out ?? `${packed.name}-${packed.version}.cairn`, packed);
-  return printResult(flags, { ...factsOf(file, packed), packages }, () =>
-    fields([...linesOf(file, packed), ["packages", packages.join(", ") || "none"]]),
+  return printResult(flags, { ...toPackedJson(file, packed), packages }, () =>
+    formatFields([...listPackedFields(file, packed), ["packages", packages.join(", ") || "none"]]),
   );
 }
 
@@ -57,12 +57,12 @@ async function pack(file: string, isIsolated: boolean): Promise<PackedApplicatio
   const result = isIsolated ? packIsolated({ file, findsOldForm: true }) : await packTrusted(file);
   if (!result.ok) throw refusal(result.error);
   const made = result.value;
-  expectFewCalls();
+  tuneV8ForShortRuns();
   // The bundle is loaded as a test, since a package may need a file that was not bundled, or a module of Node.js.
   const loaded = orThrow(loadPacked(made.packed), EXIT.usage);
   if (isIsolated && loaded.unfit !== undefined)
-    throw refusal({ code: "notIsolated", message: printable(loaded.unfit) });
-  if (made.oldForm !== undefined) refuseOldForm(made.oldForm);
+    throw refusal({ code: "notIsolated", message: toPrintable(loaded.unfit) });
+  if (made.oldForm !== undefined) assertNoRemovedUses(made.oldForm);
   else printError("warning: the inherited operations and queries exceed the runtime's limits in a trial; test them");
   if (isIsolated && loaded.describe?.().collections === undefined)
     printError(
@@ -73,13 +73,13 @@ async function pack(file: string, isIsolated: boolean): Promise<PackedApplicatio
 }
 
 /** Throws CliError 2 if an inherited operation or query uses what a later version has removed. */
-function refuseOldForm(uses: readonly OldFormUse[]): void {
-  const lineOf = ({ call, kind, name, collection, version, isSeen }: OldFormUse): string =>
-    printable(
+function assertNoRemovedUses(uses: readonly RemovedFieldUse[]): void {
+  const formatUse = ({ call, kind, name, collection, version, isSeen }: RemovedFieldUse): string =>
+    toPrintable(
       `the inherited ${call} ${isSeen ? "uses" : "may use"} the ${kind} ${name} of ${collection}, which version ${version} removes`,
     );
-  for (const use of uses) if (!use.isSeen) printError(`warning: ${lineOf(use)}`);
-  const seen = uses.filter(({ isSeen }) => isSeen).map(lineOf);
+  for (const use of uses) if (!use.isSeen) printError(`warning: ${formatUse(use)}`);
+  const seen = uses.filter(({ isSeen }) => isSeen).map(formatUse);
   if (seen.length > 0)
     throw new CliError(EXIT.usage, [...seen, "Define each of them again in the newest version"].join("\n"));
 }

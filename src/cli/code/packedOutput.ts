@@ -1,26 +1,26 @@
 /** Writes a packed application, and describes it to the user. */
 import { existsSync } from "node:fs";
 import { isPackedFile, type Packed } from "../../application/loading/packedFile.ts";
-import { whyNotWritten } from "../../system/systemError.ts";
-import { writeWhole } from "../../system/wholeFile.ts";
+import { describeWriteError } from "../../system/systemError.ts";
+import { writeAtomically } from "../../system/atomicFile.ts";
 import { CliError, EXIT } from "../error.ts";
 
 export function writePacked(file: string, { bytes }: Packed): string {
   if (existsSync(file) && !isPackedFile(file))
     throw new CliError(EXIT.usage, `${file} exists and is not a packed application; name another file with --out`);
   try {
-    writeWhole(file, bytes);
+    writeAtomically(file, bytes);
     return file;
   } catch (error) {
-    throw new CliError(EXIT.unreachable, whyNotWritten(file, error));
+    throw new CliError(EXIT.unreachable, describeWriteError(file, error));
   }
 }
 
-export function factsOf(file: string, { name, version, isIsolated, code, bytes }: Packed) {
+export function toPackedJson(file: string, { name, version, isIsolated, code, bytes }: Packed) {
   return { file, name, version, isolated: isIsolated, code, bytes: bytes.length };
 }
 
-export function linesOf(
+export function listPackedFields(
   file: string,
   { name, version, isIsolated, changesProducers, code, bytes }: Packed,
 ): [string, string][] {

@@ -1,67 +1,88 @@
 /** Declares `cairn documents`. */
 import { type Command, Option } from "@commander-js/extra-typings";
-import { CHANGES_FILE, collect, DEFAULT_URL, examples, KEY, type Runs, SIGNER, type InferFlags } from "../flags.ts";
+import {
+  CHANGES_FILE_HELP,
+  collectRepeated,
+  DEFAULT_URL,
+  formatExamples,
+  KEY_HELP,
+  type ActionFactory,
+  SIGNER_HELP,
+  type InferFlags,
+} from "../flags.ts";
 
-const ID = "id of the document, as its reference has it";
+const ID_HELP = "id of the document, as its reference has it";
 
-function withAccount(command: Command) {
+function withAccountFlags(command: Command) {
   return command
-    .option("--url <url>", `URL of one node of your organisation (default: CAIRN_URL or ${DEFAULT_URL})`, collect)
-    .option("--token <token>", "bearer token of that node (default: CAIRN_TOKEN)", collect)
+    .option(
+      "--url <url>",
+      `URL of one node of your organisation (default: CAIRN_URL or ${DEFAULT_URL})`,
+      collectRepeated,
+    )
+    .option("--token <token>", "bearer token of that node (default: CAIRN_TOKEN)", collectRepeated)
     .option("--json", "print JSON")
-    .option("--key <file>", `the key of your account: ${KEY} (default: CAIRN_KEY)`)
-    .option("--signer <command>", SIGNER);
+    .option("--key <file>", `the key of your account: ${KEY_HELP} (default: CAIRN_KEY)`)
+    .option("--signer <command>", SIGNER_HELP);
 }
 
-function withIdentity(command: Command) {
-  return withAccount(command).requiredOption(
+function withIdentityFlags(command: Command) {
+  return withAccountFlags(command).requiredOption(
     "--identity <file>",
     "your organisation's secret key of age; repeat it for replaced keys",
-    collect,
+    collectRepeated,
   );
 }
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: Runs) {
+export function addCommands(program: Command, runs: ActionFactory) {
   const documents = program.command("documents").description("attach, open and prove private documents");
-  return { ...addTransfers(documents, runs), ...addGrants(documents, runs), ...addProofs(documents, runs) };
+  return {
+    ...addTransferCommands(documents, runs),
+    ...addGrantCommands(documents, runs),
+    ...addProofCommands(documents, runs),
+  };
 }
 
-function addTransfers(documents: Command, runs: Runs) {
+function addTransferCommands(documents: Command, runs: ActionFactory) {
   const commands = () => import("./documents.ts");
-  const attach = withAccount(documents.command("attach"))
+  const attach = withAccountFlags(documents.command("attach"))
     .description("encrypt a file, upload it to your node, and print the reference for an operation's input")
     .argument("<file>", "at most 1 GiB; - for standard input")
     .requiredOption("--about <text>", "the purpose, as the operation demands it; public for ever")
-    .option("--to <organisation>", "a recipient besides your organisation; may be repeated", collect)
+    .option("--to <organisation>", "a recipient besides your organisation; may be repeated", collectRepeated)
     .option("--type <type>", "media type, such as application/pdf")
-    .addHelpText(...examples("cairn documents attach bill.pdf --about north/17 --to south --key ann > reference.json"));
+    .addHelpText(
+      ...formatExamples("cairn documents attach bill.pdf --about north/17 --to south --key ann > reference.json"),
+    );
   attach.action(runs(commands, "attachCommand"));
-  const open = withIdentity(documents.command("open"))
+  const open = withIdentityFlags(documents.command("open"))
     .description("download and decrypt a document, and check it against its hash")
-    .argument("<id>", `${ID}; or the reference as JSON, which also opens your organisation's upload`)
+    .argument("<id>", `${ID_HELP}; or the reference as JSON, which also opens your organisation's upload`)
     .requiredOption("--out <file>", "a new file, which only you can read; it appears after the check")
     .option(
       "--timeout <duration>",
       "longest wait for the delivery (default: 30s, and longer while your node is fetching)",
     )
-    .addHelpText(...examples("cairn documents open north-4f0c... --key sam --identity south.agekey --out bill.pdf"));
+    .addHelpText(
+      ...formatExamples("cairn documents open north-4f0c... --key sam --identity south.agekey --out bill.pdf"),
+    );
   open.action(runs(commands, "openCommand"));
-  const status = withAccount(documents.command("status"))
+  const status = withAccountFlags(documents.command("status"))
     .description("show a document's recipients, and which of them confirm a copy")
-    .argument("<id>", ID)
-    .option("--wait-for <organisation>", "wait until it has a copy on its disk; may be repeated", collect)
+    .argument("<id>", ID_HELP)
+    .option("--wait-for <organisation>", "wait until it has a copy on its disk; may be repeated", collectRepeated)
     .option("--timeout <duration>", "with --wait-for: exit with status 1 after this time", "5m")
-    .addHelpText(...examples("cairn documents status north-4f0c... --wait-for south --key ann"));
+    .addHelpText(...formatExamples("cairn documents status north-4f0c... --wait-for south --key ann"));
   status.action(runs(commands, "statusCommand"));
-  const list = withAccount(documents.command("list"))
+  const list = withAccountFlags(documents.command("list"))
     .description("list your organisation's documents with id, state, size and purpose")
     .addOption(
       new Option("--state <state>", "list only these").choices(["held", "fetching", "missing", "overQuota", "erased"]),
     )
     .addHelpText(
-      ...examples(
+      ...formatExamples(
         "cairn documents list --state missing --key sam",
         "cairn documents list --key sam --json | jq -r .id",
       ),
@@ -70,30 +91,32 @@ function addTransfers(documents: Command, runs: Runs) {
   return { attach, open, status, list };
 }
 
-function addGrants(documents: Command, runs: Runs) {
+function addGrantCommands(documents: Command, runs: ActionFactory) {
   const commands = () => import("./grants.ts");
-  const grant = withIdentity(documents.command("grant"))
+  const grant = withIdentityFlags(documents.command("grant"))
     .description("encrypt a document's key for new recipients, and print the grant for an operation's input")
-    .argument("<id>", ID)
-    .requiredOption("--to <organisation>", "a new recipient; may be repeated", collect)
-    .addHelpText(...examples("cairn documents grant north-4f0c... --to audit --key ann --identity north.agekey"));
+    .argument("<id>", ID_HELP)
+    .requiredOption("--to <organisation>", "a new recipient; may be repeated", collectRepeated)
+    .addHelpText(...formatExamples("cairn documents grant north-4f0c... --to audit --key ann --identity north.agekey"));
   grant.action(runs(commands, "grantCommand"));
-  const renew = withIdentity(documents.command("renew"))
+  const renew = withIdentityFlags(documents.command("renew"))
     .description("as an administrator, let an organisation's new key open the documents that you share with it")
     .requiredOption("--for <organisation>", "the organisation that has replaced its encryption key")
     .addHelpText("after", "\nExit status 1: some documents are not renewed. A further run takes only those.")
-    .addHelpText(...examples("cairn documents renew --for south --key ann --identity north.agekey"));
+    .addHelpText(...formatExamples("cairn documents renew --for south --key ann --identity north.agekey"));
   renew.action(runs(commands, "renewCommand"));
   return { grant, renew };
 }
 
-function addProofs(documents: Command, runs: Runs) {
+function addProofCommands(documents: Command, runs: ActionFactory) {
   const commands = () => import("./proofs.ts");
-  const prove = withIdentity(documents.command("prove"))
+  const prove = withIdentityFlags(documents.command("prove"))
     .description("write the proof that a file is the document that the chain names")
-    .argument("<id>", ID)
+    .argument("<id>", ID_HELP)
     .requiredOption("--out <file>", "a new file; it has the document's salt, so guard it like the document")
-    .addHelpText(...examples("cairn documents prove north-4f0c... --key sam --identity south.agekey --out proof.json"));
+    .addHelpText(
+      ...formatExamples("cairn documents prove north-4f0c... --key sam --identity south.agekey --out proof.json"),
+    );
   prove.action(runs(commands, "proveCommand"));
   documents
     .command("verify")
@@ -101,10 +124,10 @@ function addProofs(documents: Command, runs: Runs) {
     .argument("<file>", "the document; - for standard input")
     .argument("<proof>", "the file of documents prove")
     .requiredOption("--genesis <file>", "genesis.json of the chain")
-    .option("--producers <file>", CHANGES_FILE)
+    .option("--producers <file>", CHANGES_FILE_HELP)
     .option("--json", "print JSON")
     .addHelpText("after", "\nExit status: 0 proven; 1 not proven; 3 a file cannot be read.")
-    .addHelpText(...examples("cairn documents verify bill.pdf proof.json --genesis genesis.json"))
+    .addHelpText(...formatExamples("cairn documents verify bill.pdf proof.json --genesis genesis.json"))
     .action(runs(commands, "verifyCommand"));
   return { prove };
 }

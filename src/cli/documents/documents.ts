@@ -5,24 +5,30 @@ import { isDocument } from "../../accounts/documents/shapes.ts";
 import { requireSize } from "../../client/documents/body.ts";
 import type { DocumentRecord, OpenOptions } from "../../client/documents/index.ts";
 import { parseJson } from "../../client/shape.ts";
-import { printable } from "../../system/shownText.ts";
-import { shareText, type ShowProgress, withProgress } from "../backup/progressLine.ts";
+import { toPrintable } from "../../system/displayText.ts";
+import { formatPercentDone, type ShowProgress, withProgress } from "../backup/progressLine.ts";
 import { EXIT, type ExitStatus } from "../error.ts";
-import { durationMs } from "../input.ts";
-import { fields, print, printError, printJson, printResult } from "../terminal.ts";
-import { withDocuments } from "./account.ts";
+import { parseDurationFlag } from "../input.ts";
+import { formatFields, print, printError, printJson, printResult } from "../terminal.ts";
+import { withDocumentClient } from "./documentClient.ts";
 import type { Flags } from "./commands.ts";
 import { readDocumentFile, writePrivateFile } from "./files.ts";
 
 export function attachCommand(file: string, flags: Flags["attach"]): Promise<ExitStatus> {
   const { about, to, type } = flags;
-  return withDocuments(flags, async (documents) => {
+  return withDocumentClient(flags, async (documents) => {
     const name = file === "-" ? undefined : basename(file);
     const size = name === undefined ? 0 : ((await stat(file).catch(() => undefined))?.size ?? 0);
     requireSize(size);
     printJson(
       await withProgress((show) =>
-        documents.attach(readDocumentFile(file), { about, to, name, type, onProgress: showTransfer(show, size) }),
+        documents.attach(readDocumentFile(file), {
+          about,
+          to,
+          name,
+          type,
+          onProgress: createTransferProgress(show, size),
+        }),
       ),
     );
     return EXIT.ok;
@@ -32,24 +38,27 @@ export function attachCommand(file: string, flags: Flags["attach"]): Promise<Exi
 export function openCommand(named: string, flags: Flags["open"]): Promise<ExitStatus> {
   const reference = parseJson(named);
   const document = isDocument(reference) ? reference : { id: named };
-  const timeoutMs = flags.timeout === undefined ? undefined : durationMs("--timeout", flags.timeout, {});
-  return withDocuments(flags, async (documents) => {
+  const timeoutMs = flags.timeout === undefined ? undefined : parseDurationFlag("--timeout", flags.timeout, {});
+  return withDocumentClient(flags, async (documents) => {
     const opened = await withProgress((show) =>
       writePrivateFile(flags.out, async (sink) => {
         show(() => "waiting for the document");
-        const { stream, ...facts } = await documents.open(document, { timeoutMs, onProgress: showTransfer(show) });
+        const { stream, ...facts } = await documents.open(document, {
+          timeoutMs,
+          onProgress: createTransferProgress(show),
+        });
         for await (const chunk of stream) await sink(chunk);
         return { id: document.id, file: flags.out, ...facts };
       }),
     );
-    const suffix = opened.name === undefined ? "" : `; the sender calls it ${printable(opened.name)}`;
+    const suffix = opened.name === undefined ? "" : `; the sender calls it ${toPrintable(opened.name)}`;
     return printResult(flags, opened, ({ file, size }) => `wrote ${file}, ${size} bytes${suffix}`);
   });
 }
 
 export function statusCommand(id: string, flags: Flags["status"]): Promise<ExitStatus> {
-  const [at, timeoutMs] = [flags.waitFor, durationMs("--timeout", flags.timeout, {})];
-  return withDocuments(flags, async (documents) => {
+  const [at, timeoutMs] = [flags.waitFor, parseDurationFlag("--timeout", flags.timeout, {})];
+  return withDocumentClient(flags, async (documents) => {
     if (at !== undefined)
       await withProgress((show) => {
         show(() => `waiting for a copy at ${at.join(", ")}`);
@@ -57,17 +66,23 @@ export function statusCommand(id: string, flags: Flags["status"]): Promise<ExitS
       });
     return printResult(flags, await documents.status(id, { copies: true }), ({ record, state, copies = [] }) => {
       const holders = [...new Set(copies.map(({ organisation }) => organisation))].sort();
-      return fields([["state", state], ...describeRecord(record), ["copies", holders.join(", ") || "none confirmed"]]);
+      return formatFields([
+        ["state", state],
+        ...describeRecord(record),
+        ["copies", holders.join(", ") || "none confirmed"],
+      ]);
     });
   });
 }
 
 export function listCommand(flags: Flags["list"]): Promise<ExitStatus> {
-  return withDocuments(flags, async (documents) => {
+  return withDocumentClient(flags, async (documents) => {
     let isEmpty = true;
     for await (const status of documents.list({ state: flags.state })) {
       const { id, state, record } = status;
-      print(flags.json ? JSON.stringify(status) : `${id}  ${state}  ${record.size} bytes  ${printable(record.about)}`);
+      print(
+        flags.json ? JSON.stringify(status) : `${id}  ${state}  ${record.size} bytes  ${toPrintable(record.about)}`,
+      );
       isEmpty = false;
     }
     if (isEmpty && !flags.json)
@@ -79,14 +94,16 @@ export function listCommand(flags: Flags["list"]): Promise<ExitStatus> {
 export function describeRecord({ by, about, recipients, size }: DocumentRecord): [string, string][] {
   return [
     ["by", by],
-    ["about", printable(about)],
+    ["about", toPrintable(about)],
     ["for", recipients.map(({ organisation }) => organisation).join(", ")],
     ["size", `${size} bytes`],
   ];
 }
 
 /** @param size of a stream; 0 if it is unknown */
-export function showTransfer(show: ShowProgress, size = 0): OpenOptions["onProgress"] {
+export function createTransferProgress(show: ShowProgress, size = 0): OpenOptions["onProgress"] {
   return ({ bytes, total = size }) =>
-    show((seconds) => `${(bytes / 1e6).toFixed(1)} MB${total > 0 ? `, ${shareText(bytes, total, seconds)}` : ""}`);
+    show(
+      (seconds) => `${(bytes / 1e6).toFixed(1)} MB${total > 0 ? `, ${formatPercentDone(bytes, total, seconds)}` : ""}`,
+    );
 }

@@ -1,10 +1,10 @@
 /** Reads and writes the plaintext of documents. Both functions throw CliError 3. */
 import { type Sink, writeNewFile } from "../../system/streamedFile.ts";
-import { systemCode, whyNotRead, whyNotWritten } from "../../system/systemError.ts";
+import { getSystemErrorCode, describeReadError, describeWriteError } from "../../system/systemError.ts";
 // oxlint-disable-next-line no-restricted-imports -- A document is binary.
 import { readChunks } from "../../system/textFile.ts";
 import { CliError, EXIT, isSystemError } from "../error.ts";
-import { nameOfInput } from "../input.ts";
+import { getInputName } from "../input.ts";
 
 const SYNC_EVERY_BYTES = 2 ** 20;
 
@@ -13,7 +13,7 @@ export async function* readDocumentFile(file: string): AsyncGenerator<Uint8Array
   try {
     yield* file === "-" ? process.stdin : readChunks(file);
   } catch (error) {
-    throw new CliError(EXIT.unreachable, whyNotRead(nameOfInput(file), error));
+    throw new CliError(EXIT.unreachable, describeReadError(getInputName(file), error));
   }
 }
 
@@ -21,10 +21,10 @@ export async function* readDocumentFile(file: string): AsyncGenerator<Uint8Array
 export function writePrivateFile<T>(file: string, write: (sink: Sink) => Promise<T>): Promise<T> {
   return writeNewFile(file, write, { isPrivate: true, syncEveryBytes: SYNC_EVERY_BYTES }).catch((error: unknown) => {
     if (!isSystemError(error)) throw error;
-    const exists = systemCode(error) === "EEXIST";
+    const exists = getSystemErrorCode(error) === "EEXIST";
     throw new CliError(
       EXIT.unreachable,
-      exists ? `${file} exists already; give another --out` : whyNotWritten(file, error),
+      exists ? `${file} exists already; give another --out` : describeWriteError(file, error),
     );
   });
 }

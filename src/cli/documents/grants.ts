@@ -1,26 +1,26 @@
 /** `cairn documents grant` and `renew`. */
 import { DocumentError, type DocumentGrant } from "../../client/documents/index.ts";
 import type { CairnClient, Signer } from "../../client/index.ts";
-import { chooseForm } from "../../client/submit/draft.ts";
+import { chooseJsonForm } from "../../client/submit/draft.ts";
 import type { CallOptions } from "../../client/submit/outbox.ts";
 import { withProgress } from "../backup/progressLine.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { printJson, printResult } from "../terminal.ts";
-import { withDocuments } from "./account.ts";
+import { withDocumentClient } from "./documentClient.ts";
 import type { Flags } from "./commands.ts";
 
 /** A batch is submitted once its grants have this many recipients in all, since each recipient costs two writes. */
 const BATCH_RECIPIENTS = 50;
 /** These errors concern one document, so the others can still be renewed. */
-const SKIPPED = new Set(["DOCUMENT_MISSING", "DOCUMENT_BROKEN", "WRONG_IDENTITY"]);
+const SKIPPABLE_ERRORS = new Set(["DOCUMENT_MISSING", "DOCUMENT_BROKEN", "WRONG_IDENTITY"]);
 
 export async function grantCommand(id: string, flags: Flags["grant"]): Promise<ExitStatus> {
-  printJson(await withDocuments(flags, (documents) => documents.grant(id, { to: flags.to })));
+  printJson(await withDocumentClient(flags, (documents) => documents.grant(id, { to: flags.to })));
   return EXIT.ok;
 }
 
 export function renewCommand(flags: Flags["renew"]): Promise<ExitStatus> {
-  return withDocuments(flags, async (documents, client, signer) => {
+  return withDocumentClient(flags, async (documents, client, signer) => {
     const submit = await makeSubmitter(client, signer);
     const result = { renewed: 0, failed: [] as { id: string; why: string }[] };
     const batch: DocumentGrant[] = [];
@@ -38,7 +38,7 @@ export function renewCommand(flags: Flags["renew"]): Promise<ExitStatus> {
           batch.push(await documents.grant(id, { timeoutMs: 0 }));
         } catch (error) {
           if (!(error instanceof DocumentError)) throw error;
-          if (SKIPPED.has(error.code)) result.failed.push({ id, why: error.message });
+          if (SKIPPABLE_ERRORS.has(error.code)) result.failed.push({ id, why: error.message });
           else if (error.code !== "DOCUMENT_ERASED") throw error;
         }
         if ((recipients += record.recipients.length) < BATCH_RECIPIENTS) continue;
@@ -63,7 +63,7 @@ async function makeSubmitter(
   signer: Signer,
 ): Promise<(grants: readonly DocumentGrant[]) => Promise<string | undefined>> {
   const { application } = await client.genesis({ initialState: false });
-  const options: CallOptions = { drafting: { form: chooseForm(application.name), signer } };
+  const options: CallOptions = { drafting: { form: chooseJsonForm(application.name), signer } };
   return async (grants) => {
     const outcome = await client.submit({ renewDocumentKeys: { grants } } as never, options);
     if (outcome.status === "irreversible") return undefined;

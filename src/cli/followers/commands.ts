@@ -1,10 +1,10 @@
 /** Declares `cairn followers`, by which a producer admits nodes to a private chain. */
 import type { Command } from "@commander-js/extra-typings";
-import { examples, type Runs, type InferFlags } from "../flags.ts";
+import { formatExamples, type ActionFactory, type InferFlags } from "../flags.ts";
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: Runs) {
+export function addCommands(program: Command, runs: ActionFactory) {
   const followers = program
     .command("followers")
     .description("admit followers to a private chain, and revoke them")
@@ -14,7 +14,7 @@ export function addCommands(program: Command, runs: Runs) {
     .description("list the followers that each producer has admitted")
     .argument("[dir]", "a node's directory", ".")
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn followers node"));
+    .addHelpText(...formatExamples("cairn followers node"));
   list.action(runs(() => import("./followers.ts"), "followersListCommand"));
   const admit = followers
     .command("admit")
@@ -23,7 +23,7 @@ export function addCommands(program: Command, runs: Runs) {
     .argument("<node>", "the node's public key, or its NAME.member.json")
     .option("--name <name>", "name of the follower (default: from the member file)")
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn followers admit node auditor.member.json"));
+    .addHelpText(...formatExamples("cairn followers admit node auditor.member.json"));
   admit.action(runs(() => import("./followers.ts"), "followersAdmitCommand"));
   const revoke = followers
     .command("revoke")
@@ -31,20 +31,20 @@ export function addCommands(program: Command, runs: Runs) {
     .argument("<dir>", "the directory of your producer")
     .argument("<node>", "the follower's name, its key or the first 8 digits of it, or its NAME.member.json")
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn followers revoke node auditor"));
+    .addHelpText(...formatExamples("cairn followers revoke node auditor"));
   revoke.action(runs(() => import("./followers.ts"), "followersRevokeCommand"));
-  ofFormerKey(followers.command("keep"))
+  withFormerKeyArguments(followers.command("keep"))
     .description("admit the followers that your former key, or another producer, has admitted and not revoked")
-    .addHelpText(...examples("cairn followers keep node", "cairn followers keep node south"))
+    .addHelpText(...formatExamples("cairn followers keep node", "cairn followers keep node south"))
     .action(runs(() => import("./followers.ts"), "followersKeepCommand"));
-  ofFormerKey(followers.command("drop"))
+  withFormerKeyArguments(followers.command("drop"))
     .description("revoke all followers of your former key, also those that followers.json has brought along")
-    .addHelpText(...examples("cairn followers drop node"))
+    .addHelpText(...formatExamples("cairn followers drop node"))
     .action(runs(() => import("./followers.ts"), "followersDropCommand"));
   return { list, admit, revoke };
 }
 
-function ofFormerKey(command: Command) {
+function withFormerKeyArguments(command: Command) {
   return command
     .argument("<dir>", "the directory of your node")
     .argument(

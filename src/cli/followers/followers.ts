@@ -3,58 +3,67 @@ import { isKeyText, isPublicKey } from "../../directory/signing/publicKey.ts";
 import { readMemberFile } from "../../directory/memberFile.ts";
 import { type AccessChange, admitFollower, listFollowers, revokeFollower } from "../../governance/followers.ts";
 import { planHandover } from "../../governance/formerFollowers.ts";
-import { nameOrKey, printable, shortId, timeText } from "../../system/shownText.ts";
-import { type AskFlags, confirm, showBeforeAsking } from "../confirm.ts";
+import { formatNameOrKey, toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
+import { type ConfirmFlags, confirm, printBeforeConfirm } from "../confirm.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
-import { printResult, table } from "../terminal.ts";
+import { printResult, formatTable } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 
-const STAYS_ADMITTED =
+const STAYS_ADMITTED_NOTE =
   "It is a producer, and needs no admission. This admission keeps it connected if it is removed as a producer";
 
-const IS_OPEN = "The chain is open: any node can connect until cairn producers propose --private takes effect";
+const OPEN_CHAIN_NOTE = "The chain is open: any node can connect until cairn producers propose --private takes effect";
 
 export function followersListCommand(dir: string, flags: Flags["list"]): ExitStatus {
   return printResult(flags, listFollowers(dir), (known) => {
     const rows = known.followers.map((each) => [
-      `${printable(each.name) || "-"}${each.barred ? " (barred)" : ""}`,
+      `${toPrintable(each.name) || "-"}${each.barred ? " (barred)" : ""}`,
       each.key,
-      nameOrKey(each.producer),
-      timeText(each.since),
+      formatNameOrKey(each.producer),
+      formatUtcTime(each.since),
     ]);
-    const list = rows.length === 0 ? "no follower is admitted" : table(["NAME", "KEY", "ADMITTED BY", "SINCE"], rows);
-    return known.private ? list : `${list}\n\n${IS_OPEN}`;
+    const list =
+      rows.length === 0 ? "no follower is admitted" : formatTable(["NAME", "KEY", "ADMITTED BY", "SINCE"], rows);
+    return known.private ? list : `${list}\n\n${OPEN_CHAIN_NOTE}`;
   });
 }
 
 export async function followersAdmitCommand(dir: string, node: string, flags: Flags["admit"]): Promise<ExitStatus> {
-  const { key, name } = readNode(node);
+  const { key, name } = readNodeIdentity(node);
   return printChange(dir, await admitFollower(dir, { key, name: flags.name ?? name }), flags);
 }
 
 export async function followersRevokeCommand(dir: string, node: string, flags: Flags["revoke"]): Promise<ExitStatus> {
-  const text = node.endsWith(".json") ? readNode(node).key : node;
+  const text = node.endsWith(".json") ? readNodeIdentity(node).key : node;
   return printChange(dir, await revokeFollower(dir, text, node), flags);
 }
 
-export function followersKeepCommand(dir: string, producer: string | undefined, flags: AskFlags): Promise<ExitStatus> {
-  return handOver(dir, producer, "keep", flags);
+export function followersKeepCommand(
+  dir: string,
+  producer: string | undefined,
+  flags: ConfirmFlags,
+): Promise<ExitStatus> {
+  return runFollowerHandover(dir, producer, "keep", flags);
 }
 
-export function followersDropCommand(dir: string, producer: string | undefined, flags: AskFlags): Promise<ExitStatus> {
-  return handOver(dir, producer, "drop", flags);
+export function followersDropCommand(
+  dir: string,
+  producer: string | undefined,
+  flags: ConfirmFlags,
+): Promise<ExitStatus> {
+  return runFollowerHandover(dir, producer, "drop", flags);
 }
 
-async function handOver(
+async function runFollowerHandover(
   dir: string,
   producer: string | undefined,
   choice: "keep" | "drop",
-  flags: AskFlags,
+  flags: ConfirmFlags,
 ): Promise<ExitStatus> {
-  const { followers, carryOut } = planHandover(dir, producer, choice);
+  const { followers, apply: carryOut } = planHandover(dir, producer, choice);
   if (followers.length > 0) {
-    const rows = followers.map(({ name, key, since }) => [printable(name) || "-", key, timeText(since)]);
-    showBeforeAsking(`${table(["NAME", "KEY", "SINCE"], rows)}\n`, flags);
+    const rows = followers.map(({ name, key, since }) => [toPrintable(name) || "-", key, formatUtcTime(since)]);
+    printBeforeConfirm(`${formatTable(["NAME", "KEY", "SINCE"], rows)}\n`, flags);
     const question =
       choice === "keep" ? "Do you know all of these, and shall they be admitted?" : "Revoke all of these?";
     await confirm(question, "nothing has changed", flags);
@@ -72,23 +81,25 @@ function printChange(dir: string, { isProducer, ...change }: AccessChange, flags
   const { key, name, admitted, inForce, alsoAdmittedBy } = change;
   return printResult(flags, change, () =>
     [
-      `${admitted ? "admitted" : "revoked"} ${name === "" ? key : `${printable(name)} (${shortId(key)})`}`,
+      `${admitted ? "admitted" : "revoked"} ${name === "" ? key : `${toPrintable(name)} (${shortenId(key)})`}`,
       ...(inForce ? [] : [`This takes effect as soon as ${dir} runs as a producer`]),
-      ...(admitted ? [] : alsoAdmittedBy.map((each) => `It stays connected, because ${nameOrKey(each)} admits it too`)),
-      ...(isProducer ? [admitted ? STAYS_ADMITTED : "It stays connected while it is a producer"] : []),
-      ...(change.private ? [] : [IS_OPEN]),
+      ...(admitted
+        ? []
+        : alsoAdmittedBy.map((each) => `It stays connected, because ${formatNameOrKey(each)} admits it too`)),
+      ...(isProducer ? [admitted ? STAYS_ADMITTED_NOTE : "It stays connected while it is a producer"] : []),
+      ...(change.private ? [] : [OPEN_CHAIN_NOTE]),
     ].join("\n"),
   );
 }
 
 /** Reads a public key, or the key and the name in a member file. Throws CliError. */
-function readNode(text: string): { readonly key: string; readonly name?: string } {
+function readNodeIdentity(text: string): { readonly key: string; readonly name?: string } {
   if (text.endsWith(".json")) return orThrow(readMemberFile(text));
   const key = text.toLowerCase();
   if (isPublicKey(key)) return { key };
   const wanted = "give the 64 hex digits that cairn keys show prints on that node, or its NAME.member.json";
   throw new CliError(
     EXIT.usage,
-    `${isKeyText(text) ? "the argument" : printable(text)} is not a public key: ${wanted}`,
+    `${isKeyText(text) ? "the argument" : toPrintable(text)} is not a public key: ${wanted}`,
   );
 }

@@ -1,10 +1,10 @@
 /** Declares the commands by which several organisations found a chain and join it: `member`, `found` and `join`. */
 import { type Command, Option } from "@commander-js/extra-typings";
-import { APPLICATION, collect, type Runs, type InferFlags } from "../flags.ts";
+import { APPLICATION_HELP, collectRepeated, type ActionFactory, type InferFlags } from "../flags.ts";
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: Runs) {
+export function addCommands(program: Command, runs: ActionFactory) {
   const member = program
     .command("member")
     .description("create the key and settings of your organisation's producer, and its public member file")
@@ -23,7 +23,7 @@ export function addCommands(program: Command, runs: Runs) {
     .option(
       "--admin <name[=key]>",
       "an administrator of your organisation's accounts, with a public key or a key file (default: NAME.key, which is made if it is missing); may be repeated",
-      collect,
+      collectRepeated,
     )
     .option("--title <text>", "full name of the organisation in the accounts (default: its name)")
     .option("--encryption-key <recipient>", "age recipient of the organisation, for applications with accounts/v2")
@@ -40,7 +40,7 @@ export function addCommands(program: Command, runs: Runs) {
         .choices(["raft", "vsr", "bft"])
         .default("bft"),
     )
-    .option("--application <module>", APPLICATION)
+    .option("--application <module>", APPLICATION_HELP)
     .option(
       "--initial-state <json>",
       "initial state of the application: inline JSON, a JSON file, or a .jsonl file of any size",
@@ -48,7 +48,7 @@ export function addCommands(program: Command, runs: Runs) {
     .option(
       "--limit <name=value>",
       "set a limit of the chain (see docs/reference/genesis.md); may be repeated",
-      collect,
+      collectRepeated,
     )
     .option("--open", "let every node that reaches a peer port read and write (default: only admitted nodes)")
     .option("--rules <version>", "initial version of the rules (default: the newest)")
@@ -68,8 +68,12 @@ export function addCommands(program: Command, runs: Runs) {
     .option("--yes", "do not ask for confirmation")
     .option("--dry-run", "show and check the genesis, and change nothing")
     .option("--follower", "for a member that the genesis does not name: follow until the producers add this node")
-    .option("--application <module>", APPLICATION)
-    .option("--peer <address>", "a node to connect to besides the producers of the genesis; may be repeated", collect)
+    .option("--application <module>", APPLICATION_HELP)
+    .option(
+      "--peer <address>",
+      "a node to connect to besides the producers of the genesis; may be repeated",
+      collectRepeated,
+    )
     .option("--trust <block>", "HEIGHT:ID of a block that the chain must have, from a source that you trust")
     .option("--name <name>", "name of the node (default: from the member file, else the name of the directory)")
     .option(

@@ -4,63 +4,63 @@ import { basename, resolve } from "node:path";
 import { err } from "../../../base/result.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import { STATE_FILE_RULES, TERMS_RULES } from "../../../chain/versions.ts";
-import { expectFewCalls } from "../../application/isolation/runtime.ts";
-import { initialRecord } from "../../directory/directory.ts";
+import { tuneV8ForShortRuns } from "../../application/isolation/runtime.ts";
+import { createInitialVoteRecord } from "../../directory/directory.ts";
 import { findApplication } from "../../directory/findApplication.ts";
-import { type GenesisFile, genesisFileText, type GenesisProducer } from "../../directory/genesisFile.ts";
-import { type Member, producerOf, readMember } from "../../directory/memberFile.ts";
-import { type ChainPlan, newGenesis } from "../../directory/newGenesis.ts";
-import { addressFault } from "../../directory/publicAddress.ts";
-import { limitValue } from "../../governance/proposedClauses.ts";
-import { systemCode, whyNotWritten } from "../../system/systemError.ts";
+import { type GenesisFile, formatGenesisFile, type GenesisProducer } from "../../directory/genesisFile.ts";
+import { type Member, toGenesisProducer, readMember } from "../../directory/memberFile.ts";
+import { type ChainPlan, createGenesisFile } from "../../directory/newGenesis.ts";
+import { findAddressFault } from "../../directory/publicAddress.ts";
+import { parseLimitValue } from "../../governance/proposedClauses.ts";
+import { getSystemErrorCode, describeWriteError } from "../../system/systemError.ts";
 import { TooLarge } from "../../system/textFile.ts";
-import { writeNew } from "../../system/wholeFile.ts";
+import { writeExclusive } from "../../system/atomicFile.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
-import { rulesOf } from "../setup/init.ts";
-import { forGenesis } from "../setup/keyNames.ts";
+import { parseRulesFlag } from "../setup/init.ts";
+import { prepareForGenesis } from "../setup/keyNames.ts";
 import { chooseFirstApplication } from "../setup/project.ts";
 import { printError, printResult } from "../terminal.ts";
-import { genesisFacts, genesisText } from "./genesisSummary.ts";
-import { type ChosenApplication, genesisApplication } from "../../directory/chosenApplication.ts";
-import { firstStateBeside, fitsGenesis } from "../../directory/firstStateFile.ts";
-import { isolatedApplication } from "../../application/isolation/isolatedApplication.ts";
-import { printerFor } from "../../application/isolation/printer.ts";
-import { MODES } from "../../system/ownership.ts";
+import { toGenesisSummaryJson, formatGenesisSummary } from "./genesisSummary.ts";
+import { type ChosenApplication, toGenesisApplication } from "../../directory/chosenApplication.ts";
+import { getFirstStatePath, fitsGenesis } from "../../directory/firstStateFile.ts";
+import { loadIsolatedApplication } from "../../application/isolation/isolatedApplication.ts";
+import { createConsolePrinter } from "../../application/isolation/consolePrinter.ts";
+import { FILE_MODES } from "../../system/ownership.ts";
 import type { Flags } from "./commands.ts";
 import { type InitialState, readInitialState, withFirstValue, writeStateFile } from "./initialState.ts";
-import { organisationsOf, requireValidKeys, withOrganisations } from "./organisations.ts";
+import { collectOrganisations, requireValidKeys, withOrganisations } from "./organisations.ts";
 
 export function foundCommand(files: readonly string[], flags: Flags["found"]): ExitStatus {
   const { name, engine, out } = flags;
   const members = readMembers(files);
-  const producers = members.map(producerOf);
-  const { rules } = rulesOf(flags);
+  const producers = members.map(toGenesisProducer);
+  const { rules } = parseRulesFlag(flags);
   const isPrivate = flags.open !== true;
   if (isPrivate && (rules ?? 1) < TERMS_RULES)
     throw new CliError(EXIT.usage, `--rules: a private chain needs version ${TERMS_RULES} or later; or add --open`);
-  if (flags.initialState === undefined) expectFewCalls();
+  if (flags.initialState === undefined) tuneV8ForShortRuns();
   const chosen = chooseFirstApplication(flags.application);
   const isKv = (chosen?.packed?.name ?? chosen?.application.name ?? "kv") === "kv";
   const takesFile = (rules ?? 1) >= STATE_FILE_RULES;
   const given = flags.initialState === undefined ? undefined : readInitialState(flags.initialState, isKv && takesFile);
   const state = withMembers(given, chosen, members, isKv);
-  const limits = limitsOf(flags.limit ?? []);
+  const limits = parseLimits(flags.limit ?? []);
   const plan = { name, time: Date.now(), engine, producers, application: chosen, limits, rules, isPrivate };
   const code = chosen?.application ?? orThrow(findApplication("kv", undefined, "."));
   const isInGenesis = state.kind === "whole" && (!takesFile || fitsGenesis(state.value));
   if (!isInGenesis && !takesFile)
     throw new CliError(EXIT.usage, `--rules: a .jsonl file needs version ${STATE_FILE_RULES} or later`);
   const genesis = isInGenesis
-    ? foundWithValue({ ...plan, initialState: state.value }, code, out)
-    : foundWithFile(plan, state, code, out);
+    ? foundWithInlineState({ ...plan, initialState: state.value }, code, out)
+    : foundWithStateFile(plan, state, code, out);
   const packedFile = chosen?.packed && basename(chosen.module);
-  const stateFile = genesis.firstState && firstStateBeside(out);
+  const stateFile = genesis.firstState && getFirstStatePath(out);
   const sent = new Intl.ListFormat("en-GB").format(["it", stateFile ?? [], packedFile ?? []].flat());
   const needsFlag = chosen !== undefined && chosen.packed?.isIsolated !== true;
   const flag = needsFlag ? ` --application ${packedFile ?? "FILE"}` : "";
-  return printResult(flags, { file: out, stateFile, ...genesisFacts(genesis) }, () =>
+  return printResult(flags, { file: out, stateFile, ...toGenesisSummaryJson(genesis) }, () =>
     [
-      genesisText(genesis, chosen?.packed),
+      formatGenesisSummary(genesis, chosen?.packed),
       "",
       `wrote ${out}`,
       `next: send ${sent} to every member. Each runs: cairn join DIR ${out}${flag}`,
@@ -89,7 +89,7 @@ function readMembers(files: readonly string[]): Member[] {
         throw new CliError(EXIT.usage, `${files[first]} and ${files[index]} have the same ${field}: ${member[field]}`);
     }
   }
-  const fault = addressFault(members);
+  const fault = findAddressFault(members);
   if (fault !== undefined) throw new CliError(EXIT.usage, fault);
   if (members.length > 1 && members.every(({ address }) => address === ""))
     throw new CliError(
@@ -106,7 +106,7 @@ function withMembers(
   members: readonly Member[],
   isKv: boolean,
 ): InitialState {
-  const organisations = organisationsOf(members);
+  const organisations = collectOrganisations(members);
   const isNamed = Object.keys(organisations).length > 0;
   if (isNamed && isKv)
     printError("warning: the application kv has no accounts, so the members' administrators are left out");
@@ -118,12 +118,12 @@ function withMembers(
     chosen && areAdded
       ? { ...chosen, initialState: { ...withOrganisations(chosen.initialState, {}, name), organisations } }
       : chosen;
-  return { kind: "whole", name, value: genesisApplication(forGenesis(ofProject, "production")).initialState };
+  return { kind: "whole", name, value: toGenesisApplication(prepareForGenesis(ofProject, "production")).initialState };
 }
 
-function foundWithValue(plan: ChainPlan, code: Application, out: string): GenesisFile {
-  const genesis = orThrow(newGenesis(plan), EXIT.usage);
-  const started = initialRecord(genesis, code);
+function foundWithInlineState(plan: ChainPlan, code: Application, out: string): GenesisFile {
+  const genesis = orThrow(createGenesisFile(plan), EXIT.usage);
+  const started = createInitialVoteRecord(genesis, code);
   if (!started.ok && started.error.code === "INITIAL_STATE_INVALID") {
     const remedy = "--initial-state sets the initial state, and cairn member --admin names administrators";
     orThrow(err({ ...started.error, messages: [...started.error.messages, remedy] }));
@@ -133,11 +133,11 @@ function foundWithValue(plan: ChainPlan, code: Application, out: string): Genesi
   return genesis;
 }
 
-function foundWithFile(plan: ChainPlan, state: InitialState, code: Application, out: string): GenesisFile {
-  const file = firstStateBeside(out);
+function foundWithStateFile(plan: ChainPlan, state: InitialState, code: Application, out: string): GenesisFile {
+  const file = getFirstStatePath(out);
   // Validate the plan first, because writing the state can take long.
-  orThrow(newGenesis({ ...plan, initialState: null }), EXIT.usage);
-  if (existsSync(out)) throw existsAlready(out);
+  orThrow(createGenesisFile({ ...plan, initialState: null }), EXIT.usage);
+  if (existsSync(out)) throw createFileExistsError(out);
   if (existsSync(file) || resolve(file) === resolve(out))
     throw new CliError(
       EXIT.usage,
@@ -146,12 +146,12 @@ function foundWithFile(plan: ChainPlan, state: InitialState, code: Application, 
   const packed = plan.application?.packed;
   const writer =
     packed?.isIsolated === true && state.kind === "whole"
-      ? isolatedApplication(packed, { print: printerFor(packed.name), isFounding: true })
+      ? loadIsolatedApplication(packed, { print: createConsolePrinter(packed.name), isFounding: true })
       : code;
-  const mode = plan.isPrivate === true ? MODES.ownerOnly : MODES.shared;
+  const mode = plan.isPrivate === true ? FILE_MODES.ownerOnly : FILE_MODES.shared;
   const stateFile = writeStateFile(state, writer, { file, mode, rules: plan.rules ?? 1 });
   try {
-    const genesis = orThrow(newGenesis({ ...plan, stateFile }), EXIT.usage);
+    const genesis = orThrow(createGenesisFile({ ...plan, stateFile }), EXIT.usage);
     writeGenesis(out, genesis);
     return genesis;
   } catch (error) {
@@ -161,12 +161,12 @@ function foundWithFile(plan: ChainPlan, state: InitialState, code: Application, 
 }
 
 /** Parses the values of `--limit NAME=VALUE`. The schema of the genesis checks names and values. */
-function limitsOf(given: readonly string[]): Record<string, unknown> {
+function parseLimits(given: readonly string[]): Record<string, unknown> {
   const entries = given.map((text): [string, unknown] => {
     const [, name, written] = /^(\w+)=(.*)$/.exec(text) ?? [];
     if (name === undefined || written === undefined)
       throw new CliError(EXIT.usage, `--limit ${text}: must be NAME=VALUE, such as signaturesRequired=true`);
-    const value = limitValue(name, written);
+    const value = parseLimitValue(name, written);
     return [name, /^(?:true|false|0|[1-9]\d*)$/.test(value) ? JSON.parse(value) : value];
   });
   return Object.fromEntries(entries);
@@ -174,15 +174,15 @@ function limitsOf(given: readonly string[]): Record<string, unknown> {
 
 function writeGenesis(file: string, genesis: GenesisFile): void {
   try {
-    writeNew(file, genesisFileText(genesis));
+    writeExclusive(file, formatGenesisFile(genesis));
   } catch (error) {
-    if (systemCode(error) === "EEXIST") throw existsAlready(file);
+    if (getSystemErrorCode(error) === "EEXIST") throw createFileExistsError(file);
     const remedy = error instanceof TooLarge ? "; leave --rules out, so that the state gets a file of its own" : "";
-    throw new CliError(EXIT.unreachable, whyNotWritten(file, error) + remedy);
+    throw new CliError(EXIT.unreachable, describeWriteError(file, error) + remedy);
   }
 }
 
-function existsAlready(file: string): CliError {
+function createFileExistsError(file: string): CliError {
   return new CliError(
     EXIT.usage,
     `${file} exists already, and each run creates a different chain; delete it, or use --out`,

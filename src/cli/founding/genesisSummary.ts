@@ -1,12 +1,12 @@
 /** Says in plain words what a genesis means, for the people who found a chain or join it. */
-import { CLAUSE, clausesIn, subjectsOf } from "../../../chain/producers/clauses.ts";
+import { CLAUSE, parseClauses, listClausesByPrefix } from "../../../chain/producers/clauses.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
-import { quorumSize } from "../../../chain/producers/producerSets.ts";
+import { computeQuorumSize } from "../../../chain/producers/producerSets.ts";
 import type { Packed } from "../../application/loading/packedFile.ts";
-import { DEFAULT_LIMITS, firstVersions, type GenesisFile } from "../../directory/genesisFile.ts";
-import { toleranceOf } from "../../../chain/producers/producerDifference.ts";
-import { timeText } from "../../system/shownText.ts";
-import { fields, table } from "../terminal.ts";
+import { DEFAULT_LIMITS, getInitialVersions, type GenesisFile } from "../../directory/genesisFile.ts";
+import { computeFaultTolerance } from "../../../chain/producers/producerDifference.ts";
+import { formatUtcTime } from "../../system/displayText.ts";
+import { formatFields, formatTable } from "../terminal.ts";
 
 /**
  * Hex digits of the chain id that make its fingerprint: 160 bits. A dishonest founder could search for two genesis files with
@@ -15,24 +15,24 @@ import { fields, table } from "../terminal.ts";
 export const FINGERPRINT_DIGITS = 40;
 
 /** Longest initial state that is shown whole, in characters. The administrators' keys of ten organisations fit. */
-const SHOWN_STATE = 2_500;
+const SHOWN_STATE_MAX_LENGTH = 2_500;
 
-export function fingerprintOf({ chainId }: GenesisFile): string {
+export function formatFingerprint({ chainId }: GenesisFile): string {
   return chainId.slice(0, FINGERPRINT_DIGITS).replaceAll(/(.{5})(?!$)/g, "$1-");
 }
 
 /** Returns the summary of a genesis that `--json` prints. */
-export function genesisFacts(genesis: GenesisFile): object {
+export function toGenesisSummaryJson(genesis: GenesisFile): object {
   const { chainId, name, engine, producers, application, terms, limits } = genesis;
   return {
     chainId,
-    fingerprint: fingerprintOf(genesis),
+    fingerprint: formatFingerprint(genesis),
     chainName: name,
     engine,
     private: terms.private === true,
-    rules: firstVersions(genesis).rules,
+    rules: getInitialVersions(genesis).rules,
     producers,
-    tolerates: toleranceOf(producers.length, engine),
+    tolerates: computeFaultTolerance(producers.length, engine),
     application: {
       name: application.name,
       version: application.version,
@@ -47,7 +47,7 @@ export function genesisFacts(genesis: GenesisFile): object {
  * @param packed the application's file, if it is at hand
  * @param ownKey the producer with this key is marked
  */
-export function genesisText(genesis: GenesisFile, packed: Packed | undefined, ownKey?: string): string {
+export function formatGenesisSummary(genesis: GenesisFile, packed: Packed | undefined, ownKey?: string): string {
   const { name, time, producers, application, terms, limits } = genesis;
   const access =
     terms.private === true
@@ -61,33 +61,36 @@ export function genesisText(genesis: GenesisFile, packed: Packed | undefined, ow
     each.key,
     each.key === ownKey ? "<- this node" : "",
   ]);
-  const facts = fields([
+  const facts = formatFields([
     [
       "chain",
-      `${JSON.stringify(name)}, founded ${timeText(time)}, version ${firstVersions(genesis).rules} of the rules`,
+      `${JSON.stringify(name)}, founded ${formatUtcTime(time)}, version ${getInitialVersions(genesis).rules} of the rules`,
     ],
     ["access", access],
-    ["consensus", consensusText(genesis)],
-    ["changes", `${approvalText(genesis)}${bypassText(genesis, packed)}`],
+    ["consensus", describeConsensus(genesis)],
+    ["changes", `${describeApprovalRule(genesis)}${formatBypassWarning(genesis, packed)}`],
     ...producers.flatMap((each): [string, string][] =>
       each.governanceKey === undefined ? [] : [["governance key", `${each.name}: ${each.governanceKey}`]],
     ),
-    ...subjectsOf(clausesIn(terms.clauses), CLAUSE.barred).map(([key]): [string, string] => ["barred", key]),
+    ...listClausesByPrefix(parseClauses(terms.clauses), CLAUSE.barred).map(([key]): [string, string] => [
+      "barred",
+      key,
+    ]),
     ["application", `${application.name}, version ${application.version}${code}`],
-    ["initial state", initialStateText(genesis)],
+    ["initial state", describeInitialState(genesis)],
     ["limits", unusual.map(([limit, value]) => `${limit}=${value}`).join(", ") || "the defaults"],
-    ["fingerprint", fingerprintOf(genesis)],
+    ["fingerprint", formatFingerprint(genesis)],
   ]);
-  return `${table(["PRODUCER", "ADDRESS", "KEY", ""], rows)}\n\n${facts}`;
+  return `${formatTable(["PRODUCER", "ADDRESS", "KEY", ""], rows)}\n\n${facts}`;
 }
 
 function quorumOf({ engine, producers }: GenesisFile): number {
-  return quorumSize(engine, makeConfiguration(producers.map(({ key }) => key)));
+  return computeQuorumSize(engine, makeConfiguration(producers.map(({ key }) => key)));
 }
 
-function consensusText(genesis: GenesisFile): string {
+function describeConsensus(genesis: GenesisFile): string {
   const { engine, producers } = genesis;
-  const { crashed } = toleranceOf(producers.length, engine);
+  const { crashed } = computeFaultTolerance(producers.length, engine);
   const needed = `${engine}: a block needs ${quorumOf(genesis)} of ${producers.length} producers`;
   const trust = engine === "bft" ? "" : ". Every producer is trusted not to be Byzantine";
   if (crashed > 0) return `${needed}; ${crashed} can be down${engine === "bft" ? " or Byzantine" : ""}${trust}`;
@@ -95,26 +98,26 @@ function consensusText(genesis: GenesisFile): string {
   return `${needed}. It tolerates NO failure: the chain stops while any producer is down (${more})${trust}`;
 }
 
-function approvalText(genesis: GenesisFile): string {
+function describeApprovalRule(genesis: GenesisFile): string {
   return genesis.limits.producerApproval === "anyProducer"
     ? "ANY ONE producer alone can change the producers, the rules and the application"
     : `${quorumOf(genesis)} of ${genesis.producers.length} producers must approve new producers, rules or code`;
 }
 
 /** Returns a warning if the founder's application code can bypass the approval of the producers. */
-function bypassText({ terms }: GenesisFile, packed: Packed | undefined): string {
+function formatBypassWarning({ terms }: GenesisFile, packed: Packed | undefined): string {
   if (terms.code === undefined) return "";
   if (packed?.code !== terms.code) return ". The application's file is not here, and may allow more: read it";
   if (!packed.isIsolated) return ". The application is TRUSTED CODE, with all rights of your node";
   return packed.changesProducers ? ". The application CAN REPLACE THE PRODUCERS without their approval" : "";
 }
 
-function initialStateText({ continues, application }: GenesisFile): string {
+function describeInitialState({ continues, application }: GenesisFile): string {
   if (continues !== undefined) return `the state of chain ${continues.chainId} after block ${continues.height}`;
   if (application.stateFile !== undefined)
     return `genesis.state, up to ${application.stateFile.parts} MiB with the root ${application.stateFile.root}`;
   const text = JSON.stringify(application.initialState ?? null);
   if (text === "null" || text === "{}") return "empty";
-  if (text.length <= SHOWN_STATE) return text;
-  return `${text.slice(0, SHOWN_STATE)}... (${text.length} characters: read application.initialState in the file)`;
+  if (text.length <= SHOWN_STATE_MAX_LENGTH) return text;
+  return `${text.slice(0, SHOWN_STATE_MAX_LENGTH)}... (${text.length} characters: read application.initialState in the file)`;
 }

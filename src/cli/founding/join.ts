@@ -1,48 +1,49 @@
 /** `cairn join`: shows what a genesis says, checks the member's own entry in it, and completes the node's directory. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { expectFewCalls } from "../../application/isolation/runtime.ts";
+import { tuneV8ForShortRuns } from "../../application/isolation/runtime.ts";
 import { loadConfig } from "../../directory/config.ts";
 import {
-  awaitsFirstCode,
-  checkFree,
+  awaitsGenesisCode,
+  checkDirectoryEmpty,
   checkPrepared,
   createNodeDirectory,
-  packedOf,
+  readInitialCode,
   NODE_FILES,
 } from "../../directory/directory.ts";
 import type { GenesisFile, GenesisProducer } from "../../directory/genesisFile.ts";
 import { generateNodeKey, readNodeKey } from "../../directory/keys.ts";
-import { memberFileName, readUnusedKey, type UnusedKey } from "../../directory/memberDirectory.ts";
-import { addressFault } from "../../directory/publicAddress.ts";
-import { confirm, showBeforeAsking } from "../confirm.ts";
+import { getMemberFileName, readUnusedKey, type UnusedKey } from "../../directory/memberDirectory.ts";
+import { findAddressFault } from "../../directory/publicAddress.ts";
+import { confirm, printBeforeConfirm } from "../confirm.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import {
-  FETCHES_CODE,
-  firstStateOf,
+  FETCHES_CODE_NOTE,
+  findFirstStateFile,
   isRecordLost,
-  LOST_RECORD,
-  nameOf,
+  LOST_RECORD_NOTE,
+  deriveNodeName,
   readGenesis,
-  settingsOfFlags,
+  toNodeSettings,
 } from "../setup/init.ts";
-import { applicationToJoin } from "../setup/project.ts";
+import { chooseJoinApplication } from "../setup/project.ts";
 import { printError, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
-import { FINGERPRINT_DIGITS, fingerprintOf, genesisFacts, genesisText } from "./genesisSummary.ts";
+import { FINGERPRINT_DIGITS, formatFingerprint, toGenesisSummaryJson, formatGenesisSummary } from "./genesisSummary.ts";
 import { requireOwnOrganisation } from "./organisations.ts";
 
 export async function joinCommand(dir: string, genesisFile: string, flags: Flags["join"]): Promise<ExitStatus> {
-  expectFewCalls();
+  tuneV8ForShortRuns();
   const genesis = readGenesis(genesisFile);
   if (flags.fingerprint !== undefined) requireFingerprint(genesisFile, genesis, flags.fingerprint);
   const isPrepared = existsSync(join(dir, NODE_FILES.key));
-  orThrow(isPrepared ? checkPrepared(dir, genesis) : checkFree(dir));
+  orThrow(isPrepared ? checkPrepared(dir, genesis) : checkDirectoryEmpty(dir));
   if (!isPrepared && flags.voteRecord !== undefined)
     throw new CliError(EXIT.usage, `--vote-record: ${dir} has no ${NODE_FILES.key}; copy the saved key there first`);
   const key = isPrepared ? orThrow(readNodeKey(join(dir, NODE_FILES.key))) : generateNodeKey();
   const unused = isPrepared ? readUnusedKey(dir, key) : undefined;
-  const isLost = isPrepared && isRecordLost(flags.voteRecord ?? voteRecordOf(unused), whyUncertain(dir, unused));
+  const isLost =
+    isPrepared && isRecordLost(flags.voteRecord ?? inferVoteRecordMode(unused), describeKeyReuseRisk(dir, unused));
   const own = genesis.producers.find((producer) => producer.key === key.publicKey);
   const role = own === undefined ? "follower" : "producer";
   if (unused !== undefined) requireOwnEntry(unused.member, genesis, flags.follower === true);
@@ -52,27 +53,29 @@ export async function joinCommand(dir: string, genesisFile: string, flags: Flags
       EXIT.usage,
       `--follower: the genesis names this key as the producer ${own.name}; leave the flag out`,
     );
-  const fault = addressFault(genesis.producers);
+  const fault = findAddressFault(genesis.producers);
   // Only a founder can still ask for another genesis.
   if (fault !== undefined && own !== undefined && !isLost)
     throw new CliError(EXIT.no, `${genesisFile}: ${fault}\nAsk for a corrected genesis`);
   if (fault !== undefined) printError(`warning: ${genesisFile}: ${fault}\nName a node that can be dialed with --peer`);
 
-  const config = savedConfig(dir);
-  const name = flags.name ?? config?.name ?? own?.name ?? nameOf(dir);
+  const config = readSavedConfig(dir);
+  const name = flags.name ?? config?.name ?? own?.name ?? deriveNodeName(dir);
   const keepsModule = flags.application === undefined && config?.applicationModule !== undefined;
-  const { chosen, fetchesCode = false } = keepsModule ? {} : applicationToJoin(flags.application, genesis, genesisFile);
-  const settings = settingsOfFlags(dir, name, flags, chosen);
-  const { code } = (chosen?.packed && orThrow(packedOf(dir, chosen.module, genesis), EXIT.usage)) ?? {};
+  const { chosen, fetchesCode = false } = keepsModule
+    ? {}
+    : chooseJoinApplication(flags.application, genesis, genesisFile);
+  const settings = toNodeSettings(dir, name, flags, chosen);
+  const { code } = (chosen?.packed && orThrow(readInitialCode(dir, chosen.module, genesis), EXIT.usage)) ?? {};
   if (code !== undefined && genesis.terms.code !== undefined && code !== genesis.terms.code) {
     const what = `${chosen?.module} says that it is a later version, and it runs before the chain can confirm that`;
     printError(`warning: ${what}. Compare its hash with the code in cairn producers at a member: ${code}`);
   }
-  const firstState = firstStateOf(genesisFile, genesis);
-  const facts = { dir, role, key: key.publicKey, name, isRecordLost: isLost, ...genesisFacts(genesis) };
-  const summary = `${genesisText(genesis, chosen?.packed, key.publicKey)}\n`;
+  const firstState = findFirstStateFile(genesisFile, genesis);
+  const facts = { dir, role, key: key.publicKey, name, isRecordLost: isLost, ...toGenesisSummaryJson(genesis) };
+  const summary = `${formatGenesisSummary(genesis, chosen?.packed, key.publicKey)}\n`;
   const asking = { ...flags, yes: flags.yes === true || flags.dryRun === true || flags.fingerprint !== undefined };
-  showBeforeAsking(summary, asking);
+  printBeforeConfirm(summary, asking);
   if (flags.dryRun) return printResult(flags, facts, () => `${dir} would be a ${role}; nothing was changed`);
   const question = `Do the other members see the same fingerprint, and shall ${dir} join as a ${role}?`;
   await confirm(question, "not joined; nothing was changed", asking);
@@ -86,12 +89,12 @@ export async function joinCommand(dir: string, genesisFile: string, flags: Flags
     [
       `${dir} is a ${role} of chain ${JSON.stringify(genesis.name)}`,
       `key  ${key.publicKey}`,
-      ...(isLost ? [LOST_RECORD] : []),
-      ...(awaitsFirstCode(dir) ? [FETCHES_CODE] : []),
+      ...(isLost ? [LOST_RECORD_NOTE] : []),
+      ...(awaitsGenesisCode(dir) ? [FETCHES_CODE_NOTE] : []),
       ...((process.stdin.isTTY && !flags.yes) || flags.fingerprint !== undefined
         ? []
         : ["Compare the fingerprint with the other members first."]),
-      ...(own === undefined && !isLost ? whatToAskFor(genesis, key.publicKey, unused?.member) : []),
+      ...(own === undefined && !isLost ? listJoinInstructions(genesis, key.publicKey, unused?.member) : []),
       `next: cairn start ${dir}`,
     ].join("\n"),
   );
@@ -102,15 +105,15 @@ function requireFingerprint(file: string, genesis: GenesisFile, given: string): 
   if (!/^[0-9a-f]{1,64}$/.test(digits) || digits.length < FINGERPRINT_DIGITS)
     throw new CliError(EXIT.usage, `--fingerprint: give all ${FINGERPRINT_DIGITS} hex digits; fewer could be forged`);
   if (genesis.chainId.startsWith(digits)) return;
-  const what = `${file} has the fingerprint ${fingerprintOf(genesis)}, not ${given}`;
+  const what = `${file} has the fingerprint ${formatFingerprint(genesis)}, not ${given}`;
   throw new CliError(EXIT.no, `${what}: it is a different genesis, or was altered. Nothing was changed`);
 }
 
-function voteRecordOf(unused: UnusedKey | undefined): "first" | undefined {
+function inferVoteRecordMode(unused: UnusedKey | undefined): "first" | undefined {
   return unused?.isOriginal === true ? "first" : undefined;
 }
 
-function whyUncertain(dir: string, unused: UnusedKey | undefined): string {
+function describeKeyReuseRisk(dir: string, unused: UnusedKey | undefined): string {
   return unused === undefined ? `${dir} has a key already` : `${dir} is a copy of the directory that cairn member made`;
 }
 
@@ -139,21 +142,21 @@ function requireOwnEntry(member: GenesisProducer, { producers }: GenesisFile, is
   }
 }
 
-function savedConfig(dir: string): { readonly name: string; readonly applicationModule?: string } | undefined {
+function readSavedConfig(dir: string): { readonly name: string; readonly applicationModule?: string } | undefined {
   if (!existsSync(join(dir, NODE_FILES.config))) return undefined;
   const loaded = loadConfig(dir, { environment: process.env });
   if (loaded.ok) return loaded.value.config;
   throw new CliError(EXIT.usage, loaded.error.problems.join("\n"));
 }
 
-function whatToAskFor({ terms }: GenesisFile, key: string, member: GenesisProducer | undefined): string[] {
+function listJoinInstructions({ terms }: GenesisFile, key: string, member: GenesisProducer | undefined): string[] {
   const admit = [
     "The chain is private. Send the key to the operator of a producer, who admits this node:",
     `  cairn followers admit DIR ${key}`,
   ];
   const add = (entry: GenesisProducer): string[] => [
     "To make this node a producer, send its member file to the operator of a producer, who proposes it:",
-    `  cairn producers propose DIR --add ${memberFileName(entry)}`,
+    `  cairn producers propose DIR --add ${getMemberFileName(entry)}`,
   ];
   return [...(terms.private === true ? admit : []), ...(member === undefined ? [] : add(member))];
 }

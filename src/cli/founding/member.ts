@@ -3,16 +3,16 @@ import { existsSync } from "node:fs";
 import { producerSchema } from "../../directory/genesisFile.ts";
 import { generateNodeKey } from "../../directory/keys.ts";
 import { createMemberDirectory } from "../../directory/memberDirectory.ts";
-import { addressFault, hostAndPort, listenAddressFor } from "../../directory/publicAddress.ts";
-import { issueOf } from "../../directory/zodIssue.ts";
+import { findAddressFault, parseHostAndPort, getDefaultListenAddress } from "../../directory/publicAddress.ts";
+import { toValueIssue } from "../../directory/zodIssue.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
-import { nameOf, settingsOfFlags } from "../setup/init.ts";
-import { fields, printError, printResult } from "../terminal.ts";
+import { deriveNodeName, toNodeSettings } from "../setup/init.ts";
+import { formatFields, printError, printResult } from "../terminal.ts";
 import { requireProposable } from "./found.ts";
-import { isKeyText, publicKeyIn } from "../../directory/signing/publicKey.ts";
-import { organisationOf } from "./organisations.ts";
-import { checkFree } from "../../directory/directory.ts";
-import { publicKeyOf } from "../setup/keyNames.ts";
+import { isKeyText, resolvePublicKey } from "../../directory/signing/publicKey.ts";
+import { createOrganisation } from "./organisations.ts";
+import { checkDirectoryEmpty } from "../../directory/directory.ts";
+import { resolveNamedPublicKey } from "../setup/keyNames.ts";
 import type { Flags } from "./commands.ts";
 
 export function memberCommand(dir: string, flags: Flags["member"]): ExitStatus {
@@ -20,34 +20,35 @@ export function memberCommand(dir: string, flags: Flags["member"]): ExitStatus {
     throw new CliError(EXIT.usage, "--address: must be HOST:PORT, or none for a node that only dials out");
   const key = generateNodeKey();
   const member = {
-    name: flags.name ?? nameOf(dir),
+    name: flags.name ?? deriveNodeName(dir),
     key: key.publicKey,
     address: flags.address === "none" ? "" : flags.address,
   };
   const parsed = producerSchema.safeParse(member);
   if (!parsed.success) {
-    const { path, message } = issueOf(parsed.error, member);
+    const { path, message } = toValueIssue(parsed.error, member);
     throw new CliError(EXIT.usage, `--${path}: ${message}`);
   }
   requireProposable(member);
-  const fault = addressFault([member]);
+  const fault = findAddressFault([member]);
   if (fault !== undefined) throw new CliError(EXIT.usage, `${fault}\n--listen sets where the node itself listens`);
   const { name, address } = member;
-  const listen = flags.listen ?? listenAddressFor(address || "127.0.0.1:26600");
-  const given = settingsOfFlags(dir, name, { ...flags, listen }, undefined);
-  const { port } = hostAndPort(listen);
+  const listen = flags.listen ?? getDefaultListenAddress(address || "127.0.0.1:26600");
+  const given = toNodeSettings(dir, name, { ...flags, listen }, undefined);
+  const { port } = parseHostAndPort(listen);
   if (port === 0) throw new CliError(EXIT.usage, `--listen ${listen}: a producer needs a fixed port`);
   const http = flags.http ?? `127.0.0.1:${port === 65_535 ? port - 1 : port + 1}`;
   const settings = { ...given, "http.listen": http, ...(address !== "" && { "p2p.announce": [address] }) };
-  orThrow(checkFree(dir));
-  const organisation = organisationOf(name, flags);
-  const governed = flags.governanceKey === undefined ? {} : { governanceKey: governanceKeyOf(flags.governanceKey) };
+  orThrow(checkDirectoryEmpty(dir));
+  const organisation = createOrganisation(name, flags);
+  const governed =
+    flags.governanceKey === undefined ? {} : { governanceKey: resolveGovernanceKey(flags.governanceKey) };
   const whole = { ...member, ...governed, ...(organisation && { organisation }) };
   const file = orThrow(createMemberDirectory(dir, whole, key, settings));
   return printResult(flags, { dir, file, ...whole, listen, http }, () =>
     [
       `made ${dir}: its private key stays on this machine`,
-      fields([
+      formatFields([
         ["name", name],
         ["key", member.key],
         ["governance key", governed.governanceKey ?? "none, so the node's key decides; see --governance-key"],
@@ -63,10 +64,10 @@ export function memberCommand(dir: string, flags: Flags["member"]): ExitStatus {
 }
 
 /** A word that is neither a file nor a key names the file `WORD.key`, which is made if it is missing. */
-function governanceKeyOf(given: string): string {
+function resolveGovernanceKey(given: string): string {
   const isName = /^[\w-]+$/.test(given) && !/^[0-9a-f]{16,}$/i.test(given) && !existsSync(given);
-  if (!isName || isKeyText(given)) return publicKeyIn(given);
-  const key = publicKeyOf(given);
+  if (!isName || isKeyText(given)) return resolvePublicKey(given);
+  const key = resolveNamedPublicKey(given);
   printError(`keep ${given}.key away from the node's machine: whoever has it decides for this producer`);
   return key;
 }

@@ -3,21 +3,21 @@ import { isDeepStrictEqual } from "node:util";
 import { Encrypter } from "age-encryption";
 import { type Member, type Organisation, organisationSchema } from "../../directory/memberFile.ts";
 import type { GenesisFile } from "../../directory/genesisFile.ts";
-import { isKeyText, isPublicKey, NOT_PUBLIC, publicKeyIn } from "../../directory/signing/publicKey.ts";
+import { isKeyText, isPublicKey, NOT_PUBLIC_KEY_MESSAGE, resolvePublicKey } from "../../directory/signing/publicKey.ts";
 import { CliError, EXIT } from "../error.ts";
-import { publicKeyOf } from "../setup/keyNames.ts";
+import { resolveNamedPublicKey } from "../setup/keyNames.ts";
 import { printError } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 
 /** Valid names of organisations and accounts. */
-const NAME = /^[a-z0-9][a-z0-9-]{0,39}$/;
+const NAME_PATTERN = /^[a-z0-9][a-z0-9-]{0,39}$/;
 const NAME_RULE = "has up to 40 lower-case letters, digits and hyphens, and does not begin with a hyphen";
 
 /**
  * Creates the organisation that the flags of `cairn member` describe. Missing key files are made. Throws CliError or a
  * Failure.
  */
-export function organisationOf(
+export function createOrganisation(
   name: string,
   { admin = [], title, encryptionKey }: Flags["member"],
 ): Organisation | undefined {
@@ -26,18 +26,21 @@ export function organisationOf(
   };
   if (admin.length === 0)
     return (title ?? encryptionKey) === undefined ? undefined : refuse("--title and --encryption-key need --admin");
-  if (!NAME.test(name)) refuse(`--name ${name}: the name of an organisation ${NAME_RULE}; --title takes any text`);
+  if (!NAME_PATTERN.test(name))
+    refuse(`--name ${name}: the name of an organisation ${NAME_RULE}; --title takes any text`);
   if (admin.some(isKeyText)) refuse("--admin: put the name of the account before its public key: NAME=KEY");
   if (encryptionKey !== undefined) requireRecipient(encryptionKey, "--encryption-key");
   const given = admin.map((text) => text.split(/=(.*)/s) as [name: string, key?: string]);
   for (const [index, [each]] of given.entries()) {
-    if (!NAME.test(each)) refuse(`--admin ${each}: the name of an account ${NAME_RULE}`);
+    if (!NAME_PATTERN.test(each)) refuse(`--admin ${each}: the name of an account ${NAME_RULE}`);
     if (given.findIndex(([other]) => other === each) < index) refuse(`--admin ${each} is given twice`);
   }
   const described = { title: title ?? name, ...(encryptionKey !== undefined && { encryptionKey }) };
   const [issue] = organisationSchema.safeParse({ ...described, admins: {} }).error?.issues ?? [];
   if (issue !== undefined) refuse(`${issue.path[0] === "title" ? "--title" : "--encryption-key"}: ${issue.message}`);
-  const admins = given.map(([each, key]) => [each, key === undefined ? publicKeyOf(each) : publicKeyIn(key)] as const);
+  const admins = given.map(
+    ([each, key]) => [each, key === undefined ? resolveNamedPublicKey(each) : resolvePublicKey(key)] as const,
+  );
   if (new Set(admins.map(([, key]) => key)).size < admins.length)
     refuse("--admin: two administrators have the same key");
   return { ...described, admins: Object.fromEntries(admins) };
@@ -46,7 +49,8 @@ export function organisationOf(
 /** Checks the keys of the organisation in a member file. Throws CliError 2. */
 export function requireValidKeys({ admins, encryptionKey }: Organisation, file: string): void {
   for (const [name, key] of Object.entries(admins))
-    if (!isPublicKey(key)) throw new CliError(EXIT.usage, `${file}: organisation.admins.${name} ${NOT_PUBLIC}`);
+    if (!isPublicKey(key))
+      throw new CliError(EXIT.usage, `${file}: organisation.admins.${name} ${NOT_PUBLIC_KEY_MESSAGE}`);
   if (encryptionKey !== undefined) requireRecipient(encryptionKey, `${file}: organisation.encryptionKey`);
 }
 
@@ -60,7 +64,7 @@ function requireRecipient(key: string, where: string): void {
   }
 }
 
-export function organisationsOf(members: readonly Member[]): Readonly<Record<string, Organisation>> {
+export function collectOrganisations(members: readonly Member[]): Readonly<Record<string, Organisation>> {
   return Object.fromEntries(members.flatMap(({ name, organisation }) => (organisation ? [[name, organisation]] : [])));
 }
 
@@ -70,8 +74,8 @@ export function withOrganisations(
   added: Readonly<Record<string, Organisation>>,
   source: string,
 ): object {
-  const { organisations = {}, ...rest } = objectOr(state ?? {}, source);
-  const given = objectOr(organisations, `organisations in ${source}`);
+  const { organisations = {}, ...rest } = requireObject(state ?? {}, source);
+  const given = requireObject(organisations, `organisations in ${source}`);
   const twice = Object.keys(added).find(
     (name) => Object.hasOwn(given, name) && !isDeepStrictEqual(given[name], added[name]),
   );
@@ -83,7 +87,7 @@ export function withOrganisations(
   return { ...rest, organisations: { ...added, ...given } };
 }
 
-function objectOr(value: unknown, what: string): Readonly<Record<string, unknown>> {
+function requireObject(value: unknown, what: string): Readonly<Record<string, unknown>> {
   if (typeof value === "object" && value !== null && !Array.isArray(value)) return value as Record<string, unknown>;
   throw new CliError(EXIT.usage, `${what} must be an object, because member files add organisations to it`);
 }

@@ -1,10 +1,10 @@
 /** Declares `cairn inspect`. Users name the node before the subcommand: `cairn inspect WHERE blocks`. */
 import { Argument, type Command, Option, type OptionValues } from "@commander-js/extra-typings";
-import { AUDIT, examples, type Runs, type InferFlags } from "../flags.ts";
+import { AUDIT_HELP, formatExamples, type ActionFactory, type InferFlags } from "../flags.ts";
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: Runs) {
+export function addCommands(program: Command, runs: ActionFactory) {
   const commands = () => import("./inspect.ts");
   const inspect = program
     .command("inspect")
@@ -29,11 +29,13 @@ export function addCommands(program: Command, runs: Runs) {
       )
       .option("--token <token>", "bearer token of the node at a URL (default: CAIRN_TOKEN)")
       .option("--json", "print JSON")
-      .addHelpText(...examples(...lines.map((line) => `cairn inspect ${line}`)));
+      .addHelpText(...formatExamples(...lines.map((line) => `cairn inspect ${line}`)));
 
   const summary = subcommand("summary", "show the chain, its producers and its head; the default", "node0");
   summary.action(runs(commands, "summaryCommand"));
-  const blocks = withRange(subcommand("blocks", "list blocks", "http://127.0.0.1:26601 blocks --from 10 --limit 5"));
+  const blocks = withRangeFlags(
+    subcommand("blocks", "list blocks", "http://127.0.0.1:26601 blocks --from 10 --limit 5"),
+  );
   blocks.action(runs(commands, "blocksCommand"));
   subcommand("block", "show a block, its transactions and its signers", "node0 block head --json")
     .argument("<ref>", "a height, a block's id or at least its first 8 digits, head or irreversible")
@@ -41,14 +43,14 @@ export function addCommands(program: Command, runs: Runs) {
   subcommand("tx", "show a transaction and its receipt", "node0 tx 4f0c81d2a7e3")
     .argument("<id>", "the transaction's id, or at least its first 8 digits")
     .action(runs(commands, "txCommand"));
-  const transactions = withRange(
+  const transactions = withRangeFlags(
     subcommand("transactions", "search transactions, newest first", "node0 transactions --author 9be1440c"),
   )
     .option("--author <key>", "the key that signed them, or at least its first 8 digits")
     .option("--text <text>", "a string that they contain");
   transactions.action(runs(commands, "transactionsCommand"));
-  withKey(
-    withRange(
+  withKeyFlags(
+    withRangeFlags(
       subcommand(
         "history",
         "list the transactions that wrote a key, or the values that an entry has had",
@@ -59,7 +61,7 @@ export function addCommands(program: Command, runs: Runs) {
   )
     .argument("<key>", "a key of the key-value store, or of --collection")
     .action(runs(commands, "historyCommand"));
-  const proof = withKey(
+  const proof = withKeyFlags(
     subcommand(
       "proof",
       "write a proof for cairn tx verify",
@@ -76,9 +78,9 @@ export function addCommands(program: Command, runs: Runs) {
   subcommand("lost", "show why blocks lost, and what became of their transactions", "node0 lost 77d0c2b1")
     .argument("[id]", "a block's id, or at least its first 8 digits (default: all lost blocks)")
     .action(runs(commands, "lostCommand"));
-  withRange(subcommand("certificates", "list certificates and their signers", "node0 certificates --limit 5")).action(
-    runs(commands, "certificatesCommand"),
-  );
+  withRangeFlags(
+    subcommand("certificates", "list certificates and their signers", "node0 certificates --limit 5"),
+  ).action(runs(commands, "certificatesCommand"));
   subcommand("votes", "show the vote record; needs a directory", "node0 votes").action(runs(commands, "votesCommand"));
   subcommand("evidence", "verify and show the evidence against Byzantine producers", "node0 evidence").action(
     runs(commands, "evidenceCommand"),
@@ -96,9 +98,9 @@ export function addCommands(program: Command, runs: Runs) {
       "directory of another node; finds the transaction that its application executes differently",
     )
     .option("--to <height>", "verify only the blocks up to this height, for example those before a damage")
-    .addOption(new Option("--audit <folder>", AUDIT).conflicts("against"));
+    .addOption(new Option("--audit <folder>", AUDIT_HELP).conflicts("against"));
   verify.action(runs(commands, "verifyCommand"));
-  const exportBlocks = withRange(
+  const exportBlocks = withRangeFlags(
     subcommand(
       "export",
       "write blocks for cairn import or another program",
@@ -116,7 +118,7 @@ export function addCommands(program: Command, runs: Runs) {
   return { summary, blocks, transactions, proof, verify, exportBlocks };
 }
 
-function withRange<Opts extends OptionValues>(
+function withRangeFlags<Opts extends OptionValues>(
   command: Command<[string], Opts>,
   defaults = { to: "the newest", limit: "20" },
 ) {
@@ -126,7 +128,7 @@ function withRange<Opts extends OptionValues>(
     .option("--limit <n>", `maximum number (default: ${defaults.limit})`);
 }
 
-function withKey<Opts extends OptionValues>(command: Command<[string], Opts>) {
+function withKeyFlags<Opts extends OptionValues>(command: Command<[string], Opts>) {
   return command
     .option("--collection <name>", "the collection that has the key, which is a string or JSON")
     .addOption(

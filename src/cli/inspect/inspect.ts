@@ -1,9 +1,9 @@
 /** The subcommands of `cairn inspect`. Each reads its arguments before it opens the node or the directory. */
 import { parseGenesis, readGenesisFile } from "../../directory/genesisFile.ts";
-import type { Source } from "../../inspect/source/source.ts";
-import { asHex } from "../../system/shownText.ts";
+import type { ChainSource } from "../../inspect/source/source.ts";
+import { normalizeHex } from "../../system/displayText.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
-import { StaleWatch } from "../staleNodes.ts";
+import { StaleResponseTracker } from "../staleNodes.ts";
 import { inspectBlock, inspectBlocks } from "./inspectBlocks.ts";
 import { inspectExport } from "./inspectExport.ts";
 import { checkFlags, type InspectFlags, type KeyFlags, type RangeFlags } from "./inspectFlags.ts";
@@ -13,7 +13,7 @@ import { inspectProof, type ProofKind } from "./inspectProof.ts";
 import { inspectCertificates, inspectEvidence, inspectVotes } from "./inspectRecords.ts";
 import { inspectHistory } from "./inspectState.ts";
 import { inspectSummary } from "./inspectSummary.ts";
-import { digitsOf, inspectTransactions, inspectTx } from "./inspectTransactions.ts";
+import { parseHexPrefix, inspectTransactions, inspectTx } from "./inspectTransactions.ts";
 import { inspectVerify } from "./inspectVerify.ts";
 import { openSource, explainDamage } from "./openSource.ts";
 import type { Flags } from "./commands.ts";
@@ -27,12 +27,12 @@ export function blocksCommand(where: string, flags: RangeFlags): Promise<ExitSta
 }
 
 export function blockCommand(where: string, given: string, flags: InspectFlags): Promise<ExitStatus> {
-  const ref = READERS.block(given);
+  const ref = ARGUMENT_PARSERS.block(given);
   return withSource(where, { ...flags, mode: "salvage" }, (source) => inspectBlock(source, ref, flags));
 }
 
 export function txCommand(where: string, given: string, flags: InspectFlags): Promise<ExitStatus> {
-  const digits = READERS.tx(given);
+  const digits = ARGUMENT_PARSERS.tx(given);
   return withSource(where, flags, (source) => inspectTx(source, digits, flags));
 }
 
@@ -45,7 +45,7 @@ export function historyCommand(where: string, key: string, flags: RangeFlags & K
 }
 
 export function proofCommand(where: string, kind: ProofKind, given: string, flags: KeyFlags): Promise<ExitStatus> {
-  const ref = READERS[kind](given);
+  const ref = ARGUMENT_PARSERS[kind](given);
   return withSource(where, flags, (source) => inspectProof(source, kind, ref, flags));
 }
 
@@ -54,7 +54,7 @@ export function forksCommand(where: string, flags: InspectFlags): Promise<ExitSt
 }
 
 export function lostCommand(where: string, given: string | undefined, flags: InspectFlags): Promise<ExitStatus> {
-  const digits = given === undefined ? undefined : digitsOf(given, "a block's id");
+  const digits = given === undefined ? undefined : parseHexPrefix(given, "a block's id");
   return withSource(where, flags, (source) => inspectLost(source, digits, flags));
 }
 
@@ -75,8 +75,8 @@ export function exportCommand(where: string, flags: Flags["exportBlocks"]): Prom
     throw new CliError(EXIT.usage, "--json and --format protobuf: give one of them");
   const mode = /^\d+$/.test(flags.to ?? "") ? "salvage" : undefined;
   // A stale node does no harm to an export that ends at a fixed height.
-  const stale = mode === undefined ? new StaleWatch() : undefined;
-  const show = async (source: Source): Promise<ExitStatus> => {
+  const stale = mode === undefined ? new StaleResponseTracker() : undefined;
+  const show = async (source: ChainSource): Promise<ExitStatus> => {
     const status = await inspectExport(source, flags);
     stale?.requireCurrent("the export");
     return status;
@@ -90,16 +90,16 @@ export function verifyCommand(where: string, flags: Flags["verify"]): Promise<Ex
 }
 
 /** Reads the argument that names a block, a transaction or a key. Throws CliError 2. */
-const READERS: Readonly<Record<ProofKind, (given: string) => string>> = {
+const ARGUMENT_PARSERS: Readonly<Record<ProofKind, (given: string) => string>> = {
   block(given) {
-    const ref = asHex(given);
+    const ref = normalizeHex(given);
     if (/^(?:head|irreversible|\d{1,15}|[0-9a-f]{8,64})$/.test(ref)) return ref;
     throw new CliError(
       EXIT.usage,
       `${ref} is not a REF: a height, an id or at least 8 digits of one, head or irreversible`,
     );
   },
-  tx: (given) => digitsOf(given, "a transaction's id"),
+  tx: (given) => parseHexPrefix(given, "a transaction's id"),
   key: (given) => given,
 };
 
@@ -107,12 +107,12 @@ const READERS: Readonly<Record<ProofKind, (given: string) => string>> = {
 async function withSource(
   where: string,
   flags: InspectFlags & { readonly mode?: "salvage" | undefined },
-  show: (source: Source) => Promise<ExitStatus>,
+  show: (source: ChainSource) => Promise<ExitStatus>,
   executes = false,
-  onStale?: StaleWatch["onStale"],
+  onStale?: StaleResponseTracker["onStale"],
 ): Promise<ExitStatus> {
   checkFlags(where, flags, executes);
-  let source: Source | undefined;
+  let source: ChainSource | undefined;
   try {
     source = await openSource(where, flags, onStale);
     if (flags.genesis !== undefined) await requireChain(source, flags.genesis);
@@ -125,7 +125,7 @@ async function withSource(
 }
 
 /** Throws CliError 1 if the node is of another chain than the genesis file. */
-async function requireChain(source: Source, file: string): Promise<void> {
+async function requireChain(source: ChainSource, file: string): Promise<void> {
   const { chainId } = orThrow(readGenesisFile(file));
   const own = parseGenesis(await source.genesis());
   if (!own.ok) throw new CliError(EXIT.no, `the node's genesis is wrong: ${own.error.message}`);

@@ -1,19 +1,19 @@
 /** `cairn inspect WHERE export`: writes exactly the blocks that were asked for, or fails. */
 import { once } from "node:events";
 import { exportBlocks, type ExportedBlock } from "../../inspect/exportChain.ts";
-import { missingReceipts } from "../../inspect/source/gaps.ts";
+import { explainMissingReceipts } from "../../inspect/source/gaps.ts";
 import { type Sink, writeNewFile } from "../../system/streamedFile.ts";
-import { shareText, type ShowProgress, withProgress } from "../backup/progressLine.ts";
+import { formatPercentDone, type ShowProgress, withProgress } from "../backup/progressLine.ts";
 import { CliError, EXIT, type ExitStatus, throwWriteError } from "../error.ts";
-import { heightIn, wholeNumber } from "../input.ts";
+import { parseHeightFlag, parseIntegerFlag } from "../input.ts";
 import { printError, printJson } from "../terminal.ts";
-import { bringCode } from "../backup/logCode.ts";
-import type { Source } from "../../inspect/source/source.ts";
-import { saysPrivate } from "../../directory/genesisFile.ts";
+import { exportIsolatedCode } from "../backup/replayCode.ts";
+import type { ChainSource } from "../../inspect/source/source.ts";
+import { isPrivateGenesis } from "../../directory/genesisFile.ts";
 import { describeGap } from "../../../chain/history/heightRanges.ts";
 import type { Flags } from "./commands.ts";
 
-interface Range {
+interface ExportRange {
   readonly from: number;
   /** Height of the last block; below `from` if the range is empty. */
   readonly to: number;
@@ -22,32 +22,35 @@ interface Range {
 }
 
 /** Writes blocks to standard output or a file, one in memory at a time. */
-export async function inspectExport(source: Source, flags: Flags["exportBlocks"]): Promise<ExitStatus> {
+export async function inspectExport(source: ChainSource, flags: Flags["exportBlocks"]): Promise<ExitStatus> {
   const { format = "jsonl", json } = flags;
   const out = flags.out === "-" ? undefined : flags.out;
-  const range = await rangeOf(source, flags);
+  const range = await resolveExportRange(source, flags);
   const { from, to, committed } = range;
   const codes = new Set<string>();
   const write = (sink: Sink, show: ShowProgress = () => undefined): Promise<number> => {
-    const blocks = wholeRange(source, range, async ({ lacksReceipts, read }, height) => {
+    const blocks = readContiguousBlocks(source, range, async ({ lacksReceipts, read }, height) => {
       const named = read().block.nextConfiguration?.code;
       if (named !== undefined) codes.add(named);
       if (format === "jsonl" && height <= committed && lacksReceipts()) {
         const otherwise = "Or export later blocks with --from, or all blocks without receipts with --format protobuf";
-        throw new CliError(EXIT.no, `the export is incomplete: ${await missingReceipts(source, height)}\n${otherwise}`);
+        throw new CliError(
+          EXIT.no,
+          `the export is incomplete: ${await explainMissingReceipts(source, height)}\n${otherwise}`,
+        );
       }
-      show((seconds) => `exporting block ${height} of ${to}: ${shareText(height - from, to - from, seconds)}`);
+      show((seconds) => `exporting block ${height} of ${to}: ${formatPercentDone(height - from, to - from, seconds)}`);
     });
     return exportBlocks(blocks, format, sink);
   };
-  if (out === undefined) await write(toStandardOutput);
+  if (out === undefined) await write(writeToStdout);
   else {
-    const isPrivate = saysPrivate(await source.genesis());
+    const isPrivate = isPrivateGenesis(await source.genesis());
     const blocks = await withProgress((show) => writeNewFile(out, (sink) => write(sink, show), { isPrivate })).catch(
       (error: unknown) => throwWriteError(out, error),
     );
     // Only an export from the first block on can be imported.
-    if (from <= 1) await bringCode(source, codes, out);
+    if (from <= 1) await exportIsolatedCode(source, codes, out);
     if (json) printJson({ file: out, format, blocks, from, to: blocks === 0 ? null : to });
     else printError(`${blocks} blocks in ${out}`);
   }
@@ -55,23 +58,23 @@ export async function inspectExport(source: Source, flags: Flags["exportBlocks"]
   return EXIT.ok;
 }
 
-async function rangeOf(source: Source, flags: Flags["exportBlocks"]): Promise<Range> {
+async function resolveExportRange(source: ChainSource, flags: Flags["exportBlocks"]): Promise<ExportRange> {
   const isProtobuf = flags.format === "protobuf";
-  const asked = heightIn("--from", flags.from) ?? 0;
+  const asked = parseHeightFlag("--from", flags.from) ?? 0;
   // Block 0 follows from the genesis and has no encoding.
   const from = isProtobuf ? Math.max(1, asked) : asked;
-  const limit = flags.limit === undefined ? Number.POSITIVE_INFINITY : wholeNumber("--limit", flags.limit, 1);
+  const limit = flags.limit === undefined ? Number.POSITIVE_INFINITY : parseIntegerFlag("--limit", flags.limit, 1);
   const { to: end = "irreversible" } = flags;
   if (end === "head" && isProtobuf)
     throw new CliError(
       EXIT.usage,
       "--to head needs --format jsonl: protobuf cannot mark blocks that are not irreversible",
     );
-  const named = end === "head" || end === "irreversible" ? undefined : wholeNumber("--to", end, asked);
+  const named = end === "head" || end === "irreversible" ? undefined : parseIntegerFlag("--to", end, asked);
   // Blocks up to a height can be exported although the newest ones are damaged.
-  if (named !== undefined && from >= (await source.firstHeight()) && (await isIrreversible(source, named)))
+  if (named !== undefined && from >= (await source.getFirstHeight()) && (await isIrreversible(source, named)))
     return { from, to: Math.min(named, from + limit - 1), committed: named };
-  const { head, irreversible, firstReceiptHeight = 0 } = await source.summary();
+  const { head, irreversible, firstReceiptHeight = 0 } = await source.getSummary();
   // An incremental export may start right after the head. Any greater height is a mistake.
   if (from > head.height + 1) {
     const message = `--from ${from}: the head is at height ${head.height}; the next block will be --from ${head.height + 1}`;
@@ -98,21 +101,21 @@ async function rangeOf(source: Source, flags: Flags["exportBlocks"]): Promise<Ra
   return { from, to, committed: irreversible.height };
 }
 
-async function isIrreversible(source: Source, height: number): Promise<boolean> {
-  for await (const each of source.exported(height, height)) return each.isIrreversible;
+async function isIrreversible(source: ChainSource, height: number): Promise<boolean> {
+  for await (const each of source.exportBlocks(height, height)) return each.isIrreversible;
   return false;
 }
 
 /** Yields the blocks of a range. Throws CliError 1 unless each block is there and follows the block before it. */
-async function* wholeRange(
-  source: Source,
-  { from, to, committed }: Range,
+async function* readContiguousBlocks(
+  source: ChainSource,
+  { from, to, committed }: ExportRange,
   onBlock: (block: ExportedBlock, height: number) => Promise<void>,
 ): AsyncGenerator<ExportedBlock, void, undefined> {
   if (to < from) return;
   let next = from;
   let parent: string | undefined;
-  for await (const each of source.exported(from, to)) {
+  for await (const each of source.exportBlocks(from, to)) {
     const read = each.read();
     const { id, header } = read.block;
     if (header.height !== next || (next <= committed && !each.isIrreversible)) break;
@@ -132,6 +135,6 @@ async function* wholeRange(
 }
 
 /** Waits for a slow reader. If the reader is gone, standard output ends the process. */
-async function toStandardOutput(chunk: Uint8Array): Promise<void> {
+async function writeToStdout(chunk: Uint8Array): Promise<void> {
   if (!process.stdout.write(chunk)) await once(process.stdout, "drain");
 }

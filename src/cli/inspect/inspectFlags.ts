@@ -1,16 +1,16 @@
 /** Parses the shared flags of `cairn inspect`, and writes its output. */
 import { existsSync } from "node:fs";
 import { stripVTControlCharacters } from "node:util";
-import type { Range } from "../../inspect/source/search.ts";
-import { harmless } from "../../system/shownText.ts";
-import { whyNotWritten } from "../../system/systemError.ts";
-import { writeNew } from "../../system/wholeFile.ts";
+import type { SearchRange } from "../../inspect/source/search.ts";
+import { escapeKeepingColours } from "../../system/displayText.ts";
+import { describeWriteError } from "../../system/systemError.ts";
+import { writeExclusive } from "../../system/atomicFile.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
-import { heightIn, wholeNumber } from "../input.ts";
+import { parseHeightFlag, parseIntegerFlag } from "../input.ts";
 import { formatJson, printError, printResult } from "../terminal.ts";
-import type { Source } from "../../inspect/source/source.ts";
+import type { ChainSource } from "../../inspect/source/source.ts";
 import type { Flags } from "./commands.ts";
-import { isUrlOf } from "./openSource.ts";
+import { isUrlArgument } from "./openSource.ts";
 
 /** The flags of every subcommand. */
 export type InspectFlags = Flags["summary"];
@@ -24,9 +24,9 @@ export type KeyFlags = Flags["proof"];
  * @param executes whether the subcommand executes the chain
  */
 export function checkFlags(where: string, flags: InspectFlags, executes: boolean): void {
-  if (!isUrlOf(where) && flags.token !== undefined)
+  if (!isUrlArgument(where) && flags.token !== undefined)
     throw new CliError(EXIT.usage, "--token is only for a URL; a directory needs none");
-  if (isUrlOf(where) && flags.application !== undefined && !executes)
+  if (isUrlArgument(where) && flags.application !== undefined && !executes)
     throw new CliError(EXIT.usage, "with a URL, --application is only for verify and history --collection");
   if (flags.out !== undefined && existsSync(flags.out))
     throw new CliError(EXIT.unreachable, `${flags.out} exists already; delete it, or name another file with --out`);
@@ -39,12 +39,16 @@ const LIMIT_MAX = 100_000;
  * Reads `--from`, `--to` and `--limit`. Throws CliError.
  * @param top the block up to which the subcommand can answer
  */
-export async function rangeIn(source: Source, flags: RangeFlags, top: "head" | "irreversible"): Promise<Range> {
-  const limit = wholeNumber("--limit", flags.limit ?? LIMIT_DEFAULT, 1, LIMIT_MAX);
-  const from = heightIn("--from", flags.from);
+export async function resolveRangeFlags(
+  source: ChainSource,
+  flags: RangeFlags,
+  top: "head" | "irreversible",
+): Promise<SearchRange> {
+  const limit = parseIntegerFlag("--limit", flags.limit ?? LIMIT_DEFAULT, 1, LIMIT_MAX);
+  const from = parseHeightFlag("--from", flags.from);
   const { to: given = top } = flags;
-  const named = given === "head" || given === "irreversible" ? undefined : wholeNumber("--to", given, from);
-  const summary = await source.summary();
+  const named = given === "head" || given === "irreversible" ? undefined : parseIntegerFlag("--to", given, from);
+  const summary = await source.getSummary();
   const { height: newest } = summary[top];
   if (named !== undefined && named > newest)
     throw new CliError(
@@ -55,7 +59,7 @@ export async function rangeIn(source: Source, flags: RangeFlags, top: "head" | "
 }
 
 /** Prints an answer as text or JSON, or writes it to the new file of `--out`. @returns the exit status 0 */
-export function showResult<T>(
+export function outputResult<T>(
   flags: Pick<InspectFlags, "json" | "out">,
   value: T,
   textOf: (value: T) => string,
@@ -64,9 +68,9 @@ export function showResult<T>(
   if (out === undefined || out === "-") return printResult(flags, value, textOf);
   const text = json ? formatJson(value) : stripVTControlCharacters(textOf(value));
   try {
-    writeNew(out, `${harmless(text)}\n`);
+    writeExclusive(out, `${escapeKeepingColours(text)}\n`);
   } catch (error) {
-    throw new CliError(EXIT.unreachable, whyNotWritten(out, error));
+    throw new CliError(EXIT.unreachable, describeWriteError(out, error));
   }
   printError(`wrote ${out}`);
   return EXIT.ok;

@@ -1,33 +1,37 @@
 /** `cairn inspect WHERE forks`: draws the tree of uncommitted blocks. */
 import type { ForkView } from "../../api/chain.ts";
-import type { Source } from "../../inspect/source/source.ts";
-import { printable, shortId } from "../../system/shownText.ts";
+import type { ChainSource } from "../../inspect/source/source.ts";
+import { toPrintable, shortenId } from "../../system/displayText.ts";
 import type { ExitStatus } from "../error.ts";
-import { colour } from "../terminal.ts";
-import { type InspectFlags, showResult } from "./inspectFlags.ts";
-import { lostText, lostWithOutcomes } from "./inspectLost.ts";
-import { type NameOf, namesIn } from "./inspectNames.ts";
+import { colourize } from "../terminal.ts";
+import { type InspectFlags, outputResult } from "./inspectFlags.ts";
+import { formatLostBlocks, fetchLostBlocks } from "./inspectLost.ts";
+import { type ProducerNameLookup, createNameLookup } from "./producerNames.ts";
 
-export async function inspectForks(source: Source, flags: InspectFlags): Promise<ExitStatus> {
-  const root = await source.forks();
-  const lost = await lostWithOutcomes(source);
-  const nameOf = namesIn(await source.producerHistory());
-  return showResult(flags, { ...root, lost }, () => `${drawForks(root, nameOf)}\n\n${lostText(lost, nameOf)}`);
+export async function inspectForks(source: ChainSource, flags: InspectFlags): Promise<ExitStatus> {
+  const root = await source.getForks();
+  const lost = await fetchLostBlocks(source);
+  const nameOf = createNameLookup(await source.getProducerHistory());
+  return outputResult(
+    flags,
+    { ...root, lost },
+    () => `${drawForks(root, nameOf)}\n\n${formatLostBlocks(lost, nameOf)}`,
+  );
 }
 
 /** Draws the blocks above the irreversible one as a tree that is indented only where it forks. */
-export function drawForks(root: ForkView, nameOf: NameOf = shortId): string {
+export function drawForks(root: ForkView, nameOf: ProducerNameLookup = shortenId): string {
   const lines: string[] = [];
-  drawRun(root, "", "", lines, nameOf);
+  drawBranch(root, "", "", lines, nameOf);
   return lines.join("\n");
 }
 
 /** Draws a block and the blocks that follow it up to the next fork, then the branches there. */
-function drawRun(start: ForkView, first: string, rest: string, lines: string[], nameOf: NameOf): void {
+function drawBranch(start: ForkView, first: string, rest: string, lines: string[], nameOf: ProducerNameLookup): void {
   let node = start;
   let prefix = first;
   for (;;) {
-    lines.push(`${prefix}${forkText(node, lines.length === 0, nameOf)}`);
+    lines.push(`${prefix}${formatForkBlock(node, lines.length === 0, nameOf)}`);
     prefix = rest;
     const [only] = node.children;
     if (only === undefined || node.children.length > 1) break;
@@ -37,20 +41,20 @@ function drawRun(start: ForkView, first: string, rest: string, lines: string[], 
   const children = node.children.toSorted((a, b) => Number(a.onBestChain) - Number(b.onBestChain));
   for (const [index, child] of children.entries()) {
     const isLast = index === children.length - 1;
-    drawRun(child, `${rest}${isLast ? "└─ " : "├─ "}`, `${rest}${isLast ? "   " : "│  "}`, lines, nameOf);
+    drawBranch(child, `${rest}${isLast ? "└─ " : "├─ "}`, `${rest}${isLast ? "   " : "│  "}`, lines, nameOf);
   }
 }
 
-function forkText(
+function formatForkBlock(
   { height, id, view, producer, transactions, isHead, invalid }: ForkView,
   isRoot: boolean,
-  nameOf: NameOf,
+  nameOf: ProducerNameLookup,
 ): string {
   const marks = [
-    isRoot ? colour("green", "irreversible") : "",
-    isHead ? colour("cyan", "head") : "",
-    invalid === undefined ? "" : colour("red", `invalid: ${printable(invalid)}`),
+    isRoot ? colourize("green", "irreversible") : "",
+    isHead ? colourize("cyan", "head") : "",
+    invalid === undefined ? "" : colourize("red", `invalid: ${toPrintable(invalid)}`),
   ].filter((mark) => mark !== "");
-  const text = `${height}  ${shortId(id)}  view ${view}  by ${nameOf(producer)}  ${transactions} tx`;
+  const text = `${height}  ${shortenId(id)}  view ${view}  by ${nameOf(producer)}  ${transactions} tx`;
   return marks.length === 0 ? text : `${text}  ${marks.join(", ")}`;
 }

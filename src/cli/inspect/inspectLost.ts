@@ -4,21 +4,21 @@
  */
 import type { LostBlock } from "../../api/chain.ts";
 import type { LostBlockAnswer } from "../../api/history.ts";
-import { outcomeText, whyLostText } from "../../client/lostBlockText.ts";
-import type { Source } from "../../inspect/source/source.ts";
-import { printable, shortId, timeText } from "../../system/shownText.ts";
+import { describeLostTransaction, describeLossReason } from "../../client/lostBlockText.ts";
+import type { ChainSource } from "../../inspect/source/source.ts";
+import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
-import { colour, fields, table } from "../terminal.ts";
-import { type InspectFlags, showResult } from "./inspectFlags.ts";
-import { type NameOf, namesIn } from "./inspectNames.ts";
-import { doesText } from "./inspectTransactions.ts";
+import { colourize, formatFields, formatTable } from "../terminal.ts";
+import { type InspectFlags, outputResult } from "./inspectFlags.ts";
+import { type ProducerNameLookup, createNameLookup } from "./producerNames.ts";
+import { summarizeOperations } from "./inspectTransactions.ts";
 
 /** Maximum number of transactions that are printed per block in the list of lost blocks. */
-const LISTED = 10;
+const LISTED_TRANSACTIONS_MAX = 10;
 
 /** @param digits the beginning of a block's id; undefined: all lost blocks */
 export async function inspectLost(
-  source: Source,
+  source: ChainSource,
   digits: string | undefined,
   flags: InspectFlags,
 ): Promise<ExitStatus> {
@@ -30,58 +30,60 @@ export async function inspectLost(
       `this node has no record of a lost block ${digits}; a node knows only the blocks that reached it`,
     );
   }
-  const blocks = await lostWithOutcomes(source);
-  const nameOf = namesIn(await source.producerHistory());
-  return showResult(flags, { blocks }, () => lostText(blocks, nameOf));
+  const blocks = await fetchLostBlocks(source);
+  const nameOf = createNameLookup(await source.getProducerHistory());
+  return outputResult(flags, { blocks }, () => formatLostBlocks(blocks, nameOf));
 }
 
 /** Shows the lost block whose id begins with these digits. Returns undefined if there is none. */
 export async function showLostBlock(
-  source: Source,
+  source: ChainSource,
   digits: string,
   flags: InspectFlags,
 ): Promise<ExitStatus | undefined> {
-  const [found, other] = (await source.lostBlocks()).filter(({ id }) => id.startsWith(digits));
+  const [found, other] = (await source.listLostBlocks()).filter(({ id }) => id.startsWith(digits));
   if (found === undefined) return undefined;
   if (other !== undefined)
     throw new CliError(EXIT.no, `the ids of several blocks begin with ${digits}; give more digits`);
-  const block = await source.lostBlock(found);
-  const nameOf = namesIn(await source.producerHistory());
-  return showResult(flags, { status: "lost", ...block }, () => lostBlockText(block, nameOf, Number.POSITIVE_INFINITY));
+  const block = await source.addLostBlockOutcomes(found);
+  const nameOf = createNameLookup(await source.getProducerHistory());
+  return outputResult(flags, { status: "lost", ...block }, () =>
+    formatLostBlock(block, nameOf, Number.POSITIVE_INFINITY),
+  );
 }
 
-export async function lostWithOutcomes(source: Source): Promise<LostBlockAnswer[]> {
+export async function fetchLostBlocks(source: ChainSource): Promise<LostBlockAnswer[]> {
   const blocks: LostBlockAnswer[] = [];
-  for (const block of await source.lostBlocks()) blocks.push(await source.lostBlock(block));
+  for (const block of await source.listLostBlocks()) blocks.push(await source.addLostBlockOutcomes(block));
   return blocks;
 }
 
-export function lostText(blocks: readonly LostBlockAnswer[], nameOf: NameOf): string {
+export function formatLostBlocks(blocks: readonly LostBlockAnswer[], nameOf: ProducerNameLookup): string {
   if (blocks.length === 0) return "no block that reached this node has lost";
-  return blocks.map((block) => lostBlockText(block, nameOf, LISTED)).join("\n\n");
+  return blocks.map((block) => formatLostBlock(block, nameOf, LISTED_TRANSACTIONS_MAX)).join("\n\n");
 }
 
-function lostBlockText(block: LostBlockAnswer, nameOf: NameOf, listed: number): string {
+function formatLostBlock(block: LostBlockAnswer, nameOf: ProducerNameLookup, listed: number): string {
   const { id, transactions, outcomes } = block;
   const rows = outcomes.slice(0, listed).map((each) => {
-    const does = each.transaction === undefined ? "(not kept)" : doesText(each.transaction);
-    return [shortId(each.id), outcomeText(each, timeText), does];
+    const does = each.transaction === undefined ? "(not kept)" : summarizeOperations(each.transaction);
+    return [shortenId(each.id), describeLostTransaction(each, formatUtcTime), does];
   });
   const rest = [
-    rows.length < outcomes.length ? `cairn inspect WHERE lost ${shortId(id)} lists ${outcomes.length}` : "",
+    rows.length < outcomes.length ? `cairn inspect WHERE lost ${shortenId(id)} lists ${outcomes.length}` : "",
     outcomes.length < transactions ? `this node has kept only the first ${outcomes.length}` : "",
   ].filter((part) => part !== "");
   return [
-    fields([...placeOf(block, nameOf), ["transactions", [String(transactions), ...rest].join("; ")]]),
-    ...(rows.length === 0 ? [] : [table(["TRANSACTION", "OUTCOME", "DOES"], rows)]),
+    formatFields([...listLostBlockFields(block, nameOf), ["transactions", [String(transactions), ...rest].join("; ")]]),
+    ...(rows.length === 0 ? [] : [formatTable(["TRANSACTION", "OUTCOME", "DOES"], rows)]),
   ].join("\n");
 }
 
-function placeOf(block: LostBlock, nameOf: NameOf): [string, string][] {
+function listLostBlockFields(block: LostBlock, nameOf: ProducerNameLookup): [string, string][] {
   const { height, id, view, producer, time } = block;
   return [
     ["lost block", `${height}  ${id}`],
-    ["made", `by ${nameOf(producer)} in view ${view}, ${timeText(time)}`],
-    ["why", colour("yellow", printable(whyLostText(block, nameOf)))],
+    ["made", `by ${nameOf(producer)} in view ${view}, ${formatUtcTime(time)}`],
+    ["why", colourize("yellow", toPrintable(describeLossReason(block, nameOf)))],
   ];
 }

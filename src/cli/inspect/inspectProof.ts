@@ -1,46 +1,51 @@
 /** Implements `cairn inspect WHERE proof tx ID`, `proof block REF` and `proof key KEY`. */
 import type { Question } from "../../client/light/question.ts";
 import { checkSaved } from "../../client/light/savedProof.ts";
-import { printable } from "../../system/shownText.ts";
+import { toPrintable } from "../../system/displayText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { printError } from "../terminal.ts";
-import { noSuchBlock } from "./gaps.ts";
+import { createNoSuchBlockError } from "./gaps.ts";
 import { findBlock } from "./inspectBlocks.ts";
-import { type KeyFlags, showResult } from "./inspectFlags.ts";
-import type { ProofSubject, Source } from "../../inspect/source/source.ts";
-import { stateKeyOf } from "./inspectState.ts";
+import { type KeyFlags, outputResult } from "./inspectFlags.ts";
+import type { ProofSubject, ChainSource } from "../../inspect/source/source.ts";
+import { resolveStateKey } from "./inspectState.ts";
 import { findTransaction } from "./inspectTransactions.ts";
 
 export type ProofKind = ProofSubject["kind"];
 
 /** Verifies a proof against the genesis, and prints it together with the proofs of all producer changes. */
-export async function inspectProof(source: Source, kind: ProofKind, ref: string, flags: KeyFlags): Promise<ExitStatus> {
-  const [subject, question] = await subjectOf(source, kind, ref, flags);
-  const proof = await source.proof(subject);
-  const producers = await source.provenChanges();
+export async function inspectProof(
+  source: ChainSource,
+  kind: ProofKind,
+  ref: string,
+  flags: KeyFlags,
+): Promise<ExitStatus> {
+  const [subject, question] = await resolveProofSubject(source, kind, ref, flags);
+  const proof = await source.getProof(subject);
+  const producers = await source.listProvenChanges();
   const file = { proof, ...(producers.length > 0 && { producers }) };
   const verdict = await checkSaved(file, await source.genesis(), [], question);
   if (verdict.kind === "state" && source.directory !== undefined) {
-    const [{ height }, head] = [verdict.proven, await source.headHeight()];
+    const [{ height }, head] = [verdict.proven, await source.getHeadHeight()];
     if (head > height)
       printError(`the proof shows the state after block ${height}; blocks up to ${head} have no certificate here yet`);
   }
-  if (verdict.kind !== "nothing") return showResult({ ...flags, json: true }, file, String);
+  if (verdict.kind !== "nothing") return outputResult({ ...flags, json: true }, file, String);
   const remedy = "try again if the producers are changing, otherwise ask another node";
   throw new CliError(
     EXIT.no,
-    `this node's proof cannot be verified with the genesis alone: ${printable(verdict.why)}; ${remedy}`,
+    `this node's proof cannot be verified with the genesis alone: ${toPrintable(verdict.why)}; ${remedy}`,
   );
 }
 
-async function subjectOf(
-  source: Source,
+async function resolveProofSubject(
+  source: ChainSource,
   kind: ProofKind,
   ref: string,
   flags: KeyFlags,
 ): Promise<[ProofSubject, Question]> {
   if (kind === "key") {
-    const { range, key, collection } = await stateKeyOf(source, ref, flags);
+    const { range, key, collection } = await resolveStateKey(source, ref, flags);
     return [
       { kind, range },
       { key, collection },
@@ -50,7 +55,7 @@ async function subjectOf(
     throw new CliError(EXIT.usage, `inspect proof ${kind}: --collection and --encoding are only for proof key`);
   if (kind === "block") {
     const block = await findBlock(source, ref);
-    if (block === undefined) throw await noSuchBlock(source, ref);
+    if (block === undefined) throw await createNoSuchBlockError(source, ref);
     return [{ kind, id: block.id }, { height: block.height }];
   }
   const { id, chainId, height } = await findTransaction(source, ref);

@@ -4,32 +4,32 @@ import { join } from "node:path";
 import { fromBase64Url, toBase64Url } from "../../../base/base64url.ts";
 import { toBinaryString, toHex, utf8 } from "../../../base/bytes.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
-import { elementAt } from "../../../chain/block/byteList.ts";
-import { authorNameKey, nameIn } from "../../application/authorNames.ts";
-import { Versions } from "../../application/history/versions.ts";
-import { numberAt, VERSION_KEY } from "../../application/indexes.ts";
+import { getElement } from "../../../chain/block/byteList.ts";
+import { toAuthorNameKey, parseAuthorName } from "../../application/authorNames.ts";
+import { EntryVersions } from "../../application/history/entryVersions.ts";
+import { readStateNumber, VERSION_KEY } from "../../application/indexes.ts";
 import { encodeKey, type Key } from "../../application/key.ts";
-import { jsonFormOf } from "../../application/loading/applicationByName.ts";
+import { getJsonForm } from "../../application/loading/applicationByName.ts";
 import { parseJson } from "../../application/parseJson.ts";
 import { describeSigners, readSigners } from "../../application/requestSteps.ts";
-import { showValue } from "../../application/shownJson.ts";
+import { toDisplayValue } from "../../application/displayJson.ts";
 import { ClientError } from "../../client/errors.ts";
-import { type KeyRange, rangeOf, rangeOfEntry } from "../../client/light/state.ts";
+import { type KeyRange, toSingleKeyRange, toEntryRange } from "../../client/light/state.ts";
 import { findGivenApplication } from "../../directory/findApplication.ts";
-import { FIRST_STATE_FILE, firstStateBeside } from "../../directory/firstStateFile.ts";
+import { FIRST_STATE_FILE, getFirstStatePath } from "../../directory/firstStateFile.ts";
 import { parseGenesis, toGenesis } from "../../directory/genesisFile.ts";
-import { transactionContentJson } from "../../http/json/blockJson.ts";
-import { type EntryChange, followEntry } from "../../inspect/entryHistory.ts";
-import { missingHistory } from "../../inspect/source/gaps.ts";
-import { LIST_LENGTH_MAX, type Range, searchRange } from "../../inspect/source/search.ts";
-import type { Source } from "../../inspect/source/source.ts";
-import { codeOfSource } from "../../inspect/source/sourceCode.ts";
-import { bytesJson } from "../../kv/kvJson.ts";
-import { printable, shortId, timeText } from "../../system/shownText.ts";
+import { toTransactionContentJson } from "../../http/json/blockJson.ts";
+import { type EntryChange, traceEntryChanges } from "../../inspect/entryHistory.ts";
+import { explainMissingHistory } from "../../inspect/source/gaps.ts";
+import { LIST_LENGTH_MAX, type SearchRange, searchRange } from "../../inspect/source/search.ts";
+import type { ChainSource } from "../../inspect/source/source.ts";
+import { loadChainCode } from "../../inspect/source/chainCode.ts";
+import { toBytesJson } from "../../kv/kvJson.ts";
+import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
-import { table } from "../terminal.ts";
-import { type InspectFlags, type KeyFlags, type RangeFlags, rangeIn } from "./inspectFlags.ts";
-import { showCovered, showSearch, transactionsTable } from "./inspectTransactions.ts";
+import { formatTable } from "../terminal.ts";
+import { type InspectFlags, type KeyFlags, type RangeFlags, resolveRangeFlags } from "./inspectFlags.ts";
+import { printSearchResults, showSearchProgress, formatTransactionTable } from "./inspectTransactions.ts";
 
 /** A key of the built-in application, or an entry of a collection. */
 export type StateKey = { readonly range: KeyRange } & (
@@ -37,93 +37,108 @@ export type StateKey = { readonly range: KeyRange } & (
 );
 
 /** Throws CliError 2 for a key that the chain's application cannot have. */
-export async function stateKeyOf(source: Source, text: string, { collection, encoding }: KeyFlags): Promise<StateKey> {
+export async function resolveStateKey(
+  source: ChainSource,
+  text: string,
+  { collection, encoding }: KeyFlags,
+): Promise<StateKey> {
   const refuse = (why: string): never => {
     throw new CliError(EXIT.usage, why);
   };
-  const { application } = await source.summary();
+  const { application } = await source.getSummary();
   if (application === "kv") {
     if (collection !== undefined) refuse("--collection: the built-in application has keys, and no collections");
     const key =
       (encoding === "base64url" ? fromBase64Url(text) : utf8(text)) ?? refuse(`${text} is not unpadded base64url`);
-    return key.length === 0 ? refuse("a key has at least one byte") : { key, range: rangeOf(key) };
+    return key.length === 0 ? refuse("a key has at least one byte") : { key, range: toSingleKeyRange(key) };
   }
   if (encoding !== undefined) refuse("--encoding is only for keys of the built-in application");
-  const all = await source.collections();
+  const all = await source.listCollections();
   if (collection === undefined || !all.includes(collection))
     return refuse(
-      `--collection must name a collection of ${printable(application)}: ` +
-        `${printable(all.join(", ")) || "it has none"}`,
+      `--collection must name a collection of ${toPrintable(application)}: ` +
+        `${toPrintable(all.join(", ")) || "it has none"}`,
     );
   // A key that is not valid JSON is taken as a string.
   const json = parseJson(text);
   const key = (json.ok ? json.value : text) as Key;
   try {
-    return { collection, key, range: rangeOfEntry(collection, key) };
+    return { collection, key, range: toEntryRange(collection, key) };
   } catch (error) {
     throw error instanceof ClientError ? new CliError(EXIT.usage, `${text}: ${error.message}`) : error;
   }
 }
 
-export async function inspectHistory(source: Source, text: string, flags: RangeFlags & KeyFlags): Promise<ExitStatus> {
-  const named = await stateKeyOf(source, text, flags);
-  const range = await rangeIn(source, flags, "irreversible");
-  if (named.collection !== undefined) return entryHistory(source, named, range, flags);
-  const key = bytesJson(named.key);
+export async function inspectHistory(
+  source: ChainSource,
+  text: string,
+  flags: RangeFlags & KeyFlags,
+): Promise<ExitStatus> {
+  const named = await resolveStateKey(source, text, flags);
+  const range = await resolveRangeFlags(source, flags, "irreversible");
+  if (named.collection !== undefined) return inspectEntryHistory(source, named, range, flags);
+  const key = toBytesJson(named.key);
   const wanted = { key: toBase64Url(named.key), encoding: "base64url" } as const;
-  const found = await searchRange(source, wanted, range, showSearch);
+  const found = await searchRange(source, wanted, range, showSearchProgress);
   const isOfKey = (operation: object): boolean =>
     JSON.stringify((Object.values(operation)[0] as { readonly key?: unknown }).key) === JSON.stringify(key);
   const answer = { key, ...found };
-  return showCovered(source, wanted, flags, answer, () =>
-    transactionsTable(found.transactions, (content) => ({
+  return printSearchResults(source, wanted, flags, answer, () =>
+    formatTransactionTable(found.transactions, (content) => ({
       ...content,
       operations: content.operations?.filter(isOfKey) ?? [],
     })),
   );
 }
 
-type Entry = Extract<StateKey, { readonly collection: string }>;
+type CollectionEntry = Extract<StateKey, { readonly collection: string }>;
 
-async function entryHistory(source: Source, entry: Entry, range: Range, flags: RangeFlags): Promise<ExitStatus> {
+async function inspectEntryHistory(
+  source: ChainSource,
+  entry: CollectionEntry,
+  range: SearchRange,
+  flags: RangeFlags,
+): Promise<ExitStatus> {
   const { collection, key } = entry;
   const text = JSON.stringify(Array.isArray(key) ? key.at(-1) : key);
-  const followed = await changesOf(source, entry, range, flags);
+  const followed = await findEntryChanges(source, entry, range, flags);
   if (!followed.ok) {
-    const found = await searchRange(source, { text }, range, showSearch);
-    const missing = `these transactions only mention ${printable(text)}. The changes of the entry are unknown, because ${followed.error}`;
+    const found = await searchRange(source, { text }, range, showSearchProgress);
+    const missing = `these transactions only mention ${toPrintable(text)}. The changes of the entry are unknown, because ${followed.error}`;
     const answer = { collection, key, ...found, complete: false, missing };
-    return showCovered(source, { text }, flags, answer, () => transactionsTable(found.transactions));
+    return printSearchResults(source, { text }, flags, answer, () => formatTransactionTable(found.transactions));
   }
   const { changes, more } = followed.value;
-  const missing = more ? undefined : await missingHistory(source, range.from, 0);
+  const missing = more ? undefined : await explainMissingHistory(source, range.from, 0);
   const searched = { from: (more ? changes.at(-1)?.height : range.from) ?? 0, to: range.to };
   const answer = { collection, key, changes, complete: !more && !missing, more, ...(missing && { missing }), searched };
   // Any transaction of an uncommitted block may change the entry.
-  return showCovered(source, {}, flags, answer, () => {
+  return printSearchResults(source, {}, flags, answer, () => {
     const noteVersion = (version: number | undefined): string =>
       version === changes[0]?.applicationVersion ? "" : ` (written by version ${version ?? 1})`;
     const rows = changes.map(({ height, id, time, transaction, authorName, value, applicationVersion, ...signers }) => [
       String(height),
-      id === undefined ? (height === 0 ? "genesis" : "migration") : shortId(id),
-      timeText(time),
-      printable(describeSigners(signers).join("; ") || (authorName ?? shortId(authorOf(transaction) ?? "-"))),
-      value === undefined ? "deleted" : printable(JSON.stringify(value)) + noteVersion(applicationVersion),
+      id === undefined ? (height === 0 ? "genesis" : "migration") : shortenId(id),
+      formatUtcTime(time),
+      toPrintable(describeSigners(signers).join("; ") || (authorName ?? shortenId(getAuthor(transaction) ?? "-"))),
+      value === undefined ? "deleted" : toPrintable(JSON.stringify(value)) + noteVersion(applicationVersion),
     ]);
-    return rows.length === 0 ? "none found" : table(["HEIGHT", "TRANSACTION", "TIME", "AUTHOR", "NEW VALUE"], rows);
+    return rows.length === 0
+      ? "none found"
+      : formatTable(["HEIGHT", "TRANSACTION", "TIME", "AUTHOR", "NEW VALUE"], rows);
   });
 }
 
-type ShownChange = ReturnType<typeof changeJson>;
+type EntryChangeJson = ReturnType<typeof toChangeJson>;
 
 /** Executes the chain to find the newest changes of an entry. The error says why that is not possible, and the remedy. */
-async function changesOf(
-  source: Source,
-  entry: Entry,
-  { from = 0, to, limit }: Range,
+async function findEntryChanges(
+  source: ChainSource,
+  entry: CollectionEntry,
+  { from = 0, to, limit }: SearchRange,
   flags: InspectFlags,
-): Promise<Result<{ readonly changes: readonly ShownChange[]; readonly more: boolean }, string>> {
-  const lacking = await missingHistory(source, 1, await source.firstHeight());
+): Promise<Result<{ readonly changes: readonly EntryChangeJson[]; readonly more: boolean }, string>> {
+  const lacking = await explainMissingHistory(source, 1, await source.getFirstHeight());
   if (lacking !== undefined) return err(lacking);
   const genesis = parseGenesis(await source.genesis());
   if (!genesis.ok) throw new CliError(EXIT.no, `the node's genesis is wrong: ${genesis.error.message}`);
@@ -132,12 +147,12 @@ async function changesOf(
   const named =
     directory || flags.application === undefined ? undefined : findGivenApplication(genesis.value, flags.application);
   if (named?.ok === false) throw new CliError(EXIT.unreachable, named.error);
-  const served = directory ? undefined : await codeOfSource(source, genesis.value, named?.value);
+  const served = directory ? undefined : await loadChainCode(source, genesis.value, named?.value);
   const own = (directory ?? served)?.application ?? named?.value;
   const application = own ? ok(own) : findGivenApplication(genesis.value, undefined);
   if (!application.ok)
     return err("the application's code is needed: name it with --application, or inspect a node's directory");
-  const beside = flags.genesis === undefined ? undefined : firstStateBeside(flags.genesis);
+  const beside = flags.genesis === undefined ? undefined : getFirstStatePath(flags.genesis);
   const firstState = (directory ? join(directory.dir, FIRST_STATE_FILE) : beside) ?? "";
   if (genesis.value.firstState !== undefined && !existsSync(firstState))
     return err(
@@ -146,20 +161,20 @@ async function changesOf(
     );
 
   const blocks = async function* () {
-    for await (const { read } of to === 0 ? [] : source.exported(1, to)) {
+    for await (const { read } of to === 0 ? [] : source.exportBlocks(1, to)) {
       const { block } = read();
       if (process.stderr.isTTY && block.header.height % 500 === 0)
         process.stderr.write(`\rexecuting block ${block.header.height} of ${to}\x1b[K`);
-      await served?.follow(block);
+      await served?.fetchForBlock(block);
       yield block;
     }
   };
   const chain = { genesis: toGenesis(genesis.value), application: application.value, firstState, blocks: blocks() };
-  const changes: ShownChange[] = [];
+  const changes: EntryChangeJson[] = [];
   let [length, more] = [0, false];
-  const followed = await followEntry(chain, toBinaryString(entry.range.start), (change) => {
+  const followed = await traceEntryChanges(chain, toBinaryString(entry.range.start), (change) => {
     if (change.block.header.height < from) return;
-    const shown = changeJson(change, name, entry);
+    const shown = toChangeJson(change, name, entry);
     changes.push(shown);
     length += JSON.stringify(shown).length;
     while (changes.length > limit || (length > LIST_LENGTH_MAX && changes[0]?.height !== shown.height)) {
@@ -172,23 +187,23 @@ async function changesOf(
   throw new CliError(EXIT.no, `the chain cannot be executed again with this application: ${followed.error}`);
 }
 
-function authorOf(transaction: object | undefined): string | undefined {
+function getAuthor(transaction: object | undefined): string | undefined {
   return (transaction as { readonly author?: string } | undefined)?.author;
 }
 
-function changeJson({ block, index, value, read }: EntryChange, application: string, entry: Entry) {
+function toChangeJson({ block, index, value, read }: EntryChange, application: string, entry: CollectionEntry) {
   const { height, time } = block.header;
   const made = index !== undefined && {
     id: toHex(block.transactionIds.subarray(32 * index, 32 * index + 32)),
     index,
-    transaction: transactionContentJson(elementAt(block.transactions, index), jsonFormOf(application)),
+    transaction: toTransactionContentJson(getElement(block.transactions, index), getJsonForm(application)),
   };
   const by: Partial<Exclude<typeof made, false>> = made || {};
-  const author = authorOf(by.transaction);
-  const authorName = author === undefined ? undefined : nameIn(read(authorNameKey(author)));
+  const author = getAuthor(by.transaction);
+  const authorName = author === undefined ? undefined : parseAuthorName(read(toAuthorNameKey(author)));
   const state = { get: read, range: () => [] };
-  const applicationVersion = numberAt(state, VERSION_KEY);
-  const [version] = new Versions(state, entry.collection, encodeKey(entry.key)).newestFirst({ limit: 1 });
+  const applicationVersion = readStateNumber(state, VERSION_KEY);
+  const [version] = new EntryVersions(state, entry.collection, encodeKey(entry.key)).newestFirst({ limit: 1 });
   return {
     height,
     time,
@@ -198,6 +213,6 @@ function changeJson({ block, index, value, read }: EntryChange, application: str
     ...(version?.transaction === by.id && readSigners(version)),
     ...(applicationVersion > 1 && { applicationVersion }),
     deleted: value === undefined,
-    value: value && showValue(value),
+    value: value && toDisplayValue(value),
   };
 }

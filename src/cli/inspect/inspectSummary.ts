@@ -1,16 +1,16 @@
 /** `cairn inspect WHERE summary`: shows a chain's producers, head and stored data. */
-import { differenceLines } from "../../../chain/producers/producerDifference.ts";
-import type { Source, Summary } from "../../inspect/source/source.ts";
-import { printable, shortId, timeText } from "../../system/shownText.ts";
+import { formatDifferenceLines } from "../../../chain/producers/producerDifference.ts";
+import type { ChainSource, ChainSummary } from "../../inspect/source/source.ts";
+import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
 import { EXIT, type ExitStatus } from "../error.ts";
-import { fields } from "../terminal.ts";
-import { type InspectFlags, showResult } from "./inspectFlags.ts";
-import { voteRecordLine } from "./voteRecord.ts";
+import { formatFields } from "../terminal.ts";
+import { type InspectFlags, outputResult } from "./inspectFlags.ts";
+import { formatVoteRecordLine } from "./voteRecord.ts";
 import { formatRanges } from "../../../chain/history/heightRanges.ts";
 
-export async function inspectSummary(source: Source, flags: InspectFlags): Promise<ExitStatus> {
-  const summary = await source.summary();
-  const { sets, producers: named } = await source.producerHistory();
+export async function inspectSummary(source: ChainSource, flags: InspectFlags): Promise<ExitStatus> {
+  const summary = await source.getSummary();
+  const { sets, producers: named } = await source.getProducerHistory();
   // The state.db of a running or crashed node may lack the names of the last change, which the history finds in the blocks.
   const producers = summary.producers.map((each) => ({ ...each, ...named.find(({ key }) => key === each.key) }));
   const changes = sets.flatMap(({ from, changing, difference }, index) =>
@@ -18,41 +18,41 @@ export async function inspectSummary(source: Source, flags: InspectFlags): Promi
       ? [{ height: from - 1, activeFrom: sets[index + 1]?.from ?? null, ...(difference && { difference }) }]
       : [],
   );
-  showResult(flags, { ...summary, producers, changes }, summaryText);
+  outputResult(flags, { ...summary, producers, changes }, formatSummary);
   return summary.record !== null && summary.record.verdict !== "ok" ? EXIT.no : EXIT.ok;
 }
 
-function summaryText(summary: Summary): string {
+function formatSummary(summary: ChainSummary): string {
   const { chainId, name, engine, application, producers, head, irreversible, branches, changes = [] } = summary;
   const { engines = [], firstHeight, firstReceiptHeight = 0, record, stateHeight, indexHeight, files = [] } = summary;
   const lines: [string, string][] = [
-    ["chain", `${printable(name)} (${chainId})`],
-    ["engine", `${printable(engine)}, application ${printable(application)}`],
-    ["producers", producers.map((producer) => `${printable(producer.name)} ${shortId(producer.key)}`).join(", ")],
+    ["chain", `${toPrintable(name)} (${chainId})`],
+    ["engine", `${toPrintable(engine)}, application ${toPrintable(application)}`],
+    ["producers", producers.map((producer) => `${toPrintable(producer.name)} ${shortenId(producer.key)}`).join(", ")],
     ...engines
       .filter(({ from }) => from > 0)
-      .map(({ engine: next, from }): [string, string] => ["engine changed", `${printable(next)} from block ${from}`]),
+      .map(({ engine: next, from }): [string, string] => ["engine changed", `${toPrintable(next)} from block ${from}`]),
     ...changes.flatMap(({ height, activeFrom, difference }): [string, string][] => [
       [
         "set changed",
         `by block ${height}, ` +
           `${activeFrom === null ? "old and new set both vote" : `new set alone from block ${activeFrom}`}`,
       ],
-      ...(difference ? differenceLines(difference) : []).map(([label, text]): [string, string] => [
+      ...(difference ? formatDifferenceLines(difference) : []).map(([label, text]): [string, string] => [
         `  ${label}`,
-        printable(text),
+        toPrintable(text),
       ]),
     ]),
-    ["head", `${head.height}  ${head.id}  view ${head.view}  ${timeText(head.time)}`],
-    ["irreversible", `${irreversible.height}  ${irreversible.id}  ${timeText(irreversible.time)}`],
+    ["head", `${head.height}  ${head.id}  view ${head.view}  ${formatUtcTime(head.time)}`],
+    ["irreversible", `${irreversible.height}  ${irreversible.id}  ${formatUtcTime(irreversible.time)}`],
     ["branches", String(branches)],
   ];
   lines.push(["first block", String(firstHeight)]);
   if (summary.archived !== undefined) lines.push(["archived", `blocks ${formatRanges(summary.archived)}`]);
   if (firstReceiptHeight > firstHeight) lines.push(["first receipts", String(firstReceiptHeight)]);
-  if (record !== null) lines.push(["vote record", voteRecordLine(record)]);
+  if (record !== null) lines.push(["vote record", formatVoteRecordLine(record)]);
   if (stateHeight !== undefined) lines.push(["state", stateHeight === null ? "none" : `height ${stateHeight}`]);
   if (indexHeight !== undefined) lines.push(["index", indexHeight === null ? "none" : `height ${indexHeight}`]);
   for (const { name: file, bytes } of files) lines.push([file, `${bytes} bytes`]);
-  return fields(lines);
+  return formatFields(lines);
 }

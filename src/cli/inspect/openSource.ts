@@ -1,11 +1,11 @@
 /** Opens the node or the directory that a user names. */
 import { existsSync } from "node:fs";
 import type { OnStale } from "../../client/request/stale.ts";
-import { directorySource, nodeSource, type Source } from "../../inspect/source/source.ts";
+import { createDirectorySource, createNodeSource, type ChainSource } from "../../inspect/source/source.ts";
 import { ChainDirectory } from "../../inspect/chainDirectory.ts";
-import { withLastGoodBlock } from "../../inspect/lastGoodBlock.ts";
-import { clientOf } from "../client.ts";
-import { truncationOf } from "../../storage/chain/chainReader.ts";
+import { describeWithSalvageHint } from "../../inspect/lastGoodBlock.ts";
+import { createCliClient } from "../client.ts";
+import { findTruncationError } from "../../storage/chain/chainReader.ts";
 import { StorageError } from "../../storage/types.ts";
 import { CliError, EXIT } from "../error.ts";
 import { printError } from "../terminal.ts";
@@ -19,21 +19,21 @@ export async function openSource(
     mode,
   }: { readonly token?: string; readonly application?: string; readonly mode?: "salvage" | undefined } = {},
   onStale?: OnStale,
-): Promise<Source> {
-  if (isUrlOf(where)) return nodeSource(clientOf({ url: where, token }, undefined, onStale));
-  const source = directorySource(ChainDirectory.open(where, application, mode));
-  const truncation = mode && truncationOf(where);
+): Promise<ChainSource> {
+  if (isUrlArgument(where)) return createNodeSource(createCliClient({ url: where, token }, undefined, onStale));
+  const source = createDirectorySource(ChainDirectory.open(where, application, mode));
+  const truncation = mode && findTruncationError(where);
   if (truncation !== undefined) printError(`warning: ${truncation.message}`);
   return source;
 }
 
 /** Whether the argument is a URL. `HOST:PORT` counts as one, unless a directory has that name. */
-export function isUrlOf(where: string): boolean {
+export function isUrlArgument(where: string): boolean {
   return /^https?:\/\//i.test(where) || (/^[^/\\]+:\d+$/.test(where) && !existsSync(where));
 }
 
 /** Turns the damage of a node's database into CliError 1, which names the last good block. Other errors stay as they are. */
 export function explainDamage(error: unknown, where: string): unknown {
   const isDamage = error instanceof StorageError && (error.code === "DAMAGED" || error.code === "TRUNCATED");
-  return isDamage ? new CliError(EXIT.no, withLastGoodBlock(error, where)) : error;
+  return isDamage ? new CliError(EXIT.no, describeWithSalvageHint(error, where)) : error;
 }

@@ -1,12 +1,12 @@
 /** Declares the commands that monitor and steer a node: `status`, `wait`, `doctor`, `peers`, `routes` and `blocks`. */
 import { type Command, Option } from "@commander-js/extra-typings";
-import { examples, forNode, type Runs, withSettingFlags, type InferFlags } from "../flags.ts";
+import { formatExamples, withClientFlags, type ActionFactory, withSettingFlags, type InferFlags } from "../flags.ts";
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: Runs) {
+export function addCommands(program: Command, runs: ActionFactory) {
   const operator = () => import("./operator.ts");
-  const status = forNode(program.command("status"))
+  const status = withClientFlags(program.command("status"))
     .description("show a node's health, role, height and problems")
     .option("--all", "show a row for every known node; asks each --url")
     .addHelpText(
@@ -15,51 +15,51 @@ export function addCommands(program: Command, runs: Runs) {
         "stopped.",
     )
     .addHelpText(
-      ...examples(
+      ...formatExamples(
         "cairn status --url http://127.0.0.1:26611 --json",
         "cairn status --all",
         "cairn status --all --url http://10.0.0.1:26601 --url http://10.0.0.2:26611",
       ),
     );
   status.action(runs(operator, "statusCommand"));
-  const wait = forNode(program.command("wait"))
+  const wait = withClientFlags(program.command("wait"))
     .description("wait until a node answers, is synced, or votes; exit status 1 on timeout")
     .addOption(
       new Option("--until <state>", "the status to wait for").choices(["answers", "synced", "votes"]).default("synced"),
     )
     .option("--timeout <duration>", "maximum time to wait; a bare number is seconds", "60s")
-    .addHelpText(...examples("cairn wait --until votes --timeout 5m --url http://127.0.0.1:26611"));
+    .addHelpText(...formatExamples("cairn wait --until votes --timeout 5m --url http://127.0.0.1:26611"));
   wait.action(runs(() => import("./wait.ts"), "waitCommand"));
-  const peers = forNode(program.command("peers"))
+  const peers = withClientFlags(program.command("peers"))
     .description("list a node's peers, banned peers and refused connections")
-    .addHelpText(...examples("cairn peers --json", "cairn peers off 4f0c63a1"))
+    .addHelpText(...formatExamples("cairn peers --json", "cairn peers off 4f0c63a1"))
     .action(runs(operator, "peersCommand"));
   for (const [word, text] of [
     ["off", "ban a peer: disconnect it and refuse it, also after a restart"],
     ["on", "lift the ban on a peer"],
   ] as const)
-    forNode(peers.command(word))
+    withClientFlags(peers.command(word))
       .description(text)
       .argument("<key>", "64 hex digits; the first 8 are enough for a peer that cairn peers shows")
-      .addHelpText(...examples(`cairn peers ${word} 4f0c63a1 --url http://127.0.0.1:26611`))
+      .addHelpText(...formatExamples(`cairn peers ${word} 4f0c63a1 --url http://127.0.0.1:26611`))
       .action(runs(operator, "peersSwitchCommand", word));
-  forNode(program.command("routes"))
+  withClientFlags(program.command("routes"))
     .description("show the peer through which a node reaches each producer")
-    .addHelpText(...examples("cairn routes --url http://127.0.0.1:26611 --json"))
+    .addHelpText(...formatExamples("cairn routes --url http://127.0.0.1:26611 --json"))
     .action(runs(operator, "routesCommand"));
   const blocks = program.command("blocks").description("reject a block manually (to list blocks, use cairn inspect)");
   for (const [word, text] of [
     ["reject", "refuse a block and its descendants, unless it is already irreversible"],
     ["accept", "undo the rejection of a block"],
   ] as const)
-    forNode(blocks.command(word))
+    withClientFlags(blocks.command(word))
       .description(text)
       .argument("<id>", "64 hex digits; cairn inspect URL forks --json shows them")
-      .addHelpText(...examples(`cairn blocks ${word} 4f0c... --url http://127.0.0.1:26611`))
+      .addHelpText(...formatExamples(`cairn blocks ${word} 4f0c... --url http://127.0.0.1:26611`))
       .action(runs(operator, "blocksDecideCommand", word));
-  forNode(blocks.command("rejected"))
+  withClientFlags(blocks.command("rejected"))
     .description("list the ids of the manually rejected blocks")
-    .addHelpText(...examples("cairn blocks rejected --json"))
+    .addHelpText(...formatExamples("cairn blocks rejected --json"))
     .action(runs(operator, "blocksRejectedCommand"));
   const doctor = withSettingFlags(program.command("doctor"))
     .description("diagnose a node's settings, disk, clock and network, and suggest fixes")

@@ -3,34 +3,41 @@ import { existsSync } from "node:fs";
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import type { ProposalView } from "../../api/proposals.ts";
 import type { Signer } from "../../directory/signing/signer.ts";
-import type { Asked } from "../../governance/checks.ts";
+import type { NodeContext } from "../../governance/checks.ts";
 import { withConsent, withdrawConsent } from "../../governance/consent.ts";
-import { engineOf, factsOf, toleranceText } from "../../governance/engine.ts";
-import { approved, readProposal, requireReplaceable, writeProposal } from "../../governance/proposalFile.ts";
-import { findProposal, isProposalId, publish } from "../../governance/published.ts";
-import { requireDeciding, signedBy, signersFor } from "../../governance/signer.ts";
-import { signerOf } from "../../../consensus/replica/gossip/proposalBoard.ts";
+import { getProposedEngine, computeEngineTolerance, describeTolerance } from "../../governance/faultTolerance.ts";
+import { addApproval, readProposal, requireReplaceable, writeProposal } from "../../governance/proposalFile.ts";
+import { findProposal, isProposalId, publish } from "../../governance/publishedProposals.ts";
+import { requireGovernanceKeys, signWithAsyncSigner, resolveSigners } from "../../governance/signer.ts";
+import { getGovernanceKey } from "../../../consensus/replica/gossip/proposalBoard.ts";
 import {
-  approvalsIn,
+  listActiveApprovals,
   isLive,
   withApprovals,
   withWithdrawal,
 } from "../../../consensus/replica/gossip/signedProposal.ts";
-import { shortId } from "../../system/shownText.ts";
-import { type ClientFlags, clientOf, type WithAnyNode } from "../client.ts";
-import { showBeforeAsking } from "../confirm.ts";
+import { shortenId } from "../../system/displayText.ts";
+import { type ClientFlags, createCliClient, type WithClientFlags } from "../client.ts";
+import { printBeforeConfirm } from "../confirm.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
-import { type SignerFlags, signerOfFlags } from "../setup/keyNames.ts";
+import { type SignerFlags, openSignerFromFlags } from "../setup/keyNames.ts";
 import { print, printError, printResult } from "../terminal.ts";
-import { ask, checkProposal, tryUpgrade } from "./checks.ts";
+import { fetchNodeContext, checkProposal, tryUpgrade } from "./checks.ts";
 import type { Flags } from "./commands.ts";
-import { answeringNode, fileDifference, wholeProposalText } from "./fileDifference.ts";
-import { awaitSubmitted } from "./outcome.ts";
-import { askingOwnNode } from "./ownNode.ts";
-import { showDependents } from "./shownDependents.ts";
-import { approvalLines, consentSteps, differenceAt, differenceText, headline, indented } from "./shownProposals.ts";
+import { findReachableNode, computeFileDifference, formatFullProposal } from "./fileDifference.ts";
+import { awaitSubmitted } from "./submitProposal.ts";
+import { resolveNodeFlags } from "./ownNode.ts";
+import { printDependents } from "./printDependents.ts";
+import {
+  listApprovalFields,
+  createConsentSteps,
+  computeProposalDiff,
+  formatDifference,
+  formatProposalHeadline,
+  formatIndentedFields,
+} from "./formatProposals.ts";
 
-export type ApproveFlags = WithAnyNode<Flags["approve"]>;
+export type ApproveFlags = WithClientFlags<Flags["approve"]>;
 
 export function producersApproveCommand(proposal: string, dir: string, flags: ApproveFlags): Promise<ExitStatus> {
   const isId = isProposalId(proposal) && !existsSync(proposal);
@@ -38,31 +45,31 @@ export function producersApproveCommand(proposal: string, dir: string, flags: Ap
 }
 
 /** A proposal that was fetched from a node, with the key that signs for the operator. */
-interface Found {
-  readonly asked: Asked;
+interface FetchedProposal {
+  readonly asked: NodeContext;
   readonly key: Signer;
   readonly view: ProposalView;
   readonly proposal: ProducerProposal;
 }
 
-function signerFor(dir: string, chainId: string, flags: SignerFlags): Signer {
-  return signersFor([dir], chainId, signerOfFlags(flags))[0] as Signer;
+function resolveSigner(dir: string, chainId: string, flags: SignerFlags): Signer {
+  return resolveSigners([dir], chainId, openSignerFromFlags(flags))[0] as Signer;
 }
 
-async function find(id: string, dir: string, flags: ClientFlags & SignerFlags): Promise<Found> {
-  const client = clientOf(flags);
+async function fetchProposal(id: string, dir: string, flags: ClientFlags & SignerFlags): Promise<FetchedProposal> {
+  const client = createCliClient(flags);
   const { chainId } = await client.status();
-  const key = signerFor(dir, chainId, flags);
+  const key = resolveSigner(dir, chainId, flags);
   const found = await findProposal(client, chainId, id);
-  return { asked: await ask(flags, dir), key, ...found };
+  return { asked: await fetchNodeContext(flags, dir), key, ...found };
 }
 
 /** Throws CliError 1 unless the proposal is open, and the key is among those that decide about it. */
-function requireSay({ asked, key, view }: Found, dir: string, flags: SignerFlags): void {
-  if (!isLive(view)) throw new CliError(EXIT.no, headline(view));
-  requireDeciding([key], asked.now);
+function requireEligibleApprover({ asked, key, view }: FetchedProposal, dir: string, flags: SignerFlags): void {
+  if (!isLive(view)) throw new CliError(EXIT.no, formatProposalHeadline(view));
+  requireGovernanceKeys([key], asked.now);
   const deciding = [...view.approvedBy, ...view.withdrawnBy, ...view.undecided];
-  if (!deciding.some((each) => signerOf(each) === key.publicKey))
+  if (!deciding.some((each) => getGovernanceKey(each) === key.publicKey))
     throw new CliError(
       EXIT.no,
       flags.key === undefined
@@ -73,39 +80,43 @@ function requireSay({ asked, key, view }: Found, dir: string, flags: SignerFlags
 
 async function approvePublished(id: string, dir: string, given: ApproveFlags): Promise<ExitStatus> {
   if (given.out !== undefined) throw new CliError(EXIT.usage, "--out is for a file; cairn producers save writes one");
-  const flags = await askingOwnNode([dir], given);
-  const found = await find(id, dir, flags);
+  const flags = await resolveNodeFlags([dir], given);
+  const found = await fetchProposal(id, dir, flags);
   const { asked, key, view, proposal } = found;
   const { client, status, now } = asked;
   const { json } = flags;
-  if (json !== true && (isLive(view) || view.state === "accepted")) print(headline(view));
-  const steps = consentSteps([dir], flags, view.difference);
+  if (json !== true && (isLive(view) || view.state === "accepted")) print(formatProposalHeadline(view));
+  const steps = createConsentSteps([dir], flags, view.difference);
   if (view.state === "approved" || view.state === "accepted") {
     // The chain needs no further approval, but this node still needs its operator's consent to the code.
     if (proposal.code !== undefined) await withConsent(proposal, [dir], { ...steps, check: () => Promise.resolve({}) });
     return awaitSubmitted({ asked, proposal, told: { difference: view.difference }, json }, view);
   }
-  requireSay(found, dir, flags);
-  if (view.withdrawnBy.some((each) => signerOf(each) === key.publicKey))
+  requireEligibleApprover(found, dir, flags);
+  if (view.withdrawnBy.some((each) => getGovernanceKey(each) === key.publicKey))
     throw new CliError(EXIT.no, `${dir} has permanently withdrawn from this proposal; propose the change again`);
   if (now.change !== null || now.config !== proposal.base || now.changes !== proposal.changesBefore)
     throw new CliError(EXIT.no, "a change of the producers is in progress; see cairn producers");
-  const difference = differenceAt(now, proposal);
-  showBeforeAsking(differenceText(difference, proposal.expiresAt, view.expiresAt), flags);
-  const shown = await showDependents(proposal, difference, { client, dir }, flags);
+  const difference = computeProposalDiff(now, proposal);
+  printBeforeConfirm(formatDifference(difference, proposal.expiresAt, view.expiresAt), flags);
+  const shown = await printDependents(proposal, difference, { client, dir }, flags);
   const check = () => checkProposal(proposal, asked, [dir], flags);
   const told = { ...(await withConsent(proposal, [dir], { ...steps, difference, check })), difference, ...shown };
-  const { approvals } = await signedBy(key, (each) =>
-    approved({ chainId: status.chainId, proposal, approvals: [] }, each),
+  const { approvals } = await signWithAsyncSigner(key, (each) =>
+    addApproval({ chainId: status.chainId, proposal, approvals: [] }, each),
   );
   const after = await publish(client, withApprovals(view.signed, approvals));
   if (after.state !== "open") return awaitSubmitted({ asked, proposal, told, json }, after);
-  const content = { status: "approvals missing", ...tallyOf(after), ...told };
-  return printResult(flags, content, () => `approved; ${headline(after)}\n${indented(approvalLines(after))}`);
+  const content = { status: "approvals missing", ...toTallyJson(after), ...told };
+  return printResult(
+    flags,
+    content,
+    () => `approved; ${formatProposalHeadline(after)}\n${formatIndentedFields(listApprovalFields(after))}`,
+  );
 }
 
 /** The approvals of a proposal as fields of the printed JSON. */
-function tallyOf({ id, approvedBy, needed, undecided }: ProposalView): object {
+function toTallyJson({ id, approvedBy, needed, undecided }: ProposalView): object {
   return { proposal: id, approvals: { have: approvedBy.length, needed }, open: undecided.map(({ key }) => key) };
 }
 
@@ -114,26 +125,29 @@ async function approveFile(file: string, dir: string, flags: ApproveFlags): Prom
   if (flags.out !== undefined) requireReplaceable(flags.out);
   const read = readProposal(file);
   const { chainId, proposal } = read;
-  const key = signerFor(dir, chainId, flags);
-  const client = await answeringNode(dir, flags);
-  const { before, difference } = (await fileDifference(proposal, dir, client)) ?? {};
-  if (before !== undefined) requireDeciding([key], before);
-  showBeforeAsking(difference ? differenceText(difference, proposal.expiresAt) : wholeProposalText(proposal), flags);
-  const shown = await showDependents(proposal, difference, { client, dir }, flags);
-  const engine = engineOf(proposal);
-  if (engine !== undefined) printError(`cairn: ${toleranceText(proposal.producers, engine)}`);
+  const key = resolveSigner(dir, chainId, flags);
+  const client = await findReachableNode(dir, flags);
+  const { before, difference } = (await computeFileDifference(proposal, dir, client)) ?? {};
+  if (before !== undefined) requireGovernanceKeys([key], before);
+  printBeforeConfirm(
+    difference ? formatDifference(difference, proposal.expiresAt) : formatFullProposal(proposal),
+    flags,
+  );
+  const shown = await printDependents(proposal, difference, { client, dir }, flags);
+  const engine = getProposedEngine(proposal);
+  if (engine !== undefined) printError(`cairn: ${describeTolerance(proposal.producers, engine)}`);
   const tried = await withConsent(proposal, [dir], {
-    ...consentSteps([dir], flags, difference),
+    ...createConsentSteps([dir], flags, difference),
     check: () => tryUpgrade(proposal, dir, flags),
   });
-  const signed = await signedBy(key, (each) => approved(read, each));
+  const signed = await signWithAsyncSigner(key, (each) => addApproval(read, each));
   const out = flags.out ?? file;
   writeProposal(out, signed);
   const approvals = signed.approvals.map(({ producer }) => producer);
-  const told = { ...factsOf(proposal.producers, engine), ...tried, ...shown };
+  const told = { ...computeEngineTolerance(proposal.producers, engine), ...tried, ...shown };
   return printResult(flags, { file: out, approvals, ...told, difference: difference ?? null }, () =>
     [
-      `approved: this set in place of ${shortId(proposal.base)}, on chain ${shortId(chainId)}`,
+      `approved: this set in place of ${shortenId(proposal.base)}, on chain ${shortenId(chainId)}`,
       `${out} has ${approvals.length} approval(s): pass it on, or submit it with:`,
       `  cairn producers propose --approve ${out}`,
     ].join("\n"),
@@ -145,17 +159,17 @@ export async function producersWithdrawCommand(
   dir: string,
   given: ClientFlags & SignerFlags,
 ): Promise<ExitStatus> {
-  const flags = await askingOwnNode([dir], given);
-  const found = await find(id, dir, flags);
+  const flags = await resolveNodeFlags([dir], given);
+  const found = await fetchProposal(id, dir, flags);
   const { asked, key, view, proposal } = found;
   if (view.state === "accepted" && asked.now.waiting !== undefined) {
     const remedy = "To cancel the waiting change: cairn producers propose DIR --cancel-waiting";
-    throw new CliError(EXIT.no, `${headline(view)}\n${remedy}`);
+    throw new CliError(EXIT.no, `${formatProposalHeadline(view)}\n${remedy}`);
   }
-  if (view.state !== "withdrawn") requireSay(found, dir, flags);
-  const withdrawal = await signedBy(key, (each) => withWithdrawal(asked.status.chainId, view.signed, each));
+  if (view.state !== "withdrawn") requireEligibleApprover(found, dir, flags);
+  const withdrawal = await signWithAsyncSigner(key, (each) => withWithdrawal(asked.status.chainId, view.signed, each));
   const after = view.state === "withdrawn" ? view : await publish(asked.client, withdrawal);
-  if (after.state === "accepted") throw new CliError(EXIT.no, `too late: ${headline(after)}`);
+  if (after.state === "accepted") throw new CliError(EXIT.no, `too late: ${formatProposalHeadline(after)}`);
   if (proposal.code !== undefined) await withdrawConsent(dir, key.publicKey, proposal.code, asked);
   const until = proposal.expiresAt === undefined ? "the producers change" : "it expires or the producers change";
   const caveat =
@@ -163,16 +177,20 @@ export async function producersWithdrawCommand(
       ? "It had enough approvals, so a node may have submitted it already; see cairn producers"
       : `Signatures stay valid until ${until}: anyone who has enough of them can still submit the change`;
   const own = after.state === "withdrawn" ? "" : `the approval of ${dir} does not count; `;
-  return printResult(flags, { status: after.state, ...tallyOf(after) }, () => `${own}${headline(after)}\n${caveat}`);
+  return printResult(
+    flags,
+    { status: after.state, ...toTallyJson(after) },
+    () => `${own}${formatProposalHeadline(after)}\n${caveat}`,
+  );
 }
 
 export async function producersSaveCommand(id: string, file: string, flags: ClientFlags): Promise<ExitStatus> {
-  const client = clientOf(flags);
+  const client = createCliClient(flags);
   const { chainId } = await client.status();
   const { view, proposal } = await findProposal(client, chainId, id);
-  if (!isLive(view)) throw new CliError(EXIT.no, headline(view));
+  if (!isLive(view)) throw new CliError(EXIT.no, formatProposalHeadline(view));
   if (existsSync(file)) throw new CliError(EXIT.usage, `${file} exists already; name another file`);
-  writeProposal(file, { chainId, proposal, approvals: approvalsIn(view.signed) });
-  const text = `${headline(view)}\nsign it with:  cairn producers approve ${file} DIR`;
-  return printResult(flags, { file, ...tallyOf(view) }, () => text);
+  writeProposal(file, { chainId, proposal, approvals: listActiveApprovals(view.signed) });
+  const text = `${formatProposalHeadline(view)}\nsign it with:  cairn producers approve ${file} DIR`;
+  return printResult(flags, { file, ...toTallyJson(view) }, () => text);
 }

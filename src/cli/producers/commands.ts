@@ -1,57 +1,64 @@
 /** Declares `cairn producers`. */
 import { type Command, Option } from "@commander-js/extra-typings";
 import { ENGINE_NAMES } from "../../../chain/producers/engineName.ts";
-import { collect, examples, forNode, type Runs, withGovernanceKey, type InferFlags } from "../flags.ts";
+import {
+  collectRepeated,
+  formatExamples,
+  withClientFlags,
+  type ActionFactory,
+  withGovernanceKey,
+  type InferFlags,
+} from "../flags.ts";
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: Runs) {
+export function addCommands(program: Command, runs: ActionFactory) {
   const commands = () => import("./producers.ts");
   const producers = program
     .command("producers")
     .description("show and change the producers, the engine and the versions");
-  forNode(producers.command("show", { isDefault: true }))
+  withClientFlags(producers.command("show", { isDefault: true }))
     .description("show the producers, open proposals, and the progress of a change")
-    .addHelpText(...examples("cairn producers", "cairn producers show --url http://127.0.0.1:26611 --json"))
+    .addHelpText(...formatExamples("cairn producers", "cairn producers show --url http://127.0.0.1:26611 --json"))
     .action(runs(commands, "producersShowCommand"));
-  forNode(producers.command("pass-lead"))
+  withClientFlags(producers.command("pass-lead"))
     .description("transfer leadership to another producer, for example before a restart; not under BFT")
-    .addHelpText(...examples("cairn producers pass-lead --url http://127.0.0.1:26611"))
+    .addHelpText(...formatExamples("cairn producers pass-lead --url http://127.0.0.1:26611"))
     .action(runs(commands, "producersPassLeadCommand"));
-  const propose = withGovernanceKey(forNode(producers.command("propose")))
+  const propose = withGovernanceKey(withClientFlags(producers.command("propose")))
     .description("propose new producers, other terms or an upgrade; it takes effect when enough producers approve")
     .argument("[dirs...]", "directories of the producers whose keys approve the proposal")
     .option(
       "--add <producer>",
       "producer to add: a member file, KEY, KEY,NAME or KEY,NAME,ADDRESS; may be repeated",
-      collect,
+      collectRepeated,
     )
     .option(
       "--remove <producer>",
       "producer to remove: its name, its key or the first 8 digits of the key; may be repeated",
-      collect,
+      collectRepeated,
     )
-    .option("--replace <old=new>", "OLD as in --remove, NEW as in --add; may be repeated", collect)
-    .option("--rename <producer=name>", "give a producer another name; may be repeated", collect)
-    .option("--move <producer=address>", "give a producer another address; may be repeated", collect)
+    .option("--replace <old=new>", "OLD as in --remove, NEW as in --add; may be repeated", collectRepeated)
+    .option("--rename <producer=name>", "give a producer another name; may be repeated", collectRepeated)
+    .option("--move <producer=address>", "give a producer another address; may be repeated", collectRepeated)
     .option(
       "--governance-key <producer=key>",
       "set the public key that decides for a producer, or none; may be repeated",
-      collect,
+      collectRepeated,
     )
-    .option("--limit <name=value>", "change a limit of the chain, as in cairn found; may be repeated", collect)
+    .option("--limit <name=value>", "change a limit of the chain, as in cairn found; may be repeated", collectRepeated)
     .option(
       "--cap-rate <producer=steps>",
       "cap a member's steps a second, such as 5M, or none; may be repeated",
-      collect,
+      collectRepeated,
     )
     .option(
       "--cap-bytes <producer=bytes>",
       "cap the bytes that a member adds in a day, such as 200M, or none; may be repeated",
-      collect,
+      collectRepeated,
     )
-    .option("--bar <key>", "refuse links to this node key, whoever admits it; may be repeated", collect)
-    .option("--unbar <key>", "let a barred node key be admitted again; may be repeated", collect)
+    .option("--bar <key>", "refuse links to this node key, whoever admits it; may be repeated", collectRepeated)
+    .option("--unbar <key>", "let a barred node key be admitted again; may be repeated", collectRepeated)
     .option("--upgrade", "upgrade to the newest versions of the rules and the application that the node has")
     .option(
       "--application <file>",
@@ -82,7 +89,7 @@ export function addCommands(program: Command, runs: Runs) {
     .addHelpText("after", PROPOSE_HELP);
   propose.action(runs(() => import("./propose.ts"), "producersProposeCommand"));
   const approvals = () => import("./approve.ts");
-  const approve = withGovernanceKey(forNode(producers.command("approve")))
+  const approve = withGovernanceKey(withClientFlags(producers.command("approve")))
     .description("show what a proposal changes, and sign it with a producer's key")
     .argument("<proposal>", "the id of an open proposal, or a proposal file")
     .argument("<dir>", "the directory of a producer")
@@ -92,22 +99,22 @@ export function addCommands(program: Command, runs: Runs) {
     .option("--force", "sign even if a check fails, as with propose")
     .addHelpText("after", APPROVE_HELP);
   approve.action(runs(approvals, "producersApproveCommand"));
-  withGovernanceKey(forNode(producers.command("withdraw")))
+  withGovernanceKey(withClientFlags(producers.command("withdraw")))
     .description("withdraw this producer's proposal, or its approval of another proposal")
     .argument("<id>", "the id of the proposal")
     .argument("<dir>", "the directory of a producer")
     .addHelpText("after", WITHDRAW_HELP)
     .action(runs(approvals, "producersWithdrawCommand"));
-  forNode(producers.command("save"))
+  withClientFlags(producers.command("save"))
     .description("write an open proposal to a file, for a key that is kept offline")
     .argument("<id>", "the id of the proposal")
     .argument("<file>", "a new file")
-    .addHelpText(...examples("cairn producers save 4f0c63a1 proposal.json"))
+    .addHelpText(...formatExamples("cairn producers save 4f0c63a1 proposal.json"))
     .action(runs(approvals, "producersSaveCommand"));
-  forNode(producers.command("prove"))
+  withClientFlags(producers.command("prove"))
     .description("print a proof of all changes of the producers, for offline verification")
     .addHelpText(
-      ...examples(
+      ...formatExamples(
         "cairn producers prove > producers.json",
         "cairn tx verify proof.json --genesis genesis.json --producers producers.json",
       ),

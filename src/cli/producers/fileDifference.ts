@@ -4,105 +4,114 @@
  */
 import { fromBinaryString } from "../../../base/bytes.ts";
 import { type Configuration, makeConfiguration } from "../../../chain/producers/configuration.ts";
-import { type ProducerEntry, type ProducerProposal, versionsInForce } from "../../../chain/producers/producerChange.ts";
-import { type ProducerDifference, proposedDifference } from "../../../chain/producers/producerDifference.ts";
+import {
+  type ProducerEntry,
+  type ProducerProposal,
+  getVersionsInForce,
+} from "../../../chain/producers/producerChange.ts";
+import { type ProducerDifference, diffProposal } from "../../../chain/producers/producerDifference.ts";
 import type { Versions } from "../../../chain/versions.ts";
 import { type CairnClient, ClientError } from "../../client/index.ts";
-import { firstVersions, type GenesisFile } from "../../directory/genesisFile.ts";
-import { engineOf } from "../../governance/engine.ts";
-import { checkedSet } from "../../governance/setInForce.ts";
-import { genesisIn, type Governing } from "../../governance/signer.ts";
+import { getInitialVersions, type GenesisFile } from "../../directory/genesisFile.ts";
+import { getProposedEngine } from "../../governance/faultTolerance.ts";
+import { verifyReportedSet } from "../../governance/setInForce.ts";
+import { readDirectoryGenesis, type ProducersAndTerms } from "../../governance/signer.ts";
 import { governedBy } from "../../node/proposals/pastChanges.ts";
 import { StorageError } from "../../storage/types.ts";
-import { shortId, timeText } from "../../system/shownText.ts";
-import { type ClientFlags, clientOf } from "../client.ts";
-import { colour, printError, table } from "../terminal.ts";
-import { askingOwnNode, connectToOwnNode } from "./ownNode.ts";
-import { differenceAt, entryCells } from "./shownProposals.ts";
+import { shortenId, formatUtcTime } from "../../system/displayText.ts";
+import { type ClientFlags, createCliClient } from "../client.ts";
+import { colourize, printError, formatTable } from "../terminal.ts";
+import { resolveNodeFlags, connectToOwnNode } from "./ownNode.ts";
+import { computeProposalDiff, toProducerCells } from "./formatProposals.ts";
 
-const ANSWER_MS = 2_500;
+const REQUEST_TIMEOUT_MS = 2_500;
 
-interface Compared {
+interface ProposalComparison {
   /** The set that the proposal replaces. */
-  readonly before: Governing;
+  readonly before: ProducersAndTerms;
   readonly difference: ProducerDifference;
 }
 
 /** Compares a proposal with the producer set that it replaces. Warns and returns undefined if that set is unknown. */
-export async function fileDifference(
+export async function computeFileDifference(
   proposal: ProducerProposal,
   dir: string,
   client: CairnClient | undefined,
-): Promise<Compared | undefined> {
-  const genesis = genesisIn(dir);
+): Promise<ProposalComparison | undefined> {
+  const genesis = readDirectoryGenesis(dir);
   const first = makeConfiguration(genesis.producers.map(({ key }) => key));
   const compared =
-    (proposal.changesBefore === 0 ? against(first, genesis.producers, genesis, proposal) : undefined) ??
-    (await atNode(proposal, genesis, client)) ??
-    (await inDatabase(proposal, genesis, dir));
+    (proposal.changesBefore === 0
+      ? compareWithConfiguration(first, genesis.producers, genesis, proposal)
+      : undefined) ??
+    (await compareWithNode(proposal, genesis, client)) ??
+    (await compareWithDatabase(proposal, genesis, dir));
   if (compared !== undefined) return compared;
-  const why = `${dir} does not have the set ${shortId(proposal.base)} in force, which this proposal replaces`;
+  const why = `${dir} does not have the set ${shortenId(proposal.base)} in force, which this proposal replaces`;
   const remedy =
     "Every producer that is not listed is removed. To see the difference, name a node that you trust with --url";
-  for (const line of [`the difference is unknown: ${why}`, remedy]) printError(colour("yellow", `cairn: ${line}`));
+  for (const line of [`the difference is unknown: ${why}`, remedy]) printError(colourize("yellow", `cairn: ${line}`));
   return undefined;
 }
 
 /** @param versions the versions in force, which differ from the configuration's after a failed migration */
-function against(
+function compareWithConfiguration(
   configuration: Configuration,
   entries: readonly ProducerEntry[],
   genesis: GenesisFile,
   proposal: ProducerProposal,
   versions?: Versions,
-): Compared | undefined {
+): ProposalComparison | undefined {
   if (configuration.hash !== proposal.base) return undefined;
-  const entryOf = (key: string): ProducerEntry =>
+  const getProducerEntry = (key: string): ProducerEntry =>
     entries.find((each) => each.key === key) ?? { key, name: "", address: "" };
-  const before = { ...governedBy(configuration, genesis, entryOf), ...(versions && { versions }) };
-  return { before, difference: proposedDifference(before, proposal) };
+  const before = { ...governedBy(configuration, genesis, getProducerEntry), ...(versions && { versions }) };
+  return { before, difference: diffProposal(before, proposal) };
 }
 
 /** A client of the node that `--url` or the directory names; undefined if no node of this chain answers there. */
-export async function answeringNode(dir: string, flags: ClientFlags): Promise<CairnClient | undefined> {
-  const client = flags.url === undefined ? connectToOwnNode(dir, flags) : clientOf(await askingOwnNode([dir], flags));
+export async function findReachableNode(dir: string, flags: ClientFlags): Promise<CairnClient | undefined> {
+  const client =
+    flags.url === undefined ? connectToOwnNode(dir, flags) : createCliClient(await resolveNodeFlags([dir], flags));
   try {
-    return (await client?.status({ timeoutMs: ANSWER_MS }))?.chainId === genesisIn(dir).chainId ? client : undefined;
+    return (await client?.status({ timeoutMs: REQUEST_TIMEOUT_MS }))?.chainId === readDirectoryGenesis(dir).chainId
+      ? client
+      : undefined;
   } catch (error) {
     if (error instanceof ClientError) return undefined;
     throw error;
   }
 }
 
-async function atNode(
+async function compareWithNode(
   proposal: ProducerProposal,
   genesis: GenesisFile,
   client: CairnClient | undefined,
-): Promise<Compared | undefined> {
+): Promise<ProposalComparison | undefined> {
   if (client === undefined) return undefined;
   try {
-    const now = await client.producers({ timeoutMs: ANSWER_MS });
+    const now = await client.producers({ timeoutMs: REQUEST_TIMEOUT_MS });
     if (now.config !== proposal.base || now.change !== null) return undefined;
-    const before = checkedSet(now, genesis);
-    return { before, difference: differenceAt(before, proposal) };
+    const before = verifyReportedSet(now, genesis);
+    return { before, difference: computeProposalDiff(before, proposal) };
   } catch (error) {
     if (error instanceof ClientError) return undefined;
     throw error;
   }
 }
 
-async function inDatabase(
+async function compareWithDatabase(
   proposal: ProducerProposal,
   genesis: GenesisFile,
   dir: string,
-): Promise<Compared | undefined> {
+): Promise<ProposalComparison | undefined> {
   const { ChainDirectory } = await import("../../inspect/chainDirectory.ts");
   try {
     const chain = ChainDirectory.open(dir);
     try {
-      const [sets, state] = [chain.nextSets(), { get: (key: string) => chain.read(fromBinaryString(key)) }];
-      const versions = versionsInForce(sets, firstVersions(genesis), state);
-      return against(sets.current, chain.producers(), genesis, proposal, versions);
+      const [sets, state] = [chain.getNextSets(), { get: (key: string) => chain.read(fromBinaryString(key)) }];
+      const versions = getVersionsInForce(sets, getInitialVersions(genesis), state);
+      return compareWithConfiguration(sets.current, chain.listProducers(), genesis, proposal, versions);
     } finally {
       chain.close();
     }
@@ -113,11 +122,11 @@ async function inDatabase(
 }
 
 /** Formats all signed fields of a proposal. They are shown if its changes cannot be computed. */
-export function wholeProposalText(proposal: ProducerProposal): string {
+export function formatFullProposal(proposal: ProducerProposal): string {
   const { producers, rulesVersion, applicationVersion, code, force, expiresAt } = proposal;
-  const engine = engineOf(proposal);
+  const engine = getProposedEngine(proposal);
   return [
-    table(["NAME", "KEY", "ADDRESS"], producers.map(entryCells)),
+    formatTable(["NAME", "KEY", "ADDRESS"], producers.map(toProducerCells)),
     rulesVersion !== undefined && `version ${rulesVersion} of the rules of the chain`,
     applicationVersion !== undefined && `version ${applicationVersion} of the application`,
     code !== undefined && `code ${code} of the application`,
@@ -126,7 +135,7 @@ export function wholeProposalText(proposal: ProducerProposal): string {
     proposal.clauses !== undefined &&
       `governance keys, limits, caps and barred nodes; all others end:\n${proposal.clauses}`,
     force === true && "forced: the change begins before all new producers can vote",
-    expiresAt !== undefined && `expires at ${timeText(expiresAt)}`,
+    expiresAt !== undefined && `expires at ${formatUtcTime(expiresAt)}`,
     "",
   ]
     .filter((line) => line !== false)

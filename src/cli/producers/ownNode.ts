@@ -1,15 +1,15 @@
 /** Finds the node that runs on a directory. The directory's token goes to that node only. */
 import { type CairnClient, ClientError } from "../../client/index.ts";
-import { findToken, isSameNode } from "../../client/request/nodes.ts";
+import { findToken, isSameNode } from "../../client/request/nodePool.ts";
 import { type Config, loadConfig } from "../../directory/config.ts";
 import { LOOPBACK, RIGHTS } from "../../directory/settings.ts";
-import { genesisIn } from "../../governance/signer.ts";
+import { readDirectoryGenesis } from "../../governance/signer.ts";
 import { findHolder } from "../../storage/lock.ts";
-import { type ClientFlags, clientOf, resolveTokens, urlsOf } from "../client.ts";
+import { type ClientFlags, createCliClient, resolveTokens, resolveUrls } from "../client.ts";
 import { CliError, EXIT } from "../error.ts";
 
 /** Timeout of a status request to a node on this machine. */
-const ANSWER_MS = 2_500;
+const REQUEST_TIMEOUT_MS = 2_500;
 
 interface OwnNode {
   readonly dir: string;
@@ -50,14 +50,14 @@ export function findProxy(dirs: readonly string[]): Config["p2p"]["proxy"] {
     .flatMap((loaded) => (loaded.ok && loaded.value.config.p2p.proxy) || [])[0];
 }
 
-function namesNodes(flags: ClientFlags): boolean {
+function hasExplicitUrl(flags: ClientFlags): boolean {
   return (flags.url ?? process.env["CAIRN_URL"]) !== undefined;
 }
 
 /** Gives each node its token. The user's single token is for the nodes that the user names, or else for `own`. */
 function assignTokens(own: readonly OwnNode[], flags: ClientFlags): Record<string, string | undefined> {
   const ownUrls = own.map(({ url }) => url);
-  const urls = namesNodes(flags) ? urlsOf(flags) : ownUrls;
+  const urls = hasExplicitUrl(flags) ? resolveUrls(flags) : ownUrls;
   const resolved = resolveTokens({ ...flags, url: urls });
   const given = typeof resolved === "string" ? Object.fromEntries(urls.map((url) => [url, resolved])) : resolved;
   const entries = [...urls, ...ownUrls].map((url) => {
@@ -71,35 +71,39 @@ function assignTokens(own: readonly OwnNode[], flags: ClientFlags): Record<strin
 /** Makes a client of a directory's node, whichever nodes the flags name; undefined if its settings cannot be read. */
 export function connectToOwnNode(dir: string, flags: ClientFlags): CairnClient | undefined {
   const own = findOwnNode(dir);
-  return own && clientOf({ url: own.url, token: own.token ?? assignTokens([own], flags) });
+  return own && createCliClient({ url: own.url, token: own.token ?? assignTokens([own], flags) });
 }
 
 /**
  * Sets `url` and `token` in the flags. Without `--url`, it chooses the first node of these directories that answers for
  * its chain, and else CAIRN_URL. Throws CliError if there is no node to ask.
  */
-export async function askingOwnNode<Flags extends ClientFlags>(dirs: readonly string[], flags: Flags): Promise<Flags> {
+export async function resolveNodeFlags<Flags extends ClientFlags>(
+  dirs: readonly string[],
+  flags: Flags,
+): Promise<Flags> {
   if (dirs.length === 0) return flags;
   const own = dirs.flatMap((dir) => findOwnNode(dir) ?? []);
-  if (own.length === 0 && !namesNodes(flags)) {
+  if (own.length === 0 && !hasExplicitUrl(flags)) {
     const why = `there is no valid config.toml in ${dirs.join(", ")} that says where the node listens`;
     throw new CliError(EXIT.usage, `${why}; name the node with --url`);
   }
   const token = assignTokens(own, flags);
   if (flags.url !== undefined) return { ...flags, token };
-  const hasNamedToken = namesNodes(flags) && urlsOf(flags).some((url) => token[url] !== undefined);
+  const hasNamedToken = hasExplicitUrl(flags) && resolveUrls(flags).some((url) => token[url] !== undefined);
   for (const { dir, url } of own) {
     // Without a token, the directory's node might refuse what the named one accepts.
     if (hasNamedToken && token[url] === undefined) continue;
-    const isOnlyChoice = own.length === 1 && !namesNodes(flags);
-    if (isOnlyChoice || (await chainAt({ url, token })) === genesisIn(dir).chainId) return { ...flags, url, token };
+    const isOnlyChoice = own.length === 1 && !hasExplicitUrl(flags);
+    if (isOnlyChoice || (await fetchChainId({ url, token })) === readDirectoryGenesis(dir).chainId)
+      return { ...flags, url, token };
   }
-  return { ...flags, token, ...(!namesNodes(flags) && { url: own[0]!.url }) };
+  return { ...flags, token, ...(!hasExplicitUrl(flags) && { url: own[0]!.url }) };
 }
 
-async function chainAt(flags: ClientFlags): Promise<string | undefined> {
+async function fetchChainId(flags: ClientFlags): Promise<string | undefined> {
   try {
-    return (await clientOf(flags).status({ timeoutMs: ANSWER_MS })).chainId;
+    return (await createCliClient(flags).status({ timeoutMs: REQUEST_TIMEOUT_MS })).chainId;
   } catch (error) {
     if (error instanceof ClientError) return undefined;
     throw error;

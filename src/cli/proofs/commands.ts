@@ -1,10 +1,17 @@
 /** Declares `cairn audit`. */
 import type { Command } from "@commander-js/extra-typings";
-import { CHANGES_FILE, collect, examples, type Runs, TOKENS, type InferFlags } from "../flags.ts";
+import {
+  CHANGES_FILE_HELP,
+  collectRepeated,
+  formatExamples,
+  type ActionFactory,
+  TOKENS_HELP,
+  type InferFlags,
+} from "../flags.ts";
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: Runs) {
+export function addCommands(program: Command, runs: ActionFactory) {
   const commands = () => import("./audit.ts");
   const audit = program
     .command("audit")
@@ -13,12 +20,12 @@ export function addCommands(program: Command, runs: Runs) {
     .option("--genesis <file>", "genesis.json of the chain (default: the genesis that the first node serves)")
     .option("--from <file>", "continue from the proof of a block, such as head.json of an earlier audit")
     .option("--dir <dir>", "directory for the newest proof, the log of heads and any evidence", "cairn-audit")
-    .option("--token <token>", TOKENS, collect)
+    .option("--token <token>", TOKENS_HELP, collectRepeated)
     .option("--interval <duration>", "time between two rounds; a bare number is milliseconds", "1s")
     .option("--once", "exit after one round; exit status 1 if anything is wrong, 3 if no node can be reached")
     .option("--json", "print JSON, one object per round")
     .addHelpText(
-      ...examples(
+      ...formatExamples(
         "cairn audit http://127.0.0.1:26601 http://127.0.0.1:26611 --genesis genesis.json",
         "cairn audit verify cairn-audit/fork-7.json --genesis genesis.json",
       ),
@@ -29,9 +36,9 @@ export function addCommands(program: Command, runs: Runs) {
     .description("verify evidence of two histories or of a Byzantine producer, offline")
     .argument("<file>", "a file from cairn audit, GET /v1/evidence or inspect evidence --json")
     .option("--genesis <file>", "genesis.json of the chain (required)")
-    .option("--producers <file>", CHANGES_FILE)
+    .option("--producers <file>", CHANGES_FILE_HELP)
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn audit verify fork-7.json --genesis genesis.json"));
+    .addHelpText(...formatExamples("cairn audit verify fork-7.json --genesis genesis.json"));
   verify.action(runs(() => import("./verifyEvidence.ts"), "auditVerifyCommand"));
   return { audit, verify };
 }

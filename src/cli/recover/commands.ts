@@ -1,24 +1,28 @@
 /** Declares `cairn recover`. */
 import type { Command } from "@commander-js/extra-typings";
-import { collect, type Runs, type InferFlags } from "../flags.ts";
+import { collectRepeated, type ActionFactory, type InferFlags } from "../flags.ts";
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: Runs) {
+export function addCommands(program: Command, runs: ActionFactory) {
   const recover = program
     .command("recover")
     .description("continue a chain that has permanently lost its quorum as a new chain; see --help")
     .argument("<dir>", "directory of the surviving node with the newest blocks; the node must be stopped")
-    .option("--lost <producer>", "a producer that is permanently lost, by name or key; may be repeated", collect)
+    .option(
+      "--lost <producer>",
+      "a producer that is permanently lost, by name or key; may be repeated",
+      collectRepeated,
+    )
     .option(
       "--producer <producer>",
       "a producer of the new chain: the name of an old producer, or KEY,NAME,ADDRESS; may be repeated",
-      collect,
+      collectRepeated,
     )
     .option(
       "--governance-key <producer=key>",
       "set the public key that decides for a producer of the new chain, or none; may be repeated (default: the old one)",
-      collect,
+      collectRepeated,
     )
     .option("--out <dir>", "a new or empty directory; receives genesis.json and the state", "recovered")
     .option("--confirm", "proceed: you have read the conditions below")

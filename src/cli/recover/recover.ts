@@ -2,29 +2,34 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { BlockRank } from "../../../chain/block/header.ts";
-import { clausesUnder } from "../../../chain/producers/clauses.ts";
-import { checkFree, DECISION_LOGS, type NodeDirectory, readNodeDirectory } from "../../directory/directory.ts";
-import { findApplicationOf } from "../../directory/findApplication.ts";
+import { getClausesInForce } from "../../../chain/producers/clauses.ts";
+import {
+  checkDirectoryEmpty,
+  DECISION_LOGS,
+  type NodeDirectory,
+  readNodeDirectory,
+} from "../../directory/directory.ts";
+import { findNodeApplication } from "../../directory/findApplication.ts";
 import { FIRST_STATE_FILE } from "../../directory/firstStateFile.ts";
-import { addressFault } from "../../directory/publicAddress.ts";
-import { toleranceText } from "../../governance/engine.ts";
+import { findAddressFault } from "../../directory/publicAddress.ts";
+import { describeTolerance } from "../../governance/faultTolerance.ts";
 import { withGovernanceKeys } from "../../governance/proposedClauses.ts";
-import { memberOf, namesOf, type ProposedEntry, readEntry } from "../../governance/proposedSet.ts";
+import { resolveProducer, formatProducerList, type ProposedEntry, readEntry } from "../../governance/proposedSet.ts";
 import { type LastBlock, readLastBlock } from "../../recovery/lastBlock.ts";
-import { newGenesis, recover } from "../../recovery/newChain.ts";
+import { buildRecoveryGenesis, recover } from "../../recovery/newChain.ts";
 import {
   checkFirstRecovery,
-  checkLoss,
-  type FoundNode,
+  checkQuorumLost,
+  type SurveyedNode,
   type NamedNode,
   type RecoveryRefusal,
   surveyNodes,
   withStoppedNode,
 } from "../../recovery/safety.ts";
-import { printable, timeText } from "../../system/shownText.ts";
+import { toPrintable, formatUtcTime } from "../../system/displayText.ts";
 import { CliError, EXIT, type ExitStatus, orThrow, throwWriteError } from "../error.ts";
-import { fields, print, printError, printJson, table } from "../terminal.ts";
-import { presentAddresses } from "../../recovery/addresses.ts";
+import { formatFields, print, printError, printJson, formatTable } from "../terminal.ts";
+import { updateProducerAddresses } from "../../recovery/addresses.ts";
 import type { Flags } from "./commands.ts";
 
 export async function recoverCommand(dir: string, flags: Flags["recover"]): Promise<ExitStatus> {
@@ -32,42 +37,45 @@ export async function recoverCommand(dir: string, flags: Flags["recover"]): Prom
   const node = orThrow(readNodeDirectory(dir, {}));
   const done = await withStoppedNode(node, () => recoverFrom(node, flags));
   if (done.ok) return done.value;
-  throw refusalError(dir, done.error);
+  throw createRefusalError(dir, done.error);
 }
 
 async function recoverFrom(node: NodeDirectory, flags: Flags["recover"]): Promise<ExitStatus> {
   const { dir, genesis } = node;
   const { out, json, confirm } = flags;
-  const application = orThrow(findApplicationOf(genesis.application.name, dir), EXIT.usage);
+  const application = orThrow(findNodeApplication(genesis.application.name, dir), EXIT.usage);
   const last = await readLastBlock(node, application);
   if (last === undefined)
     throw new CliError(EXIT.no, `${dir} has no block that a chain could continue: make a new chain`);
   const refuse = (refusal: RecoveryRefusal | undefined): void => {
-    if (refusal !== undefined) throw refusalError(dir, refusal);
+    if (refusal !== undefined) throw createRefusalError(dir, refusal);
   };
-  const lost = lostOf(last, flags);
-  refuse(checkLoss({ node, last, lost }));
-  const named = newProducers(last, flags);
+  const lost = resolveLostProducers(last, flags);
+  refuse(checkQuorumLost({ node, last, lost }));
+  const named = resolveNewProducers(last, flags);
   const typed = named.filter((each) => !last.producers.includes(each)).map(({ key }) => key);
-  const governed = withGovernanceKeys(named, clausesUnder(last.sets.current, genesis), flags.governanceKey ?? []).map(
-    ({ replaces: _, ...producer }) => producer,
-  );
+  const governed = withGovernanceKeys(
+    named,
+    getClausesInForce(last.sets.current, genesis),
+    flags.governanceKey ?? [],
+  ).map(({ replaces: _, ...producer }) => producer);
   const recovery = { node, application, last, lost, producers: governed, nowMs: Date.now(), out };
   checkProducers(recovery);
   refuse(checkFirstRecovery(dir));
-  orThrow(checkFree(out));
+  orThrow(checkDirectoryEmpty(out));
 
   const { height, id, time, uncommitted, unproven, damaged } = last;
   const { engine = genesis.engine } = last.sets.current;
   const { nodes, refusal } = await surveyNodes(recovery);
-  if (!json) print(`${findings(node, last, nodes)}\n\nthe new chain: ${toleranceText(recovery.producers, engine)}`);
+  if (!json)
+    print(`${formatFindings(node, last, nodes)}\n\nthe new chain: ${describeTolerance(recovery.producers, engine)}`);
   else if (!confirm)
     printJson({ chainId: genesis.chainId, height, id, time, undecided: uncommitted, unproven, damaged, nodes });
   if (!json)
     for (const { name, governanceKey } of governed)
-      if (governanceKey !== undefined) print(`governance key of ${printable(name)}: ${governanceKey}`);
+      if (governanceKey !== undefined) print(`governance key of ${toPrintable(name)}: ${governanceKey}`);
   refuse(refusal);
-  const { producers, notes } = await presentAddresses(recovery, typed, nodes);
+  const { producers, notes } = await updateProducerAddresses(recovery, typed, nodes);
   for (const note of notes) printError(`warning: ${note}`);
   if (!confirm) {
     const next = "read --help, compare with the other operators, then add --confirm";
@@ -82,27 +90,29 @@ async function recoverFrom(node: NodeDirectory, flags: Flags["recover"]): Promis
   }
   print(`\nmade ${join(out, "genesis.json")} and ${join(out, FIRST_STATE_FILE)}: chain ${chainId}`);
   if (begins > Date.now())
-    print(`it accepts transactions from ${timeText(begins)} on, when all transactions of the old chain have expired`);
+    print(
+      `it accepts transactions from ${formatUtcTime(begins)} on, when all transactions of the old chain have expired`,
+    );
   print(`next: a directory for each node, made with cairn join (docs/guides/recovery.md, "A lost majority")`);
   return EXIT.ok;
 }
 
 /** Resolves `--lost` to the keys of producers. Throws CliError 2. */
-function lostOf({ producers }: LastBlock, { lost: given = [] }: Flags["recover"]): string[] {
+function resolveLostProducers({ producers }: LastBlock, { lost: given = [] }: Flags["recover"]): string[] {
   if (given.length === 0) {
     const what = "name each permanently lost producer with --lost";
-    throw new CliError(EXIT.usage, `${what}. The set: ${namesOf(producers)}`);
+    throw new CliError(EXIT.usage, `${what}. The set: ${formatProducerList(producers)}`);
   }
-  return [...new Set(given.map((text) => memberOf(producers, text, "--lost").key))];
+  return [...new Set(given.map((text) => resolveProducer(producers, text, "--lost").key))];
 }
 
-function newProducers({ producers }: LastBlock, { producer: given = [] }: Flags["recover"]): ProposedEntry[] {
+function resolveNewProducers({ producers }: LastBlock, { producer: given = [] }: Flags["recover"]): ProposedEntry[] {
   if (given.length === 0) {
     const how = "an old producer by its name, a new producer as KEY,NAME,ADDRESS";
     throw new CliError(EXIT.usage, `name each producer of the new chain with --producer: ${how}`);
   }
   const next = given.map((text) => {
-    if (!text.includes(",")) return memberOf(producers, text, "--producer");
+    if (!text.includes(",")) return resolveProducer(producers, text, "--producer");
     const entry = readEntry(text, "--producer");
     // A member that returns with a new node key keeps its governance key.
     const replaces = [
@@ -112,25 +122,25 @@ function newProducers({ producers }: LastBlock, { producer: given = [] }: Flags[
     if (entry.name !== "" && entry.address !== "") return { ...entry, ...(replaces && { replaces }) };
     throw new CliError(EXIT.usage, `--producer ${text}: must be KEY,NAME,ADDRESS`);
   });
-  const fault = addressFault(next, (entry) => !producers.includes(entry));
+  const fault = findAddressFault(next, (entry) => !producers.includes(entry));
   if (fault !== undefined) throw new CliError(EXIT.usage, `--producer: ${fault}`);
   return next;
 }
 
 /** Checks the new producers by the rules of a genesis. Throws CliError 2. */
-function checkProducers(recovery: Parameters<typeof newGenesis>[0]): void {
+function checkProducers(recovery: Parameters<typeof buildRecoveryGenesis>[0]): void {
   try {
-    newGenesis(recovery, { parts: 1, root: "0".repeat(64) });
+    buildRecoveryGenesis(recovery, { parts: 1, root: "0".repeat(64) });
   } catch (error) {
     throw new CliError(EXIT.usage, `--producer: ${(error as Error).message}`);
   }
 }
 
-function refusalError(dir: string, refusal: RecoveryRefusal): CliError {
-  return new CliError(refusal.code === "OWN_PRODUCER_LOST" ? EXIT.usage : EXIT.no, refusalText(dir, refusal));
+function createRefusalError(dir: string, refusal: RecoveryRefusal): CliError {
+  return new CliError(refusal.code === "OWN_PRODUCER_LOST" ? EXIT.usage : EXIT.no, describeRefusal(dir, refusal));
 }
 
-function refusalText(dir: string, refusal: RecoveryRefusal): string {
+function describeRefusal(dir: string, refusal: RecoveryRefusal): string {
   switch (refusal.code) {
     case "JOURNAL_UNUSABLE": {
       const remedy = "put the right file there; if it is permanently lost, start this node and stop it, and try again";
@@ -148,44 +158,44 @@ function refusalText(dir: string, refusal: RecoveryRefusal): string {
       return `${what}\nUse the files of that chain; if nobody has used them, delete ${file}`;
     }
     case "LOST_PRODUCER_ANSWERS":
-      return `${nameOrKey(refusal.node)} answers, so it is not lost`;
+      return `${formatNameOrKey(refusal.node)} answers, so it is not lost`;
     case "PRODUCER_SILENT": {
       const remedy = "start it, so that it can report its height, or name it with --lost if it is permanently lost";
       const hidden = "If it runs and only dials out, restart it and try again at once, or recover from its directory";
-      return `${nameOrKey(refusal.node)} does not answer: ${remedy}\n${hidden}`;
+      return `${formatNameOrKey(refusal.node)} does not answer: ${remedy}\n${hidden}`;
     }
     case "HEIGHT_UNKNOWN":
-      return `${nameOrKey(refusal.node)} does not report its height (${refusal.why}): restart it, and try again`;
+      return `${formatNameOrKey(refusal.node)} does not report its height (${refusal.why}): restart it, and try again`;
     case "BETTER_BLOCK": {
-      const name = nameOrKey(refusal.node);
+      const name = formatNameOrKey(refusal.node);
       const remedy = `start this node, stop ${name}, and recover from its directory`;
-      return `${name} has ${placeOf(refusal.theirs)}, ${dir} only ${placeOf(refusal.ours)}: ${remedy}`;
+      return `${name} has ${formatBlockRank(refusal.theirs)}, ${dir} only ${formatBlockRank(refusal.ours)}: ${remedy}`;
     }
   }
 }
 
-function findings(
+function formatFindings(
   { dir, genesis }: NodeDirectory,
   { height, id, time, uncommitted, unproven, damaged }: LastBlock,
-  nodes: readonly FoundNode[],
+  nodes: readonly SurveyedNode[],
 ): string {
   const lines: [string, string][] = [
     ["chain", `${genesis.name} (${genesis.chainId})`],
-    ["last block", `${height} ${id}, ${timeText(time)}`],
+    ["last block", `${height} ${id}, ${formatUtcTime(time)}`],
   ];
   if (uncommitted > 0)
     lines.push(["uncommitted", `${uncommitted} blocks up to it: they might be irreversible, and are kept`]);
   if (unproven > 0)
     lines.push(["left out", `${unproven} other blocks in ${dir}: a new leader would not keep them either`]);
   for (const text of damaged) lines.push(["damaged", `${text}. The blocks after this one might be irreversible, too`]);
-  const rows = nodes.map((each) => [nameOrKey(each), each.role, each.state, String(each.height ?? "-")]);
-  return `${fields(lines)}\n\n${table(["NODE", "ROLE", "STATE", "LAST BLOCK"], rows)}`;
+  const rows = nodes.map((each) => [formatNameOrKey(each), each.role, each.state, String(each.height ?? "-")]);
+  return `${formatFields(lines)}\n\n${formatTable(["NODE", "ROLE", "STATE", "LAST BLOCK"], rows)}`;
 }
 
-function placeOf({ view, height }: BlockRank): string {
+function formatBlockRank({ view, height }: BlockRank): string {
   return `block ${height} of view ${view}`;
 }
 
-function nameOrKey({ name, key }: NamedNode): string {
-  return printable(name) || key.slice(0, 12);
+function formatNameOrKey({ name, key }: NamedNode): string {
+  return toPrintable(name) || key.slice(0, 12);
 }

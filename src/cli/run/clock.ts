@@ -2,17 +2,17 @@
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { CALL_BLOCKS_MAX, readClockFile, writeClockFile } from "../../node/devClock.ts";
-import { timeText } from "../../system/shownText.ts";
+import { formatUtcTime } from "../../system/displayText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { parseTime } from "../input.ts";
 import { printError, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 
-const READ_EVERY_MS = 50;
+const POLL_INTERVAL_MS = 50;
 
 export async function clockCommand(to: string | undefined, flags: Flags["clock"]): Promise<ExitStatus> {
   const dir = join(flags.dir, "node0");
-  let clock = await awaitArrival(
+  let clock = await awaitClockTarget(
     dir,
     "only the chain of cairn dev has a clock that moves; start it, or name its --dir",
   );
@@ -21,20 +21,24 @@ export async function clockCommand(to: string | undefined, flags: Flags["clock"]
     const forwardMs = parseTime("clock", to, now) - now;
     if (forwardMs < 0) {
       const remedy = `to begin again at the present, stop cairn dev and delete ${flags.dir}`;
-      throw new CliError(EXIT.no, `the clock shows ${timeText(now)}, and cannot go back; ${remedy}`);
+      throw new CliError(EXIT.no, `the clock shows ${formatUtcTime(now)}, and cannot go back; ${remedy}`);
     }
     writeClockFile(dir, { ...clock, aheadMs: clock.aheadMs + forwardMs, status: "moving" });
-    clock = await awaitArrival(dir, "the clock moves on when that node starts again");
+    clock = await awaitClockTarget(dir, "the clock moves on when that node starts again");
     if (clock.status === "jumped")
       printError(`warning: after ${CALL_BLOCKS_MAX} blocks the clock has jumped, so the remaining calls run late`);
   }
   const { aheadMs } = clock;
-  return printResult(flags, { time: Date.now() + aheadMs, aheadMs }, ({ time }) => `the clock shows ${timeText(time)}`);
+  return printResult(
+    flags,
+    { time: Date.now() + aheadMs, aheadMs },
+    ({ time }) => `the clock shows ${formatUtcTime(time)}`,
+  );
 }
 
 /** Waits until the development clock has reached its target. Throws CliError 3 unless the node runs. */
-async function awaitArrival(dir: string, remedy: string) {
-  for (; ; await sleep(READ_EVERY_MS)) {
+async function awaitClockTarget(dir: string, remedy: string) {
+  for (; ; await sleep(POLL_INTERVAL_MS)) {
     const clock = readClockFile(dir);
     if (clock === undefined || !isRunning(clock.pid))
       throw new CliError(EXIT.unreachable, `no node of cairn dev runs in ${dir}: ${remedy}`);

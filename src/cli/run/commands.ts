@@ -1,22 +1,22 @@
 /** Declares the commands that run nodes: `dev` with its `clock`, `devnet` and `start`. */
 import { type Command, Option } from "@commander-js/extra-typings";
 import {
-  APPLICATION,
+  APPLICATION_HELP,
   BASE_PORT,
-  engineOption,
-  examples,
-  type Runs,
+  createEngineOption,
+  formatExamples,
+  type ActionFactory,
   withSettingFlags,
   type InferFlags,
 } from "../flags.ts";
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: Runs) {
+export function addCommands(program: Command, runs: ActionFactory) {
   const dev = program
     .command("dev")
     .description("run one node with your application, and replay the chain whenever its files change")
-    .option("--application <module>", APPLICATION)
+    .option("--application <module>", APPLICATION_HELP)
     .option("--dir <dir>", "directory of the node", ".cairn")
     .option("--base-port <port>", `peer port; HTTP uses the next port (default: ${BASE_PORT})`)
     .option("--inspect [port]", "accept a debugger from this machine (default port: 9229)")
@@ -25,7 +25,7 @@ export function addCommands(program: Command, runs: Runs) {
     // cairn dev passes these two to its child processes, which devChain.ts describes.
     .addOption(new Option("--replay").hideHelp())
     .addOption(new Option("--serve").hideHelp())
-    .addHelpText(...examples("cairn dev --application ./src/application.ts", "cairn dev --run vite"));
+    .addHelpText(...formatExamples("cairn dev --application ./src/application.ts", "cairn dev --run vite"));
   dev.action(runs(() => import("./dev.ts"), "devCommand"));
   const clock = program
     .command("clock")
@@ -33,22 +33,22 @@ export function addCommands(program: Command, runs: Runs) {
     .argument("[time]", "a duration such as 30d, a day in UTC, or a time such as 2040-01-31T18:00:00Z")
     .option("--dir <dir>", "directory of cairn dev", ".cairn")
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn clock 30d", "cairn clock 2040-01-31"));
+    .addHelpText(...formatExamples("cairn clock 30d", "cairn clock 2040-01-31"));
   clock.action(runs(() => import("./clock.ts"), "clockCommand"));
   const devnet = program
     .command("devnet")
     .description("run a cluster on this machine, one process per node; Ctrl-C stops it, the same command resumes it")
-    .addOption(engineOption())
+    .addOption(createEngineOption())
     .option("--producers <n>", "number of producers (default: 4)")
     .option("--followers <n>", "number of followers (default: 1)")
-    .option("--application <module>", APPLICATION)
+    .option("--application <module>", APPLICATION_HELP)
     .option("--load <n>", "generate this many key-value transactions per second")
     .option("--dir <dir>", "parent directory of the nodes' directories", "./devnet")
     .option(
       "--base-port <port>",
       `node i uses port + 10 i for peers, and the next port for HTTP (default: ${BASE_PORT})`,
     )
-    .addHelpText(...examples("cairn devnet", "cairn devnet --producers 3 --load 1000 --dir /tmp/net"));
+    .addHelpText(...formatExamples("cairn devnet", "cairn devnet --producers 3 --load 1000 --dir /tmp/net"));
   devnet.action(runs(() => import("./devnet.ts"), "devnetCommand"));
   const start = withSettingFlags(program.command("start"))
     .description(
@@ -61,7 +61,7 @@ export function addCommands(program: Command, runs: Runs) {
       new Option("--engine-results", "for cairn dev: give source files the results of isolated code").hideHelp(),
     )
     .addHelpText(
-      ...examples("cairn start devnet/node0", "cairn start me --log-format json --set consensus.heartbeatMs=50"),
+      ...formatExamples("cairn start devnet/node0", "cairn start me --log-format json --set consensus.heartbeatMs=50"),
     );
   start.action(runs(() => import("./start.ts"), "startCommand"));
   return { dev, clock, devnet, start };

@@ -3,7 +3,7 @@
  * its transactions with the new code. Code that does not load leaves the node running. An empty chain runs the
  * project's seed script.
  */
-import { waitingIn } from "../../application/requestSteps.ts";
+import { readWaitingRequests } from "../../application/requestSteps.ts";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
@@ -13,23 +13,29 @@ import { APPLICATION_NAMES } from "../../application/loading/applicationByName.t
 import { isDebuggedOrCovered } from "../../application/loading/isolatedSource.ts";
 import { resolveSource } from "../../application/loading/loadApplication.ts";
 import { isPackedFile } from "../../application/loading/packedFile.ts";
-import { askChild, Packer } from "../../application/packing/packer.ts";
-import { type Activity, activityOf } from "../../devnet/activity.ts";
-import { Changes } from "../../devnet/changes.ts";
-import { Companion } from "../../devnet/companion.ts";
-import { cairnArguments, NodeProcess, refuseRunning } from "../../devnet/nodeProcess.ts";
+import { requestFromChild, Packer } from "../../application/packing/packer.ts";
+import { type Activity, watchActivity } from "../../devnet/activity.ts";
+import { FileWatcher } from "../../devnet/fileWatcher.ts";
+import { CompanionProcess } from "../../devnet/companionProcess.ts";
+import { buildCairnArguments, NodeProcess, assertNotRunning } from "../../devnet/nodeProcess.ts";
 import { NODE_FILES } from "../../directory/directory.ts";
 import { readGenesisFile } from "../../directory/genesisFile.ts";
 import { readClockFile } from "../../node/devClock.ts";
-import { hideSecrets, printable, timeText, withoutCiphertext } from "../../system/shownText.ts";
+import { redactSecrets, toPrintable, formatUtcTime, elideCiphertext } from "../../system/displayText.ts";
 import { listenToSignals } from "../../system/signals.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
-import { wholeNumber } from "../input.ts";
-import { withNames } from "../setup/keyNames.ts";
-import { environmentForPages, findManifest, locateApplication, readProject } from "../setup/project.ts";
-import { colour, outliveOutput, print, printError, stopWithReaders } from "../terminal.ts";
+import { parseIntegerFlag } from "../input.ts";
+import { replaceKeysWithNames } from "../setup/keyNames.ts";
+import { buildCorsEnvironment, findManifest, locateApplication, readProject } from "../setup/project.ts";
+import { colourize, ignoreOutputErrors, print, printError, stopWhenPipesClose } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
-import { type Code, LOADED, type Prepared, prepareHere, serveHere } from "./devChain.ts";
+import {
+  type CodeMessage,
+  LOADED_MESSAGE,
+  type ReplayResultMessage,
+  runReplayProcess,
+  runServeProcess,
+} from "./devChain.ts";
 import { printReady } from "./ready.ts";
 
 /** Default port of the Node.js inspector. */
@@ -37,24 +43,24 @@ const DEBUGGER_PORT = 9_229;
 /** Edits after which the node gets a new process and a new log, so that neither grows for ever. */
 const EDITS_MAX = 30;
 /** V8 would otherwise collect all garbage again after each edit, and spend CPU time on keeping its pauses short. */
-const COLLECTOR_FLAGS = ["--no-memory-reducer", "--single-threaded-gc"];
+const GC_FLAGS = ["--no-memory-reducer", "--single-threaded-gc"];
 
 export async function devCommand(flags: Flags["dev"]): Promise<ExitStatus> {
   const dir = join(flags.dir, "node0");
-  refuseSharedChain(dir);
-  if (flags.replay) return prepareHere(dir, flags);
-  if (flags.serve) return serveHere(dir, flags);
-  if (existsSync(dir)) refuseRunning(dir);
-  outliveOutput();
+  assertSingleProducer(dir);
+  if (flags.replay) return runReplayProcess(dir, flags);
+  if (flags.serve) return runServeProcess(dir, flags);
+  if (existsSync(dir)) assertNotRunning(dir);
+  ignoreOutputErrors();
   process.env["CAIRN_APPLICATION_TWICE"] ??= "true"; // for the node that this process starts
   const ending = Promise.withResolvers<"end">();
   const stopListening = listenToSignals(
     () => ending.resolve("end"),
     () => undefined,
   );
-  stopWithReaders(() => ending.resolve("end"));
-  const changes = new Changes(findManifest);
-  const companion = new Companion(flags.run, resolve(dir, NODE_FILES.genesis), (fault) => {
+  stopWhenPipesClose(() => ending.resolve("end"));
+  const changes = new FileWatcher(findManifest);
+  const companion = new CompanionProcess(flags.run, resolve(dir, NODE_FILES.genesis), (fault) => {
     if (fault !== undefined) printError(`cairn: ${fault}`);
     ending.resolve("end");
   });
@@ -63,7 +69,7 @@ export async function devCommand(flags: Flags["dev"]): Promise<ExitStatus> {
     let isEnding = false;
     void ending.promise.then(() => (isEnding = true));
     while (!isEnding) {
-      const next = Promise.race([ending.promise, changes.next()]).then(() => undefined);
+      const next = Promise.race([ending.promise, changes.awaitChange()]).then(() => undefined);
       // The application may never return, so nothing is awaited beyond the next change or the end.
       const outdated = new AbortController();
       void next.then(() => outdated.abort());
@@ -74,14 +80,14 @@ export async function devCommand(flags: Flags["dev"]): Promise<ExitStatus> {
         printError("cairn: the node keeps running the code from before this change");
       const how = child && (await Promise.race([next, child.exited]));
       if (how !== undefined) {
-        printError(`${child?.logTail()}\ncairn: the node has ended: ${how}`);
+        printError(`${child?.readLogTail()}\ncairn: the node has ended: ${how}`);
         await node.stop();
       }
       if (node.child === undefined && !signal.aborted) {
         printError("cairn: waiting until you change a file of the application, or package.json");
         await next;
       }
-      if (!isEnding) print(colour("dim", `${changes.last} changed`));
+      if (!isEnding) print(colourize("dim", `${changes.last} changed`));
     }
   } finally {
     await node.close();
@@ -93,7 +99,7 @@ export async function devCommand(flags: Flags["dev"]): Promise<ExitStatus> {
 }
 
 /** Throws CliError 2 for a chain with several producers, since a replay replaces the blocks and the vote record. */
-function refuseSharedChain(dir: string): void {
+function assertSingleProducer(dir: string): void {
   const genesis = readGenesisFile(join(dir, NODE_FILES.genesis));
   if (!genesis.ok || genesis.value.producers.length === 1) return;
   const why = `${dir} has a chain with several producers, whose blocks cairn dev would replace`;
@@ -101,7 +107,7 @@ function refuseSharedChain(dir: string): void {
 }
 
 /** One reload of the application, which the next edit cancels. */
-interface Round {
+interface Reload {
   readonly startedAt: number;
   /** Resolves at the next edit or at shutdown, when `signal` aborts too. */
   readonly next: Promise<undefined>;
@@ -112,14 +118,14 @@ interface Round {
 class DevNode {
   readonly #dir: string;
   readonly #flags: Flags["dev"];
-  readonly #changes: Changes;
+  readonly #changes: FileWatcher;
   readonly #onReady: (url: string) => void;
   readonly #packer = new Packer();
   #running: { readonly child: NodeProcess; readonly env: NodeJS.ProcessEnv; edits: number } | undefined;
   /** Aborts the seed script and the printing of transactions. */
-  #clients = new AbortController();
+  #clientAbort = new AbortController();
 
-  constructor(dir: string, flags: Flags["dev"], changes: Changes, onReady: (url: string) => void) {
+  constructor(dir: string, flags: Flags["dev"], changes: FileWatcher, onReady: (url: string) => void) {
     this.#dir = dir;
     this.#flags = flags;
     this.#changes = changes;
@@ -134,34 +140,34 @@ class DevNode {
    * Restarts the node with the current code, or prints why that fails.
    * @returns whether it runs
    */
-  async update(round: Round): Promise<boolean> {
+  async update(round: Reload): Promise<boolean> {
     const source = await Promise.race([this.#pack(), round.next]);
     if (round.signal.aborted) return false;
-    const kept = source && this.#keepProcess();
+    const kept = source && this.#findReusableProcess();
     const code = { source };
     const isEmpty = await (kept ? this.#replayInNode(kept, code, round) : this.#replayInNewProcess(code, round));
     if (isEmpty === undefined) return false;
     const child = kept ?? this.#startProcess(code);
     const serves = await Promise.race([child.serving, round.next]);
     if (serves !== true) {
-      if (serves === false) printError(child.logTail());
+      if (serves === false) printError(child.readLogTail());
       await this.stop();
       return false;
     }
-    const { signal } = (this.#clients = new AbortController());
+    const { signal } = (this.#clientAbort = new AbortController());
     const url = child.url as string;
     const { aheadMs = 0 } = readClockFile(this.#dir) ?? {};
-    if (aheadMs > 0) print(`the clock shows ${timeText(Date.now() + aheadMs)}`);
+    if (aheadMs > 0) print(`the clock shows ${formatUtcTime(Date.now() + aheadMs)}`);
     printReady(url);
     this.#onReady(url);
-    void printActivity(activityOf(url, child.logFile, signal, kept !== undefined));
+    void printActivity(watchActivity(url, child.logFile, signal, kept !== undefined));
     if (isEmpty) runSeed(url, this.#flags, this.#changes, signal);
     return true;
   }
 
   async stop(): Promise<void> {
     const { child } = this;
-    this.#clients.abort();
+    this.#clientAbort.abort();
     await child?.stop();
     if (this.child === child) this.#running = undefined;
   }
@@ -171,7 +177,7 @@ class DevNode {
     await this.stop();
   }
 
-  async #pack(): Promise<Code["source"]> {
+  async #pack(): Promise<CodeMessage["source"]> {
     const file = this.#flags.trusted === true ? undefined : findSource(this.#flags);
     if (file === undefined) return undefined;
     const answer = await this.#packer.pack({ file });
@@ -182,25 +188,25 @@ class DevNode {
    * Returns the node's process if it can be reused for new code. With a debugger it cannot: Node.js never unloads
    * modules.
    */
-  #keepProcess(): NodeProcess | undefined {
+  #findReusableProcess(): NodeProcess | undefined {
     const running = this.#running;
     if (running === undefined || this.#flags.inspect !== undefined || isDebuggedOrCovered()) return undefined;
     const { child, env } = running;
     if (!child.channel.connected || !existsSync(child.logFile) || ++running.edits > EDITS_MAX) return undefined;
     try {
-      return isDeepStrictEqual(env, environmentForPages()) ? child : undefined;
+      return isDeepStrictEqual(env, buildCorsEnvironment()) ? child : undefined;
     } catch {
       return undefined; // The next child says what is wrong with package.json.
     }
   }
 
-  #startProcess(code: Code): NodeProcess {
-    const [dir, flags, env] = [this.#dir, this.#flags, environmentForPages()];
+  #startProcess(code: CodeMessage): NodeProcess {
+    const [dir, flags, env] = [this.#dir, this.#flags, buildCorsEnvironment()];
     const node = { name: "node0", dir, role: "producer", key: "", address: "", url: "" } as const;
     const child = new NodeProcess(node, {
       env,
-      onLine: (line) => print(printable(line)),
-      nodeFlags: [...COLLECTOR_FLAGS, ...debuggerFlags(flags)],
+      onLine: (line) => print(toPrintable(line)),
+      nodeFlags: [...GC_FLAGS, ...buildDebuggerFlags(flags)],
       command: flags.trusted ? ["start", dir, "--with-parent", "--dev-clock"] : makeChildCommand("--serve", flags),
     });
     child.channel.send(code, () => undefined);
@@ -208,8 +214,8 @@ class DevNode {
     return child;
   }
 
-  async #replayInNewProcess(code: Code, round: Round): Promise<Prepared["isEmpty"]> {
-    const child = spawn(process.execPath, cairnArguments(makeChildCommand("--replay", this.#flags)), {
+  async #replayInNewProcess(code: CodeMessage, round: Reload): Promise<ReplayResultMessage["isEmpty"]> {
+    const child = spawn(process.execPath, buildCairnArguments(makeChildCommand("--replay", this.#flags)), {
       stdio: ["inherit", "inherit", "inherit", "ipc"],
       serialization: "advanced",
     });
@@ -223,16 +229,17 @@ class DevNode {
     return round.signal.aborted ? undefined : prepared?.isEmpty;
   }
 
-  async #replayInNode(child: NodeProcess, code: Code, round: Round): Promise<Prepared["isEmpty"]> {
+  async #replayInNode(child: NodeProcess, code: CodeMessage, round: Reload): Promise<ReplayResultMessage["isEmpty"]> {
     const prepared = await this.#sendCode(child.channel, code, round, () => {
-      this.#clients.abort();
+      this.#clientAbort.abort();
       child.expectRestart();
     });
     if (prepared === undefined) {
-      if (!round.signal.aborted) printError(child.logTail());
+      if (!round.signal.aborted) printError(child.readLogTail());
       child.signal("SIGKILL");
     }
-    if (prepared === undefined || (prepared.isEmpty === undefined && this.#clients.signal.aborted)) await this.stop();
+    if (prepared === undefined || (prepared.isEmpty === undefined && this.#clientAbort.signal.aborted))
+      await this.stop();
     return prepared?.isEmpty;
   }
 
@@ -242,19 +249,19 @@ class DevNode {
    */
   async #sendCode(
     child: ChildProcess,
-    code: Code,
-    round: Round,
+    code: CodeMessage,
+    round: Reload,
     onLoaded: () => unknown,
-  ): Promise<Prepared | undefined> {
-    const ask = (message: Code | "replace") =>
-      Promise.race([askChild<Prepared | typeof LOADED>(child, message), round.next]);
+  ): Promise<ReplayResultMessage | undefined> {
+    const ask = (message: CodeMessage | "replace") =>
+      Promise.race([requestFromChild<ReplayResultMessage | typeof LOADED_MESSAGE>(child, message), round.next]);
     let answer = await ask(code);
-    while (answer === LOADED) {
+    while (answer === LOADED_MESSAGE) {
       await onLoaded();
       answer = await ask("replace");
     }
     if (answer !== undefined) this.#changes.watch(answer.files, round.startedAt);
-    for (const line of answer?.fault?.split("\n") ?? []) printError(`cairn: ${hideSecrets(line)}`);
+    for (const line of answer?.fault?.split("\n") ?? []) printError(`cairn: ${redactSecrets(line)}`);
     return answer;
   }
 }
@@ -280,18 +287,18 @@ function makeChildCommand(
   return ["dev", task, ...flags, ...(trusted ? ["--trusted"] : [])];
 }
 
-function debuggerFlags({ inspect }: Flags["dev"]): readonly string[] {
+function buildDebuggerFlags({ inspect }: Flags["dev"]): readonly string[] {
   if (inspect === undefined) return [];
-  const port = inspect === true ? DEBUGGER_PORT : wholeNumber("--inspect", inspect, 1, 65_535);
+  const port = inspect === true ? DEBUGGER_PORT : parseIntegerFlag("--inspect", inspect, 1, 65_535);
   return [`--inspect=127.0.0.1:${port}`];
 }
 
 /** Runs the seed of the project, if it has one. */
-function runSeed(url: string, { dir }: Flags["dev"], changes: Changes, signal: AbortSignal): void {
+function runSeed(url: string, { dir }: Flags["dev"], changes: FileWatcher, signal: AbortSignal): void {
   const { seed, folder } = readProject() ?? {};
   if (seed === undefined || folder === undefined) return;
   const file = relative("", resolve(folder, seed));
-  const child = spawn(process.execPath, cairnArguments(["console", file, "--url", url]), {
+  const child = spawn(process.execPath, buildCairnArguments(["console", file, "--url", url]), {
     stdio: "inherit",
     signal,
     killSignal: "SIGKILL",
@@ -308,18 +315,18 @@ function runSeed(url: string, { dir }: Flags["dev"], changes: Changes, signal: A
 }
 
 async function printActivity(activities: AsyncIterable<Activity>): Promise<void> {
-  for await (const activity of activities) print(activityText(activity));
+  for await (const activity of activities) print(formatActivity(activity));
 }
 
-function activityText(activity: Activity): string {
-  if (activity.kind === "error") return colour("red", printable(activity.text));
+function formatActivity(activity: Activity): string {
+  if (activity.kind === "error") return colourize("red", toPrintable(activity.text));
   const { operations, receipt, author, authorName } = activity;
-  const success = waitingIn(receipt).waiting === undefined ? colour("green", "done  ") : "waiting";
-  const verdict = typeof receipt !== "object" || receipt.ok ? success : colour("red", "failed");
+  const success = readWaitingRequests(receipt).waiting === undefined ? colourize("green", "done  ") : "waiting";
+  const verdict = typeof receipt !== "object" || receipt.ok ? success : colourize("red", "failed");
   const texts = [operations, receipt, author].map((value) =>
-    withNames(printable(withoutCiphertext(JSON.stringify(value) ?? ""))),
+    replaceKeysWithNames(toPrintable(elideCiphertext(JSON.stringify(value) ?? ""))),
   );
   const [what, outcome = "", by = ""] = texts;
-  const signer = [...(authorName ? [printable(authorName)] : []), ...(by.startsWith("@") ? [by] : [])];
-  return [verdict, ...signer, what, colour("dim", outcome)].join(" ");
+  const signer = [...(authorName ? [toPrintable(authorName)] : []), ...(by.startsWith("@") ? [by] : [])];
+  return [verdict, ...signer, what, colourize("dim", outcome)].join(" ");
 }

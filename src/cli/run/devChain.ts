@@ -8,34 +8,34 @@ import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { RULES_VERSION } from "../../../chain/versions.ts";
 import { isolateAllSources, type PackedSource, replaceSource } from "../../application/loading/loadApplication.ts";
-import { filesOfApplications } from "../../application/packing/sourceFiles.ts";
-import { freeBasePort } from "../../devnet/ports.ts";
-import { genesisApplication } from "../../directory/chosenApplication.ts";
+import { listApplicationFiles } from "../../application/packing/sourceFiles.ts";
+import { findFreeBasePort } from "../../devnet/ports.ts";
+import { toGenesisApplication } from "../../directory/chosenApplication.ts";
 import { NODE_FILES } from "../../directory/directory.ts";
 import { writeSourceKind } from "../../directory/findApplication.ts";
 import { readGenesisFile } from "../../directory/genesisFile.ts";
 import { DEFAULT_BASE_PORT } from "../../directory/network.ts";
 import { DEV_CHAIN_NAME } from "../../node/devClock.ts";
-import { messageOf } from "../../system/systemError.ts";
+import { getErrorMessage } from "../../system/systemError.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
-import { makeNetwork, readPlan } from "../setup/init.ts";
-import { forGenesis } from "../setup/keyNames.ts";
-import { chosenApplication } from "../setup/project.ts";
+import { makeNetwork, parseNetworkPlan } from "../setup/init.ts";
+import { prepareForGenesis } from "../setup/keyNames.ts";
+import { resolveApplicationChoice } from "../setup/project.ts";
 import { print } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 
 const loadReplay = () => import("../../../tools/network/replayChain.ts");
 
 /** The message that gives a child process its code. Without `source`, the child reads the files itself. */
-export interface Code {
+export interface CodeMessage {
   readonly source: PackedSource | undefined;
 }
 
 /** A child process sends this once the code has loaded, and then waits for permission to replace the chain. */
-export const LOADED = "loaded";
+export const LOADED_MESSAGE = "loaded";
 
 /** The message by which a child process reports the result of a replay. */
-export interface Prepared {
+export interface ReplayResultMessage {
   readonly files: readonly string[];
   /** Whether the chain has no transactions; undefined if the replay has failed. */
   readonly isEmpty: boolean | undefined;
@@ -45,15 +45,15 @@ export interface Prepared {
 
 async function receiveCode(): Promise<void> {
   if (process.send === undefined) return;
-  const [{ source }] = (await once(process, "message")) as [Code];
+  const [{ source }] = (await once(process, "message")) as [CodeMessage];
   if (source !== undefined) replaceSource(source);
 }
 
-function reportPrepared(outcome: Omit<Prepared, "files">): void {
-  process.send?.({ files: filesOfApplications(), ...outcome } satisfies Prepared);
+function sendReplayResult(outcome: Omit<ReplayResultMessage, "files">): void {
+  process.send?.({ files: listApplicationFiles(), ...outcome } satisfies ReplayResultMessage);
 }
 
-export async function prepareHere(dir: string, flags: Flags["dev"]): Promise<ExitStatus> {
+export async function runReplayProcess(dir: string, flags: Flags["dev"]): Promise<ExitStatus> {
   let isEmpty: boolean | undefined;
   // Warnings are dropped here, because the node logs them when it executes the blocks again.
   if (flags.trusted !== true) isolateAllSources({ warn: () => undefined });
@@ -63,28 +63,28 @@ export async function prepareHere(dir: string, flags: Flags["dev"]): Promise<Exi
     isEmpty = await makeChain(dir, flags);
     return EXIT.ok;
   } finally {
-    reportPrepared({ isEmpty });
+    sendReplayResult({ isEmpty });
   }
 }
 
-export function serveHere(dir: string, flags: Flags["dev"]): Promise<ExitStatus> {
+export function runServeProcess(dir: string, flags: Flags["dev"]): Promise<ExitStatus> {
   // A timer that libp2p leaves behind would hold the process.
-  return serveEachCode(dir, flags).finally(() => setImmediate(() => process.exit()));
+  return serveWithReloads(dir, flags).finally(() => setImmediate(() => process.exit()));
 }
 
-async function serveEachCode(dir: string, flags: Flags["dev"]): Promise<ExitStatus> {
-  const { listenToOperator, runNode } = await import("./start.ts");
+async function serveWithReloads(dir: string, flags: Flags["dev"]): Promise<ExitStatus> {
+  const { listenForSignals, runNode } = await import("./start.ts");
   await receiveCode();
-  const operator = listenToOperator(true);
+  const operator = listenForSignals(true);
   while (process.connected) {
     let isEdited = false;
     const edited = awaitEdit(flags).then(() => ((isEdited = true), "edit"));
     await runNode(dir, { devClock: true, engineResults: true }, operator, edited);
     if (!isEdited) break;
     try {
-      reportPrepared({ isEmpty: await makeChain(dir, flags) });
+      sendReplayResult({ isEmpty: await makeChain(dir, flags) });
     } catch (error) {
-      reportPrepared({ isEmpty: undefined, fault: messageOf(error) });
+      sendReplayResult({ isEmpty: undefined, fault: getErrorMessage(error) });
       // The parent ends this process when it has read the message.
       process.channel?.ref();
       await operator.ending;
@@ -101,15 +101,15 @@ async function awaitEdit(flags: Flags["dev"]): Promise<void> {
     try {
       return await loadCode(flags);
     } catch (error) {
-      reportPrepared({ isEmpty: undefined, fault: messageOf(error) });
+      sendReplayResult({ isEmpty: undefined, fault: getErrorMessage(error) });
     }
   }
 }
 
 /** Loads the application before the node is stopped, so that faulty code leaves the node running. */
 async function loadCode(flags: Flags["dev"]): Promise<void> {
-  void chosenApplication(flags.application)?.application;
-  if (process.send?.(LOADED) !== undefined) await once(process, "message");
+  void resolveApplicationChoice(flags.application)?.application;
+  if (process.send?.(LOADED_MESSAGE) !== undefined) await once(process, "message");
 }
 
 /** @returns whether the chain has no transactions */
@@ -119,7 +119,7 @@ async function makeChain(dir: string, flags: Flags["dev"]): Promise<boolean> {
   (await loadReplay()).undoKilledReplay(dir);
   if (existsSync(dir)) {
     writeSourceKind(dir, kind);
-    isEmpty = (await replayHere(dir, flags)) === 0;
+    isEmpty = (await replayDevChain(dir, flags)) === 0;
   } else await makeNode(flags);
   // A replay replaces the directory, so the kind of its source has to be written again.
   writeSourceKind(dir, kind);
@@ -127,25 +127,28 @@ async function makeChain(dir: string, flags: Flags["dev"]): Promise<boolean> {
 }
 
 async function makeNode(flags: Flags["dev"]): Promise<void> {
-  const application = chosenApplication(flags.application);
+  const application = resolveApplicationChoice(flags.application);
   if (application?.packed !== undefined)
     throw new CliError(EXIT.usage, "cairn dev runs source files; run a packed application with cairn devnet");
   const basePort = flags.basePort ?? String(DEFAULT_BASE_PORT);
-  const plan = readPlan({ engine: "raft", producers: "1", followers: "0", basePort }, DEV_CHAIN_NAME);
-  const free = await freeBasePort(1, plan.basePort, flags.basePort !== undefined);
+  const plan = parseNetworkPlan({ engine: "raft", producers: "1", followers: "0", basePort }, DEV_CHAIN_NAME);
+  const free = await findFreeBasePort(1, plan.basePort, flags.basePort !== undefined);
   makeNetwork(flags.dir, {
     ...plan,
     basePort: free,
-    application: forGenesis(application, "development"),
+    application: prepareForGenesis(application, "development"),
     rules: RULES_VERSION,
   });
 }
 
 /** @returns the number of transactions */
-async function replayHere(dir: string, flags: Flags["dev"]): Promise<number> {
+async function replayDevChain(dir: string, flags: Flags["dev"]): Promise<number> {
   const { replayChain } = await loadReplay();
   const { submitted, calls, versions } = await replayChain(dir).catch((error: unknown) => {
-    throw new CliError(EXIT.no, `the chain is unchanged: ${messageOf(error)}; undo the change, or delete ${flags.dir}`);
+    throw new CliError(
+      EXIT.no,
+      `the chain is unchanged: ${getErrorMessage(error)}; undo the change, or delete ${flags.dir}`,
+    );
   });
   print(`replayed ${submitted.count} transactions, ${submitted.failed} of them failed`);
   if (calls.count > 0) print(`ran ${calls.count} scheduled calls, ${calls.failed} of them failed`);
@@ -155,7 +158,9 @@ async function replayHere(dir: string, flags: Flags["dev"]): Promise<number> {
     print(`to rehearse the upgrade on this chain: cairn producers propose ${dir} --upgrade`);
   }
   const began = orThrow(readGenesisFile(join(dir, NODE_FILES.genesis))).application;
-  const { name, initialState } = genesisApplication(forGenesis(chosenApplication(flags.application), "development"));
+  const { name, initialState } = toGenesisApplication(
+    prepareForGenesis(resolveApplicationChoice(flags.application), "development"),
+  );
   if (name !== began.name || !isDeepStrictEqual(initialState, began.initialState))
     print(
       `it keeps the application and the initialState with which it began; to use the new ones, delete ${flags.dir}`,

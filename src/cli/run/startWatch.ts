@@ -8,37 +8,37 @@ import { setImmediate as turn } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
 import type { Config } from "../../directory/config.ts";
 import type { StartOptions } from "../../node/startTypes.ts";
-import type { StartWatchData } from "./startWatchWorker.ts";
+import type { StartupMonitorData } from "./startWatchWorker.ts";
 
 const WORKER = new URL(
   import.meta.url.endsWith(".ts") ? "./startWatchWorker.ts" : "./startWatchWorker.js",
   import.meta.url,
 );
-const LOG_EVERY_MS = 2_000;
+const LOG_INTERVAL_MS = 2_000;
 /** A node whose files are all below this size starts quickly. */
 const SMALL_FILE_BYTES = 64 * 1024 * 1024;
 
-export interface StartWatch {
+export interface StartupMonitor {
   /** Reports the current phase of the start, such as "reads the state to make its tree: 5000 entries". */
   readonly progress: NonNullable<StartOptions["onProgress"]>;
   /** Ends the thread. The port of HTTP is free when this resolves. */
   readonly end: () => Promise<void>;
 }
 
-export async function watchStart(
+export async function monitorStartup(
   dir: string,
   { http, log }: Pick<Config, "http" | "log">,
-  logEveryMs = LOG_EVERY_MS,
-): Promise<StartWatch> {
+  logEveryMs = LOG_INTERVAL_MS,
+): Promise<StartupMonitor> {
   const { host, port, tls } = http;
   const colours = process.stderr.isTTY && !process.env["NO_COLOR"];
   const isLarge = hasLargeFile(dir);
   const servesAfterMs = isLarge ? 0 : logEveryMs;
-  const workerData: StartWatchData = { host, port, tls, log: { ...log, colours }, logEveryMs, servesAfterMs };
+  const workerData: StartupMonitorData = { host, port, tls, log: { ...log, colours }, logEveryMs, servesAfterMs };
   const worker = new Worker(WORKER, { workerData, execArgv: [] });
   worker.on("error", () => undefined); // the node starts all the same
   // Process 1 of a container ignores signals that have no handler, so it keeps its listeners.
-  const listenAgain = process.pid !== 1 && isLarge ? await leaveSignalsToSystem() : () => undefined;
+  const listenAgain = process.pid !== 1 && isLarge ? await useDefaultSignalHandling() : () => undefined;
   return {
     progress: (doing, pauses = false) => {
       if (pauses) listenAgain();
@@ -68,7 +68,7 @@ function hasLargeFile(dir: string, depth = 1): boolean {
  * Lets SIGTERM and SIGINT end the process at once, whatever it does. A node loses nothing by that.
  * @returns a function that puts the listeners back
  */
-async function leaveSignalsToSystem(): Promise<() => void> {
+async function useDefaultSignalHandling(): Promise<() => void> {
   await turn(); // for signals that have come already
   const taken = (["SIGTERM", "SIGINT"] as const).flatMap((signal) =>
     process.listeners(signal).map((listener) => ({ signal, listener })),

@@ -2,12 +2,12 @@
 import { writeSync } from "node:fs";
 import type { RequestListener } from "node:http";
 import { parentPort, workerData } from "node:worker_threads";
-import { addressOfHost } from "../../http/hostAddress.ts";
+import { resolveHostAddress } from "../../http/hostAddress.ts";
 import type { Config } from "../../directory/config.ts";
 import type { LoggerOptions } from "../../system/logging.ts";
 import { readPem } from "../../system/textFile.ts";
 
-export interface StartWatchData extends Pick<Config["http"], "host" | "port" | "tls"> {
+export interface StartupMonitorData extends Pick<Config["http"], "host" | "port" | "tls"> {
   readonly log: LoggerOptions;
   /** Interval of the lines of progress, ms. A start that is shorter logs none. */
   readonly logEveryMs: number;
@@ -18,11 +18,11 @@ export interface StartWatchData extends Pick<Config["http"], "host" | "port" | "
 const CONNECTIONS_MAX = 64;
 const IDLE_MS = 5_000;
 
-const data = workerData as StartWatchData;
-const began = performance.now();
-let doing = "loads its code";
+const data = workerData as StartupMonitorData;
+const startedAt = performance.now();
+let currentPhase = "loads its code";
 
-const answer: RequestListener = ({ url = "" }, response) => {
+const onRequest: RequestListener = ({ url = "" }, response) => {
   const isLive = url.split("?")[0] === "/health/live";
   response.writeHead(isLive ? 200 : 503, {
     "content-type": "application/json; charset=utf-8",
@@ -30,27 +30,27 @@ const answer: RequestListener = ({ url = "" }, response) => {
     connection: "close",
     ...(!isLive && { "retry-after": "1" }),
   });
-  const error = { code: "NOT_READY", message: `this node starts: it ${doing}` };
+  const error = { code: "NOT_READY", message: `this node starts: it ${currentPhase}` };
   response.end(JSON.stringify(isLive ? { status: "live" } : { error }));
 };
 
-async function serve({ host, port, tls }: StartWatchData): Promise<void> {
+async function serve({ host, port, tls }: StartupMonitorData): Promise<void> {
   if (port === 0) return; // nobody knows the port yet
   const files = tls && { cert: readPem(tls.certificate), key: readPem(tls.key), handshakeTimeout: IDLE_MS };
   const server = files
-    ? (await import("node:https")).createServer(files, answer)
-    : (await import("node:http")).createServer(answer);
+    ? (await import("node:https")).createServer(files, onRequest)
+    : (await import("node:http")).createServer(onRequest);
   server.maxConnections = CONNECTIONS_MAX;
   server.setTimeout(IDLE_MS);
-  server.on("error", ignore);
-  server.listen(port, await addressOfHost(host));
+  server.on("error", ignoreError);
+  server.listen(port, await resolveHostAddress(host));
 }
 
 /** Writes to standard error itself, because the stream of a thread needs the main thread. Never rejects. */
 async function log(message: string): Promise<void> {
   try {
     const { makeLogger } = await import("../../system/logging.ts");
-    const seconds = Math.round((performance.now() - began) / 1000);
+    const seconds = Math.round((performance.now() - startedAt) / 1000);
     makeLogger({ ...data.log, write: (line) => writeSync(2, line) }).write("info", "node", message, { seconds });
   } catch {
     // A failure to log must not stop the node.
@@ -58,8 +58,8 @@ async function log(message: string): Promise<void> {
 }
 
 /** Ignores errors of the temporary server, because the node's own server reports a wrong address or certificate. */
-function ignore(): void {}
+function ignoreError(): void {}
 
-parentPort?.on("message", (told: string) => (doing = told));
-setInterval(() => void log(`starts: ${doing}`), data.logEveryMs);
-setTimeout(() => void serve(data).catch(ignore), data.servesAfterMs);
+parentPort?.on("message", (told: string) => (currentPhase = told));
+setInterval(() => void log(`starts: ${currentPhase}`), data.logEveryMs);
+setTimeout(() => void serve(data).catch(ignoreError), data.servesAfterMs);

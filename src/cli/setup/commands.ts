@@ -1,14 +1,14 @@
 /** Declares the commands that make projects, directories and keys: `new`, `testnet`, `init`, `keys` and `config`. */
 import { type Command, Option } from "@commander-js/extra-typings";
 import {
-  KEY,
-  SIGNER,
-  aliasFlag,
-  APPLICATION,
+  KEY_HELP,
+  SIGNER_HELP,
+  createAliasFlag,
+  APPLICATION_HELP,
   BASE_PORT,
-  engineOption,
-  examples,
-  type Runs,
+  createEngineOption,
+  formatExamples,
+  type ActionFactory,
   withNewNodeFlags,
   withSettingFlags,
   type InferFlags,
@@ -16,7 +16,7 @@ import {
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: Runs) {
+export function addCommands(program: Command, runs: ActionFactory) {
   const newProject = program
     .command("new")
     .description("create a project for your own application, in TypeScript")
@@ -27,7 +27,7 @@ export function addCommands(program: Command, runs: Runs) {
       "where npm gets Cairn from: a tarball, a git address or a version (default: this installation)",
     )
     .option("--no-install", "write the files, but do not run npm install")
-    .addHelpText(...examples("cairn new tickets && cd tickets && npm run dev", "cairn new board --template web"));
+    .addHelpText(...formatExamples("cairn new tickets && cd tickets && npm run dev", "cairn new board --template web"));
   newProject.action(runs(() => import("./new.ts"), "newCommand"));
   const testnet = program
     .command("testnet")
@@ -35,37 +35,37 @@ export function addCommands(program: Command, runs: Runs) {
     .argument("<dir>", "a new or empty directory; receives node0, node1, ..., producers first")
     .option("--producers <n>", "number of producers", "4")
     .option("--followers <n>", "number of followers", "0")
-    .addOption(engineOption().default("raft"))
+    .addOption(createEngineOption().default("raft"))
     .option("--base-port <port>", "node i uses port + 10 i for peers, and the next port for HTTP", BASE_PORT)
     .option("--host <host...>", "hosts of the nodes, assigned round-robin (default: 127.0.0.1)")
-    .option("--application <module>", APPLICATION)
+    .option("--application <module>", APPLICATION_HELP)
     .option("--chain-name <name>", "name of the chain", "testnet")
     .addOption(
       new Option("--producer-approval <rule>", "who approves a change of the producers")
         .choices(["quorum", "anyProducer"])
         .default("quorum"),
     )
-    .option("--rules <version>", RULES)
-    .addOption(newestRules())
+    .option("--rules <version>", RULES_HELP)
+    .addOption(createNewestRulesFlag())
     .option("--json", "print JSON")
     .addHelpText(
-      ...examples("cairn testnet net --producers 3 --followers 1 --host 10.0.0.1 10.0.0.2 10.0.0.3 10.0.0.4"),
+      ...formatExamples("cairn testnet net --producers 3 --followers 1 --host 10.0.0.1 10.0.0.2 10.0.0.3 10.0.0.4"),
     );
   testnet.action(runs(() => import("./init.ts"), "testnetCommand"));
   const init = withNewNodeFlags(program.command("init"))
     .description("create a new chain and the directory of its only producer; for an existing chain, use cairn join")
     .argument("<dir>", "a new or empty directory")
-    .addOption(aliasFlag("--genesis <file>", "cairn join DIR GENESIS --yes"))
-    .addOption(aliasFlag("--trust <block>", "cairn join --trust"))
+    .addOption(createAliasFlag("--genesis <file>", "cairn join DIR GENESIS --yes"))
+    .addOption(createAliasFlag("--trust <block>", "cairn join --trust"))
     .option("--key <file>", "use this node.key instead of generating a key")
-    .addOption(aliasFlag("--vote-record <state>", "cairn join --vote-record").choices(["first", "lost"]))
-    .option("--application <module>", APPLICATION)
-    .addOption(engineOption())
-    .option("--rules <version>", RULES)
-    .addOption(newestRules())
+    .addOption(createAliasFlag("--vote-record <state>", "cairn join --vote-record").choices(["first", "lost"]))
+    .option("--application <module>", APPLICATION_HELP)
+    .addOption(createEngineOption())
+    .option("--rules <version>", RULES_HELP)
+    .addOption(createNewestRulesFlag())
     .option("--private", "only producers and admitted followers can connect (see cairn followers)")
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn init node", "cairn init node --private --http 127.0.0.1:8080"));
+    .addHelpText(...formatExamples("cairn init node", "cairn init node --private --http 127.0.0.1:8080"));
   init.action(runs(() => import("./init.ts"), "initCommand"));
   const keys = program.command("keys").description("generate, show, encrypt and rotate the keys of nodes and users");
   const keysGenerate = keys
@@ -74,14 +74,14 @@ export function addCommands(program: Command, runs: Runs) {
     .argument("[file]", "a new file", "node.key")
     .option("--encrypt", "encrypt the file; the passphrase comes from CAIRN_PASSPHRASE_FILE or the terminal")
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn keys generate producer.key", "cairn keys generate ann.key --encrypt"));
+    .addHelpText(...formatExamples("cairn keys generate producer.key", "cairn keys generate ann.key --encrypt"));
   keysGenerate.action(runs(() => import("./generateKey.ts"), "keysGenerateCommand"));
   const keysShow = keys
     .command("show")
     .description("print the public key of a node's directory or of a key file")
     .argument("[path]", "directory or file", ".")
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn keys show devnet/node0", "cairn keys show ~/.ssh/id_ed25519.pub"));
+    .addHelpText(...formatExamples("cairn keys show devnet/node0", "cairn keys show ~/.ssh/id_ed25519.pub"));
   keysShow.action(runs(() => import("./keyFiles.ts"), "keysShowCommand"));
   const keysEncrypt = keys
     .command("encrypt")
@@ -90,7 +90,7 @@ export function addCommands(program: Command, runs: Runs) {
     .option("--new-passphrase-file <file>", "file with the new passphrase (default: CAIRN_PASSPHRASE_FILE, else ask)")
     .option("--json", "print JSON")
     .addHelpText(
-      ...examples(
+      ...formatExamples(
         "cairn keys encrypt ann.key",
         "CAIRN_PASSPHRASE_FILE=old.txt cairn keys encrypt node --new-passphrase-file new.txt",
       ),
@@ -104,8 +104,8 @@ export function addCommands(program: Command, runs: Runs) {
     .option("--out <file>", "for a running node: file for a copy of the proposal (default: proposal.json)")
     .option("--url <url>", "for a running node: its URL (default: from its settings)")
     .option("--token <token>", "for a running node: its bearer token (default: from its settings)")
-    .option("--key <file>", `for a running node: the producer's governance key, if it has one: ${KEY}`)
-    .option("--signer <command>", SIGNER)
+    .option("--key <file>", `for a running node: the producer's governance key, if it has one: ${KEY_HELP}`)
+    .option("--signer <command>", SIGNER_HELP)
     .option("--yes", "do not ask before signing with --key")
     .option("--force", "for a stopped node: rotate even if the other producers have no quorum without it")
     .option("--json", "print JSON")
@@ -117,16 +117,16 @@ export function addCommands(program: Command, runs: Runs) {
     .description("print every setting, its value, and where the value comes from")
     .argument("<dir>", "a node's directory")
     .option("--json", "print JSON")
-    .addHelpText(...examples("CAIRN_LOG_LEVEL=debug cairn config show devnet/node0"));
+    .addHelpText(...formatExamples("CAIRN_LOG_LEVEL=debug cairn config show devnet/node0"));
   configShow.action(runs(() => import("./config.ts"), "configShowCommand"));
   return { newProject, testnet, init, keysGenerate, keysShow, keysEncrypt, keysRotate, configShow };
 }
 
-const RULES =
+const RULES_HELP =
   "initial version of the rules: 1 lets nodes of every release join, proofs of values need 3 (default: the " +
   "newest)";
 
-const newestRules = () => aliasFlag("--newest-rules", "the default of --rules");
+const createNewestRulesFlag = () => createAliasFlag("--newest-rules", "the default of --rules");
 
 const ROTATE_HELP = `
 A running producer keeps voting with its current key. The command creates DIR/next.key and opens a proposal, which the

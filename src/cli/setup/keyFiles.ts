@@ -2,12 +2,12 @@
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { NODE_FILES } from "../../directory/directory.ts";
-import { type NodeKey, nodeKeyPem, readNodeKey } from "../../directory/keys.ts";
-import { keepingUnusedKey } from "../../directory/memberDirectory.ts";
-import { newPassphrase } from "../../directory/signing/passphrase.ts";
-import { publicKeyIn } from "../../directory/signing/publicKey.ts";
-import { whyNotWritten } from "../../system/systemError.ts";
-import { writeWhole } from "../../system/wholeFile.ts";
+import { type NodeKey, encodeNodeKeyPem, readNodeKey } from "../../directory/keys.ts";
+import { preserveUnusedKeyMarker } from "../../directory/memberDirectory.ts";
+import { readNewPassphrase } from "../../directory/signing/passphrase.ts";
+import { resolvePublicKey } from "../../directory/signing/publicKey.ts";
+import { describeWriteError } from "../../system/systemError.ts";
+import { writeAtomically } from "../../system/atomicFile.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
@@ -15,7 +15,7 @@ import type { Flags } from "./commands.ts";
 /** @param path a node's directory, or a file with a private or a public key */
 export function keysShowCommand(path: string, flags: Flags["keysShow"]): ExitStatus {
   const file = isDirectory(path) ? join(path, NODE_FILES.key) : path;
-  return printResult(flags, { file, key: publicKeyIn(file) }, ({ key }) => key);
+  return printResult(flags, { file, key: resolvePublicKey(file) }, ({ key }) => key);
 }
 
 /** @param path a key file, or a node's directory. Its next and former keys get the passphrase of its present key */
@@ -26,13 +26,13 @@ export function keysEncryptCommand(path: string, flags: Flags["keysEncrypt"]): E
   const own = orThrow(readNodeKey(main));
   const keys = new Map<string, NodeKey>([[main, own]]);
   for (const file of others.map((name) => join(path, name))) keys.set(file, orThrow(readNodeKey(file)));
-  const passphrase = orThrow(newPassphrase(main, flags.newPassphraseFile), EXIT.usage);
-  keepingUnusedKey(main, own, () => {
+  const passphrase = orThrow(readNewPassphrase(main, flags.newPassphraseFile), EXIT.usage);
+  preserveUnusedKeyMarker(main, own, () => {
     for (const [file, key] of keys) {
       try {
-        writeWhole(file, nodeKeyPem({ ...key, passphrase }));
+        writeAtomically(file, encodeNodeKeyPem({ ...key, passphrase }));
       } catch (error) {
-        throw new CliError(EXIT.unreachable, whyNotWritten(file, error));
+        throw new CliError(EXIT.unreachable, describeWriteError(file, error));
       }
     }
   });

@@ -1,23 +1,23 @@
 /** Declares the commands that write and read data: `tx`, `call`, `query`, `console`, `kv` and `follow`. */
 import { type Command, Option } from "@commander-js/extra-typings";
 import {
-  ALIAS,
-  CHANGES_FILE,
-  examples,
-  forNode,
-  KEY,
-  type Runs,
-  SIGNER,
+  ALIAS_PREFIX,
+  CHANGES_FILE_HELP,
+  formatExamples,
+  withClientFlags,
+  KEY_HELP,
+  type ActionFactory,
+  SIGNER_HELP,
   SUBMIT_TIMEOUT,
   type InferFlags,
 } from "../flags.ts";
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: Runs) {
-  const transactions = addTransactions(program, runs);
-  const kv = addKv(program, runs);
-  const follow = forNode(program.command("follow"))
+export function addCommands(program: Command, runs: ActionFactory) {
+  const transactions = addTransactionCommands(program, runs);
+  const kv = addKvCommands(program, runs);
+  const follow = withClientFlags(program.command("follow"))
     .description("copy the chain into PostgreSQL or SQLite, and keep the copy up to date")
     .requiredOption("--to <database>", "postgres://USER@HOST/DATABASE, sqlite:FILE or a file")
     .option("--once", "exit after copying the blocks that are irreversible now")
@@ -31,64 +31,64 @@ export function addCommands(program: Command, runs: Runs) {
 }
 
 /** Options of a command that submits transactions. */
-function submitting(command: Command) {
+function withSubmitFlags(command: Command) {
   const wait = new Option("--wait <for>", "the status to wait for").choices(["accepted", "included", "irreversible"]);
-  return forNode(command)
+  return withClientFlags(command)
     .addOption(wait.default("irreversible"))
     .option(
       "--timeout <duration>",
       "maximum time to wait for a transaction; a bare number is milliseconds",
       SUBMIT_TIMEOUT,
     )
-    .option("--key <file>", `sign with this key: ${KEY} (default: CAIRN_KEY)`)
-    .option("--signer <command>", SIGNER);
+    .option("--key <file>", `sign with this key: ${KEY_HELP} (default: CAIRN_KEY)`)
+    .option("--signer <command>", SIGNER_HELP);
 }
 
 /** Options of a command that reads the state. */
-function reading(command: Command) {
-  return atState(command).option(
+function withReadFlags(command: Command) {
+  return withAtFlag(command).option(
     "--linearizable",
     "include every write that was irreversible when the command began; asks the leader, or under BFT all " +
       "producers",
   );
 }
 
-function atState(command: Command) {
+function withAtFlag(command: Command) {
   const at = new Option("--at <state>", "state to read").choices(["irreversible", "head"]);
-  return forNode(command).addOption(at.default("irreversible"));
+  return withClientFlags(command).addOption(at.default("irreversible"));
 }
 
-function addTransactions(program: Command, runs: Runs) {
+function addTransactionCommands(program: Command, runs: ActionFactory) {
   const tx = program.command("tx").description("submit and show transactions, and verify proofs");
-  const txSubmit = submitting(tx.command("submit"))
+  const txSubmit = withSubmitFlags(tx.command("submit"))
     .description("submit transactions and print their outcomes")
     .argument(
       "<file>",
       "JSON (one transaction), JSON lines (one each), or an encoded transaction; - for standard input",
     )
-    .addHelpText(...examples(`echo '{"put": {"key": "a", "value": "b"}}' | cairn tx submit -`));
+    .addHelpText(...formatExamples(`echo '{"put": {"key": "a", "value": "b"}}' | cairn tx submit -`));
   txSubmit.action(runs(() => import("./tx.ts"), "txSubmitCommand"));
-  const txShow = forNode(tx.command("show"))
+  const txShow = withClientFlags(tx.command("show"))
     .description("show a transaction and its status")
     .argument("<id>", "64 hex digits")
     .option("--proof", "include a proof that anyone with the genesis can verify; prints JSON")
-    .addHelpText(...examples("cairn tx show 4f0c... --json", "cairn tx show 4f0c... --proof > proof.json"));
+    .addHelpText(...formatExamples("cairn tx show 4f0c... --json", "cairn tx show 4f0c... --proof > proof.json"));
   txShow.action(runs(() => import("./tx.ts"), "txShowCommand"));
-  const txVerify = verifying(tx.command("verify"))
+  const txVerify = withVerifyFlags(tx.command("verify"))
     .description("verify the proof of a transaction, a block, a value or its absence, offline")
     .argument(
       "<file>",
       "output of tx show --proof, kv get --verify --json or inspect proof, or a proof saved in the explorer; - for standard input",
     )
     .addHelpText(
-      ...examples(
+      ...formatExamples(
         "cairn tx verify proof.json --genesis genesis.json --id 4f0c...",
         "cairn tx verify proof.json --genesis genesis.json --key greeting --max-age 1h",
         `cairn tx verify proof.json --genesis genesis.json --collection tickets --key '"a"'`,
       ),
     );
   txVerify.action(runs(() => import("../proofs/verifyProof.ts"), "verifyCommand"));
-  const call = submitting(program.command("call"))
+  const call = withSubmitFlags(program.command("call"))
     .description("submit an operation of the chain's application")
     .argument("<operation>", "name of the operation")
     .argument("[input]", "JSON; @NAME without quotes is the public key of NAME.key", "{}")
@@ -96,20 +96,20 @@ function addTransactions(program: Command, runs: Runs) {
     .option("--scheduled", "with --dry-run: run it as a scheduled call")
     .option("--time <time>", "with --dry-run: the time that it sees, such as 2040-01-31T18:00:00Z")
     .addHelpText(
-      ...examples(
+      ...formatExamples(
         `cairn call open '{"id": "a", "title": "It leaks"}' --key me.key`,
         `cairn call close '{"id": "a"}' --key me.key --dry-run`,
         `cairn call remind '{"id": "a"}' --dry-run --scheduled --time 2040-01-31`,
       ),
     );
   call.action(runs(() => import("./kv.ts"), "callCommand"));
-  const query = reading(program.command("query"))
+  const query = withReadFlags(program.command("query"))
     .description("run a query of the chain's application")
     .argument("<question>", "name of the query")
     .argument("[input]", "JSON; @NAME without quotes is the public key of NAME.key", "{}")
-    .addHelpText(...examples(`cairn query list '{"after": "a"}'`));
+    .addHelpText(...formatExamples(`cairn query list '{"after": "a"}'`));
   query.action(runs(() => import("./kv.ts"), "queryCommand"));
-  forNode(program.command("console"))
+  withClientFlags(program.command("console"))
     .description("open a JavaScript REPL with a client of the application, or run a script")
     .argument("[file]", "a script whose default export is a function that receives the client")
     .addHelpText("after", CONSOLE_HELP)
@@ -117,10 +117,10 @@ function addTransactions(program: Command, runs: Runs) {
   return { txSubmit, txShow, txVerify, call, query };
 }
 
-function verifying(command: Command) {
+function withVerifyFlags(command: Command) {
   return command
     .requiredOption("--genesis <file>", "genesis.json of the chain")
-    .option("--producers <file>", CHANGES_FILE)
+    .option("--producers <file>", CHANGES_FILE_HELP)
     .option("--id <id>", "require a proof of this transaction")
     .option(
       "--key <key>",
@@ -129,8 +129,8 @@ function verifying(command: Command) {
     .option("--prefix <text>", "require all entries whose keys begin with this string")
     .option("--collection <name>", "the collection of --key or --prefix; without them, require all its entries")
     .option("--height <height>", "require the proven block to have this height")
-    .option("--min-height <height>", MIN_HEIGHT)
-    .option("--max-age <duration>", MAX_AGE)
+    .option("--min-height <height>", MIN_HEIGHT_HELP)
+    .option("--max-age <duration>", MAX_AGE_HELP)
     .option("--json", "print JSON")
     .addHelpText(
       "after",
@@ -139,8 +139,8 @@ function verifying(command: Command) {
     );
 }
 
-const MIN_HEIGHT = "require a block of at least this height";
-const MAX_AGE =
+const MIN_HEIGHT_HELP = "require a block of at least this height";
+const MAX_AGE_HELP =
   "require a block of at most this age (a bare number is seconds); an idle chain needs production.idleBlockSeconds for that";
 
 const CONSOLE_HELP = `
@@ -153,10 +153,10 @@ Examples:
   > await query.list()
   cairn console seed.ts`;
 
-function addKv(program: Command, runs: Runs) {
+function addKvCommands(program: Command, runs: ActionFactory) {
   const commands = () => import("./kv.ts");
   const kv = program.command("kv").description("read and write keys of the built-in key-value store");
-  const kvPut = submitting(kv.command("put"))
+  const kvPut = withSubmitFlags(kv.command("put"))
     .description("write a key")
     .argument("<key>")
     .argument("<value>")
@@ -170,22 +170,22 @@ function addKv(program: Command, runs: Runs) {
         "share a version",
     )
     .addHelpText(
-      ...examples("cairn kv put greeting hello --if-version 0", "cairn kv put greeting hi --if-write 4f0c..."),
+      ...formatExamples("cairn kv put greeting hello --if-version 0", "cairn kv put greeting hi --if-write 4f0c..."),
     );
   kvPut.action(runs(commands, "kvPutCommand"));
-  const kvGet = reading(kv.command("get"))
+  const kvGet = withReadFlags(kv.command("get"))
     .description("print the value of a key")
     .argument("<key>")
     .option("--verify", "verify a proof of the value or of its absence; needs version 3 of the chain's rules")
     .option("--genesis <file>", "with --verify: genesis.json of the chain (default: the genesis that the node serves)")
-    .option("--min-height <height>", `with --verify: ${MIN_HEIGHT}`)
-    .option("--max-age <duration>", `with --verify: ${MAX_AGE}`)
+    .option("--min-height <height>", `with --verify: ${MIN_HEIGHT_HELP}`)
+    .option("--max-age <duration>", `with --verify: ${MAX_AGE_HELP}`)
     .addHelpText(
       "after",
       "\nExit status with --verify: 0 the value is proven, 1 its absence is proven, 3 nothing is proven.",
     )
     .addHelpText(
-      ...examples(
+      ...formatExamples(
         "cairn kv get greeting",
         "cairn kv get greeting --linearizable",
         "cairn kv get greeting --verify --genesis genesis.json",
@@ -193,28 +193,28 @@ function addKv(program: Command, runs: Runs) {
       ),
     );
   kvGet.action(runs(commands, "kvGetCommand"));
-  verifying(kv.command("verify", { hidden: true }))
-    .description(`${ALIAS}cairn tx verify`)
+  withVerifyFlags(kv.command("verify", { hidden: true }))
+    .description(`${ALIAS_PREFIX}cairn tx verify`)
     .argument("<file>")
     .action(runs(() => import("../proofs/verifyProof.ts"), "verifyCommand"));
-  const kvList = atState(kv.command("list"))
+  const kvList = withAtFlag(kv.command("list"))
     .description("list keys with their versions and values, in order")
     .argument("[prefix]", "list only keys with this prefix", "")
     .option("--limit <n>", "maximum number of keys (default: all)")
-    .addHelpText(...examples("cairn kv list user/", "cairn kv list --json | jq -r .key"));
+    .addHelpText(...formatExamples("cairn kv list user/", "cairn kv list --json | jq -r .key"));
   kvList.action(runs(commands, "kvListCommand"));
-  submitting(kv.command("delete"))
+  withSubmitFlags(kv.command("delete"))
     .description("delete a key")
     .argument("<key>")
-    .addHelpText(...examples("cairn kv delete greeting"))
+    .addHelpText(...formatExamples("cairn kv delete greeting"))
     .action(runs(commands, "kvDeleteCommand"));
-  const kvWatch = forNode(kv.command("watch"))
+  const kvWatch = withClientFlags(kv.command("watch"))
     .description("print changes of keys as they become irreversible, until Ctrl-C")
     .argument("<prefix>", 'watch keys with this prefix; "" for all keys')
     .option("--from <height>", "the first block whose changes are printed (default: the next one)")
     .option("--after <cursor>", "continue after the cursor that --json has printed with a change; overrides --from")
     .addHelpText(
-      ...examples("cairn kv watch user/ --from 1 --json", "cairn kv watch user/ --after 812@20861894ca94f1d0"),
+      ...formatExamples("cairn kv watch user/ --from 1 --json", "cairn kv watch user/ --after 812@20861894ca94f1d0"),
     );
   kvWatch.action(runs(commands, "kvWatchCommand"));
   return { kvPut, kvGet, kvList, kvWatch };

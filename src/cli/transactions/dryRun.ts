@@ -1,26 +1,26 @@
 /** `cairn call --dry-run`: shows what an operation would do. */
 import { describeMissedApprovals } from "../../application/requestSteps.ts";
 import type { DryRun } from "../../client/index.ts";
-import { oneLine, timeText } from "../../system/shownText.ts";
-import { clientOf } from "../client.ts";
+import { escapeLine, formatUtcTime } from "../../system/displayText.ts";
+import { createCliClient } from "../client.ts";
 import { EXIT, type ExitStatus } from "../error.ts";
 import { parseTime } from "../input.ts";
-import { authorOfFlags, forPeople } from "../setup/keyNames.ts";
+import { readAuthorFromFlags, nameKeysOnTerminal } from "../setup/keyNames.ts";
 import { printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 
 export async function dryRunCommand(operation: object, flags: Flags["call"]): Promise<ExitStatus> {
   const { scheduled } = flags;
   const time = flags.time === undefined ? undefined : parseTime("--time", flags.time);
-  const author = scheduled ? undefined : authorOfFlags(flags, process.env["CAIRN_KEY"]);
-  const client = clientOf(flags);
+  const author = scheduled ? undefined : readAuthorFromFlags(flags, process.env["CAIRN_KEY"]);
+  const client = createCliClient(flags);
   const { application } = await client.genesis();
   const answer = await client.for(application.name).dryRun(operation, { author, scheduled, time });
-  printResult(flags, answer, (each) => forPeople(linesOf(each).map(oneLine).join("\n")));
+  printResult(flags, answer, (each) => nameKeysOnTerminal(formatDryRun(each).map(escapeLine).join("\n")));
   return answer.ok && describeMissedApprovals(answer).length === 0 ? EXIT.ok : EXIT.no;
 }
 
-function linesOf(answer: DryRun): string[] {
+function formatDryRun(answer: DryRun): string[] {
   const { stringify } = JSON;
   const steps = answer.steps === null ? "" : `, ${answer.steps} steps`;
   const end = [
@@ -42,7 +42,7 @@ function linesOf(answer: DryRun): string[] {
       if (after === undefined) return `deletes ${entry}: ${stored}`;
       return `changes ${entry}: ${stored} -> ${stringify(after)}`;
     }),
-    ...answer.scheduled.map(({ at, operation }) => `schedules ${stringify(operation)} for ${timeText(at)}`),
+    ...answer.scheduled.map(({ at, operation }) => `schedules ${stringify(operation)} for ${formatUtcTime(at)}`),
     ...end,
   ];
 }

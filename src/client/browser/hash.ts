@@ -26,7 +26,7 @@ export function sha256Binary(bytes: Uint8Array): string {
   return toBinaryString(sha256(bytes));
 }
 
-export function sha256Of(parts: Iterable<Uint8Array>): Uint8Array {
+export function sha256Parts(parts: Iterable<Uint8Array>): Uint8Array {
   const hasher = nobleSha256.create();
   for (const part of parts) hasher.update(part);
   return hasher.digest();

@@ -2,7 +2,7 @@
 import { hmac } from "@noble/hashes/hmac.js";
 import { sha256 } from "@noble/hashes/sha2.js";
 import { Decrypter, Encrypter, identityToRecipient } from "age-encryption";
-import { fromUtf8, hexBytes, toHex, utf8 } from "../../../base/bytes.ts";
+import { fromUtf8, fromTrustedHex, toHex, utf8 } from "../../../base/bytes.ts";
 import { CONTENT_MAX_BYTES, type DocumentRecord } from "../../../chain/documents/records.ts";
 import { HEADER_BYTES } from "../../accounts/documents/shapes.ts";
 import { isText, objectWith, orAbsent, parseJson } from "../shape.ts";
@@ -18,7 +18,7 @@ export interface Header {
 /** Upper bound of an age header with one recipient. It keeps a sender from making a reader try thousands of keys. */
 const AGE_HEADER_BYTES = 1_024;
 /** Length of a prefix of an age file that contains its whole first chunk of 64 KiB. */
-const AGE_START_BYTES = 70_000;
+const AGE_FIRST_CHUNK_BYTES = 70_000;
 
 export function isSalt(value: unknown): value is string {
   return isText(value) && /^[0-9a-f]{32}$/.test(value);
@@ -32,7 +32,7 @@ export class ContentHash {
   readonly #hmac: ReturnType<typeof hmac.create>;
 
   constructor(salt: string, { by, about }: Pick<DocumentRecord, "by" | "about">) {
-    this.#hmac = hmac.create(sha256, hexBytes(salt)).update(utf8(`${JSON.stringify(["document", by, about])}\n`));
+    this.#hmac = hmac.create(sha256, fromTrustedHex(salt)).update(utf8(`${JSON.stringify(["document", by, about])}\n`));
   }
 
   add(chunk: Uint8Array): void {
@@ -93,8 +93,8 @@ export async function readHeader(firstPart: Uint8Array, identity: string): Promi
     // The stream of a longer body stays open, because age would reject a file that ends early.
     const start = new ReadableStream<Uint8Array>({
       start(controller) {
-        controller.enqueue(firstPart.subarray(0, AGE_START_BYTES));
-        if (firstPart.length <= AGE_START_BYTES) controller.close();
+        controller.enqueue(firstPart.subarray(0, AGE_FIRST_CHUNK_BYTES));
+        if (firstPart.length <= AGE_FIRST_CHUNK_BYTES) controller.close();
       },
     });
     for await (const chunk of readStream(await decrypter.decrypt(start))) {

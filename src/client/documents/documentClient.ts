@@ -10,14 +10,14 @@ import {
   isDocumentId,
   RECIPIENTS_MAX,
 } from "../../../chain/documents/records.ts";
-import { ABOUT_MAX, isDocument } from "../../accounts/documents/shapes.ts";
-import { findLost } from "../../application/lostInJson.ts";
+import { SUBJECT_LENGTH_MAX, isDocument } from "../../accounts/documents/shapes.ts";
+import { findJsonLoss } from "../../application/jsonLoss.ts";
 import { type Schema, validate } from "../../application/schema.ts";
 import type { CairnClient } from "../client.ts";
-import { Caller } from "../request/httpRequest.ts";
-import { isSameNode, Nodes } from "../request/nodes.ts";
+import { HttpCaller } from "../request/httpRequest.ts";
+import { isSameNode, NodePool } from "../request/nodePool.ts";
 import { newSalt } from "../salt.ts";
-import { IDENTITY_FORM, readIdentities } from "../sealed/identities.ts";
+import { IDENTITY_PATTERN, readIdentities } from "../sealed/identities.ts";
 import type { EncryptionKeys } from "../sealed/index.ts";
 import { isHeight, isId, isListOf, isText, listOf, objectWith, orAbsent, orNull, parseJson } from "../shape.ts";
 import type { Signer } from "../submit/signer.ts";
@@ -91,7 +91,7 @@ export interface DocumentStatus {
 
 type Named = string | Pick<DocumentReference, "id">;
 
-interface Unlocked {
+interface UnlockedDocument {
   readonly id: string;
   readonly record: DocumentRecord;
   readonly identity: string;
@@ -99,8 +99,8 @@ interface Unlocked {
   readonly firstPart: Uint8Array;
 }
 
-const DELIVERY_MS = 30_000;
-const COPY_MS = 300_000;
+const DELIVERY_TIMEOUT_MS = 30_000;
+const COPY_TIMEOUT_MS = 300_000;
 const JSON_MAX_BYTES = 16 * 2 ** 20;
 /** JSON is padded to a multiple of this length, so that the public size does not reveal the length of a short value. */
 const JSON_PADDING_BYTES = 256;
@@ -125,7 +125,7 @@ const isPage = objectWith<{ documents: readonly DocumentStatus[]; next: number |
   documents: listOf(isStatus),
   next: orNull(isHeight),
 });
-const isKeys = listOf(objectWith<EncryptionKeys[number]>({ name: isText }));
+const isEncryptionKeys = listOf(objectWith<EncryptionKeys[number]>({ name: isText }));
 
 /**
  * Client of the private documents of an organisation. It encrypts and decrypts them, so nodes see only ciphertext. Its
@@ -154,19 +154,20 @@ export class DocumentClient {
     if (!isId(signer?.publicKey)) refuseArgument("signer must be the key of an account, such as await browserSigner()");
     this.#holders = new Holders(selectOwnNodes(client.caller, ownNodes), signer);
     this.#keys = keys;
-    if (identities.length > 0) this.#decrypter = readIdentities([identities].flat()) ?? refuseArgument(IDENTITY_FORM);
+    if (identities.length > 0)
+      this.#decrypter = readIdentities([identities].flat()) ?? refuseArgument(IDENTITY_PATTERN);
   }
 
   /** Encrypts a file and uploads it to your node. No other organisation gets it until an operation attaches the reference. */
   async attach(content: DocumentContent, options: AttachOptions): Promise<DocumentReference> {
     const blob: Partial<File> = content instanceof Blob ? content : {};
     const { about, name = blob.name, type = blob.type || undefined, signal, onProgress } = options;
-    if (!isText(about) || about.length > ABOUT_MAX)
-      refuseArgument(`about must be a text of at most ${ABOUT_MAX} characters`);
+    if (!isText(about) || about.length > SUBJECT_LENGTH_MAX)
+      refuseArgument(`about must be a text of at most ${SUBJECT_LENGTH_MAX} characters`);
     const total = content instanceof Uint8Array ? content.length : blob.size;
     requireSize(total ?? 0);
     const by = await this.#holders.findOrganisation(signal);
-    const to = joinRecipients([by], options.to);
+    const to = mergeRecipients([by], options.to);
     const keys = await chooseKeys(await this.#listKeys(signal), to);
     const holder = await this.#holders.choose(signal);
     const [salt, identity] = [newSalt(), await generateX25519Identity()];
@@ -185,7 +186,7 @@ export class DocumentClient {
 
   /** Attaches a JSON value of up to 16 MiB. */
   async attachJson(value: unknown, options: AttachOptions): Promise<DocumentReference> {
-    if (value === undefined || findLost(value) !== undefined)
+    if (value === undefined || findJsonLoss(value) !== undefined)
       refuseArgument("JSON cannot keep this value; use text for it");
     const json = padJson(value, JSON_PADDING_BYTES);
     if (json.length > JSON_MAX_BYTES) refuseArgument("the JSON has more than 16 MiB; use attach for it");
@@ -225,7 +226,7 @@ export class DocumentClient {
     // The id contains the content's hash, so a node cannot substitute other content.
     const isAnswer = (value: unknown): value is DocumentStatus =>
       isStatus(value) && value.id === id && `${value.record.by}-${value.record.hash}` === id;
-    return this.#holders.ask({ path: `/${id}?copies=${copies}`, scope: id, signal }, isAnswer);
+    return this.#holders.requestJson({ path: `/${id}?copies=${copies}`, scope: id, signal }, isAnswer);
   }
 
   /**
@@ -238,7 +239,7 @@ export class DocumentClient {
     const { state, signal } = options;
     for (let after: number | null = 0; after !== null;) {
       const path: string = `?after=${after}${state === undefined ? "" : `&state=${state}`}`;
-      const { documents, next } = await this.#holders.ask({ path, scope: "list", signal }, isPage);
+      const { documents, next } = await this.#holders.requestJson({ path, scope: "list", signal }, isPage);
       yield* documents;
       after = next;
     }
@@ -252,7 +253,7 @@ export class DocumentClient {
     document: Named,
     options: Abortable & { readonly at?: readonly string[] | undefined; readonly timeoutMs?: number | undefined } = {},
   ): Promise<void> {
-    const { at, timeoutMs = COPY_MS, signal } = options;
+    const { at, timeoutMs = COPY_TIMEOUT_MS, signal } = options;
     const own = await this.#holders.findOrganisation(signal);
     for await (const [{ record, copies = [] }, waitedMs] of this.#poll(document, { copies: true, signal })) {
       const recipients = listRecipients(record);
@@ -279,9 +280,9 @@ export class DocumentClient {
     options: Omit<OpenOptions, "onProgress"> & { readonly to?: readonly string[] | undefined } = {},
   ): Promise<DocumentGrant> {
     const { signal } = options;
-    const to = joinRecipients([], options.to);
+    const to = mergeRecipients([], options.to);
     const { id, record, identity } = await this.#unlock(document, options);
-    const keys = await chooseKeys(await this.#listKeys(signal), to, joinRecipients(listRecipients(record), to));
+    const keys = await chooseKeys(await this.#listKeys(signal), to, mergeRecipients(listRecipients(record), to));
     const holder = await this.#holders.choose(signal);
     const key = await this.#uploadKey(id, await makeKeyFile(id, identity, keys), holder, signal);
     return { document: id, by: await this.#holders.findOrganisation(signal), to, key, audience: hashAudience(keys) };
@@ -307,7 +308,7 @@ export class DocumentClient {
   }
 
   async #listKeys(signal: AbortSignal | undefined): Promise<EncryptionKeys> {
-    return this.#keys ?? this.#holders.query("listOrganisations", {}, isKeys, signal);
+    return this.#keys ?? this.#holders.query("listOrganisations", {}, isEncryptionKeys, signal);
   }
 
   async #uploadKey(
@@ -332,13 +333,13 @@ export class DocumentClient {
       if (status.state === "erased")
         throw new DocumentError("DOCUMENT_ERASED", "an operation has erased this document");
       yield [status, platform.now() - start];
-      if (status.state === "missing" || status.state === "overQuota") this.#holders.passOver();
+      if (status.state === "missing" || status.state === "overQuota") this.#holders.failOver();
       await platform.sleep(computeBackoffMs(50, 1_000, attempts), options.signal);
     }
   }
 
   /** Falls back to the upload that a reference names. A grant must not, since no operation has checked its recipients. */
-  async #unlockForReading(document: Named, options: OpenOptions): Promise<Unlocked> {
+  async #unlockForReading(document: Named, options: OpenOptions): Promise<UnlockedDocument> {
     try {
       return await this.#unlock(document, options);
     } catch (error) {
@@ -354,7 +355,11 @@ export class DocumentClient {
    * Finds the identity that decrypts the body. Every key file is tried, so an invalid grant cannot hide a valid one.
    * @param upload replaces the node's status
    */
-  async #unlock(document: Named, { timeoutMs, signal }: OpenOptions, upload?: DocumentStatus): Promise<Unlocked> {
+  async #unlock(
+    document: Named,
+    { timeoutMs, signal }: OpenOptions,
+    upload?: DocumentStatus,
+  ): Promise<UnlockedDocument> {
     const decrypter =
       this.#decrypter ?? refuseArgument("this needs the option identities, your organisation's secret keys");
     const statuses = this.#poll(document, { signal });
@@ -371,10 +376,10 @@ export class DocumentClient {
         const header = await readHeader(firstPart, identity);
         if (header !== undefined) return { id, record, identity, header, firstPart };
       }
-      const hasTime = waitedMs < (timeoutMs ?? (state === "fetching" ? Infinity : DELIVERY_MS));
+      const hasTime = waitedMs < (timeoutMs ?? (state === "fetching" ? Infinity : DELIVERY_TIMEOUT_MS));
       if (hasTime && tried.size < record.files.length) continue;
       if (state !== "held")
-        throw new DocumentError("DOCUMENT_MISSING", `your node lacks the document: ${UNDELIVERED[state]}`);
+        throw new DocumentError("DOCUMENT_MISSING", `your node lacks the document: ${UNDELIVERED_REASONS[state]}`);
       if (firstPart !== undefined) throw makeBrokenError("its key does not open it");
       const remedy =
         "after a change of keys, give the earlier identities too, or ask a recipient to run cairn documents renew";
@@ -382,7 +387,10 @@ export class DocumentClient {
     }
   }
 
-  async *#read({ id, record, identity, header, firstPart }: Unlocked, { signal, onProgress }: Transfer): Chunks {
+  async *#read(
+    { id, record, identity, header, firstPart }: UnlockedDocument,
+    { signal, onProgress }: Transfer,
+  ): Chunks {
     const rest = downloadFile(this.#holders, id, record.files[0] as FileReference, signal, 2);
     const readBody = async function* (): Chunks {
       yield firstPart;
@@ -398,14 +406,14 @@ export class DocumentClient {
   }
 }
 
-const UNDELIVERED: Readonly<Record<string, string>> = {
+const UNDELIVERED_REASONS: Readonly<Record<string, string>> = {
   fetching: "it is still fetching it; try again later",
   missing: "no holder has delivered it; ask the sender whether its node runs",
   overQuota: "the sender's quota or the disk is full; raise documents.quotaBytes, or make room",
 };
 
 /** Creates a caller that cannot fail over to another member's node. Any node can claim to be ours, so only the user can say. */
-function selectOwnNodes(caller: Caller, urls: readonly string[] | undefined): Caller {
+function selectOwnNodes(caller: HttpCaller, urls: readonly string[] | undefined): HttpCaller {
   const { nodes, platform, onStale } = caller;
   if (urls === undefined && nodes.all.length === 1) return caller;
   if (!isListOf(urls, isText) || urls.length === 0)
@@ -416,14 +424,14 @@ function selectOwnNodes(caller: Caller, urls: readonly string[] | undefined): Ca
     (url) => nodes.all.find((node) => isSameNode(node.url, url)) ?? refuseArgument(`ownNodes: the client lacks ${url}`),
   );
   const token = Object.fromEntries(own.map((node) => [node.url, node.token]));
-  return new Caller(new Nodes(Object.keys(token), token, platform), platform, onStale);
+  return new HttpCaller(new NodePool(Object.keys(token), token, platform), platform, onStale);
 }
 
 function listRecipients({ recipients }: DocumentRecord): string[] {
   return recipients.map(({ organisation }) => organisation);
 }
 
-function joinRecipients(present: readonly string[], added: readonly string[] = []): string[] {
+function mergeRecipients(present: readonly string[], added: readonly string[] = []): string[] {
   if (!isListOf(added, isText)) refuseArgument("to must be an array of names of organisations");
   const all = [...new Set([...present, ...added])];
   return all.length <= RECIPIENTS_MAX ? all : refuseArgument(`a document has at most ${RECIPIENTS_MAX} recipients`);

@@ -1,11 +1,11 @@
 /** Finds the nodes that hold an account's documents, and sends them signed requests. */
 import { toBase64Url } from "../../../base/base64url.ts";
 import { utf8 } from "../../../base/bytes.ts";
-import { signingDigest } from "../../../chain/block/signing.ts";
-import { askQuery } from "../query/query.ts";
-import { shortMessage } from "../errors.ts";
-import { boundedText, type Caller, REDIRECT } from "../request/httpRequest.ts";
-import type { NodeEntry } from "../request/nodes.ts";
+import { computeSigningDigest } from "../../../chain/block/signing.ts";
+import { sendQuery } from "../query/query.ts";
+import { formatShortMessage } from "../errors.ts";
+import { readBoundedText, type HttpCaller, REDIRECT } from "../request/httpRequest.ts";
+import type { NodeEntry } from "../request/nodePool.ts";
 import { backoffMs } from "../request/platform.ts";
 import { TimeLimit } from "../request/timeLimit.ts";
 import { type Guard, isHeight, isId, isObject, isText, listOf, objectWith, orNull, parseJson } from "../shape.ts";
@@ -14,23 +14,23 @@ import type { Signer } from "../submit/signer.ts";
 import { DocumentError, NODE_CODES, throwIfAborted } from "./errors.ts";
 
 /** Time for which a request is retried after its first failure. */
-const RETRY_MS = 30_000;
-const ANSWER_MS = 60_000;
-const DISCOVERY_MS = 5_000;
+const RETRY_WINDOW_MS = 30_000;
+const RESPONSE_TIMEOUT_MS = 60_000;
+const DISCOVERY_TIMEOUT_MS = 5_000;
 /** Lifetime of an access signature. Nodes accept five minutes; the margin allows for clock drift. */
-const SIGNATURE_MS = 240_000;
-const ANSWER_MAX_BYTES = 16 * 2 ** 20;
+const SIGNATURE_TTL_MS = 240_000;
+const RESPONSE_MAX_BYTES = 16 * 2 ** 20;
 
 type Signal = AbortSignal | undefined;
 
-interface NodeAnswer {
+interface HolderInfo {
   readonly node: string;
   readonly chainId: string;
   readonly time: number;
   readonly organisations: readonly string[];
 }
 
-export interface Holder extends NodeAnswer {
+export interface Holder extends HolderInfo {
   readonly entry: NodeEntry;
   readonly aheadMs: number;
 }
@@ -43,7 +43,7 @@ export interface HolderRequest {
   readonly signal: Signal;
 }
 
-const isNodeAnswer = objectWith<NodeAnswer>({
+const isHolderInfo = objectWith<HolderInfo>({
   node: isId,
   chainId: isId,
   time: isHeight,
@@ -52,28 +52,28 @@ const isNodeAnswer = objectWith<NodeAnswer>({
 const isAccount = orNull(objectWith<{ organisation: string }>({ organisation: isText }));
 
 export class Holders {
-  readonly caller: Caller;
+  readonly caller: HttpCaller;
   readonly #signer: Signer;
   /** The signer's organisation is cached, because a key never moves to another one. */
   #organisation: string | undefined;
   #holder: Holder | undefined;
   /** Position of the node that is asked first. */
-  #first = 0;
+  #preferredIndex = 0;
   /** The last signed header is reused, because a hardware key may need a touch for each signature. */
-  #access: { holder: Holder; scope: string; time: number; header: Promise<string> } | undefined;
+  #cachedAccessHeader: { holder: Holder; scope: string; time: number; header: Promise<string> } | undefined;
 
-  constructor(caller: Caller, signer: Signer) {
+  constructor(caller: HttpCaller, signer: Signer) {
     this.caller = caller;
     this.#signer = signer;
   }
 
   async query<T>(name: string, input: object, isResult: Guard<T>, signal: Signal): Promise<T> {
     const query = { name, input: JSON.stringify(input) };
-    const { result } = await askQuery(query, { linearizable: true, signal }, this.caller).catch((error: unknown) => {
+    const { result } = await sendQuery(query, { linearizable: true, signal }, this.caller).catch((error: unknown) => {
       throwIfAborted(signal);
       throw new DocumentError(
         isObject(error) && error["code"] === "REFUSED" ? "REFUSED" : "UNREACHABLE",
-        shortMessage(error),
+        formatShortMessage(error),
       );
     });
     if (isResult(result)) return result;
@@ -109,8 +109,8 @@ export class Holders {
         // Since discovery, the node's key, clock, files or role may have changed.
         const mayBeOutdated = code === "NOT_A_HOLDER" || code === "ACCOUNT_REQUIRED" || code === "DOCUMENT_MISSING";
         if (!mayBeOutdated && code !== "UNREACHABLE" && code !== "DOCUMENTS_BEHIND") throw error;
-        if (holder !== undefined) this.passOver(holder);
-        deadline ??= platform.now() + RETRY_MS;
+        if (holder !== undefined) this.failOver(holder);
+        deadline ??= platform.now() + RETRY_WINDOW_MS;
         if (mayBeOutdated ? attempt >= nodes.all.length : platform.now() >= deadline) throw error;
         await platform.sleep(backoffMs(attempt, platform), signal);
       }
@@ -118,17 +118,17 @@ export class Holders {
   }
 
   /** Makes the next request go to another holder, if there is one. */
-  passOver(holder = this.#holder): void {
-    if (holder !== undefined) this.#first = this.caller.nodes.all.indexOf(holder.entry) + 1;
+  failOver(holder = this.#holder): void {
+    if (holder !== undefined) this.#preferredIndex = this.caller.nodes.all.indexOf(holder.entry) + 1;
     this.#holder = undefined;
   }
 
-  ask<T>(request: HolderRequest, isAnswer: Guard<T>, only?: Holder): Promise<T> {
+  requestJson<T>(request: HolderRequest, isAnswer: Guard<T>, only?: Holder): Promise<T> {
     const work = async (holder: Holder): Promise<T> => {
       const connection = new AbortController();
       try {
         const response = await this.send(holder, request, connection.signal);
-        const text = await this.receive(holder, boundedText(response, ANSWER_MAX_BYTES), request.signal);
+        const text = await this.receive(holder, readBoundedText(response, RESPONSE_MAX_BYTES), request.signal);
         const answer = parseJson(text ?? "");
         if (isAnswer(answer)) return answer;
         throw readFailure(holder.entry, response.status, "");
@@ -163,17 +163,17 @@ export class Holders {
     throw readFailure(
       entry,
       response.status,
-      (await this.receive(holder, boundedText(response, ANSWER_MAX_BYTES), signal)) ?? "",
+      (await this.receive(holder, readBoundedText(response, RESPONSE_MAX_BYTES), signal)) ?? "",
     );
   }
 
   /** Waits a limited time for data from a holder. */
   async receive<T>({ entry }: Holder, data: Promise<T>, signal: Signal): Promise<T> {
-    const limit = new TimeLimit(ANSWER_MS, signal, this.caller.platform);
+    const limit = new TimeLimit(RESPONSE_TIMEOUT_MS, signal, this.caller.platform);
     try {
-      return await limit.hold(data);
+      return await limit.race(data);
     } catch (error) {
-      throw new DocumentError("UNREACHABLE", `cannot reach ${entry.url}: ${shortMessage(error)}`);
+      throw new DocumentError("UNREACHABLE", `cannot reach ${entry.url}: ${formatShortMessage(error)}`);
     } finally {
       limit.end();
     }
@@ -181,29 +181,34 @@ export class Holders {
 
   #signAccess(holder: Holder, scope: string): Promise<string> {
     const time = Math.floor(this.caller.platform.now() + holder.aheadMs);
-    const last = this.#access;
-    if (last?.holder === holder && last.scope === scope && time < last.time + SIGNATURE_MS / 2) return last.header;
-    const expires = time + SIGNATURE_MS;
-    const digest = signingDigest("documentAccess", holder.chainId, utf8(`${holder.node} ${scope} ${expires}`));
+    const last = this.#cachedAccessHeader;
+    if (last?.holder === holder && last.scope === scope && time < last.time + SIGNATURE_TTL_MS / 2) return last.header;
+    const expires = time + SIGNATURE_TTL_MS;
+    const digest = computeSigningDigest("documentAccess", holder.chainId, utf8(`${holder.node} ${scope} ${expires}`));
     const header = Promise.resolve(this.#signer.sign(digest)).then(
       (signature) => `${this.#signer.publicKey}.${expires}.${toBase64Url(signature)}`,
     );
-    this.#access = { holder, scope, time, header };
-    header.catch(() => (this.#access = undefined));
+    this.#cachedAccessHeader = { holder, scope, time, header };
+    header.catch(() => (this.#cachedAccessHeader = undefined));
     return header;
   }
 
   /** If no node holds for the organisation, returns any node, whose refusal says how to make it a holder. */
   async #discover(organisation: string, signal: Signal): Promise<Holder> {
     const { nodes, platform } = this.caller;
-    const request = { path: "/v1/documents/node", timeoutMs: DISCOVERY_MS, maxBytes: ANSWER_MAX_BYTES, signal };
+    const request = {
+      path: "/v1/documents/node",
+      timeoutMs: DISCOVERY_TIMEOUT_MS,
+      maxBytes: RESPONSE_MAX_BYTES,
+      signal,
+    };
     let other: Holder | undefined;
     const failures: DocumentError[] = [];
-    for (const entry of [...nodes.all.slice(this.#first), ...nodes.all.slice(0, this.#first)]) {
+    for (const entry of [...nodes.all.slice(this.#preferredIndex), ...nodes.all.slice(0, this.#preferredIndex)]) {
       const answer = await this.caller.exchange(entry, request);
       const json = answer.kind === "answer" && parseJson(answer.text);
       if (answer.kind === "lost") failures.push(new DocumentError("UNREACHABLE", answer.message));
-      else if (!isNodeAnswer(json)) failures.push(readFailure(entry, answer.status, answer.text));
+      else if (!isHolderInfo(json)) failures.push(readFailure(entry, answer.status, answer.text));
       else {
         const holder = { ...json, entry, aheadMs: json.time - platform.now() };
         if (json.organisations.includes(organisation)) return holder;

@@ -1,18 +1,18 @@
 /** Proves to an outsider that a file is the document that a chain names. */
 import { type DocumentRecord, isDocumentId } from "../../../chain/documents/records.ts";
-import { shortMessage } from "../errors.ts";
+import { formatShortMessage } from "../errors.ts";
 import { LightClient } from "../light/light.ts";
 import { checkSaved } from "../light/savedProof.ts";
-import { provenEntry } from "../light/state.ts";
-import type { Caller } from "../request/httpRequest.ts";
-import { expecting, read } from "../request/reads.ts";
+import { toProvenEntry } from "../light/state.ts";
+import type { HttpCaller } from "../request/httpRequest.ts";
+import { createResponseParser, readWithFailover } from "../request/reads.ts";
 import { isObject } from "../shape.ts";
 import { ContentHash, isSalt } from "./body.ts";
 import { DocumentError, throwIfAborted } from "./errors.ts";
 import { type DocumentContent, readContent } from "./streams.ts";
 
 const FORMAT = "cairn-document/1";
-const RECORDS = "documentRecords";
+const RECORDS_COLLECTION = "documentRecords";
 
 /** JSON that ties a file to a chain. Its salt lets a reader confirm a guess of the content, so guard it like the file. */
 export interface DocumentProof {
@@ -24,7 +24,7 @@ export interface DocumentProof {
 }
 
 export async function makeProof(
-  caller: Caller,
+  caller: HttpCaller,
   id: string,
   salt: string,
   signal: AbortSignal | undefined,
@@ -32,14 +32,14 @@ export async function makeProof(
   const { nodes, platform, onStale } = caller;
   const token = Object.fromEntries(nodes.all.map((node) => [node.url, node.token]));
   try {
-    const genesis = await read("/v1/genesis", { signal }, caller, expecting(isObject));
+    const genesis = await readWithFailover("/v1/genesis", { signal }, caller, createResponseParser(isObject));
     const light = await LightClient.open(genesis, Object.keys(token), { token, platform, onStale });
-    const { value, proof, producers } = await light.entry(RECORDS, id);
+    const { value, proof, producers } = await light.entry(RECORDS_COLLECTION, id);
     if (value === undefined) throw new Error("the nodes prove only a state before the document; try again");
     return { format: FORMAT, id, salt, proof: { ...proof, ...(producers && { producers }) } };
   } catch (error) {
     throwIfAborted(signal);
-    throw new DocumentError("NOT_PROVEN", shortMessage(error));
+    throw new DocumentError("NOT_PROVEN", formatShortMessage(error));
   }
 }
 
@@ -67,20 +67,20 @@ export async function verifyDocument(
 ): Promise<DocumentRecord & { readonly id: string; readonly height: number; readonly time: number }> {
   const { format, id, salt, proof: saved } = isObject(proof) ? proof : {};
   if (format !== FORMAT || !isDocumentId(id) || !isSalt(salt))
-    reject("this is no proof of a document; cairn documents prove makes one");
-  const verdict = await checkSaved(saved, genesis, changes, { collection: RECORDS, key: id }).catch((error: unknown) =>
-    reject(shortMessage(error)),
+    throwNotProven("this is no proof of a document; cairn documents prove makes one");
+  const verdict = await checkSaved(saved, genesis, changes, { collection: RECORDS_COLLECTION, key: id }).catch(
+    (error: unknown) => throwNotProven(formatShortMessage(error)),
   );
   if (verdict.kind !== "state")
-    reject(`the proof is not valid: ${verdict.kind === "nothing" ? verdict.why : "it shows no state"}`);
-  const { value: record, height, time } = provenEntry<DocumentRecord>(verdict.proven);
-  if (!record || `${record.by}-${record.hash}` !== id) reject("the proof shows no document with this id");
+    throwNotProven(`the proof is not valid: ${verdict.kind === "nothing" ? verdict.why : "it shows no state"}`);
+  const { value: record, height, time } = toProvenEntry<DocumentRecord>(verdict.proven);
+  if (!record || `${record.by}-${record.hash}` !== id) throwNotProven("the proof shows no document with this id");
   const hash = new ContentHash(salt, record);
   for await (const chunk of readContent(content)) hash.add(chunk);
-  if (!hash.matches(record)) reject("the file is not the document that the proof names");
+  if (!hash.matches(record)) throwNotProven("the file is not the document that the proof names");
   return { ...record, id, height, time };
 }
 
-function reject(why: string): never {
+function throwNotProven(why: string): never {
   throw new DocumentError("NOT_PROVEN", why);
 }

@@ -51,7 +51,7 @@ export function makeStream(chunks: Chunks): ReadableStream<Uint8Array> {
 }
 
 /** Regroups chunks into parts of exactly `bytes`. The last part may be shorter. */
-export async function* cutParts(chunks: Chunks, bytes: number): Chunks {
+export async function* splitIntoParts(chunks: Chunks, bytes: number): Chunks {
   let [part, used] = [new Uint8Array(bytes), 0];
   for await (const chunk of chunks) {
     for (let at = 0; at < chunk.length;) {

@@ -1,12 +1,12 @@
 /** Uploads and downloads the encrypted files of documents in parts, so that a retry repeats only one part. */
 import { toHex } from "../../../base/bytes.ts";
-import { sha256, sha256Of } from "../../../base/hash.ts";
+import { sha256, sha256Parts } from "../../../base/hash.ts";
 import { countParts } from "../../../chain/documents/pieces.ts";
 import { type FileReference, PART_BYTES } from "../../../chain/documents/records.ts";
 import { isObject } from "../shape.ts";
 import { DocumentError } from "./errors.ts";
 import type { Holder, Holders } from "./holders.ts";
-import { type Chunks, cutParts, readStream } from "./streams.ts";
+import { type Chunks, splitIntoParts, readStream } from "./streams.ts";
 
 const PARTS_IN_FLIGHT = 4;
 
@@ -27,12 +27,12 @@ export async function uploadFile(
   const ended = new AbortController();
   const request = { scope: "upload", signal: signal ? AbortSignal.any([signal, ended.signal]) : ended.signal };
   const post = (path: string, body: Uint8Array | string): Promise<unknown> =>
-    holders.ask({ ...request, path: `/uploads/${name}${path}`, body }, isObject, holder);
+    holders.requestJson({ ...request, path: `/uploads/${name}${path}`, body }, isObject, holder);
   const hashes: Uint8Array[] = [];
   const inFlight: Promise<void>[] = [];
   let bytes = 0;
   try {
-    for await (const part of cutParts(file, PART_BYTES)) {
+    for await (const part of splitIntoParts(file, PART_BYTES)) {
       hashes.push(sha256(part));
       const sent = post(`/parts/${hashes.length}`, part).then(() => {
         bytes += part.length;
@@ -43,7 +43,7 @@ export async function uploadFile(
       if (inFlight.push(sent) === PARTS_IN_FLIGHT) await inFlight.shift();
     }
     await Promise.all(inFlight);
-    const uploaded = { id: findId(), root: toHex(sha256Of(hashes)), bytes };
+    const uploaded = { id: findId(), root: toHex(sha256Parts(hashes)), bytes };
     await post("", JSON.stringify(uploaded));
     return uploaded;
   } finally {
@@ -64,7 +64,7 @@ export async function* downloadFile(
   const connect = async (holder: Holder, part: number): Promise<Chunks> => {
     const request = { path: `/${id}/files/${file.root}?from=${part}`, scope: id, signal };
     const { body } = await holders.send(holder, request, connection.signal);
-    return cutParts(readStream(body ?? new Blob([]).stream()), PART_BYTES);
+    return splitIntoParts(readStream(body ?? new Blob([]).stream()), PART_BYTES);
   };
   const readPart = async (holder: Holder, part: number): Promise<Uint8Array> => {
     try {

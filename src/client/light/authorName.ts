@@ -2,10 +2,10 @@
 import { toBinaryString } from "../../../base/bytes.ts";
 import type { ProvenTransaction, TrustedGenesis } from "../../../consensus/proofs/proofs.ts";
 import { checkStateProof } from "../../../consensus/proofs/stateProof.ts";
-import { authorNameKey, nameIn } from "../../application/authorNames.ts";
+import { toAuthorNameKey, parseAuthorName } from "../../application/authorNames.ts";
 import { isObject, isText } from "../shape.ts";
 import { provenContent } from "./provenJson.ts";
-import { areSigned } from "./signatures.ts";
+import { areSignaturesValid } from "./signatures.ts";
 
 export interface AuthorName {
   readonly name: string;
@@ -13,7 +13,7 @@ export interface AuthorName {
 }
 
 /** Returns the proven name if the file has a valid proof of it, else the name that the file claims, if any. */
-export async function authorNameOf(
+export async function resolveAuthorName(
   file: unknown,
   { transaction }: ProvenTransaction,
   genesis: TrustedGenesis,
@@ -22,14 +22,16 @@ export async function authorNameOf(
   const { author } = provenContent(transaction);
   if (author === undefined || !isText(authorName)) return undefined;
   const checked = authorProof === undefined ? undefined : checkStateProof(authorProof, genesis);
-  if (checked?.ok === true && (await areSigned(checked.value.claims))) {
-    const name = nameIn(checked.value.entries.find(({ key }) => toBinaryString(key) === authorNameKey(author))?.value);
+  if (checked?.ok === true && (await areSignaturesValid(checked.value.claims))) {
+    const name = parseAuthorName(
+      checked.value.entries.find(({ key }) => toBinaryString(key) === toAuthorNameKey(author))?.value,
+    );
     if (name !== undefined) return { name, isProven: true };
   }
   return { name: authorName, isProven: false };
 }
 
 /** Returns the note that says whether an author's name is proven. */
-export function provenOrNot({ isProven }: AuthorName): string {
+export function describeProofStatus({ isProven }: AuthorName): string {
   return isProven ? "the name is proven" : "the name is NOT proven: only the file says so";
 }

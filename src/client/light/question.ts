@@ -5,8 +5,16 @@ import type { Key } from "../../application/key.ts";
 import { ClientError } from "../errors.ts";
 import { isText } from "../shape.ts";
 import type { Proven } from "./readableFields.ts";
-import { behindPrefix, hasOneKey, keyText, rangeText, readableKey } from "./readableState.ts";
-import { bytesOfText, checkFreshness, type Freshness, rangeOf, rangeOfEntries, rangeOfEntry, tooOld } from "./state.ts";
+import { computePrefixEnd, hasOneKey, formatKey, describeKeyRange, toReadableKey } from "./readableState.ts";
+import {
+  encodeKeyText,
+  checkFreshness,
+  type Freshness,
+  toSingleKeyRange,
+  toEntriesRange,
+  toEntryRange,
+  findFreshnessError,
+} from "./state.ts";
 
 /** The question that a proof must answer. Each field that is given must hold. */
 export interface Question extends Freshness {
@@ -35,7 +43,7 @@ export interface Unanswered {
  * @param now ms since the epoch
  * @throws ClientError INVALID_ARGUMENT
  */
-export function unanswered(
+export function findQuestionMismatch(
   shown: Proven,
   question: Question,
   application: string | undefined,
@@ -43,51 +51,55 @@ export function unanswered(
 ): Unanswered | undefined {
   checkFreshness(question);
   const { header } = shown.proven;
-  const field = otherField(shown, question, application);
+  const field = findMismatchedField(shown, question, application);
   if (field !== undefined) {
-    const why = `the proof is about ${subjectOf(shown, application)} at height ${header.height}, not the ${field} that was asked for`;
+    const why = `the proof is about ${describeProofSubject(shown, application)} at height ${header.height}, not the ${field} that was asked for`;
     return { code: "OTHER_QUESTION", field, why };
   }
-  const why = tooOld(header, question, now);
+  const why = findFreshnessError(header, question, now);
   if (why === undefined) return undefined;
   return { code: "TOO_OLD", field: header.height < (question.minHeight ?? 0) ? "minHeight" : "maxAgeMs", why };
 }
 
-function otherField({ kind, proven }: Proven, question: Question, application: string | undefined): string | undefined {
+function findMismatchedField(
+  { kind, proven }: Proven,
+  question: Question,
+  application: string | undefined,
+): string | undefined {
   const { id, height = proven.height } = question;
   if (id !== undefined && (kind !== "transaction" || proven.id !== id)) return "id";
   const field = (["key", "prefix", "collection"] as const).find((name) => question[name] !== undefined);
   // Keys of the built-in application can have the bytes of any entry of a collection.
   const isOfApplication = (application === "kv") === (question.collection === undefined);
-  if (field !== undefined && !(kind === "state" && isOfApplication && isRange(proven, question))) return field;
+  if (field !== undefined && !(kind === "state" && isOfApplication && matchesRange(proven, question))) return field;
   return height === proven.height ? undefined : "height";
 }
 
-function isRange(proven: StateRange, { key, collection, prefix }: Question): boolean {
+function matchesRange(proven: StateRange, { key, collection, prefix }: Question): boolean {
   if (key !== undefined && prefix !== undefined)
     throw new ClientError("INVALID_ARGUMENT", "a question has a key or a prefix, not both");
-  if (key !== undefined) return hasOneKey(proven) && equalBytes(proven.start, startOfKey(key, collection));
+  if (key !== undefined) return hasOneKey(proven) && equalBytes(proven.start, encodeStartKey(key, collection));
   const end = proven.end && toBinaryString(proven.end);
   if (collection === undefined) {
-    const begin = toBinaryString(bytesOfText(prefix ?? ""));
+    const begin = toBinaryString(encodeKeyText(prefix ?? ""));
     // The empty key belongs to the chain, so the first one of an application is a zero byte.
-    return toBinaryString(proven.start) === (begin || "\0") && end === behindPrefix(begin);
+    return toBinaryString(proven.start) === (begin || "\0") && end === computePrefixEnd(begin);
   }
-  const asked = rangeOfEntries(collection, { prefix: prefix ?? "" });
-  const ends = [toBinaryString(asked.end), behindPrefix(toBinaryString(asked.start))];
+  const asked = toEntriesRange(collection, { prefix: prefix ?? "" });
+  const ends = [toBinaryString(asked.end), computePrefixEnd(toBinaryString(asked.start))];
   return equalBytes(proven.start, asked.start) && ends.includes(end);
 }
 
-function startOfKey(key: Key | Uint8Array, collection: string | undefined): Uint8Array {
-  if (collection !== undefined) return rangeOfEntry(collection, key as Key).start;
-  if (isText(key) || key instanceof Uint8Array) return rangeOf(key).start;
+function encodeStartKey(key: Key | Uint8Array, collection: string | undefined): Uint8Array {
+  if (collection !== undefined) return toEntryRange(collection, key as Key).start;
+  if (isText(key) || key instanceof Uint8Array) return toSingleKeyRange(key).start;
   throw new ClientError("INVALID_ARGUMENT", "a key without a collection is a string or bytes");
 }
 
-function subjectOf({ kind, proven }: Proven, application: string | undefined): string {
+function describeProofSubject({ kind, proven }: Proven, application: string | undefined): string {
   if (kind === "transaction") return `transaction ${proven.id}`;
   if (kind !== "state") return "a block";
   return hasOneKey(proven)
-    ? `the key ${keyText(readableKey(proven.start, application))}`
-    : rangeText(proven, application);
+    ? `the key ${formatKey(toReadableKey(proven.start, application))}`
+    : describeKeyRange(proven, application);
 }

@@ -3,18 +3,18 @@
  * scripts read these fields, and nothing signs them.
  */
 import { fromBase64Url, toBase64Url } from "../../../base/base64url.ts";
-import { concatBytes, exactText, toHex } from "../../../base/bytes.ts";
+import { concatBytes, fromUtf8KeepingBom, toHex } from "../../../base/bytes.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
-import { leafHash, rootOfLeafHashes } from "../../../chain/history/merkle.ts";
+import { hashLeaf, computeMerkleRoot } from "../../../chain/history/merkle.ts";
 import type { ProvenBlock, ProvenHead, ProvenTransaction } from "../../../consensus/proofs/proofs.ts";
 import type { ProvenState, StateRange } from "../../../consensus/proofs/stateProof.ts";
 import { PLAIN_FORM } from "../../application/json.ts";
-import { showPayload } from "../../application/shownJson.ts";
+import { toDisplayPayload } from "../../application/displayJson.ts";
 import { KV_FORM } from "../../kv/kvJson.ts";
 import { decodeKvValue } from "../../kv/kvPayload.ts";
 import { isObject, isText } from "../shape.ts";
 import { provenContent, provenReceipt } from "./provenJson.ts";
-import { hasOneKey, readableEntry, readableKey } from "./readableState.ts";
+import { hasOneKey, toReadableEntry, toReadableKey } from "./readableState.ts";
 import { endsWithEntry } from "./state.ts";
 
 /** The content of a checked proof, by its kind. */
@@ -32,8 +32,8 @@ export interface Comparison {
 }
 
 /** Compares one field of a file, and adds its path to the result unless it is right. */
-type Rule = (said: unknown, path: string, result: Comparison) => void;
-type Rules = Readonly<Record<string, Rule>>;
+type FieldRule = (said: unknown, path: string, result: Comparison) => void;
+type FieldRules = Readonly<Record<string, FieldRule>>;
 
 /**
  * @param application name of the application in the genesis
@@ -48,47 +48,49 @@ export function compareFields(
   const result: Comparison = { wrong: [], unproven: [] };
   if (!isObject(file)) return result;
   const { header, height, engine, certifiedHeight, certifiedEngine, claims } = shown.proven;
-  const rules: Rules = {
+  const rules: FieldRules = {
     // Fields that belong to another kind of proof must be absent.
-    ...Object.fromEntries(FIELDS_OF_KINDS.map((name) => [name, is(undefined)])),
-    proof: CHECKED,
-    producers: CHECKED,
-    header: has(each(header)),
-    claims: is(claims),
-    ...each({ height, time: header.time, certifiedHeight, certifiedEngine }),
-    engine: engine === undefined ? UNPROVEN : is(engine),
-    ...rulesOf(shown, application),
-    ...(authorName !== undefined && { authorName: is(authorName), authorProof: CHECKED }),
+    ...Object.fromEntries(FIELDS_BY_KIND.map((name) => [name, createEqualsRule(undefined)])),
+    proof: skipField,
+    producers: skipField,
+    header: createObjectRule(createEqualsRules(header)),
+    claims: createEqualsRule(claims),
+    ...createEqualsRules({ height, time: header.time, certifiedHeight, certifiedEngine }),
+    engine: engine === undefined ? markUnproven : createEqualsRule(engine),
+    ...buildRules(shown, application),
+    ...(authorName !== undefined && { authorName: createEqualsRule(authorName), authorProof: skipField }),
   };
-  has(rules)({ ...impliedBy(file, shown), ...file }, "", result);
+  createObjectRule(rules)({ ...getImpliedFields(file, shown), ...file }, "", result);
   return result;
 }
 
 const STATE_FIELDS = ["collection", "key", "value", "text", "version", "entries", "more", "next", "error"];
 const TRANSACTION_FIELDS = ["id", "status", "index", "blockId", "transaction", "receipt", "failure"];
-const FIELDS_OF_KINDS = [...STATE_FIELDS, ...TRANSACTION_FIELDS, "headerBytes", "transactions", "evidence"];
+const FIELDS_BY_KIND = [...STATE_FIELDS, ...TRANSACTION_FIELDS, "headerBytes", "transactions", "evidence"];
 
 /** Fields whose absence says something: that a key does not exist, or that a transaction has not failed. */
-function impliedBy(file: Readonly<Record<string, unknown>>, { kind }: Proven): object {
+function getImpliedFields(file: Readonly<Record<string, unknown>>, { kind }: Proven): object {
   if (kind === "transaction") return "claims" in file ? { failure: undefined } : {};
   return kind === "state" && ("key" in file || "height" in file) && !("entries" in file) ? { value: undefined } : {};
 }
 
-function rulesOf({ kind, proven }: Proven, application: string | undefined): Rules {
+function buildRules({ kind, proven }: Proven, application: string | undefined): FieldRules {
   switch (kind) {
     case "transaction":
-      return transactionRules(proven, application);
+      return buildTransactionRules(proven, application);
     case "state":
-      return stateRules(proven, application);
+      return buildStateRules(proven, application);
     case "block":
     case "head": {
-      const transactions = holds((said) => rootOf(said) === proven.header.transactionRoot);
-      return { ...each({ id: proven.id, headerBytes: proven.headerBytes }), transactions };
+      const transactions = createPredicateRule(
+        (said) => computeTransactionsRoot(said) === proven.header.transactionRoot,
+      );
+      return { ...createEqualsRules({ id: proven.id, headerBytes: proven.headerBytes }), transactions };
     }
   }
 }
 
-function transactionRules(proven: ProvenTransaction, application: string | undefined): Rules {
+function buildTransactionRules(proven: ProvenTransaction, application: string | undefined): FieldRules {
   const { id, index, blockId, transaction: bytes, failure } = proven;
   const decoded = decodeTransaction(bytes);
   const { nonce, expiresAt, signature } = decoded.ok ? decoded.value : {};
@@ -96,9 +98,9 @@ function transactionRules(proven: ProvenTransaction, application: string | undef
   const receipt = provenReceipt(proven);
   // An application may have a JSON form of its own, which only its nodes know.
   const isOwnForm = application !== "kv";
-  const { undecoded } = decoded.ok ? showPayload(decoded.value.payload, isOwnForm ? PLAIN_FORM : KV_FORM) : {};
-  const content = has({
-    ...each({
+  const { undecoded } = decoded.ok ? toDisplayPayload(decoded.value.payload, isOwnForm ? PLAIN_FORM : KV_FORM) : {};
+  const content = createObjectRule({
+    ...createEqualsRules({
       bytes,
       nonce: nonce && toHex(nonce),
       expiresAt,
@@ -108,125 +110,132 @@ function transactionRules(proven: ProvenTransaction, application: string | undef
       producerChange,
       scheduledFor,
     }),
-    operations: isOwnForm && (operations ?? producerChange) === undefined ? UNPROVEN : is(operations),
-    undecoded: (said, ...rest) => (isOwnForm && said !== undecoded ? UNPROVEN : is(undecoded))(said, ...rest),
+    operations: isOwnForm && (operations ?? producerChange) === undefined ? markUnproven : createEqualsRule(operations),
+    undecoded: (said, ...rest) =>
+      (isOwnForm && said !== undecoded ? markUnproven : createEqualsRule(undecoded))(said, ...rest),
   });
   // Receipts of earlier releases have no `applicationCode`.
-  const decodedReceipt = holds((said) => isSame(said, receipt) || isSame(said, failure && { ok: false, ...failure }));
+  const decodedReceipt = createPredicateRule(
+    (said) => equalsProven(said, receipt) || equalsProven(said, failure && { ok: false, ...failure }),
+  );
   return {
-    ...each({ id, status: "irreversible", index, blockId, failure }),
-    transaction: bytesOr(bytes, content),
-    receipt: bytesOr(proven.receipt, isOwnForm && isText(receipt) ? UNPROVEN : decodedReceipt),
+    ...createEqualsRules({ id, status: "irreversible", index, blockId, failure }),
+    transaction: createBytesRule(bytes, content),
+    receipt: createBytesRule(proven.receipt, isOwnForm && isText(receipt) ? markUnproven : decodedReceipt),
   };
 }
 
-function stateRules(proven: ProvenState, application: string | undefined): Rules {
+function buildStateRules(proven: ProvenState, application: string | undefined): FieldRules {
   const { entries, start } = proven;
   const [entry, last] = [entries[0], entries.at(-1)];
   const isOneKey = hasOneKey(proven);
   // A proof of a single key may also be a page of one entry, so `more` can have either value.
   const more = isOneKey && entry !== undefined ? [true, false] : [endsWithEntry(proven)];
-  const list: Rules = {
+  const list: FieldRules = {
     entries: (said, path, result) => {
       if (!Array.isArray(said) || said.length !== entries.length) return void result.wrong.push(path);
-      for (const [i, one] of entries.entries()) has(entryRules(one, application))(said[i], `${path}[${i}]`, result);
+      for (const [i, one] of entries.entries())
+        createObjectRule(buildEntryRules(one, application))(said[i], `${path}[${i}]`, result);
     },
-    more: holds((said) => more.some((follows) => said === follows)),
-    next: holds((said) => more.some((follows) => isSame(said, follows ? last?.key : null))),
+    more: createPredicateRule((said) => more.some((follows) => said === follows)),
+    next: createPredicateRule((said) => more.some((follows) => equalsProven(said, follows ? last?.key : null))),
   };
   if (!isOneKey) return list;
-  if (entry !== undefined) return { ...list, ...entryRules(entry, application) };
-  const name = readableKey(start, application);
+  if (entry !== undefined) return { ...list, ...buildEntryRules(entry, application) };
+  const name = toReadableKey(start, application);
   const { height } = proven;
-  const messages = [noKeyMessage(name.key, height, proven.header.time), `there is no such key at height ${height}`];
-  const error = has({
-    code: is("KEY_NOT_FOUND"),
-    message: holds((said) => messages.some((message) => said === message)),
-    details: has({ height: is(height), proof: CHECKED, producers: CHECKED }),
+  const messages = [
+    describeMissingKey(name.key, height, proven.header.time),
+    `there is no such key at height ${height}`,
+  ];
+  const error = createObjectRule({
+    code: createEqualsRule("KEY_NOT_FOUND"),
+    message: createPredicateRule((said) => messages.some((message) => said === message)),
+    details: createObjectRule({ height: createEqualsRule(height), proof: skipField, producers: skipField }),
   });
-  return { ...list, ...each(name), error };
+  return { ...list, ...createEqualsRules(name), error };
 }
 
 /** The message of `cairn kv get --verify` for an absent key. Saved files contain these words, so they cannot change. */
-export function noKeyMessage(key: unknown, height: number, timeMs: number): string {
+export function describeMissingKey(key: unknown, height: number, timeMs: number): string {
   const time = new Date(timeMs).toJSON() ?? `${timeMs} ms`;
   return `it is proven that there is no key ${JSON.stringify(key)} after block ${height} of ${time}`;
 }
 
-function entryRules(entry: StateRange["entries"][number], application: string | undefined): Rules {
-  const { collection, key, value, version } = readableEntry(entry, application);
+function buildEntryRules(entry: StateRange["entries"][number], application: string | undefined): FieldRules {
+  const { collection, key, value, version } = toReadableEntry(entry, application);
   if (version === undefined) {
     // Files of releases up to 0.4.0 give bytes without a reason.
-    const isBytes = (said: unknown): boolean => isSame(said, { base64url: toBase64Url(entry.value) });
+    const isBytes = (said: unknown): boolean => equalsProven(said, { base64url: toBase64Url(entry.value) });
     const isUndecoded = (): boolean => isObject(value) && isBytes({ base64url: value["base64url"] });
     return {
-      ...each({ collection, key, version, text: undefined }),
-      value: holds((said) => isSame(said, value) || (isUndecoded() && isBytes(said))),
+      ...createEqualsRules({ collection, key, version, text: undefined }),
+      value: createPredicateRule((said) => equalsProven(said, value) || (isUndecoded() && isBytes(said))),
     };
   }
   const { value: bytes } = decodeKvValue(entry.value);
-  return each({ collection, key, value: bytes, version, text: exactText(bytes) });
+  return createEqualsRules({ collection, key, value: bytes, version, text: fromUtf8KeepingBom(bytes) });
 }
 
 /** Merkle root of a list of transactions; undefined if it is no such list. */
-function rootOf(said: unknown): string | undefined {
-  const list = Array.isArray(said) ? said.map(bytesIn) : [undefined];
-  return list.every((bytes) => bytes !== undefined) ? elementsRoot(list) : undefined;
+function computeTransactionsRoot(said: unknown): string | undefined {
+  const list = Array.isArray(said) ? said.map(parseBytes) : [undefined];
+  return list.every((bytes) => bytes !== undefined) ? computeElementsRoot(list) : undefined;
 }
 
 /** Merkle root (RFC 9162) of encoded transactions, as in a block's header. */
-export function elementsRoot(elements: readonly Uint8Array[]): string {
-  return toHex(rootOfLeafHashes(concatBytes(...elements.map(leafHash))));
+export function computeElementsRoot(elements: readonly Uint8Array[]): string {
+  return toHex(computeMerkleRoot(concatBytes(...elements.map(hashLeaf))));
 }
 
 /** The rule for a field that is checked elsewhere. */
-const CHECKED: Rule = () => undefined;
-const UNPROVEN: Rule = (_, path, { unproven }) => void unproven.push(path);
+const skipField: FieldRule = () => undefined;
+const markUnproven: FieldRule = (_, path, { unproven }) => void unproven.push(path);
 
-function holds(isRight: (said: unknown) => boolean): Rule {
+function createPredicateRule(isRight: (said: unknown) => boolean): FieldRule {
   return (said, path, { wrong }) => void (isRight(said) || wrong.push(path));
 }
 
-function is(proven: unknown): Rule {
-  return holds((said) => isSame(said, proven));
+function createEqualsRule(proven: unknown): FieldRule {
+  return createPredicateRule((said) => equalsProven(said, proven));
 }
 
-function each(proven: object): Rules {
-  return Object.fromEntries(Object.entries(proven).map(([name, value]) => [name, is(value)]));
+function createEqualsRules(proven: object): FieldRules {
+  return Object.fromEntries(Object.entries(proven).map(([name, value]) => [name, createEqualsRule(value)]));
 }
 
 /** Creates a rule that checks the known fields of an object, and reports the other fields as unproven. */
-function has(rules: Rules): Rule {
+function createObjectRule(rules: FieldRules): FieldRule {
   return (said, path, result) => {
     if (!isObject(said)) return void result.wrong.push(path);
     for (const [name, value] of Object.entries(said)) {
-      const rule = Object.hasOwn(rules, name) ? (rules[name] as Rule) : UNPROVEN;
+      const rule = Object.hasOwn(rules, name) ? (rules[name] as FieldRule) : markUnproven;
       rule(value, path === "" ? name : `${path}.${name}`, result);
     }
   };
 }
 
 /** The rule for a field that the light client has as bytes, and a node in decoded form. */
-function bytesOr(bytes: Uint8Array, decoded: Rule): Rule {
-  return (said, ...rest) => (bytesIn(said) === undefined ? decoded : is(bytes))(said, ...rest);
+function createBytesRule(bytes: Uint8Array, decoded: FieldRule): FieldRule {
+  return (said, ...rest) => (parseBytes(said) === undefined ? decoded : createEqualsRule(bytes))(said, ...rest);
 }
 
-function isSame(said: unknown, proven: unknown): boolean {
+function equalsProven(said: unknown, proven: unknown): boolean {
   if (proven instanceof Uint8Array) {
-    const bytes = bytesIn(said);
+    const bytes = parseBytes(said);
     return bytes !== undefined && toBase64Url(bytes) === toBase64Url(proven);
   }
   if (Array.isArray(proven))
-    return Array.isArray(said) && said.length === proven.length && proven.every((one, i) => isSame(said[i], one));
+    return Array.isArray(said) && said.length === proven.length && proven.every((one, i) => equalsProven(said[i], one));
   if (!isObject(proven)) return said === proven;
   if (!isObject(said)) return false;
   const own = (object: Readonly<Record<string, unknown>>, name: string): unknown =>
     Object.hasOwn(object, name) ? object[name] : undefined;
-  return Object.keys({ ...said, ...proven }).every((name) => isSame(own(said, name), own(proven, name)));
+  return Object.keys({ ...said, ...proven }).every((name) => equalsProven(own(said, name), own(proven, name)));
 }
 
 /** Reads bytes: base64url, or what `JSON.stringify` makes of a Uint8Array or a Buffer. */
-function bytesIn(said: unknown): Uint8Array | undefined {
+function parseBytes(said: unknown): Uint8Array | undefined {
   if (isText(said)) return fromBase64Url(said);
   if (!isObject(said)) return undefined;
   const isBuffer = said["type"] === "Buffer" && Array.isArray(said["data"]) && Object.keys(said).length === 2;

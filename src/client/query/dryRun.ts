@@ -1,22 +1,31 @@
 /** Dry runs: a node runs a transaction without submitting it. */
-import { waitingIn } from "../../application/requestSteps.ts";
-import type { Caller } from "../request/httpRequest.ts";
-import { type Begun, read, type ReadResult } from "../request/reads.ts";
+import { readWaitingRequests } from "../../application/requestSteps.ts";
+import type { HttpCaller } from "../request/httpRequest.ts";
+import { type WithDeadline, readWithFailover, type ReadResult } from "../request/reads.ts";
 import { isHeight, isObject } from "../shape.ts";
 import type { DryRun, DryRunOptions } from "../typedApplication.ts";
 
 /** Asks one node after another until an answer is recent enough. Throws ClientError. */
-export function askDryRun(operations: unknown, options: DryRunOptions & Begun, caller: Caller): Promise<DryRun> {
+export function fetchDryRun(
+  operations: unknown,
+  options: DryRunOptions & WithDeadline,
+  caller: HttpCaller,
+): Promise<DryRun> {
   const { author, at = "irreversible", linearizable = false, minHeight = caller.writtenHeight } = options;
   const take = (body: unknown): ReadResult<DryRun> => {
     if (!isObject(body) || typeof body["ok"] !== "boolean" || !isHeight(body["height"])) return { kind: "invalid" };
     const height = body["height"];
     if (height < minHeight) return { kind: "behind", height, minHeight };
-    return { kind: "value", value: { ...body, ...waitingIn(body) } as never };
+    return { kind: "value", value: { ...body, ...readWaitingRequests(body) } as never };
   };
   const signed = author === undefined ? "" : `&author=${encodeURIComponent(author)}`;
   const scheduled = options.scheduled === true ? "&scheduled=true" : "";
   const time = options.time === undefined ? "" : `&time=${Number(options.time)}`;
   const path = `/v1/dry-run?at=${at}${linearizable ? "&linearizable=true" : ""}${signed}${scheduled}${time}`;
-  return read(path, { current: true, ...options, method: "POST", body: JSON.stringify(operations) }, caller, take);
+  return readWithFailover(
+    path,
+    { current: true, ...options, method: "POST", body: JSON.stringify(operations) },
+    caller,
+    take,
+  );
 }

@@ -1,19 +1,19 @@
 /** The history of an entry, and the earlier entries, of a collection that is `versioned()`. */
-import type { Conversion } from "../../application/history/forms.ts";
+import type { Conversion } from "../../application/history/versionConversion.ts";
 import { applyConversion } from "../../application/history/typedVersion.ts";
-import type { Version } from "../../application/history/versions.ts";
+import type { Version } from "../../application/history/entryVersions.ts";
 import type { Key } from "../../application/key.ts";
-import type { Caller } from "../request/httpRequest.ts";
-import { type Begun, read, type ReadResult } from "../request/reads.ts";
+import type { HttpCaller } from "../request/httpRequest.ts";
+import { type WithDeadline, readWithFailover, type ReadResult } from "../request/reads.ts";
 import { isHeight, isObject, isText } from "../shape.ts";
 import type { EntryHistory, HistoryOptions } from "../typedApplication.ts";
 
 /** Asks one node after another until an answer is recent enough. Throws ClientError. */
-export function askHistory(
+export function fetchHistory(
   collection: string,
   key: Key,
-  options: HistoryOptions & Begun,
-  caller: Caller,
+  options: HistoryOptions & WithDeadline,
+  caller: HttpCaller,
 ): Promise<EntryHistory> {
   const { before, height, time, limit, at, minHeight = caller.writtenHeight } = options;
   const take = (body: unknown): ReadResult<EntryHistory> => {
@@ -26,13 +26,13 @@ export function askHistory(
     });
     return { kind: "value", value: { ...body, versions } as never };
   };
-  const query = encodeQuery({ key: JSON.stringify(key), before, height, time, limit, at });
-  return read(`/v1/collections/${encodeURIComponent(collection)}/history?${query}`, options, caller, take);
+  const query = encodeQueryString({ key: JSON.stringify(key), before, height, time, limit, at });
+  return readWithFailover(`/v1/collections/${encodeURIComponent(collection)}/history?${query}`, options, caller, take);
 }
 
-export type PastOptions = Omit<HistoryOptions, "before" | "limit">;
+export type PastEntriesOptions = Omit<HistoryOptions, "before" | "limit">;
 
-export interface PastPage {
+export interface PastEntriesPage {
   readonly entries: readonly { readonly key: Key; readonly value: unknown; readonly unconverted?: string }[];
   readonly next: string | null;
 }
@@ -41,26 +41,31 @@ export interface PastPage {
 const PAGE_ENTRIES = 1_000;
 
 /** Reads a page of a collection as of an earlier height or time. Throws ClientError. */
-export function askPastEntries(
+export function fetchPastEntries(
   collection: string,
   cursor: string | undefined,
-  options: PastOptions & Begun,
-  caller: Caller,
-): Promise<PastPage> {
+  options: PastEntriesOptions & WithDeadline,
+  caller: HttpCaller,
+): Promise<PastEntriesPage> {
   const { height, time, at, minHeight = caller.writtenHeight } = options;
-  const query = encodeQuery({ height, time, at, cursor, limit: PAGE_ENTRIES });
-  return read<PastPage>(`/v1/collections/${encodeURIComponent(collection)}?${query}`, options, caller, (body) => {
-    const { entries, next, height: newest } = isObject(body) ? body : {};
-    const goesOn = isText(next) && next !== cursor;
-    if (!Array.isArray(entries) || !entries.every(isObject) || !isHeight(newest) || !(goesOn || next === null))
-      return { kind: "invalid" };
-    return newest < minHeight
-      ? { kind: "behind", height: newest, minHeight }
-      : { kind: "value", value: body as PastPage };
-  });
+  const query = encodeQueryString({ height, time, at, cursor, limit: PAGE_ENTRIES });
+  return readWithFailover<PastEntriesPage>(
+    `/v1/collections/${encodeURIComponent(collection)}?${query}`,
+    options,
+    caller,
+    (body) => {
+      const { entries, next, height: newest } = isObject(body) ? body : {};
+      const goesOn = isText(next) && next !== cursor;
+      if (!Array.isArray(entries) || !entries.every(isObject) || !isHeight(newest) || !(goesOn || next === null))
+        return { kind: "invalid" };
+      return newest < minHeight
+        ? { kind: "behind", height: newest, minHeight }
+        : { kind: "value", value: body as PastEntriesPage };
+    },
+  );
 }
 
-function encodeQuery(parameters: Readonly<Record<string, string | number | undefined>>): string {
+function encodeQueryString(parameters: Readonly<Record<string, string | number | undefined>>): string {
   return Object.entries(parameters)
     .flatMap(([name, value]) => (value === undefined ? [] : `${name}=${encodeURIComponent(value)}`))
     .join("&");

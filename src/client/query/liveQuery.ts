@@ -1,28 +1,28 @@
 /**
- * A live query as its user sees it. Its answers come from a stream or by polling, as its {@link LiveGroup} decides. They never
+ * A live query as its user sees it. Its answers come from a stream or by polling, as its {@link LiveQueryGroup} decides. They never
  * go back to an earlier block or time.
  */
 import { ClientError } from "../errors.ts";
-import type { Caller } from "../request/httpRequest.ts";
+import type { HttpCaller } from "../request/httpRequest.ts";
 import { backoffMs } from "../request/platform.ts";
-import { begun, type ReadOptions, TIMEOUT_MS } from "../request/reads.ts";
+import { withDeadline, type ReadOptions, TIMEOUT_MS } from "../request/reads.ts";
 import type { LiveOptions } from "../typedApplication.ts";
-import { joinGroup, type Member, POLL_MS } from "./liveGroup.ts";
-import { askQuery, type Query, type QueryAnswer } from "./query.ts";
+import { joinGroup, type GroupMember, POLL_MS } from "./liveQueryGroup.ts";
+import { sendQuery, type Query, type QueryResponse } from "./query.ts";
 
 /** Time without any node after which a query that has an answer reports an error. A restart takes less. */
-const OUTAGE_MS = 10_000;
+const OUTAGE_TIMEOUT_MS = 10_000;
 const REFRESH_MIN_MS = 100;
 
 /** A polled answer, with a STALE error if its node was stale. */
-type Polled = QueryAnswer & { readonly stale: ClientError | undefined };
+type PollResult = QueryResponse & { readonly stale: ClientError | undefined };
 
-export class LiveQuery implements Member {
+export class LiveQuery implements GroupMember {
   readonly json: string;
   readonly #query: Query;
   readonly #onAnswer: (answer: unknown) => void;
   readonly #options: LiveOptions;
-  readonly #caller: Caller;
+  readonly #caller: HttpCaller;
   /**
    * Height of the client's last write when the query began. It is fixed, because a stream would never catch up with a
    * client that keeps writing.
@@ -30,13 +30,15 @@ export class LiveQuery implements Member {
   readonly #writtenHeight: number;
   readonly #stopped = new AbortController();
   /** The newest answer; undefined before the first. */
-  #newest: QueryAnswer | undefined;
+  #newest: QueryResponse | undefined;
   /** The last answer and error that were delivered to the callbacks, used to suppress duplicates. */
-  #told: { answer?: string; error?: string } = {};
+  #lastEmitted: { answer?: string; error?: string } = {};
   #silentSince: number | undefined;
 
-  constructor(query: Query, onAnswer: (answer: unknown) => void, options: LiveOptions, caller: Caller) {
-    const refreshMs = Number.isNaN(options.refreshMs ?? Number.NaN) ? "" : `,"refreshMs":${this.#bounded(options)}`;
+  constructor(query: Query, onAnswer: (answer: unknown) => void, options: LiveOptions, caller: HttpCaller) {
+    const refreshMs = Number.isNaN(options.refreshMs ?? Number.NaN)
+      ? ""
+      : `,"refreshMs":${this.#clampRefreshMs(options)}`;
     this.json = `{"name":${JSON.stringify(query.name)},"input":${query.input}${refreshMs}}`;
     this.#query = query;
     this.#onAnswer = onAnswer;
@@ -45,12 +47,12 @@ export class LiveQuery implements Member {
     this.#writtenHeight = caller.writtenHeight;
   }
 
-  #bounded({ refreshMs = POLL_MS }: LiveOptions): number {
+  #clampRefreshMs({ refreshMs = POLL_MS }: LiveOptions): number {
     return Math.min(Number.MAX_SAFE_INTEGER, Math.max(REFRESH_MIN_MS, refreshMs));
   }
 
   get pollMs(): number {
-    return this.#newest?.now === undefined ? POLL_MS : Math.min(POLL_MS, this.#bounded(this.#options));
+    return this.#newest?.now === undefined ? POLL_MS : Math.min(POLL_MS, this.#clampRefreshMs(this.#options));
   }
 
   /**
@@ -65,11 +67,11 @@ export class LiveQuery implements Member {
     };
     signal?.addEventListener("abort", stop);
     if (signal?.aborted) stop();
-    void this.#join(checkApplication);
+    void this.#joinGroup(checkApplication);
     return stop;
   }
 
-  async #join(checkApplication: (options: ReadOptions) => Promise<unknown>): Promise<void> {
+  async #joinGroup(checkApplication: (options: ReadOptions) => Promise<unknown>): Promise<void> {
     const { signal } = this.#stopped;
     const { platform } = this.#caller;
     for (let failures = 0; !signal.aborted; failures++) {
@@ -78,44 +80,45 @@ export class LiveQuery implements Member {
         if (!signal.aborted) signal.addEventListener("abort", joinGroup(this, this.#caller));
         return;
       } catch (error) {
-        this.#tellError(error as ClientError);
+        this.#emitError(error as ClientError);
         await platform.sleep(POLL_MS + backoffMs(failures, platform), signal);
       }
     }
   }
 
-  accepts(answer: QueryAnswer): boolean {
+  accepts(answer: QueryResponse): boolean {
     if (this.#newest !== undefined) return isNotOlder(answer, this.#newest);
     // The client forgets its writes when its nodes go on with another chain.
     return answer.height >= Math.min(this.#writtenHeight, this.#caller.writtenHeight);
   }
 
-  take(answer: QueryAnswer, error: ClientError | undefined): void {
+  onStreamResult(answer: QueryResponse, error: ClientError | undefined): void {
     this.#newest = answer;
     this.#silentSince = undefined;
-    if (error === undefined) this.#tellAnswer(answer, undefined);
-    else this.#tellError(error);
+    if (error === undefined) this.#emitResult(answer, undefined);
+    else this.#emitError(error);
   }
 
   async poll(): Promise<void> {
     const { platform } = this.#caller;
     const askedAt = platform.now();
     try {
-      const answer = await this.#askCurrent();
+      const answer = await this.#fetchPreferringChain();
       const before = this.#newest;
       this.#silentSince = undefined;
       // For the same block, the answer of a node whose clock is behind would be an older answer.
       if (before !== undefined && before.chainId === answer.chainId && !isNotOlder(answer, before)) {
-        if (answer.stale !== undefined) this.#tellError(answer.stale);
+        if (answer.stale !== undefined) this.#emitError(answer.stale);
         return;
       }
       this.#newest = answer;
-      this.#tellAnswer(answer, answer.stale);
+      this.#emitResult(answer, answer.stale);
     } catch (thrown) {
       const error = thrown as ClientError;
       const isSilence = this.#newest !== undefined && (error.code === "UNREACHABLE" || error.code === "TIMEOUT");
       this.#silentSince = isSilence ? (this.#silentSince ?? askedAt) : undefined;
-      if (this.#silentSince === undefined || platform.now() - this.#silentSince >= OUTAGE_MS) this.#tellError(error);
+      if (this.#silentSince === undefined || platform.now() - this.#silentSince >= OUTAGE_TIMEOUT_MS)
+        this.#emitError(error);
     }
   }
 
@@ -123,37 +126,37 @@ export class LiveQuery implements Member {
    * Polls the query, and prefers the chain of the previous answer, because heights of different chains are not
    * comparable. Another chain is accepted only if that chain has no current node, as after a recovery.
    */
-  async #askCurrent(): Promise<Polled> {
+  async #fetchPreferringChain(): Promise<PollResult> {
     const before = this.#newest;
-    if (before === undefined) return this.#ask();
+    if (before === undefined) return this.#fetchResult();
     const isAlone = this.#caller.nodes.all.length === 1;
     const minHeight = before.height;
     const ofAnyChain = (chainId: string | undefined): number => (chainId === before.chainId ? minHeight : 0);
     let isChainThere = false;
     try {
-      const answer = await this.#ask((chainId) => {
+      const answer = await this.#fetchResult((chainId) => {
         isChainThere ||= chainId === before.chainId;
         return chainId === before.chainId || isAlone ? ofAnyChain(chainId) : Number.POSITIVE_INFINITY;
       });
       if (answer.stale === undefined || isAlone) return answer;
-      const other = await this.#ask(ofAnyChain);
+      const other = await this.#fetchResult(ofAnyChain);
       return other.stale === undefined ? other : answer;
     } catch (error) {
       if (isChainThere || !(error instanceof ClientError) || error.code !== "BEHIND") throw error;
-      return this.#ask(ofAnyChain);
+      return this.#fetchResult(ofAnyChain);
     }
   }
 
-  async #ask(minHeightOf?: (chainId: string | undefined) => number): Promise<Polled> {
+  async #fetchResult(minHeightOf?: (chainId: string | undefined) => number): Promise<PollResult> {
     let stale: ClientError | undefined;
     const how = {
       signal: this.#stopped.signal,
       timeoutMs: TIMEOUT_MS,
       onStale: (error: ClientError) => void (stale = error),
     };
-    const answer = await askQuery(
+    const answer = await sendQuery(
       this.#query,
-      begun(how, TIMEOUT_MS, this.#caller.platform),
+      withDeadline(how, TIMEOUT_MS, this.#caller.platform),
       this.#caller,
       minHeightOf,
     );
@@ -163,25 +166,25 @@ export class LiveQuery implements Member {
   /**
    * Delivers a changed answer. An unchanged answer is delivered after an error, to show that the query has recovered.
    */
-  #tellAnswer({ result }: QueryAnswer, stale: ClientError | undefined): void {
+  #emitResult({ result }: QueryResponse, stale: ClientError | undefined): void {
     const answer = `${JSON.stringify(result)}`;
-    if (answer !== this.#told.answer || (this.#told.error !== undefined && stale === undefined)) {
-      this.#told = { answer };
-      this.#callBack(() => this.#onAnswer(structuredClone(result)));
+    if (answer !== this.#lastEmitted.answer || (this.#lastEmitted.error !== undefined && stale === undefined)) {
+      this.#lastEmitted = { answer };
+      this.#invokeCallback(() => this.#onAnswer(structuredClone(result)));
     }
-    if (stale !== undefined) this.#tellError(stale);
+    if (stale !== undefined) this.#emitError(stale);
   }
 
-  #tellError(error: ClientError): void {
+  #emitError(error: ClientError): void {
     const { onError = warn } = this.#options;
     // STALE errors are deduplicated by code, because each stale node gives a different message.
     const what = error.code === "STALE" ? error.code : error.message;
-    if (what === this.#told.error) return;
-    this.#told.error = what;
-    this.#callBack(() => onError(error));
+    if (what === this.#lastEmitted.error) return;
+    this.#lastEmitted.error = what;
+    this.#invokeCallback(() => onError(error));
   }
 
-  #callBack(callBack: () => void): void {
+  #invokeCallback(callBack: () => void): void {
     if (this.#stopped.signal.aborted) return;
     try {
       callBack();
@@ -192,7 +195,7 @@ export class LiveQuery implements Member {
   }
 }
 
-function isNotOlder(answer: QueryAnswer, before: QueryAnswer): boolean {
+function isNotOlder(answer: QueryResponse, before: QueryResponse): boolean {
   if (answer.chainId !== before.chainId) return false;
   return answer.height === before.height ? (answer.now ?? 0) >= (before.now ?? 0) : answer.height > before.height;
 }

@@ -1,13 +1,13 @@
 /** Queries of an application. A short input goes into the URL, and a long input into the body of a POST. */
-import type { Caller } from "../request/httpRequest.ts";
-import { type Begun, read, type ReadResult } from "../request/reads.ts";
+import type { HttpCaller } from "../request/httpRequest.ts";
+import { type WithDeadline, readWithFailover, type ReadResult } from "../request/reads.ts";
 import type { OnStale } from "../request/stale.ts";
 import { isHeight, isObject } from "../shape.ts";
 import type { QueryOptions } from "../typedApplication.ts";
 import type { QueryBatcher } from "./queryBatcher.ts";
 
 /** Longest URL of a GET, in characters. Proxies commonly refuse more than 8,000. */
-const URL_LENGTH = 4_000;
+const URL_LENGTH_MAX = 4_000;
 
 export interface Query {
   readonly name: string;
@@ -15,7 +15,7 @@ export interface Query {
   readonly input: string;
 }
 
-export interface QueryAnswer {
+export interface QueryResponse {
   readonly result: unknown;
   /** Height and chain of the state that was read. */
   readonly height: number;
@@ -28,15 +28,15 @@ export interface QueryAnswer {
  * Asks one node after another until an answer is recent enough. Throws ClientError.
  * @param minHeightOf the lowest height that counts for an answer of a chain
  */
-export async function askQuery(
+export async function sendQuery(
   { name, input }: Query,
   options: QueryOptions &
-    Begun & { readonly onStale?: OnStale; readonly batcher?: QueryBatcher; readonly prefersFirstNode?: boolean },
-  caller: Caller,
+    WithDeadline & { readonly onStale?: OnStale; readonly batcher?: QueryBatcher; readonly prefersFirstNode?: boolean },
+  caller: HttpCaller,
   minHeightOf = (_chainId: string | undefined): number => options.minHeight ?? caller.writtenHeight,
-): Promise<QueryAnswer> {
-  const take = (body: unknown, chainId: string | undefined): ReadResult<QueryAnswer> => {
-    const value = answerIn(body, chainId);
+): Promise<QueryResponse> {
+  const take = (body: unknown, chainId: string | undefined): ReadResult<QueryResponse> => {
+    const value = parseQueryResponse(body, chainId);
     if (value === undefined) return { kind: "invalid" };
     const minHeight = minHeightOf(chainId);
     return value.height < minHeight ? { kind: "behind", height: value.height, minHeight } : { kind: "value", value };
@@ -45,18 +45,18 @@ export async function askQuery(
   if (options.prefersFirstNode) caller.nodes.preferFirst();
   const state = `at=${at}${linearizable ? "&linearizable=true" : ""}`;
   const withInput = `/v1/query/${name}?input=${encodeURIComponent(input)}&${state}`;
-  if (withInput.length <= URL_LENGTH) {
+  if (withInput.length <= URL_LENGTH_MAX) {
     const json = `{"name":${JSON.stringify(name)},"input":${input}}`;
-    const exchange: Caller["exchange"] = (node, request) =>
+    const exchange: HttpCaller["exchange"] = (node, request) =>
       batcher?.exchange(node, request, json, state) ?? caller.exchange(node, request);
-    return read(withInput, { ...options, sender: { exchange } }, caller, take);
+    return readWithFailover(withInput, { ...options, sender: { exchange } }, caller, take);
   }
 
-  return read(`/v1/query/${name}?${state}`, { ...options, method: "POST", body: input }, caller, take);
+  return readWithFailover(`/v1/query/${name}?${state}`, { ...options, method: "POST", body: input }, caller, take);
 }
 
 /** Parses the response to a query; undefined if it is malformed. */
-export function answerIn(body: unknown, chainId: string | undefined): QueryAnswer | undefined {
+export function parseQueryResponse(body: unknown, chainId: string | undefined): QueryResponse | undefined {
   if (!isObject(body) || !("result" in body) || !isHeight(body["height"])) return undefined;
   const result = body["isUndefined"] === true ? undefined : body["result"];
   return { result, height: body["height"], chainId, now: typeof body["now"] === "number" ? body["now"] : undefined };

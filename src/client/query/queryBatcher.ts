@@ -2,53 +2,58 @@
  * Sends concurrent queries to a node in one request, because a request costs both sides more than a short query does. A
  * query that the batch does not answer falls back to its own request.
  */
-import type { Answer, Caller, HttpRequest, NoAnswer } from "../request/httpRequest.ts";
-import type { NodeEntry } from "../request/nodes.ts";
-import { isDirect } from "../request/platform.ts";
+import type { NodeResponse, HttpCaller, HttpRequest, NoResponse } from "../request/httpRequest.ts";
+import type { NodeEntry } from "../request/nodePool.ts";
+import { canSendDirectly } from "../request/platform.ts";
 
 /** Minimum and maximum number of queries in a batch. */
 const BATCH_MIN = 4;
 const BATCH_MAX = 32;
 /** Number of requests in flight from which further queries are delayed to form a batch. */
 const PARALLEL_REQUESTS = 8;
-const COLLECT_MS = 1;
+const BATCH_DELAY_MS = 1;
 /** The time limits of the queries of a batch differ by less than this. */
 const TIMEOUT_STEP_MS = 50;
 /** Queries with a shorter timeout are not batched, because a batch waits for its slowest query. */
 const TIMEOUT_MIN_MS = 2_000;
 /** Refusals of a linearizable read. Any other refusal may be due to the route or the size of the batch. */
-const NOT_LINEARIZABLE = /"code":"(?:NO_LEADER|NO_QUORUM|BEHIND)"/;
+const LINEARIZABLE_READ_ERRORS = /"code":"(?:NO_LEADER|NO_QUORUM|BEHIND)"/;
 /** Time for which batching is off after a node failed to answer a batch. Release 0.4.0 lacks the route. */
-const PAUSE_MS = 60_000;
+const BATCHING_PAUSE_MS = 60_000;
 
 interface WaitingQuery {
   /** Name and input as JSON. */
   readonly json: string;
   readonly request: HttpRequest;
-  readonly resolve: (answer: Answer | NoAnswer | undefined) => void;
+  readonly resolve: (answer: NodeResponse | NoResponse | undefined) => void;
 }
 
 export class QueryBatcher {
-  readonly #caller: Caller;
+  readonly #caller: HttpCaller;
   readonly #waiting = new Map<string, WaitingQuery[]>();
   readonly #pausedUntil = new Map<NodeEntry, number>();
   #underWay = 0;
 
-  constructor(caller: Caller) {
+  constructor(caller: HttpCaller) {
     this.#caller = caller;
   }
 
   /**
-   * Takes the place of {@link Caller.exchange} for the request of a query.
+   * Takes the place of {@link HttpCaller.exchange} for the request of a query.
    * @param state the parameters that choose the state
    */
-  async exchange(node: NodeEntry, request: HttpRequest, json: string, state: string): Promise<Answer | NoAnswer> {
+  async exchange(
+    node: NodeEntry,
+    request: HttpRequest,
+    json: string,
+    state: string,
+  ): Promise<NodeResponse | NoResponse> {
     const { platform } = this.#caller;
     const began = platform.now();
     // A batched query cannot be aborted alone, and a custom `fetch` may handle or authorize each query differently.
-    const canShare = request.signal === undefined && request.timeoutMs >= TIMEOUT_MIN_MS && isDirect(platform);
+    const canShare = request.signal === undefined && request.timeoutMs >= TIMEOUT_MIN_MS && canSendDirectly(platform);
     if (!canShare || began < (this.#pausedUntil.get(node) ?? 0)) return this.#caller.exchange(node, request);
-    const answer = await new Promise<Answer | NoAnswer | undefined>((resolve) =>
+    const answer = await new Promise<NodeResponse | NoResponse | undefined>((resolve) =>
       this.#enqueue(node, { json, request, resolve }, state),
     );
     // The fallback request is sent after the `await`, so that it runs in its caller's asynchronous context.
@@ -63,16 +68,16 @@ export class QueryBatcher {
     const waiting = this.#waiting.get(key) ?? [];
     if (waiting.length === 0) {
       this.#waiting.set(key, waiting);
-      void (this.#underWay < PARALLEL_REQUESTS ? Promise.resolve() : platform.sleep(COLLECT_MS)).then(() => {
+      void (this.#underWay < PARALLEL_REQUESTS ? Promise.resolve() : platform.sleep(BATCH_DELAY_MS)).then(() => {
         this.#waiting.delete(key);
         for (let i = 0; i < waiting.length; i += BATCH_MAX)
-          void this.#answerAll(node, waiting.slice(i, i + BATCH_MAX), state);
+          void this.#resolveQueries(node, waiting.slice(i, i + BATCH_MAX), state);
       });
     }
     waiting.push(query);
   }
 
-  async #answerAll(node: NodeEntry, queries: readonly WaitingQuery[], state: string): Promise<void> {
+  async #resolveQueries(node: NodeEntry, queries: readonly WaitingQuery[], state: string): Promise<void> {
     const answers = queries.length < BATCH_MIN ? [] : await this.#sendBatch(node, queries, state);
     for (const [i, { resolve }] of queries.entries()) resolve(answers[i]);
   }
@@ -81,7 +86,7 @@ export class QueryBatcher {
     node: NodeEntry,
     queries: readonly WaitingQuery[],
     state: string,
-  ): Promise<(Answer | NoAnswer | undefined)[]> {
+  ): Promise<(NodeResponse | NoResponse | undefined)[]> {
     const answer = await this.#send(node, {
       path: `/v1/queries?${state}`,
       method: "POST",
@@ -91,15 +96,15 @@ export class QueryBatcher {
     });
     if (answer.kind === "answer") {
       if (answer.status === 429 || answer.status === 503)
-        return NOT_LINEARIZABLE.test(answer.text) ? queries.map(() => answer) : [];
+        return LINEARIZABLE_READ_ERRORS.test(answer.text) ? queries.map(() => answer) : [];
       const lines = answer.status === 200 ? answer.text.split("\n", queries.length + 2) : [];
       if (lines.length === queries.length + 1) return lines.map((line) => readLine(line, answer));
     } else if (answer.wasNotSent) return queries.map(() => answer);
-    this.#pausedUntil.set(node, this.#caller.platform.now() + PAUSE_MS);
+    this.#pausedUntil.set(node, this.#caller.platform.now() + BATCHING_PAUSE_MS);
     return answer.kind === "lost" && answer.why === "timeout" ? queries.map(() => answer) : [];
   }
 
-  async #send(node: NodeEntry, request: HttpRequest): Promise<Answer | NoAnswer> {
+  async #send(node: NodeEntry, request: HttpRequest): Promise<NodeResponse | NoResponse> {
     this.#underWay++;
     const answer = await this.#caller.exchange(node, request);
     this.#underWay--;
@@ -107,7 +112,7 @@ export class QueryBatcher {
   }
 }
 
-function readLine(text: string, batch: Answer): Answer | undefined {
+function readLine(text: string, batch: NodeResponse): NodeResponse | undefined {
   const status = /^\{"status":(\d{3}),/.exec(text)?.[1];
   return status === undefined ? undefined : { ...batch, status: Number(status), text };
 }

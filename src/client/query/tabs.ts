@@ -1,5 +1,5 @@
 /** The tabs of a browser share six HTTP/1.1 connections to a host. They agree by Web Locks on which of them hold a stream. */
-import type { Caller } from "../request/httpRequest.ts";
+import type { HttpCaller } from "../request/httpRequest.ts";
 
 interface Page extends EventTarget {
   readonly hidden: boolean;
@@ -9,7 +9,7 @@ interface Locks {
   request<T>(name: string, options: { readonly ifAvailable: true }, work: (lock: unknown) => T): Promise<Awaited<T>>;
 }
 
-export function pageOf(): Page | undefined {
+export function getDocument(): Page | undefined {
   return (globalThis as { readonly document?: Page }).document;
 }
 
@@ -17,10 +17,13 @@ export function pageOf(): Page | undefined {
  * Runs `work` under a lock for one connection. Resolves with undefined at once if other tabs hold a third of the
  * connections.
  */
-export async function withConnection<T>({ nodes, platform }: Caller, work: () => Promise<T>): Promise<T | undefined> {
+export async function withConnection<T>(
+  { nodes, platform }: HttpCaller,
+  work: () => Promise<T>,
+): Promise<T | undefined> {
   const { locks } = (globalThis as { readonly navigator?: { readonly locks?: Locks } }).navigator ?? {};
   // Web Locks exist only in secure contexts.
-  if (pageOf() === undefined || locks === undefined || !Number.isFinite(platform.connections)) return work();
+  if (getDocument() === undefined || locks === undefined || !Number.isFinite(platform.connections)) return work();
   for (let slot = 0; slot < Math.floor(platform.connections / 3); slot++) {
     const name = `cairn-live ${nodes.all[0]?.url} ${slot}`;
     const held = async (lock: unknown) => (lock === null ? undefined : { value: await work() });

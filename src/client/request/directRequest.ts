@@ -2,7 +2,7 @@
  * Hands a request to the dispatcher behind the `fetch` of Node.js. Connections and errors are those of `fetch`, without
  * its web streams and signals, which take most of the time of a short request.
  */
-import { isDirect, type Platform, TIMER_MAX_MS, WEB } from "./platform.ts";
+import { canSendDirectly, type Platform, TIMER_MAX_MS, WEB_PLATFORM } from "./platform.ts";
 
 /** Every release of undici keeps a dispatcher with version 1 of its interface here, from the first `fetch` on. */
 const DISPATCHER = Symbol.for("undici.globalDispatcher.1");
@@ -16,7 +16,7 @@ const DECOMPRESSORS = new Map<string | undefined, "unzip" | "brotliDecompress">(
 ]);
 
 interface Dispatcher {
-  dispatch(request: object, handler: Exchange): void;
+  dispatch(request: object, handler: ResponseCollector): void;
 }
 
 interface DirectRequest {
@@ -56,24 +56,27 @@ export function sendDirectly(
   platform: Platform,
 ): Promise<WholeResponse | "timeout"> | undefined {
   const dispatcher = Reflect.get(globalThis, DISPATCHER) as Dispatcher | undefined;
-  if (dispatcher === undefined || platform.sleep !== WEB.sleep || !isDirect(platform)) return undefined;
+  if (dispatcher === undefined || platform.sleep !== WEB_PLATFORM.sleep || !canSendDirectly(platform)) return undefined;
   return new Promise((resolve, reject) => {
     limits.signal?.throwIfAborted();
     const { origin, pathname, search } = new URL(url);
     const request = { origin, path: pathname + search, method, headers: { ...DEFAULT_HEADERS, ...headers }, body };
-    dispatcher.dispatch({ ...request, maxRedirections: 0 }, new Exchange(limits, platform, { resolve, reject }));
+    dispatcher.dispatch(
+      { ...request, maxRedirections: 0 },
+      new ResponseCollector(limits, platform, { resolve, reject }),
+    );
   });
 }
 
 const decoder = new TextDecoder();
 
-type Settlers = Omit<PromiseWithResolvers<WholeResponse | "timeout">, "promise">;
+type ResponseResolvers = Omit<PromiseWithResolvers<WholeResponse | "timeout">, "promise">;
 
 /** Collects one response. The dispatcher calls the public methods. */
-class Exchange {
+class ResponseCollector {
   readonly #limits: Limits;
   readonly #platform: Platform;
-  readonly #result: Settlers;
+  readonly #result: ResponseResolvers;
   readonly #timer: ReturnType<typeof setTimeout>;
   readonly #head = { status: 0, headers: new Map<string, string>() };
   readonly #chunks: Buffer[] = [];
@@ -82,7 +85,7 @@ class Exchange {
   #abort: (() => void) | undefined;
   #isCancelled = false;
 
-  constructor(limits: Limits, platform: Platform, result: Settlers) {
+  constructor(limits: Limits, platform: Platform, result: ResponseResolvers) {
     this.#limits = limits;
     this.#platform = platform;
     this.#result = result;

@@ -22,7 +22,7 @@ const isNode =
   (globalThis as { readonly process?: { readonly versions?: { readonly node?: string } } }).process?.versions?.node !==
   undefined;
 
-export const WEB: Platform = {
+export const WEB_PLATFORM: Platform = {
   fetch: (url, init) => fetch(url, init),
   now: () => Date.now(),
   sleep,
@@ -48,8 +48,8 @@ function randomBytes(count: number): Uint8Array {
  * Whether requests go straight to their node, by the `fetch` of Node.js as it comes. A replaced `fetch`, a proxy or options
  * for connections would not apply to a request that is made in another way.
  */
-export function isDirect(platform: Pick<Platform, "fetch">): boolean {
-  if (platform.fetch !== WEB.fetch || typeof fetch !== "function") return false;
+export function canSendDirectly(platform: Pick<Platform, "fetch">): boolean {
+  if (platform.fetch !== WEB_PLATFORM.fetch || typeof fetch !== "function") return false;
   // The `toString` of a wrapper may give the source of the original.
   if (!Function.prototype.toString.call(fetch).includes("internal/deps/undici")) return false;
   return DISPATCHERS.every((name) => isPlainAgent(Reflect.get(globalThis, name) as object | undefined));

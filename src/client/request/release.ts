@@ -1,11 +1,11 @@
 /** Clients and commands need nodes of release 0.4.0 or later. Only the status of a node names its release. */
 import { ClientError } from "../errors.ts";
 import { isObject, parseJson } from "../shape.ts";
-import type { Caller } from "./httpRequest.ts";
-import type { NodeEntry } from "./nodes.ts";
+import type { HttpCaller } from "./httpRequest.ts";
+import type { NodeEntry } from "./nodePool.ts";
 
 /** Codes of the errors that a missing field, route or parameter causes. */
-const SYMPTOMS = new Set(["ANSWER_INVALID", "NOT_FOUND", "METHOD_NOT_ALLOWED", "INVALID_REQUEST"]);
+const OLD_RELEASE_ERROR_CODES = new Set(["ANSWER_INVALID", "NOT_FOUND", "METHOD_NOT_ALLOWED", "INVALID_REQUEST"]);
 const STATUS_TIMEOUT_MS = 3_000;
 const STATUS_BYTES = 1024 * 1024;
 
@@ -21,11 +21,11 @@ export function describeOldRelease(status: unknown): string | undefined {
 export async function checkRelease(
   error: ClientError,
   node: NodeEntry,
-  caller: Caller,
+  caller: HttpCaller,
   { deadline, signal }: { readonly deadline: number; readonly signal: AbortSignal | undefined },
 ): Promise<ClientError> {
   const timeoutMs = Math.min(STATUS_TIMEOUT_MS, deadline - caller.platform.now());
-  if (timeoutMs <= 0 || !SYMPTOMS.has(error.details.nodeCode ?? error.code)) return error;
+  if (timeoutMs <= 0 || !OLD_RELEASE_ERROR_CODES.has(error.details.nodeCode ?? error.code)) return error;
   const answer = await caller.exchange(node, { path: "/v1/status", timeoutMs, maxBytes: STATUS_BYTES, signal });
   const message = answer.kind === "answer" ? describeOldRelease(parseJson(answer.text)) : undefined;
   return message === undefined ? error : new ClientError("UNSUPPORTED", `${node.url}: ${message}`, { url: node.url });

@@ -2,7 +2,7 @@
 import type { Platform } from "./platform.ts";
 
 /** Reason with which finished work is aborted. Without a reason, each abort would make an error with a stack trace. */
-const ENDED = new DOMException("the work has ended", "AbortError");
+const FINISHED_REASON = new DOMException("the work has ended", "AbortError");
 
 export class TimeLimit {
   readonly #ended = new AbortController();
@@ -32,7 +32,7 @@ export class TimeLimit {
   }
 
   /** Awaits `work`, and rejects as soon as {@link signal} aborts. */
-  async hold<T>(work: Promise<T>): Promise<T> {
+  async race<T>(work: Promise<T>): Promise<T> {
     const result = await untilAborted(
       work.then((value) => ({ value })),
       this.signal,
@@ -43,9 +43,9 @@ export class TimeLimit {
 
   /** Stops the timer, and aborts any unfinished request. */
   end(): void {
-    this.#timer.abort(ENDED);
+    this.#timer.abort(FINISHED_REASON);
     this.#caller?.removeEventListener("abort", this.#abort);
-    this.#ended.abort(ENDED);
+    this.#ended.abort(FINISHED_REASON);
   }
 }
 

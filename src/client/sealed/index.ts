@@ -6,13 +6,19 @@
  */
 import { armor, type Decrypter, Encrypter, generateX25519Identity, identityToRecipient, Stanza } from "age-encryption";
 import { utf8 } from "../../../base/bytes.ts";
-import { KEYS_STANZA, tagKey } from "../../accounts/v2/encryptionKeys.ts";
-import { type Disclosure, hashOf, isDisclosureOf, isSealed, type Sealed } from "../../accounts/v2/sealedFormat.ts";
-import { findLost } from "../../application/lostInJson.ts";
+import { KEYS_STANZA, computeKeyTag } from "../../accounts/v2/encryptionKeys.ts";
+import {
+  type Disclosure,
+  hashDisclosure,
+  isDisclosureOf,
+  isSealed,
+  type Sealed,
+} from "../../accounts/v2/sealedFormat.ts";
+import { findJsonLoss } from "../../application/jsonLoss.ts";
 import { type Schema, validate } from "../../application/schema.ts";
 import { newSalt } from "../salt.ts";
 import { isObject, isText, parseJson } from "../shape.ts";
-import { IDENTITY_FORM, readIdentities } from "./identities.ts";
+import { IDENTITY_PATTERN, readIdentities } from "./identities.ts";
 
 export { type Disclosure, isDisclosureOf, type Sealed } from "../../accounts/v2/sealedFormat.ts";
 
@@ -71,7 +77,7 @@ export async function newEncryptionKey(): Promise<{ readonly identity: string; r
  * }
  */
 export async function seal<T>(keys: KeySource | EncryptionKeys, value: T, options: SealOptions): Promise<Sealed<T>> {
-  const lost = value === undefined ? "it is undefined" : findLost(value);
+  const lost = value === undefined ? "it is undefined" : findJsonLoss(value);
   if (lost !== undefined) throw new SealError("INVALID_ARGUMENT", "JSON cannot keep this value; use text for it");
   const { by, about } = options;
   const to = [...new Set([by, ...(options.to ?? [])])];
@@ -79,7 +85,7 @@ export async function seal<T>(keys: KeySource | EncryptionKeys, value: T, option
   const findKey = (name: string): string => organisations.find((each) => each.name === name)?.encryptionKey ?? "";
   const encrypter = new Encrypter();
   encrypter.addRecipient({
-    wrapFileKey: () => [new Stanza([KEYS_STANZA, ...to.map(findKey).map(tagKey)], new Uint8Array())],
+    wrapFileKey: () => [new Stanza([KEYS_STANZA, ...to.map(findKey).map(computeKeyTag)], new Uint8Array())],
   });
   for (const name of to) {
     try {
@@ -103,7 +109,7 @@ export async function seal<T>(keys: KeySource | EncryptionKeys, value: T, option
     throw new SealError("NO_ENCRYPTION_KEY", `age refuses the key of one of ${to.join(", ")}; ${remedy}`);
   });
   const age = armor.encode(encrypted);
-  const sealed = { by, about, to, hash: hashOf(options, { value, salt }), age };
+  const sealed = { by, about, to, hash: hashDisclosure(options, { value, salt }), age };
   if (!isSealed(sealed)) throw new SealError("INVALID_ARGUMENT", "about must be a text of at most 200 characters");
   return sealed;
 }
@@ -135,29 +141,34 @@ export async function unseal<T>(
 ): Promise<Disclosure<T>> {
   if (!isSealed(sealed)) throw new SealError("INVALID_ARGUMENT", "this is no sealed value");
   const decrypter = readIdentities([identities].flat());
-  if (decrypter === undefined) throw new SealError("INVALID_ARGUMENT", IDENTITY_FORM);
-  const content = parseJson(await decrypted(sealed, decrypter));
+  if (decrypter === undefined) throw new SealError("INVALID_ARGUMENT", IDENTITY_PATTERN);
+  const content = parseJson(await decryptSealed(sealed, decrypter));
   const { value, salt } = isObject(content) ? content : {};
-  if (!isText(salt) || value === undefined || findLost(value) !== undefined || !isDisclosureOf(sealed, { value, salt }))
-    throw broken(`its content is not what ${sealed.by} has committed to`);
+  if (
+    !isText(salt) ||
+    value === undefined ||
+    findJsonLoss(value) !== undefined ||
+    !isDisclosureOf(sealed, { value, salt })
+  )
+    throw createBrokenSealError(`its content is not what ${sealed.by} has committed to`);
   const read = schema === undefined ? { value } : validate(schema, value);
-  if ("problem" in read) throw broken("its content does not fit the schema");
+  if ("problem" in read) throw createBrokenSealError("its content does not fit the schema");
   // An operation checks the output of its schema against the hash, so nobody could disclose this value to it.
   if (!isDisclosureOf(sealed, { value: read.value, salt }))
-    throw broken("the schema changes its content, for instance by dropping a field");
+    throw createBrokenSealError("the schema changes its content, for instance by dropping a field");
   return { value: value as T, salt };
 }
 
-async function decrypted({ age, to }: Sealed, decrypter: Decrypter): Promise<string> {
+async function decryptSealed({ age, to }: Sealed, decrypter: Decrypter): Promise<string> {
   try {
     return await decrypter.decrypt(armor.decode(age), "text");
   } catch (error) {
-    if (!String(error).includes("no identity matched")) throw broken("its age file is damaged");
+    if (!String(error).includes("no identity matched")) throw createBrokenSealError("its age file is damaged");
     const remedy = "after a change of keys, give the earlier identities, too";
     throw new SealError("NOT_A_RECIPIENT", `no identity opens this value, which names ${to.join(", ")}; ${remedy}`);
   }
 }
 
-function broken(why: string): SealError {
+function createBrokenSealError(why: string): SealError {
   return new SealError("SEAL_BROKEN", `the sealed value is not valid: ${why}; do not agree to it`);
 }

@@ -8,22 +8,22 @@ import { ClientError } from "../errors.ts";
 const CHAIN_DIGITS = 16;
 
 /** Index of a transaction in its block, and of an event or change in that transaction. */
-export type Within = readonly [index: number, item: number];
+export type PositionInBlock = readonly [index: number, item: number];
 
 export interface Position {
   /** Id of the chain, or its first digits; undefined if neither the user nor a node has named the chain. */
   readonly chainId: string | undefined;
   readonly height: number;
   /** Absent: the position is after the whole block. */
-  readonly within?: Within | undefined;
+  readonly within?: PositionInBlock | undefined;
 }
 
-export function cursorOf({ chainId = "", height, within }: Position): string {
+export function formatCursor({ chainId = "", height, within }: Position): string {
   return `${[height, ...(within ?? [])].join(".")}@${chainId.slice(0, CHAIN_DIGITS)}`;
 }
 
 /** Throws ClientError INVALID_ARGUMENT. */
-export function positionOf(cursor: string): Position {
+export function parseCursor(cursor: string): Position {
   const [, height, index, item, chainId] = /^(\d{1,15})(?:\.(\d{1,9})\.(\d{1,9}))?@([\da-f]{16})?$/.exec(cursor) ?? [];
   if (height === undefined) {
     const message = `after: ${JSON.stringify(cursor)} is not a cursor; pass the unchanged cursor of a block, event or change`;

@@ -1,14 +1,14 @@
 /** Shared logic of block, event and change streams: start position, cursors and progress reports. */
 import { ClientError } from "../errors.ts";
-import type { Caller } from "../request/httpRequest.ts";
-import { droppedBy } from "./chains.ts";
-import { cursorOf, isSameChain, type Position, positionOf, type Within } from "./cursor.ts";
-import type { Selection } from "./selection.ts";
+import type { HttpCaller } from "../request/httpRequest.ts";
+import { createDroppedBlocksError } from "./chainSuccessors.ts";
+import { formatCursor, isSameChain, type Position, parseCursor, type PositionInBlock } from "./cursor.ts";
+import type { ItemSelector } from "./selection.ts";
 import { followBlocks } from "./sharedStreams.ts";
-import type { Step } from "./stream.ts";
+import type { StreamStep } from "./blockStream.ts";
 
 /** Shortest time between two calls of `onCursor`, each of which may write to a disk. */
-const CURSOR_MS = 250;
+const CURSOR_INTERVAL_MS = 250;
 
 export interface StreamOptions {
   /** A cursor of an earlier stream. This stream continues after it, and ignores `from` and `chainId`. */
@@ -40,8 +40,8 @@ export interface WithCursor {
 }
 
 /** The position that the options name; undefined if the stream begins at the newest block. Throws ClientError. */
-export function startOf({ after, from, chainId }: StreamOptions): Position | undefined {
-  if (after !== undefined) return positionOf(after);
+export function parseStartPosition({ after, from, chainId }: StreamOptions): Position | undefined {
+  if (after !== undefined) return parseCursor(after);
   if (from === undefined) return undefined;
   if (Number.isSafeInteger(from) && from >= 0) return { chainId, height: from - 1 };
   throw new ClientError("INVALID_ARGUMENT", `from: ${String(from)} is not a height; pass a cursor as after`);
@@ -50,9 +50,9 @@ export function startOf({ after, from, chainId }: StreamOptions): Position | und
 /** Streams the elements after a position. */
 export async function* streamItems<T>(
   start: Position,
-  { topic, needsReceipts, itemsOf }: Selection<T>,
+  { topic, needsReceipts, listItems: itemsOf }: ItemSelector<T>,
   { after, onCursor, signal, giveUpMs }: StreamOptions,
-  caller: Caller,
+  caller: HttpCaller,
 ): AsyncGenerator<T & WithCursor, void, undefined> {
   const ended = new AbortController();
   const end = (): void => ended.abort();
@@ -61,18 +61,18 @@ export async function* streamItems<T>(
   let { within } = start;
   const place = { chainId: start.chainId, next: within === undefined ? start.height + 1 : start.height };
   const steps = followBlocks(place, { topic, needsReceipts, giveUpMs, signal: ended.signal }, caller);
-  const progress = new Progress(onCursor, caller);
+  const progress = new CursorReporter(onCursor, caller);
   try {
     // The start cursor is reported at once, so that a consumer that stops before its first element can resume without a
     // gap.
     if (after === undefined && within === undefined && start.chainId !== undefined && start.height >= 0)
-      await progress.tell(start);
+      await progress.report(start);
     for (;;) {
-      const step = await progress.during(steps.next());
+      const step = await progress.awaitNextStep(steps.next());
       if (step === undefined) return;
       const { chainId, height, block, successor } = step;
       // The start cursor lies within a block that the recovery has dropped.
-      if (within !== undefined && successor !== undefined) throw droppedBy(successor, start);
+      if (within !== undefined && successor !== undefined) throw createDroppedBlocksError(successor, start);
       const skipped = height === start.height && isSameChain(chainId, start.chainId) ? within : undefined;
       within = undefined;
       const items = [...(block === undefined ? [] : itemsOf(block, chainId))].filter(([, at]) => isAfter(at, skipped));
@@ -80,7 +80,7 @@ export async function* streamItems<T>(
       // The cursor of a block's last element points after the block, so resuming works even if that block is pruned or
       // ends its chain.
       for (const [i, [item, at]] of items.entries())
-        yield { ...item, cursor: cursorOf({ chainId, height, within: i < items.length - 1 ? at : undefined }) };
+        yield { ...item, cursor: formatCursor({ chainId, height, within: i < items.length - 1 ? at : undefined }) };
     }
   } finally {
     signal?.removeEventListener("abort", end);
@@ -89,33 +89,33 @@ export async function* streamItems<T>(
   }
 }
 
-function isAfter(at: Within | undefined, other: Within | undefined): boolean {
+function isAfter(at: PositionInBlock | undefined, other: PositionInBlock | undefined): boolean {
   return at === undefined || other === undefined || (at[0] === other[0] ? at[1] > other[1] : at[0] > other[0]);
 }
 
 /** Calls `onCursor` when the stream advances past blocks without matching elements. */
-class Progress {
+class CursorReporter {
   readonly #onCursor: StreamOptions["onCursor"];
-  readonly #caller: Caller;
+  readonly #caller: HttpCaller;
   #dueAt = 0;
   untold: Position | undefined;
 
-  constructor(onCursor: StreamOptions["onCursor"], caller: Caller) {
+  constructor(onCursor: StreamOptions["onCursor"], caller: HttpCaller) {
     this.#onCursor = onCursor;
     this.#caller = caller;
   }
 
-  async tell(position: Position): Promise<void> {
+  async report(position: Position): Promise<void> {
     this.untold = undefined;
-    await this.#onCursor?.(cursorOf(position));
-    this.#dueAt = this.#caller.platform.now() + CURSOR_MS;
+    await this.#onCursor?.(formatCursor(position));
+    this.#dueAt = this.#caller.platform.now() + CURSOR_INTERVAL_MS;
   }
 
   /**
    * Waits for the stream's next step. Reports a pending cursor when its interval has passed, or before the stream
    * fails.
    */
-  async during(next: Promise<IteratorResult<Step, void>>): Promise<Step | undefined> {
+  async awaitNextStep(next: Promise<IteratorResult<StreamStep, void>>): Promise<StreamStep | undefined> {
     const { untold } = this;
     if (untold !== undefined && this.#onCursor !== undefined) {
       const { platform } = this.#caller;
@@ -127,7 +127,7 @@ class Progress {
       );
       const isOvertaken = waitMs > 0 && (await Promise.race([hasCome, platform.sleep(waitMs, timer.signal)]));
       timer.abort();
-      if (isOvertaken !== true) await this.tell(untold);
+      if (isOvertaken !== true) await this.report(untold);
     }
     return (await next).value ?? undefined;
   }

@@ -1,5 +1,5 @@
 /** Parser for server-sent events that arrive in pieces (HTML standard, section 9.2). */
-import { staleReasonOf } from "../request/stale.ts";
+import { parseStaleReason } from "../request/stale.ts";
 
 export interface ServerSentEvent {
   readonly id: string | undefined;
@@ -18,7 +18,7 @@ export class EventTooLargeError extends Error {
 export class EventParser {
   readonly #maxLength: number;
   /** Pieces of the current line. They are joined once, so many small pieces cost little. */
-  #line: string[] = [];
+  #lineParts: string[] = [];
   #length = 0;
   #id: string | undefined;
   #data: string[] = [];
@@ -33,30 +33,30 @@ export class EventParser {
   *push(piece: string): Generator<ServerSentEvent, void, undefined> {
     let start = 0;
     for (let end = piece.indexOf("\n"); end !== -1; end = piece.indexOf("\n", start)) {
-      this.#take(piece.slice(start, end));
+      this.#appendToLine(piece.slice(start, end));
       start = end + 1;
       const event = this.#endLine();
       if (event !== undefined) yield event;
     }
-    this.#take(piece.slice(start));
+    this.#appendToLine(piece.slice(start));
   }
 
-  #take(part: string): void {
+  #appendToLine(part: string): void {
     this.#length += part.length;
     if (this.#length > this.#maxLength)
       throw new EventTooLargeError(`an event of more than ${this.#maxLength} characters`);
-    if (part !== "") this.#line.push(part);
+    if (part !== "") this.#lineParts.push(part);
   }
 
   #endLine(): ServerSentEvent | undefined {
-    const whole = this.#line.join("");
+    const whole = this.#lineParts.join("");
     const line = whole.endsWith("\r") ? whole.slice(0, -1) : whole;
-    this.#line = [];
+    this.#lineParts = [];
     if (line === "") return this.#endEvent();
     const [name, value] = splitField(line);
     if (name === "data") this.#data.push(value);
     else if (name === "id" && !value.includes("\0")) this.#id = value;
-    else if (name === "stale") this.#stale = staleReasonOf(value);
+    else if (name === "stale") this.#stale = parseStaleReason(value);
     return undefined; // other fields and comments are ignored
   }
 

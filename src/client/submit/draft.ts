@@ -7,26 +7,32 @@ import type { JsonForm } from "../../../chain/execution/application.ts";
 import { PLAIN_FORM } from "../../application/json.ts";
 import { KV_FORM } from "../../kv/kvJson.ts";
 import { ClientError } from "../errors.ts";
-import type { Identity } from "../identity.ts";
-import type { Caller } from "../request/httpRequest.ts";
-import type { Begun, ReadOptions } from "../request/reads.ts";
+import type { ChainIdentity } from "../identity.ts";
+import type { HttpCaller } from "../request/httpRequest.ts";
+import type { WithDeadline, ReadOptions } from "../request/reads.ts";
 import type { Signer } from "./signer.ts";
-import { encodeInput, EXPIRES_IN_MS, type PreparedTransaction, readPrepared, withId } from "./transactions.ts";
+import {
+  encodeInput,
+  EXPIRES_IN_MS,
+  type PreparedTransaction,
+  readPrepared,
+  attachTransactionId,
+} from "./transactions.ts";
 
 /** Options for encoding and signing the operations of an application. */
-export interface Drafting {
+export interface DraftOptions {
   readonly form: JsonForm;
   readonly signer: Signer | undefined;
   /** Reads the chain for which to sign. Default: that of the client's nodes, whatever its application. */
-  readonly identify?: (options: ReadOptions & Begun) => Promise<Identity>;
+  readonly identify?: (options: ReadOptions & WithDeadline) => Promise<ChainIdentity>;
 }
 
-export function chooseForm(application: string): JsonForm {
+export function chooseJsonForm(application: string): JsonForm {
   return application === "kv" ? KV_FORM : PLAIN_FORM;
 }
 
 export interface Draft {
-  /** The transaction as it was encoded at the call, without the signature of a {@link Drafting}. */
+  /** The transaction as it was encoded at the call, without the signature of a {@link DraftOptions}. */
   readonly transaction: PreparedTransaction;
   readonly author: string;
   /** True if the transaction has a new nonce and was encoded for this submission alone. */
@@ -38,26 +44,30 @@ export interface Draft {
 /** @throws ClientError INVALID_ARGUMENT */
 export function makeDraft(
   input: unknown,
-  { expiresInMs, drafting }: { readonly expiresInMs?: number; readonly drafting?: Drafting },
-  caller: Caller,
+  { expiresInMs, drafting }: { readonly expiresInMs?: number; readonly drafting?: DraftOptions },
+  caller: HttpCaller,
 ): Draft {
-  const transaction = drafting === undefined ? readFinished(input) : undefined;
+  const transaction = drafting === undefined ? tryReadPrepared(input) : undefined;
   if (transaction !== undefined)
     return { transaction, author: readAuthor(transaction.bytes), isNew: false, isRenewable: false };
   const { bytes, isNew = false } = encodeInput(input, drafting?.form ?? KV_FORM, expiresInMs, caller);
   const isRenewable = (input as { readonly expiresAt?: unknown } | undefined)?.expiresAt === undefined;
-  return { transaction: withId(bytes), author: drafting?.signer?.publicKey ?? "", isNew, isRenewable };
+  return { transaction: attachTransactionId(bytes), author: drafting?.signer?.publicKey ?? "", isNew, isRenewable };
 }
 
-function readFinished(input: unknown): PreparedTransaction | undefined {
+function tryReadPrepared(input: unknown): PreparedTransaction | undefined {
   if (typeof input !== "object" || input === null)
     throw new ClientError("INVALID_ARGUMENT", "a transaction is an object, a list of operations or encoded bytes");
   if ("bytes" in input && "id" in input) return readPrepared(input);
-  return input instanceof Uint8Array ? withId(new Uint8Array(input)) : undefined;
+  return input instanceof Uint8Array ? attachTransactionId(new Uint8Array(input)) : undefined;
 }
 
 /** Finds the expiry for a transaction that is sent at once. An explicit `expiresInMs` counts from the call. */
-export function findExpiry(calledAt: number, expiresInMs: number | undefined, { platform, aheadMs }: Caller): number {
+export function computeExpiry(
+  calledAt: number,
+  expiresInMs: number | undefined,
+  { platform, aheadMs }: HttpCaller,
+): number {
   return aheadMs + (expiresInMs === undefined ? platform.now() + EXPIRES_IN_MS : calledAt + expiresInMs);
 }
 
@@ -65,5 +75,5 @@ export function setExpiry(unsigned: PreparedTransaction, expiresAt: number): Pre
   if (expiresAt === unsigned.expiresAt) return unsigned;
   const decoded = decodeTransaction(unsigned.bytes);
   if (!decoded.ok) throw new Error("the transaction is invalid");
-  return withId(encodeTransaction({ ...decoded.value, expiresAt }));
+  return attachTransactionId(encodeTransaction({ ...decoded.value, expiresAt }));
 }

@@ -15,7 +15,7 @@ interface Sodium {
 }
 
 /** Returns undefined where libsodium cannot be loaded: in other runtimes, in bundles, and on platforms without a binary. */
-export function nativeSigning(): NativeSigning | undefined {
+export function loadNativeSigning(): NativeSigning | undefined {
   let sodium: Sodium;
   try {
     sodium = process.getBuiltinModule("node:module").createRequire(import.meta.url)("sodium-native") as Sodium;

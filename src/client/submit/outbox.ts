@@ -1,22 +1,22 @@
 /** Tracks a client's submit calls: their deadlines, their wait for the send window, and their results. */
-import { ClientError, shortMessage } from "../errors.ts";
+import { ClientError, formatShortMessage } from "../errors.ts";
 import type { IdentityReader } from "../identity.ts";
-import type { Caller } from "../request/httpRequest.ts";
-import { type Draft, type Drafting, findExpiry, setExpiry } from "./draft.ts";
+import type { HttpCaller } from "../request/httpRequest.ts";
+import { type Draft, type DraftOptions, computeExpiry, setExpiry } from "./draft.ts";
 import type { Outcome, Unknown, WaitFor } from "./outcome.ts";
 import { REQUEST_BYTES, REQUEST_TRANSACTIONS, RequestBatcher } from "./requestBatcher.ts";
-import { type Queued, SendWindow } from "./sendWindow.ts";
-import { signed } from "./signer.ts";
-import { giveUp, type Item, type Settled, Submission } from "./submission.ts";
-import { batchBytes, EXPIRES_IN_MS, giveBackUnsent, takeUnsent, withId } from "./transactions.ts";
+import { type QueuedItem, SendWindow } from "./sendWindow.ts";
+import { signEncodedTransaction } from "./signer.ts";
+import { settleWithoutOutcome, type SubmissionItem, type SubmissionResult, Submission } from "./submission.ts";
+import { computeFramedSize, EXPIRES_IN_MS, markUnsent, markSent, attachTransactionId } from "./transactions.ts";
 
 export const SUBMIT_TIMEOUT_MS = 60_000;
 /** Maximum time that a migration adds to the default timeout, ms. A faulty node could report a migration for ever. */
 const MIGRATION_MAX_MS = 600_000;
 /** Age up to which a refused, unsigned transaction is sent again as it is, ms. An older one gets a new expiry. */
-const RESENT_MS = EXPIRES_IN_MS / 3;
+const RESEND_MAX_AGE_MS = EXPIRES_IN_MS / 3;
 /** Age up to which the default expiry from the time of the call is kept, which saves a second encoding, ms. */
-const FRESH_MS = 1_000;
+const EXPIRY_REUSE_MS = 1_000;
 
 export interface SubmitOptions {
   /** Status to wait for. Default: `irreversible`. */
@@ -36,12 +36,12 @@ export interface SubmitOptions {
 
 /** Options with the members that only application clients and commands set. */
 export interface CallOptions extends SubmitOptions {
-  readonly drafting?: Drafting;
+  readonly drafting?: DraftOptions;
   /** Replacement for {@link SUBMIT_TIMEOUT_MS}. */
   readonly defaultTimeoutMs?: number;
 }
 
-interface Call {
+interface SubmitCall {
   readonly options: CallOptions;
   readonly calledAt: number;
   /** Number of the call's transactions that have no result yet. */
@@ -51,15 +51,15 @@ interface Call {
   readonly resolve: () => void;
 }
 
-interface Entry extends Item, Queued {
-  readonly call: Call;
+interface Entry extends SubmissionItem, QueuedItem {
+  readonly call: SubmitCall;
   readonly draft: Draft;
   /** True once the transaction has its expiry and signature. */
   isSealed: boolean;
 }
 
 export class Outbox {
-  readonly #caller: Caller;
+  readonly #caller: HttpCaller;
   readonly #identity: IdentityReader;
   readonly #requests: RequestBatcher;
   readonly #window: SendWindow<Entry>;
@@ -69,7 +69,7 @@ export class Outbox {
   /** Time at which a node last said that a migration stops all writes, ms since the epoch. */
   #migratingAt = 0;
 
-  constructor(caller: Caller, identity: IdentityReader) {
+  constructor(caller: HttpCaller, identity: IdentityReader) {
     this.#caller = caller;
     this.#identity = identity;
     this.#requests = new RequestBatcher(caller);
@@ -79,28 +79,28 @@ export class Outbox {
           if (entries.length === 1) void this.#send(entries);
           else for (const batch of splitIntoBatches(entries)) void this.#send(batch);
         },
-        endIfOver: (entry, now) => this.#endIfOver(entry, now),
+        endIfCancelled: (entry, now) => this.#endIfCancelled(entry, now),
       },
       caller.platform,
     );
   }
 
   submitOne(draft: Draft, options: CallOptions, calledAt: number): Promise<Outcome> {
-    return this.#settle([draft], options, calledAt).then((entries) =>
+    return this.#submitAndWait([draft], options, calledAt).then((entries) =>
       requireOutcome(readResult(entries[0] as Entry), options),
     );
   }
 
   async submitMany(drafts: readonly Draft[], options: CallOptions, calledAt: number): Promise<(Outcome | Unknown)[]> {
-    const entries = drafts.length === 0 ? [] : await this.#settle(drafts, options, calledAt);
+    const entries = drafts.length === 0 ? [] : await this.#submitAndWait(drafts, options, calledAt);
     const first = entries[0]?.settled;
     if (first?.status === "dropped" && !entries.some(({ wasSent }) => wasSent)) throw first.error;
-    return entries.map((entry) => asOutcome(readResult(entry)));
+    return entries.map((entry) => toOutcome(readResult(entry)));
   }
 
-  #settle(drafts: readonly Draft[], options: CallOptions, calledAt: number): Promise<Entry[]> {
+  #submitAndWait(drafts: readonly Draft[], options: CallOptions, calledAt: number): Promise<Entry[]> {
     return new Promise((resolve) => {
-      const call: Call = {
+      const call: SubmitCall = {
         options,
         calledAt,
         open: drafts.length,
@@ -111,14 +111,14 @@ export class Outbox {
         call,
         draft,
         author: draft.author,
-        bytes: batchBytes(draft.transaction),
+        bytes: computeFramedSize(draft.transaction),
         number: this.#count++,
         transaction: draft.transaction,
         owner: undefined,
         isSealed: false,
         // A node could keep a transaction that it claims to refuse, so an author signs each call only once.
         mayRenew: draft.isRenewable && draft.author === "",
-        wasKnown: !draft.isNew && !takeUnsent(draft.transaction),
+        wasKnown: !draft.isNew && !markSent(draft.transaction),
         wasSent: false,
         mayBeAccepted: false,
         isPending: false,
@@ -131,21 +131,21 @@ export class Outbox {
     });
   }
 
-  #findDeadline({ options, calledAt }: Call): number {
+  #computeDeadline({ options, calledAt }: SubmitCall): number {
     if (options.timeoutMs !== undefined) return calledAt + options.timeoutMs;
     const begunAt = Math.max(calledAt, this.#progressAt);
     const resumedAt = Math.min(this.#migratingAt, begunAt + MIGRATION_MAX_MS);
     return Math.max(begunAt, resumedAt) + (options.defaultTimeoutMs ?? SUBMIT_TIMEOUT_MS);
   }
 
-  #endIfOver(entry: Entry, now: number): boolean {
+  #endIfCancelled(entry: Entry, now: number): boolean {
     const { call } = entry;
     const isAborted = call.options.signal?.aborted === true;
-    if (!isAborted && now < this.#findDeadline(call) && call.failure === undefined) return false;
+    if (!isAborted && now < this.#computeDeadline(call) && call.failure === undefined) return false;
     const { id } = entry.transaction;
-    if (entry.wasSent || entry.wasKnown) giveUp(entry, isAborted);
+    if (entry.wasSent || entry.wasKnown) settleWithoutOutcome(entry, isAborted);
     else {
-      giveBackUnsent(entry.transaction);
+      markUnsent(entry.transaction);
       const why = `${isAborted ? "aborted" : "the time was over"} while it waited behind other transactions`;
       const error = new ClientError(isAborted ? "ABORTED" : "TIMEOUT", `${why}; nothing was sent`);
       entry.settled = { status: "dropped", error, ...call.failure, id };
@@ -158,10 +158,10 @@ export class Outbox {
   async #send(entries: readonly Entry[]): Promise<void> {
     const { call } = entries[0] as Entry;
     const { wait = "irreversible", signal, drafting } = call.options;
-    const deadline = this.#findDeadline(call);
+    const deadline = this.#computeDeadline(call);
     const sentAt = this.#caller.platform.now();
     try {
-      if (drafting === undefined) for (const entry of entries) this.#stamp(entry);
+      if (drafting === undefined) for (const entry of entries) this.#refreshExpiry(entry);
       else await this.#sign(entries, drafting, deadline);
     } catch (error) {
       call.failure = { error };
@@ -173,11 +173,11 @@ export class Outbox {
     }
     void new Submission<Entry>({ wait, deadline, signal }, this.#caller, this.#requests, {
       onSettled: (entry) => this.#onSettled(entry, sentAt),
-      onFull: (entry, retryAt) => this.#window.putBack(entry, retryAt),
-      renew: (entry) => this.#renew(entry),
+      onNodeFull: (entry, retryAt) => this.#window.requeue(entry, retryAt),
+      requeueWithNewExpiry: (entry) => this.#requeueWithNewExpiry(entry),
       onMigrating: () => {
         this.#migratingAt = this.#caller.platform.now();
-        return this.#findDeadline(call);
+        return this.#computeDeadline(call);
       },
     }).run(entries);
   }
@@ -186,61 +186,66 @@ export class Outbox {
    * Sets the expiry of a transaction that no node has accepted, unless the expiry is recent. Returns whether the
    * transaction needs signing.
    */
-  #stamp(entry: Entry): boolean {
+  #refreshExpiry(entry: Entry): boolean {
     const { draft, call, isSealed, transaction } = entry;
-    const expiresAt = draft.isRenewable ? this.#findExpiry(call) : transaction.expiresAt;
-    if (isSealed && (draft.author !== "" || expiresAt <= transaction.expiresAt + RESENT_MS)) return false;
+    const expiresAt = draft.isRenewable ? this.#computeExpiry(call) : transaction.expiresAt;
+    if (isSealed && (draft.author !== "" || expiresAt <= transaction.expiresAt + RESEND_MAX_AGE_MS)) return false;
     const ageMs = expiresAt - draft.transaction.expiresAt;
-    const isFresh = ageMs >= 0 && ageMs < FRESH_MS && call.options.expiresInMs === undefined;
+    const isFresh = ageMs >= 0 && ageMs < EXPIRY_REUSE_MS && call.options.expiresInMs === undefined;
     entry.transaction = isFresh ? draft.transaction : setExpiry(draft.transaction, expiresAt);
     entry.isSealed = true;
     return true;
   }
 
-  #findExpiry({ calledAt, options }: Call): number {
-    return findExpiry(calledAt, options.expiresInMs, this.#caller);
+  #computeExpiry({ calledAt, options }: SubmitCall): number {
+    return computeExpiry(calledAt, options.expiresInMs, this.#caller);
   }
 
-  async #sign(entries: readonly Entry[], { signer, identify }: Drafting, deadline: number): Promise<void> {
+  async #sign(entries: readonly Entry[], { signer, identify }: DraftOptions, deadline: number): Promise<void> {
     const how = { ...(entries[0] as Entry).call.options, deadline };
     // Reading the chain's identity also measures the clock offset, which the expiry needs.
     const { chainId } = await (identify?.(how) ?? this.#identity.read(how));
     const sign = async (entry: Entry): Promise<void> => {
-      if (this.#stamp(entry) && signer !== undefined)
-        entry.transaction = withId(await signed(entry.transaction.bytes, signer, chainId));
+      if (this.#refreshExpiry(entry) && signer !== undefined)
+        entry.transaction = attachTransactionId(await signEncodedTransaction(entry.transaction.bytes, signer, chainId));
     };
     await Promise.all(entries.map(sign));
   }
 
   /** Requeues a transaction for a new expiry by the nodes' clocks. Returns false if the expiry would not change. */
-  #renew(entry: Entry): boolean {
-    if (this.#findExpiry(entry.call) === entry.transaction.expiresAt) return false;
+  #requeueWithNewExpiry(entry: Entry): boolean {
+    if (this.#computeExpiry(entry.call) === entry.transaction.expiresAt) return false;
     entry.isSealed = false;
     entry.mayBeAccepted = false;
     entry.refusal = undefined;
-    this.#window.putBack(entry, 0);
+    this.#window.requeue(entry, 0);
     return true;
   }
 
   #onSettled(entry: Entry, sentAt: number): void {
     const { call } = entry;
-    const settled = entry.settled as Settled;
-    const isCertain = !UNCERTAIN.has(settled.status);
+    const settled = entry.settled as SubmissionResult;
+    const isCertain = !UNCERTAIN_STATUSES.has(settled.status);
     if (isCertain) this.#progressAt = this.#caller.platform.now();
-    if (settled.status === "irreversible" && settled.chainId === undefined) this.#caller.wrote(settled.height);
+    if (settled.status === "irreversible" && settled.chainId === undefined) this.#caller.recordWrite(settled.height);
     this.#window.finish(entry, isCertain ? this.#progressAt - sentAt : undefined);
     if (--call.open === 0) call.resolve();
   }
 }
 
-const UNCERTAIN: ReadonlySet<Settled["status"]> = new Set(["unknown", "refused", "notSent", "dropped"]);
+const UNCERTAIN_STATUSES: ReadonlySet<SubmissionResult["status"]> = new Set([
+  "unknown",
+  "refused",
+  "notSent",
+  "dropped",
+]);
 
-function readResult({ settled, warning }: Item): Settled {
-  return (warning === undefined ? settled : { ...settled, warning }) as Settled;
+function readResult({ settled, warning }: SubmissionItem): SubmissionResult {
+  return (warning === undefined ? settled : { ...settled, warning }) as SubmissionResult;
 }
 
 function requireOutcome(
-  settled: Settled,
+  settled: SubmissionResult,
   { defaultTimeoutMs = SUBMIT_TIMEOUT_MS, timeoutMs = defaultTimeoutMs, signal }: CallOptions,
 ): Outcome {
   const { id } = settled;
@@ -268,9 +273,9 @@ function requireOutcome(
 }
 
 /** Makes a refused request the outcome of its transactions, because other batches of the call may have succeeded. */
-function asOutcome(settled: Settled): Outcome | Unknown {
+function toOutcome(settled: SubmissionResult): Outcome | Unknown {
   if (settled.status === "notSent" || settled.status === "dropped") {
-    const why = settled.status === "notSent" ? settled.message : shortMessage(settled.error);
+    const why = settled.status === "notSent" ? settled.message : formatShortMessage(settled.error);
     return { status: "unknown", id: settled.id, pending: false, message: `it was not sent: ${why}` };
   }
   if (settled.status !== "refused") return settled;

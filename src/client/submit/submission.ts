@@ -7,12 +7,12 @@
  * the transaction, or it may be in blocks that the refusing node lacks. Then the chain decides: either the transaction
  * is found in it, or an irreversible block later than `expiresAt` proves that it never will be.
  */
-import type { Answer, Caller, NoAnswer } from "../request/httpRequest.ts";
+import type { NodeResponse, HttpCaller, NoResponse } from "../request/httpRequest.ts";
 import { type RequestBatcher, WAIT_SLICE_MS } from "./requestBatcher.ts";
-import { type NodeEntry, RETRY_AFTER_MAX_MS } from "../request/nodes.ts";
+import { type NodeEntry, RETRY_AFTER_MAX_MS } from "../request/nodePool.ts";
 import {
   type Outcome,
-  outcomeOf,
+  toOutcomeIfReached,
   readReplies,
   type Refusal,
   type Unknown,
@@ -21,17 +21,17 @@ import {
 } from "./outcome.ts";
 import { backoffMs } from "../request/platform.ts";
 import { classifyFailure } from "../request/refusals.ts";
-import { giveBackUnsent, type PreparedTransaction } from "./transactions.ts";
-import { isAbsent, lookUp } from "./transactionState.ts";
+import { markUnsent, type PreparedTransaction } from "./transactions.ts";
+import { isProvablyAbsent, lookUpTransaction } from "./transactionState.ts";
 
 /** Part of the time limit that is reserved for the transfer of the node's last response. */
-const ANSWER_MS = 500;
+const RESPONSE_MARGIN_MS = 500;
 
 /** Number of parallel lookups of single transactions. */
-const LOOKUPS_AT_ONCE = 32;
+const PARALLEL_LOOKUPS = 32;
 
 /** Codes that depend only on the bytes and the genesis, so no node can have accepted the transaction. */
-const NEVER_VALID = new Set(["TRANSACTION_UNDECODABLE", "KV_UNDECODABLE", "KV_INVALID", "AUTHOR_MISSING"]);
+const PERMANENT_ERROR_CODES = new Set(["TRANSACTION_UNDECODABLE", "KV_UNDECODABLE", "KV_INVALID", "AUTHOR_MISSING"]);
 
 interface SubmitTarget {
   readonly wait: WaitFor;
@@ -66,12 +66,12 @@ interface Dropped {
   readonly error: unknown;
 }
 
-export type Settled = Outcome | Unknown | RequestRefused | NotSent | Dropped;
+export type SubmissionResult = Outcome | Unknown | RequestRefused | NotSent | Dropped;
 
 /** Codes for an expiry that is past or too far ahead. */
-const OUT_OF_TIME = new Set(["TRANSACTION_EXPIRED", "EXPIRES_TOO_LATE"]);
+const EXPIRY_ERROR_CODES = new Set(["TRANSACTION_EXPIRED", "EXPIRES_TOO_LATE"]);
 
-export interface Item {
+export interface SubmissionItem {
   transaction: PreparedTransaction;
   /** The submission that owns the transaction. A requeued transaction can pass to another submission. */
   owner: object | undefined;
@@ -88,7 +88,7 @@ export interface Item {
   /** Number of times that a full node refused the transaction. */
   timesFull: number;
   lastFailure: { readonly message: string; readonly systemCode?: string | undefined } | undefined;
-  settled: Settled | undefined;
+  settled: SubmissionResult | undefined;
   warning?: string;
   /** True once a node has reported that a migration delays the transaction. */
   metMigration?: true;
@@ -98,19 +98,19 @@ export interface Item {
 interface SubmissionHost<T> {
   onSettled(item: T): void;
   /** Called when a full node refuses a transaction that no node has accepted. `retryAt` is in ms since the epoch. */
-  onFull(item: T, retryAt: number): void;
+  onNodeFull(item: T, retryAt: number): void;
   /** Requeues a transaction whose expiry keeps it out of every block. Returns false if the expiry would not change. */
-  renew(item: T): boolean;
+  requeueWithNewExpiry(item: T): boolean;
   /** Called when a node reports that a migration stops all writes. Returns the new deadline. */
   onMigrating(): number;
 }
 
 /** Settles a transaction whose call has ended without an outcome. */
-export function giveUp(item: Item, isAborted: boolean): void {
+export function settleWithoutOutcome(item: SubmissionItem, isAborted: boolean): void {
   const { id } = item.transaction;
   const { message: failure = "no node could be asked", systemCode } = item.lastFailure ?? {};
   if (!item.wasSent && !item.wasKnown && !isAborted) {
-    giveBackUnsent(item.transaction);
+    markUnsent(item.transaction);
     item.settled = { status: "notSent", id, message: failure, systemCode };
     return;
   }
@@ -120,22 +120,22 @@ export function giveUp(item: Item, isAborted: boolean): void {
   item.settled = { status: "unknown", id, pending: item.isPending, message };
 }
 
-export class Submission<T extends Item> {
+export class Submission<T extends SubmissionItem> {
   readonly #target: SubmitTarget;
-  readonly #caller: Caller;
+  readonly #caller: HttpCaller;
   readonly #requests: RequestBatcher;
   readonly #host: SubmissionHost<T>;
   /** Times of the first and the last request, and the earliest for the next one, ms since the epoch. */
-  readonly #begunAt: number;
+  readonly #startedAt: number;
   #askedAt = 0;
   #retryAt = 0;
 
-  constructor(target: SubmitTarget, caller: Caller, requests: RequestBatcher, host: SubmissionHost<T>) {
+  constructor(target: SubmitTarget, caller: HttpCaller, requests: RequestBatcher, host: SubmissionHost<T>) {
     this.#target = target;
     this.#caller = caller;
     this.#requests = requests;
     this.#host = host;
-    this.#begunAt = caller.platform.now();
+    this.#startedAt = caller.platform.now();
   }
 
   /** Submits transactions to one node after another, until each is settled or requeued. Never rejects. */
@@ -150,9 +150,9 @@ export class Submission<T extends Item> {
         const pauseMs = Math.max(backoffMs(attemptsWithoutOutcome - 1, platform), this.#retryAt - platform.now());
         await platform.sleep(Math.max(0, Math.min(pauseMs, deadline - platform.now())), signal);
       }
-      const node = nodes.available(deadline, signal, avoid) ?? (await nodes.acquire(deadline, signal, avoid));
-      if (node === undefined) for (const item of open) giveUp(item, signal?.aborted === true);
-      else if (await this.#ask(node, open, attemptsWithoutOutcome)) attemptsWithoutOutcome = 0;
+      const node = nodes.tryAcquire(deadline, signal, avoid) ?? (await nodes.acquire(deadline, signal, avoid));
+      if (node === undefined) for (const item of open) settleWithoutOutcome(item, signal?.aborted === true);
+      else if (await this.#sendToNode(node, open, attemptsWithoutOutcome)) attemptsWithoutOutcome = 0;
       else attemptsWithoutOutcome++;
       avoid = node;
     }
@@ -173,7 +173,7 @@ export class Submission<T extends Item> {
   }
 
   /** Handles a refusal for lack of room. The client waits once it has asked as many nodes as it has. */
-  #onFull(node: NodeEntry, item: T, retryAfterMs: number | undefined): void {
+  #onNodeFull(node: NodeEntry, item: T, retryAfterMs: number | undefined): void {
     const { nodes, platform } = this.#caller;
     nodes.preferNext(node);
     const rounds = ++item.timesFull / nodes.all.length;
@@ -184,7 +184,7 @@ export class Submission<T extends Item> {
     // A transaction that may be under way keeps its place in the window, its bytes and its deadline.
     if (item.mayBeAccepted) return void (this.#retryAt = nodes.all.length === 1 ? retryAt : 0);
     item.owner = undefined;
-    this.#host.onFull(item, retryAt);
+    this.#host.onNodeFull(item, retryAt);
   }
 
   /**
@@ -192,23 +192,23 @@ export class Submission<T extends Item> {
    * @param asked number of nodes that had no outcome
    * @returns whether any of them got one
    */
-  async #ask(node: NodeEntry, open: readonly T[], asked: number): Promise<boolean> {
+  async #sendToNode(node: NodeEntry, open: readonly T[], asked: number): Promise<boolean> {
     const { wait, deadline, signal } = this.#target;
     this.#askedAt = this.#caller.platform.now();
-    const leftMs = this.#caller.nodes.share(deadline - this.#askedAt, asked);
+    const leftMs = this.#caller.nodes.computeAttemptTimeout(deadline - this.#askedAt, asked);
     // The node stops waiting a little earlier, so that its answer comes in time.
-    const waitMs = Math.floor(Math.min(WAIT_SLICE_MS, leftMs - Math.min(ANSWER_MS, leftMs / 4)));
+    const waitMs = Math.floor(Math.min(WAIT_SLICE_MS, leftMs - Math.min(RESPONSE_MARGIN_MS, leftMs / 4)));
     const transactions = open.map((item) => item.transaction);
     const answer = await this.#requests.submit(node, { transactions, wait, waitMs, leftMs, signal });
     if (answer.kind !== "lost" || answer.wasNotSent !== true) for (const item of open) item.wasSent = true;
-    if (answer.kind === "lines") return this.#takeReplies(node, answer.lines, open);
-    if (answer.kind === "answer" && answer.status === 413 && open.length > 1) return this.#split(node, open);
-    return this.#takeFailure(node, answer, open);
+    if (answer.kind === "lines") return this.#onReplies(node, answer.lines, open);
+    if (answer.kind === "answer" && answer.status === 413 && open.length > 1) return this.#sendInHalves(node, open);
+    return this.#onRequestFailure(node, answer, open);
   }
 
   /** Sends a batch that is too large for the node in two halves. */
-  async #split(node: NodeEntry, open: readonly T[]): Promise<boolean> {
-    this.#caller.nodes.succeeded(node);
+  async #sendInHalves(node: NodeEntry, open: readonly T[]): Promise<boolean> {
+    this.#caller.nodes.onSuccess(node);
     const half = Math.ceil(open.length / 2);
     await this.run(open.slice(0, half));
     await this.run(open.slice(half));
@@ -216,11 +216,11 @@ export class Submission<T extends Item> {
   }
 
   /** Handles a failure of the whole request. */
-  #takeFailure(node: NodeEntry, answer: Answer | NoAnswer, open: readonly T[]): boolean {
+  #onRequestFailure(node: NodeEntry, answer: NodeResponse | NoResponse, open: readonly T[]): boolean {
     const failure = classifyFailure(node, answer, this.#caller.nodes);
     for (const item of open) {
       item.lastFailure = failure;
-      if (failure.kind === "later" && answer.kind === "answer") this.#onFull(node, item, answer.retryAfterMs);
+      if (failure.kind === "later" && answer.kind === "answer") this.#onNodeFull(node, item, answer.retryAfterMs);
       if (failure.kind === "refused" && !item.mayBeAccepted) {
         const { httpStatus, refusal } = failure;
         const { transaction, wasKnown } = item;
@@ -231,40 +231,40 @@ export class Submission<T extends Item> {
     return open.some((item) => item.settled !== undefined);
   }
 
-  #takeReplies(node: NodeEntry, lines: readonly string[], open: readonly T[]): boolean | Promise<boolean> {
+  #onReplies(node: NodeEntry, lines: readonly string[], open: readonly T[]): boolean | Promise<boolean> {
     const replies = readReplies(
       lines,
       open.map((item) => item.transaction.id),
     );
     if (replies === undefined) {
-      this.#caller.nodes.failed(node);
+      this.#caller.nodes.onFailure(node);
       for (const item of open) {
         item.lastFailure = { message: `${node.url} does not answer as a Cairn node` };
         item.mayBeAccepted = true;
       }
       return false;
     }
-    this.#caller.nodes.succeeded(node);
-    open.forEach((item, i) => this.#takeReply(node, replies[i] as TransactionReply, item));
+    this.#caller.nodes.onSuccess(node);
+    open.forEach((item, i) => this.#onReply(node, replies[i] as TransactionReply, item));
     const remaining = this.#listRemaining(open);
-    return remaining.every(isComplete) || this.#complete(node, remaining);
+    return remaining.every(isComplete) || this.#resolveIncomplete(node, remaining);
   }
 
   /**
    * Looks up the transactions whose refusal is not conclusive, or whose receipt is missing.
    * @returns whether any transaction has an outcome
    */
-  async #complete(node: NodeEntry, open: readonly T[]): Promise<boolean> {
+  async #resolveIncomplete(node: NodeEntry, open: readonly T[]): Promise<boolean> {
     const unproven = open.filter((item) => item.settled === undefined && item.refusal !== undefined);
-    await inParallel(unproven, LOOKUPS_AT_ONCE, (item) => this.#prove(node, item));
-    await inParallel(this.#listRemaining(open).filter(lacksReceipt), LOOKUPS_AT_ONCE, (item) =>
+    await runInParallel(unproven, PARALLEL_LOOKUPS, (item) => this.#lookUpRefused(node, item));
+    await runInParallel(this.#listRemaining(open).filter(lacksReceipt), PARALLEL_LOOKUPS, (item) =>
       this.#findReceipt(node, item),
     );
     if (open.some((item) => item.settled === undefined)) this.#caller.nodes.preferNext(node);
     return open.some((item) => item.settled !== undefined);
   }
 
-  #takeReply(node: NodeEntry, reply: TransactionReply, item: T): void {
+  #onReply(node: NodeEntry, reply: TransactionReply, item: T): void {
     const { wait } = this.#target;
     const { id } = item.transaction;
     item.isPending = reply.kind === "accepted" || reply.kind === "pending" || reply.kind === "placed";
@@ -281,18 +281,19 @@ export class Submission<T extends Item> {
         item.mayBeAccepted = true;
         return;
       case "placed":
-        item.settled = outcomeOf(reply.placed, wait);
+        item.settled = toOutcomeIfReached(reply.placed, wait);
         item.mayBeAccepted = true;
         return;
       case "expired":
-        this.#expired(item);
+        this.#onExpired(item);
         return;
       case "invalid": {
         const { refusal } = reply;
-        const isOutOfTime = OUT_OF_TIME.has(refusal.code);
-        if ((item.mayBeAccepted || item.wasKnown) && !NEVER_VALID.has(refusal.code)) item.refusal = refusal;
+        const isOutOfTime = EXPIRY_ERROR_CODES.has(refusal.code);
+        if ((item.mayBeAccepted || item.wasKnown) && !PERMANENT_ERROR_CODES.has(refusal.code)) item.refusal = refusal;
         else if (!isOutOfTime) item.settled = { status: reply.kind, id, ...refusal };
-        else if (!this.#renew(item)) item.settled = { status: reply.kind, id, ...this.#withClocks(refusal) };
+        else if (!this.#renewExpiry(item))
+          item.settled = { status: reply.kind, id, ...this.#addClockSkewHint(refusal) };
         return;
       }
       case "noLeader":
@@ -303,20 +304,20 @@ export class Submission<T extends Item> {
         item.lastFailure = {
           message: reply.message ?? "too many transactions are waiting for a block, or the node is catching up",
         };
-        this.#onFull(node, item, reply.retryAfterMs);
+        this.#onNodeFull(node, item, reply.retryAfterMs);
         return;
     }
   }
 
   /** Looks up a refused transaction that may still be under way: it may be in the chain, or provably expired. */
-  async #prove(node: NodeEntry, item: T): Promise<void> {
+  async #lookUpRefused(node: NodeEntry, item: T): Promise<void> {
     const { wait, deadline, signal } = this.#target;
     const { id, expiresAt } = item.transaction;
-    const state = await lookUp(id, node, this.#caller, { deadline, signal });
+    const state = await lookUpTransaction(id, node, this.#caller, { deadline, signal });
     if (state === undefined) return;
     if (state.status === "pending") item.isPending = true;
-    else if (state.status !== "unknown") item.settled = outcomeOf(state, wait);
-    else if (isAbsent(state, expiresAt)) this.#expired(item);
+    else if (state.status !== "unknown") item.settled = toOutcomeIfReached(state, wait);
+    else if (isProvablyAbsent(state, expiresAt)) this.#onExpired(item);
     else if (
       item.refusal !== undefined &&
       state.absentIfExpired !== undefined &&
@@ -335,20 +336,20 @@ export class Submission<T extends Item> {
   async #findReceipt(asked: NodeEntry, item: T): Promise<void> {
     const { wait, deadline, signal } = this.#target;
     for (const node of this.#caller.nodes.all) {
-      if (node === asked || !node.breaker.enter()) continue;
-      const state = await lookUp(item.transaction.id, node, this.#caller, { deadline, signal });
+      if (node === asked || !node.breaker.tryAcquire()) continue;
+      const state = await lookUpTransaction(item.transaction.id, node, this.#caller, { deadline, signal });
       if (state?.status !== "irreversible" || state.receipt === undefined) continue;
-      item.settled = outcomeOf(state, wait);
+      item.settled = toOutcomeIfReached(state, wait);
       return;
     }
   }
 
   /** Settles a transaction that provably is not in the chain and never will be. */
-  #expired(item: T): void {
+  #onExpired(item: T): void {
     const { refusal, transaction } = item;
-    const hadTime = transaction.expiresAt > this.#begunAt + this.#caller.aheadMs;
-    if ((!hadTime || item.metMigration) && this.#renew(item)) return;
-    const why = refusal === undefined ? {} : { refusal: this.#withClocks(refusal) };
+    const hadTime = transaction.expiresAt > this.#startedAt + this.#caller.aheadMs;
+    if ((!hadTime || item.metMigration) && this.#renewExpiry(item)) return;
+    const why = refusal === undefined ? {} : { refusal: this.#addClockSkewHint(refusal) };
     item.settled = { status: "expired", id: transaction.id, ...why };
   }
 
@@ -357,32 +358,32 @@ export class Submission<T extends Item> {
    * has the old one, or can ever include it.
    * @returns false if the submitter chose the expiry
    */
-  #renew(item: T): boolean {
-    if (!item.mayRenew || !this.#host.renew(item)) return false;
+  #renewExpiry(item: T): boolean {
+    if (!item.mayRenew || !this.#host.requeueWithNewExpiry(item)) return false;
     item.mayRenew = false;
     item.owner = undefined;
     return true;
   }
 
-  #withClocks({ code, message }: Refusal): Refusal {
+  #addClockSkewHint({ code, message }: Refusal): Refusal {
     const { aheadMs, platform } = this.#caller;
-    if (!OUT_OF_TIME.has(code) || Math.abs(aheadMs) < 1000) return { code, message };
+    if (!EXPIRY_ERROR_CODES.has(code) || Math.abs(aheadMs) < 1000) return { code, message };
     const [mine, nodes] = [platform.now(), platform.now() + aheadMs].map((ms) => new Date(ms).toISOString());
     const apart = `${Math.round(Math.abs(aheadMs) / 1000)} s ${aheadMs > 0 ? "behind" : "ahead"}`;
     return { code, message: `${message}. This machine's clock shows ${mine}, ${apart}: the node's time is ${nodes}` };
   }
 }
 
-function isComplete(item: Item): boolean {
+function isComplete(item: SubmissionItem): boolean {
   return item.settled !== undefined && !lacksReceipt(item);
 }
 
-function lacksReceipt({ settled }: Item): boolean {
+function lacksReceipt({ settled }: SubmissionItem): boolean {
   return settled?.status === "irreversible" && settled.receipt === undefined;
 }
 
 /** Runs `work` on all items, at most `limit` at a time. */
-async function inParallel<T>(items: readonly T[], limit: number, work: (item: T) => Promise<void>): Promise<void> {
+async function runInParallel<T>(items: readonly T[], limit: number, work: (item: T) => Promise<void>): Promise<void> {
   let next = 0;
   const worker = async (): Promise<void> => {
     while (next < items.length) await work(items[next++] as T);

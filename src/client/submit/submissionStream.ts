@@ -3,17 +3,17 @@
  * while it reads the answer, so other platforms go on with requests of their own.
  */
 import type { ClientRequest, IncomingMessage } from "node:http";
-import { RESULT_LINE_BYTES } from "../request/answerLimits.ts";
+import { RESULT_LINE_BYTES } from "../request/responseLimits.ts";
 import { encodeBatch, type PreparedTransaction } from "./transactions.ts";
 
 /** Largest transaction that a stream takes. */
 export const STREAMED_TRANSACTION_BYTES = 64 * 1024;
 /** Maximum lifetime of a stream, ms. Nodes abort requests whose body takes a minute to arrive. */
-const LIFE_MS = 30_000;
+const LIFETIME_MAX_MS = 30_000;
 /** Time without a transaction after which a stream ends, ms. */
-const IDLE_MS = 2_000;
-const LOOK_MS = 500;
-const ID_AT = '{"id":"'.length;
+const IDLE_TIMEOUT_MS = 2_000;
+const CHECK_INTERVAL_MS = 500;
+const ID_OFFSET = '{"id":"'.length;
 const ID_DIGITS = 64;
 
 /** The part of Node's module `http` that is used. */
@@ -84,10 +84,10 @@ export class SubmissionStream {
       },
     });
     const close = (): void => this.#close();
-    this.#request.once("response", (response) => this.#opened(response)).on("error", close);
+    this.#request.once("response", (response) => this.#onResponse(response)).on("error", close);
     this.#request.once("socket", (socket) => void socket.unref());
     this.#request.flushHeaders();
-    this.#timer = setInterval(() => this.#look(), LOOK_MS);
+    this.#timer = setInterval(() => this.#checkTimeouts(), CHECK_INTERVAL_MS);
     (this.#timer as { unref?: () => void }).unref?.();
   }
 
@@ -112,7 +112,7 @@ export class SubmissionStream {
       const until = this.#usedAt + waitMs + answerMs;
       const part = { lines: transactions.map(() => undefined), left: transactions.length, until, resolve };
       if (this.#waiting.size === 0) this.#request.socket?.ref();
-      if (this.#unwritten.length === 0) setImmediate(() => this.#write());
+      if (this.#unwritten.length === 0) setImmediate(() => this.#flush());
       transactions.forEach((transaction, index) => {
         const others = this.#waiting.get(transaction.id);
         if (others === undefined) this.#waiting.set(transaction.id, [{ part, index }]);
@@ -126,20 +126,20 @@ export class SubmissionStream {
    * Writes the transactions of a turn as one chunk. Corking the request would not do: Node.js then makes a system call for
    * each piece, and the node reads and submits each piece by itself.
    */
-  #write(): void {
+  #flush(): void {
     const transactions = this.#unwritten;
     this.#unwritten = [];
     if (transactions.length > 0 && this.#state !== "closed") this.#request.write(encodeBatch(transactions));
   }
 
-  #opened(response: IncomingMessage): void {
+  #onResponse(response: IncomingMessage): void {
     response.setEncoding("utf8");
     response.once("close", () => this.#close()).on("error", () => this.#close());
     if (response.statusCode !== 200) return this.#close();
-    response.on("data", (text: string) => this.#read(text));
+    response.on("data", (text: string) => this.#onData(text));
   }
 
-  #read(text: string): void {
+  #onData(text: string): void {
     if (!this.#wasOpen) {
       // A node starts its response with an empty line, so any other response is not a submission stream.
       if (this.#state !== "opening" || !text.startsWith("\n")) return this.#close();
@@ -150,12 +150,12 @@ export class SubmissionStream {
     lines[0] = this.#rest + lines[0];
     this.#rest = lines.pop() as string;
     if (this.#rest.length > RESULT_LINE_BYTES) return this.#close();
-    for (const line of lines) if (line !== "") this.#answered(line);
+    for (const line of lines) if (line !== "") this.#onResultLine(line);
     if (this.#waiting.size === 0) this.#request.socket?.unref();
   }
 
-  #answered(line: string): void {
-    const id = line.slice(ID_AT, ID_AT + ID_DIGITS);
+  #onResultLine(line: string): void {
+    const id = line.slice(ID_OFFSET, ID_OFFSET + ID_DIGITS);
     const waiters = this.#waiting.get(id);
     const first = waiters?.shift();
     if (first === undefined) return;
@@ -165,12 +165,12 @@ export class SubmissionStream {
     if (--part.left === 0) part.resolve(part.lines as string[]);
   }
 
-  #look(): void {
+  #checkTimeouts(): void {
     const now = performance.now();
     const [oldest] = this.#waiting.values();
     if (oldest !== undefined && now > (oldest[0]?.part.until ?? now)) return void this.#request.destroy();
-    const isIdle = this.#waiting.size === 0 && now > this.#usedAt + IDLE_MS;
-    if (isIdle || now > this.#openedAt + LIFE_MS) this.end();
+    const isIdle = this.#waiting.size === 0 && now > this.#usedAt + IDLE_TIMEOUT_MS;
+    if (isIdle || now > this.#openedAt + LIFETIME_MAX_MS) this.end();
   }
 
   /** Ends the request body. Transactions that were sent still get their results. */
@@ -178,7 +178,7 @@ export class SubmissionStream {
     if (this.isOver) return;
     // A proxy that collects bodies would pass the request on now, and its answer would make the stream look open.
     if (!this.#wasOpen) return this.#close();
-    this.#write();
+    this.#flush();
     this.#state = "ending";
     this.#request.end();
   }

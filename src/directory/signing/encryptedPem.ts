@@ -5,7 +5,7 @@
 import { createCipheriv, pbkdf2Sync, randomBytes } from "node:crypto";
 
 /** OWASP recommends this number of rounds for PBKDF2 with SHA-256. */
-const ROUNDS = 600_000;
+const PBKDF2_ROUNDS = 600_000;
 
 const OID = {
   pbes2: "2a864886f70d01050d",
@@ -14,28 +14,28 @@ const OID = {
   aes256Cbc: "60864801650304012a",
 } as const;
 
-const LABEL = "ENCRYPTED PRIVATE KEY";
+const PEM_LABEL = "ENCRYPTED PRIVATE KEY";
 
 /** @param publicKey precedes the PEM block as explanatory text (RFC 7468), so that reading it needs no passphrase */
-export function encryptedPem(pkcs8: Uint8Array, publicKey: string, passphrase: Uint8Array): string {
+export function encodeEncryptedPem(pkcs8: Uint8Array, publicKey: string, passphrase: Uint8Array): string {
   const [salt, iv, rounds] = [randomBytes(16), randomBytes(16), Buffer.alloc(3)];
-  rounds.writeUIntBE(ROUNDS, 0, rounds.length);
-  const cipher = createCipheriv("aes-256-cbc", pbkdf2Sync(passphrase, salt, ROUNDS, 32, "sha256"), iv);
+  rounds.writeUIntBE(PBKDF2_ROUNDS, 0, rounds.length);
+  const cipher = createCipheriv("aes-256-cbc", pbkdf2Sync(passphrase, salt, PBKDF2_ROUNDS, 32, "sha256"), iv);
   const hash = sequence(oid(OID.hmacWithSha256), der(5));
   const derivation = sequence(oid(OID.pbkdf2), sequence(octets(salt), der(2, rounds), hash));
   const scheme = sequence(oid(OID.pbes2), sequence(derivation, sequence(oid(OID.aes256Cbc), octets(iv))));
   const lines = sequence(scheme, octets(cipher.update(pkcs8), cipher.final()))
     .toString("base64")
     .replaceAll(/.{1,64}/g, "$&\n");
-  return `Public key: ${publicKey}\n-----BEGIN ${LABEL}-----\n${lines}-----END ${LABEL}-----\n`;
+  return `Public key: ${publicKey}\n-----BEGIN ${PEM_LABEL}-----\n${lines}-----END ${PEM_LABEL}-----\n`;
 }
 
 export function isEncryptedPem(text: string): boolean {
-  return text.includes(`-----BEGIN ${LABEL}-----`);
+  return text.includes(`-----BEGIN ${PEM_LABEL}-----`);
 }
 
 /** The public key that precedes an encrypted key; undefined if another program has written the file. */
-export function statedPublicKey(text: string): string | undefined {
+export function parseStatedPublicKey(text: string): string | undefined {
   return isEncryptedPem(text) ? /^Public key: ([0-9a-f]{64})\b/.exec(text)?.[1] : undefined;
 }
 

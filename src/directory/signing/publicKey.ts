@@ -3,20 +3,20 @@ import { createPublicKey } from "node:crypto";
 import { existsSync, statSync } from "node:fs";
 import { basename } from "node:path";
 import { ed25519 } from "@noble/curves/ed25519.js";
-import { fileText } from "../../../base/fileText.ts";
-import { Failure, orFail } from "../../system/failure.ts";
-import { PRIVATE_KEY_LINE } from "../../system/shownText.ts";
+import { decodeFileText } from "../../../base/fileText.ts";
+import { Failure, unwrapOrFail } from "../../system/failure.ts";
+import { PRIVATE_KEY_LINE } from "../../system/displayText.ts";
 // oxlint-disable-next-line no-restricted-imports -- A key in DER is not text.
 import { readBytes } from "../../system/textFile.ts";
 import { KEY_FILE_MAX_BYTES, readPublicKey } from "../keys.ts";
-import { sshKeyBlob } from "./sshAgent.ts";
+import { encodeSshKeyBlob } from "./sshAgent.ts";
 
 const HEX_KEY = /^[0-9a-f]{64}$/i;
 /** Matches names such as `ann.pub`, `ann-public.txt` and `pubkey.hex`. */
-const PUBLIC_NAME = /(?<![a-z])pub(?:lic)?(?:key)?(?![a-z])/i;
+const PUBLIC_KEY_FILE_PATTERN = /(?<![a-z])pub(?:lic)?(?:key)?(?![a-z])/i;
 
 /** The end of the error message for a key that {@link isPublicKey} refuses. */
-export const NOT_PUBLIC =
+export const NOT_PUBLIC_KEY_MESSAGE =
   "is not a public key: it is mistyped, or it is a secret; give the 64 hex digits that cairn keys show prints";
 
 /**
@@ -39,9 +39,9 @@ export function isKeyText(text: string): boolean {
 }
 
 /** Reads a public key in order to publish it. Takes a key in hex, or a file with a public or private key. Throws a Failure. */
-export function publicKeyIn(key: string): string {
+export function resolvePublicKey(key: string): string {
   const found = findPublicKey(key);
-  if (found === undefined) return orFail(readPublicKey(key));
+  if (found === undefined) return unwrapOrFail(readPublicKey(key));
   if (!found.mayBeSecret) return found.publicKey;
   const remedy = "if they are a public key, let the file's name end with .pub";
   throw new Failure("invalid", `${key} has only 64 hex digits, which may be a secret seed; ${remedy}`);
@@ -60,38 +60,40 @@ export interface FoundKey {
 export function findPublicKey(key: string): FoundKey | undefined {
   if (isKeyText(key)) {
     if (isPublicKey(key)) return { publicKey: key.toLowerCase(), mayBeSecret: false };
-    throw new Failure("invalid", `the key ${key.slice(0, 4)}... ${NOT_PUBLIC}, or the name of a key file`);
+    throw new Failure("invalid", `the key ${key.slice(0, 4)}... ${NOT_PUBLIC_KEY_MESSAGE}, or the name of a key file`);
   }
-  const content = smallFile(key);
-  const text = (fileText(content) ?? content.toString("latin1")).trim();
+  const content = readKeyFileOrEmpty(key);
+  const text = (decodeFileText(content) ?? content.toString("latin1")).trim();
   if (text.includes("BEGIN OPENSSH PRIVATE KEY"))
     throw new Failure("invalid", `${key} is a private key of OpenSSH; run ssh-add ${key}, and name ${key}.pub`);
   if (text.includes("PRIVATE KEY")) return undefined;
   if (/^(?:AGE-SECRET-KEY-|age1)/m.test(text))
     throw new Failure("invalid", `${key} is a key of age, which cannot sign; cairn keys generate makes one that can`);
   const isHex = HEX_KEY.test(text);
-  const publicKey = isHex ? text.toLowerCase() : (ofSsh(text) ?? ofSpki(text.includes("-----") ? text : content));
+  const publicKey = isHex
+    ? text.toLowerCase()
+    : (parseSshPublicKey(text) ?? parseSpkiPublicKey(text.includes("-----") ? text : content));
   if (publicKey === undefined) return undefined;
-  if (publicKey === OTHER_KIND)
+  if (publicKey === OTHER_KEY_TYPE)
     throw new Failure("invalid", `${key} is not a plain Ed25519 key; ssh-keygen -t ed25519 makes one`);
-  if (!isPublicKey(publicKey)) throw new Failure("invalid", `the content of ${key} ${NOT_PUBLIC}`);
-  return { publicKey, mayBeSecret: isHex && !PUBLIC_NAME.test(basename(key)) };
+  if (!isPublicKey(publicKey)) throw new Failure("invalid", `the content of ${key} ${NOT_PUBLIC_KEY_MESSAGE}`);
+  return { publicKey, mayBeSecret: isHex && !PUBLIC_KEY_FILE_PATTERN.test(basename(key)) };
 }
 
-const OTHER_KIND = "";
+const OTHER_KEY_TYPE = "";
 
-function ofSsh(text: string): string | undefined {
+function parseSshPublicKey(text: string): string | undefined {
   const [kind = "", base64 = ""] = text.split(/\s/, 2);
   if (!/^(?:ssh|ecdsa|sk)-/.test(kind)) return undefined;
   const blob = Buffer.from(base64, "base64");
   const publicKey = blob.subarray(-32).toString("hex");
-  return blob.equals(sshKeyBlob(publicKey)) ? publicKey : OTHER_KIND;
+  return blob.equals(encodeSshKeyBlob(publicKey)) ? publicKey : OTHER_KEY_TYPE;
 }
 
-function ofSpki(content: string | Buffer): string | undefined {
+function parseSpkiPublicKey(content: string | Buffer): string | undefined {
   try {
     const key = createPublicKey({ key: content, format: typeof content === "string" ? "pem" : "der", type: "spki" });
-    if (key.asymmetricKeyType !== "ed25519") return OTHER_KIND;
+    if (key.asymmetricKeyType !== "ed25519") return OTHER_KEY_TYPE;
     return key.export({ format: "der", type: "spki" }).subarray(-32).toString("hex");
   } catch {
     return undefined;
@@ -99,7 +101,7 @@ function ofSpki(content: string | Buffer): string | undefined {
 }
 
 /** Reads a key file; empty if that fails. Reading it as a private key then reports the error. */
-function smallFile(file: string): Buffer {
+function readKeyFileOrEmpty(file: string): Buffer {
   try {
     return statSync(file).isFile() ? readBytes(file, KEY_FILE_MAX_BYTES) : Buffer.alloc(0);
   } catch {

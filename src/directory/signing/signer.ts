@@ -1,5 +1,5 @@
 /** A person's key, wherever it is kept: in a file, in ssh-agent, or behind a program such as the tool of a PKCS #11 token. */
-import { Failure, orFail } from "../../system/failure.ts";
+import { Failure, unwrapOrFail } from "../../system/failure.ts";
 import { verifySignature } from "../../system/signatureCheck.ts";
 import { readNodeKey } from "../keys.ts";
 import { findPublicKey } from "./publicKey.ts";
@@ -21,23 +21,27 @@ export interface Signer {
 export function openSigner(key: string, program?: string): Signer {
   const found = findPublicKey(key);
   if (found === undefined) {
-    const own = orFail(readNodeKey(key));
+    const own = unwrapOrFail(readNodeKey(key));
     return { publicKey: own.publicKey, sign: (bytes) => Promise.resolve(own.sign(bytes)) };
   }
   // A valid signature proves that the key is a public one. Until then, messages name only its file.
   const { publicKey, mayBeSecret } = found;
   const shown = mayBeSecret ? `in ${key}` : publicKey;
   if (program !== undefined)
-    return checkedSigner(publicKey, shown, "the program of --signer", (bytes) => signWithProgram(program, bytes));
+    return createVerifyingSigner(publicKey, shown, "the program of --signer", (bytes) =>
+      signWithProgram(program, bytes),
+    );
   const socket = process.env["SSH_AUTH_SOCK"];
   if (socket)
-    return checkedSigner(publicKey, shown, "ssh-agent", (bytes) => signWithAgent(socket, publicKey, shown, bytes));
+    return createVerifyingSigner(publicKey, shown, "ssh-agent", (bytes) =>
+      signWithAgent(socket, publicKey, shown, bytes),
+    );
   const remedy = "start ssh-agent and add the private key, or name a program that signs with --signer";
   throw new Failure("unavailable", `${key} is a public key, and SSH_AUTH_SOCK is not set; ${remedy}`);
 }
 
 /** Asks for one signature at a time, and verifies it. After a failure, the requests that were waiting fail with it. */
-function checkedSigner(publicKey: string, shown: string, who: string, ask: Signer["sign"]): Signer {
+function createVerifyingSigner(publicKey: string, shown: string, who: string, ask: Signer["sign"]): Signer {
   let last: Promise<unknown> = Promise.resolve();
   const sign = async (digest: Uint8Array): Promise<Uint8Array> => {
     const signature = Uint8Array.from(await ask(digest));

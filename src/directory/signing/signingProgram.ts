@@ -2,7 +2,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { Failure } from "../../system/failure.ts";
-import { messageOf } from "../../system/systemError.ts";
+import { getErrorMessage } from "../../system/systemError.ts";
 
 const SIGNATURE_BYTES = 64;
 const OUTPUT_MAX_BYTES = 1024;
@@ -21,7 +21,7 @@ export async function signWithProgram(command: string, bytes: Uint8Array): Promi
   // The exit status tells why a program has not read its input.
   child.stdin.on("error", () => undefined).end(bytes);
   const [status, signal] = (await once(child, "close").catch((error: unknown) => {
-    throw new Failure("unavailable", `the program of --signer cannot start: ${messageOf(error)}`);
+    throw new Failure("unavailable", `the program of --signer cannot start: ${getErrorMessage(error)}`);
   })) as [number | null, string | null];
   if (status !== 0 && output.length <= OUTPUT_MAX_BYTES)
     throw new Failure(

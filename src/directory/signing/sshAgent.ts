@@ -1,17 +1,17 @@
 /** Signs with an Ed25519 key that ssh-agent holds (draft-ietf-sshm-ssh-agent). Its signature is the plain one of RFC 8032. */
 import { connect } from "node:net";
 import { Failure } from "../../system/failure.ts";
-import { messageOf } from "../../system/systemError.ts";
+import { getErrorMessage } from "../../system/systemError.ts";
 
 const SIGN_REQUEST = 13;
 const SIGN_RESPONSE = 14;
 const SIGNATURE_BYTES = 64;
 /** An answer with an Ed25519 signature has 92 bytes. */
-const ANSWER_MAX_BYTES = 1024;
+const RESPONSE_MAX_BYTES = 1024;
 
 /** The form in which SSH writes an Ed25519 public key (RFC 8709). */
-export function sshKeyBlob(publicKey: string): Buffer {
-  return Buffer.concat([sshString(Buffer.from("ssh-ed25519")), sshString(Buffer.from(publicKey, "hex"))]);
+export function encodeSshKeyBlob(publicKey: string): Buffer {
+  return Buffer.concat([encodeSshString(Buffer.from("ssh-ed25519")), encodeSshString(Buffer.from(publicKey, "hex"))]);
 }
 
 /**
@@ -27,13 +27,20 @@ export async function signWithAgent(
   let answer = Buffer.alloc(0);
   try {
     const noFlags = Buffer.alloc(4);
-    socket.write(sshString(Buffer.of(SIGN_REQUEST), sshString(sshKeyBlob(publicKey)), sshString(bytes), noFlags));
+    socket.write(
+      encodeSshString(
+        Buffer.of(SIGN_REQUEST),
+        encodeSshString(encodeSshKeyBlob(publicKey)),
+        encodeSshString(bytes),
+        noFlags,
+      ),
+    );
     for await (const chunk of socket as AsyncIterable<Buffer>) {
       answer = Buffer.concat([answer, chunk]);
-      if (answer.length >= 4 && answer.length >= Math.min(4 + answer.readUInt32BE(), ANSWER_MAX_BYTES)) break;
+      if (answer.length >= 4 && answer.length >= Math.min(4 + answer.readUInt32BE(), RESPONSE_MAX_BYTES)) break;
     }
   } catch (error) {
-    throw new Failure("unavailable", `ssh-agent does not answer at SSH_AUTH_SOCK: ${messageOf(error)}`);
+    throw new Failure("unavailable", `ssh-agent does not answer at SSH_AUTH_SOCK: ${getErrorMessage(error)}`);
   } finally {
     socket.destroy();
   }
@@ -42,7 +49,7 @@ export async function signWithAgent(
   throw new Failure("refused", `ssh-agent lacks the key ${shownKey}, or refuses to sign with it; ${remedy}`);
 }
 
-function sshString(...parts: Uint8Array[]): Buffer {
+function encodeSshString(...parts: Uint8Array[]): Buffer {
   const all = Buffer.concat([Buffer.alloc(4), ...parts]);
   all.writeUInt32BE(all.length - 4);
   return all;

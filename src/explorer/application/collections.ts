@@ -1,43 +1,54 @@
 /** A collection as a table, which its indexes order and filter, and which can be saved as CSV. */
 import type { QueryAt } from "../../api/paths.ts";
-import { addressOf, requestOf } from "../address.ts";
-import { ask, messageOf } from "../answers.ts";
+import { buildPageAddress, buildRequestPath } from "../address.ts";
+import { fetchJson, getErrorMessage } from "../nodeApi.ts";
 import {
-  countText,
-  details,
-  element,
-  fullTime,
-  jsonLinks,
-  link,
-  row,
+  formatCount,
+  renderDetails,
+  createElement,
+  renderFullTime,
+  renderJsonLinks,
+  renderLink,
+  renderRow,
   saveText,
-  shortId,
-  table,
-  textInput,
+  renderShortId,
+  renderTable,
+  renderTextInput,
   type View,
 } from "../dom.ts";
-import { stateProof } from "../stateProof.ts";
+import { renderProofButtons } from "../stateProof.ts";
 import { verifyEntries } from "../verify.ts";
-import { type Column, columnsOf, csvOf, type DecimalMark, type Entry } from "./columns.ts";
-import { formTo, labelled, makeTimeFields, orError, paged, select, tabs } from "./controls.ts";
-import { askCollections, makeOldFormNotice } from "./state.ts";
-import { entryAddress, keyParts, shortValue } from "./values.ts";
+import { type Column, computeColumns, formatCsv, type DecimalMark, type Entry } from "./columns.ts";
+import {
+  renderNavigationForm,
+  renderLabelled,
+  makeTimeFields,
+  withErrorFallback,
+  renderPager,
+  renderSelect,
+  renderTabs,
+} from "./controls.ts";
+import { fetchCollections, renderOldFormNotice } from "./state.ts";
+import { buildEntryAddress, toKeyParts, renderShortValue } from "./values.ts";
 
 /** Filter, order and time of a collection view, from the page's URL. */
-type Selection = Readonly<Partial<Record<"index" | "is" | "prefix" | "reverse" | "time", string | undefined>>>;
+type CollectionFilter = Readonly<Partial<Record<"index" | "is" | "prefix" | "reverse" | "time", string | undefined>>>;
 type Query = QueryAt<`/v1/collections/${string}`>;
 
 /** Maximum number of entries in a CSV file, which the browser builds in memory, and in one request. */
-const CSV_MAX = 100_000;
+const CSV_ENTRIES_MAX = 100_000;
 const PAGE_MAX = 1_000;
-const MIXED_FORMS = "a migration is changing the form of the entries: try again when the overview shows none";
+const MIXED_FORMS_NOTE = "a migration is changing the form of the entries: try again when the overview shows none";
 
-export async function collectionsView(name: string, { index, is, prefix, reverse, time }: Selection): Promise<View> {
-  const { application, shown: all, keyNames, indexes, versioned = [] } = await askCollections();
+export async function renderCollectionsView(
+  name: string,
+  { index, is, prefix, reverse, time }: CollectionFilter,
+): Promise<View> {
+  const { application, shown: all, keyNames, indexes, versioned = [] } = await fetchCollections();
   const shown = name === "" ? all[0] : name;
-  const title = element("h2", "", `Data of ${application}`);
+  const title = createElement("h2", "", `Data of ${application}`);
   if (shown === undefined)
-    return { title: "Data", content: [title, element("p", "faint", "This application has no collections.")] };
+    return { title: "Data", content: [title, createElement("p", "faint", "This application has no collections.")] };
   const own = (byName: Readonly<Record<string, readonly string[]>>) =>
     (Object.hasOwn(byName, shown) && byName[shown]) || [];
   // Indexes have no history.
@@ -48,9 +59,12 @@ export async function collectionsView(name: string, { index, is, prefix, reverse
     isVersioned: versioned.includes(shown),
   };
   const selection = { index, is, prefix, reverse, time };
-  const [list, statistics] = await Promise.all([orError(entries(collection, selection)), operations()]);
-  const menu = tabs(all, shown, (each) => addressOf("collections", each));
-  return { title: shown, content: [title, menu, filterForm(collection, selection), ...list, ...statistics] };
+  const [list, statistics] = await Promise.all([
+    withErrorFallback(renderEntries(collection, selection)),
+    renderOperationCounts(),
+  ]);
+  const menu = renderTabs(all, shown, (each) => buildPageAddress("collections", each));
+  return { title: shown, content: [title, menu, renderFilterForm(collection, selection), ...list, ...statistics] };
 }
 
 interface Collection {
@@ -60,101 +74,112 @@ interface Collection {
   readonly isVersioned: boolean;
 }
 
-function filterForm(
+function renderFilterForm(
   { name, keyNames, indexes, isVersioned }: Collection,
-  { index = "", is, prefix, reverse = "", time }: Selection,
+  { index = "", is, prefix, reverse = "", time }: CollectionFilter,
 ): HTMLElement {
-  const by = select([["", keyNames[0] ?? "key"], ...indexes.map((each) => [each, each] as const)], index);
-  const match = select(
+  const by = renderSelect([["", keyNames[0] ?? "key"], ...indexes.map((each) => [each, each] as const)], index);
+  const match = renderSelect(
     [
       ["prefix", "begins with"],
       ["is", "is"],
     ],
     is === undefined ? "prefix" : "is",
   );
-  const typed = textInput("filter", is ?? prefix ?? "", "anything");
+  const typed = renderTextInput("filter", is ?? prefix ?? "", "anything");
   typed.removeAttribute("aria-label");
-  const order = select(
+  const order = renderSelect(
     [
       ["", "ascending"],
       ["true", "descending"],
     ],
     reverse,
   );
-  const fields = [labelled("By", by), labelled("Match", match), labelled("Value", typed), labelled("Order", order)];
+  const fields = [
+    renderLabelled("By", by),
+    renderLabelled("Match", match),
+    renderLabelled("Value", typed),
+    renderLabelled("Order", order),
+  ];
   const past = makeTimeFields(time);
-  return formTo("fields", [...fields, ...(isVersioned ? past.fields : []), element("button", "", "Show")], () => {
-    if (by.value !== "" && past.readTime() !== "")
-      throw new Error(`Indexes have no history: choose ${keyNames[0] ?? "key"} under By, or clear the day.`);
-    return addressOf("collections", name, {
-      index: by.value,
-      [match.value]: typed.value,
-      reverse: order.value,
-      time: past.readTime(),
-    });
-  });
+  return renderNavigationForm(
+    "fields",
+    [...fields, ...(isVersioned ? past.fields : []), createElement("button", "", "Show")],
+    () => {
+      if (by.value !== "" && past.readTime() !== "")
+        throw new Error(`Indexes have no history: choose ${keyNames[0] ?? "key"} under By, or clear the day.`);
+      return buildPageAddress("collections", name, {
+        index: by.value,
+        [match.value]: typed.value,
+        reverse: order.value,
+        time: past.readTime(),
+      });
+    },
+  );
 }
 
 /**
  * Builds the query for a filter. User input has no type, so the first entry's key decides whether 117 is a number or a
  * string.
  */
-async function queryOf(
+async function buildFilterQuery(
   path: `/v1/collections/${string}`,
-  { index, is, prefix, reverse, time }: Selection,
+  { index, is, prefix, reverse, time }: CollectionFilter,
 ): Promise<Query> {
   const typed = is ?? prefix;
   if (typed === undefined) return { index, reverse };
   if (is?.startsWith("[") === true) return { index, reverse, value: is };
-  const [first] = (await askEntries(path, { index, time, limit: 1 })).entries;
-  const isText = first === undefined || typeof keyParts(first.indexed ?? first.key)[0] === "string";
+  const [first] = (await fetchEntries(path, { index, time, limit: 1 })).entries;
+  const isText = first === undefined || typeof toKeyParts(first.indexed ?? first.key)[0] === "string";
   if (!isText) return { index, reverse, value: typed };
   return is === undefined ? { index, reverse, prefix } : { index, reverse, value: JSON.stringify(is) };
 }
 
 /** Fetches the next page that has entries. A historical listing has empty pages where all keys were created later. */
-async function askEntries(path: `/v1/collections/${string}`, query: Query) {
-  let page = await ask(requestOf(path, query));
+async function fetchEntries(path: `/v1/collections/${string}`, query: Query) {
+  let page = await fetchJson(buildRequestPath(path, query));
   while (page.entries.length === 0 && page.next !== null)
-    page = await ask(requestOf(path, { ...query, cursor: page.next }));
+    page = await fetchJson(buildRequestPath(path, { ...query, cursor: page.next }));
   return page;
 }
 
-async function entries(collection: Collection, selection: Selection): Promise<HTMLElement[]> {
+async function renderEntries(collection: Collection, selection: CollectionFilter): Promise<HTMLElement[]> {
   const path = `/v1/collections/${encodeURIComponent(collection.name)}` as const;
   const { time } = selection;
-  const query = { ...(await queryOf(path, selection)), time };
-  const [frame, shown] = [element("div", "scrolls"), [] as Entry[]];
+  const query = { ...(await buildFilterQuery(path, selection)), time };
+  const [frame, shown] = [createElement("div", "scrolls"), [] as Entry[]];
   frame.tabIndex = 0;
   let next: string | undefined;
-  const foot = await paged(async () => {
-    const page = await askEntries(path, { ...query, cursor: next });
+  const foot = await renderPager(async () => {
+    const page = await fetchEntries(path, { ...query, cursor: next });
     shown.push(...page.entries);
     next = page.next ?? undefined;
     const [old, current] = [shown.filter(hasOldForm), shown.filter((entry) => !hasOldForm(entry))];
     const why = old[0]?.unconverted;
     const notice =
-      why === undefined ? makeOldFormNotice() : element("p", "past", `The following has an earlier form: ${why}`);
+      why === undefined
+        ? renderOldFormNotice()
+        : createElement("p", "past", `The following has an earlier form: ${why}`);
     frame.replaceChildren(
-      ...(current.length > 0 || old.length === 0 ? [tableOf(collection, selection, current)] : []),
-      ...(old.length > 0 ? [notice, tableOf(collection, selection, old)] : []),
+      ...(current.length > 0 || old.length === 0 ? [renderEntryTable(collection, selection, current)] : []),
+      ...(old.length > 0 ? [notice, renderEntryTable(collection, selection, old)] : []),
     );
-    const count = countText(shown.length, "entry", "entries");
+    const count = formatCount(shown.length, "entry", "entries");
     return {
       note: `${next === undefined ? "" : "the first "}${count}${time === undefined ? `, at block ${page.height}` : ""}`,
       isAll: next === undefined,
     };
   });
-  foot.append(...csvButton(collection, path, query));
+  foot.append(...renderCsvButton(collection, path, query));
   const { index, reverse, value, prefix = "" } = query;
-  const source = jsonLinks(requestOf(path, query));
+  const source = renderJsonLinks(buildRequestPath(path, query));
   if (time !== undefined) {
-    const present = link(
-      addressOf("collections", collection.name, { ...selection, time: "" }),
+    const present = renderLink(
+      buildPageAddress("collections", collection.name, { ...selection, time: "" }),
       "Show the present entries",
     );
     return [
-      element("p", "past", "The entries on ", fullTime(Number(time) || Date.parse(time)), ". ", present),
+      createElement("p", "past", "The entries on ", renderFullTime(Number(time) || Date.parse(time)), ". ", present),
       frame,
       foot,
       source,
@@ -162,38 +187,43 @@ async function entries(collection: Collection, selection: Selection): Promise<HT
   }
   if ((index ?? reverse ?? value) !== undefined) return [frame, foot, source];
   const limit = (): number => Math.min(Math.max(shown.length, 1), PAGE_MAX);
-  const proof = () => ask(requestOf(path, { prefix, limit: limit(), proof: "true" }));
+  const proof = () => fetchJson(buildRequestPath(path, { prefix, limit: limit(), proof: "true" }));
   const verify = (url: string) => verifyEntries(url, collection.name, String(prefix), shown, next === undefined);
-  return [frame, foot, stateProof(collection.name, verify, proof), source];
+  return [frame, foot, renderProofButtons(collection.name, verify, proof), source];
 }
 
 function hasOldForm({ oldForm, unconverted }: Entry): boolean {
   return (oldForm ?? unconverted) !== undefined;
 }
 
-function tableOf(collection: Collection, selection: Selection, shown: readonly Entry[]): HTMLElement {
-  const columns = columnsOf(shown, collection.keyNames);
-  const isNumber = columns.map(({ of, isKey }) => !isKey && shown.every((entry) => isNumeric(of(entry))));
+function renderEntryTable(collection: Collection, selection: CollectionFilter, shown: readonly Entry[]): HTMLElement {
+  const columns = computeColumns(shown, collection.keyNames);
+  const isNumber = columns.map(({ getValue: of, isKey }) => !isKey && shown.every((entry) => isNumeric(of(entry))));
   const rows = shown.map((entry) =>
-    row(
-      ...columns.map(({ name, isKey, of }, at) => {
+    renderRow(
+      ...columns.map(({ name, isKey, getValue: of }, at) => {
         const value = of(entry);
-        const cell = shortValue(value, name);
+        const cell = renderShortValue(value, name);
         if (isKey)
-          return link(
-            entryAddress(collection.name, entry.key, { time: selection.time ?? "" }),
-            isHash(value) ? shortId(value) : cell,
+          return renderLink(
+            buildEntryAddress(collection.name, entry.key, { time: selection.time ?? "" }),
+            isHash(value) ? renderShortId(value) : cell,
           );
         return isNumber[at] === true ? { number: cell } : cell;
       }),
     ),
   );
   const heads = columns.map((column, at) => {
-    const head = headOf(column, at === 0, collection, selection);
+    const head = renderColumnHeader(column, at === 0, collection, selection);
     head.classList.toggle("number", isNumber[at] === true && shown.length > 0);
     return head;
   });
-  return element("table", "entries", element("thead", "", element("tr", "", ...heads)), element("tbody", "", ...rows));
+  return createElement(
+    "table",
+    "entries",
+    createElement("thead", "", createElement("tr", "", ...heads)),
+    createElement("tbody", "", ...rows),
+  );
 }
 
 function isHash(value: unknown): value is string {
@@ -209,22 +239,31 @@ function isNumeric(value: unknown): boolean {
 }
 
 /** Renders a column header, as a sort link for the first column and for indexed fields. */
-function headOf({ name, isKey }: Column, isFirst: boolean, collection: Collection, selection: Selection): HTMLElement {
-  if (!isFirst && (isKey || !collection.indexes.includes(name))) return element("th", "", name);
+function renderColumnHeader(
+  { name, isKey }: Column,
+  isFirst: boolean,
+  collection: Collection,
+  selection: CollectionFilter,
+): HTMLElement {
+  if (!isFirst && (isKey || !collection.indexes.includes(name))) return createElement("th", "", name);
   const index = isFirst ? undefined : name;
   if (index !== selection.index)
-    return element("th", "", link(addressOf("collections", collection.name, { index }), name));
+    return createElement("th", "", renderLink(buildPageAddress("collections", collection.name, { index }), name));
   const isReverse = selection.reverse === "true";
-  const turned = addressOf("collections", collection.name, { ...selection, reverse: isReverse ? "" : "true" });
-  const head = element("th", "", link(turned, name));
+  const turned = buildPageAddress("collections", collection.name, { ...selection, reverse: isReverse ? "" : "true" });
+  const head = createElement("th", "", renderLink(turned, name));
   head.setAttribute("aria-sort", isReverse ? "descending" : "ascending");
   return head;
 }
 
-function csvButton({ name, keyNames }: Collection, path: `/v1/collections/${string}`, query: Query): HTMLElement[] {
-  const [button, told] = [element("button", "quiet", "Save as CSV"), element("span", "faint")];
+function renderCsvButton(
+  { name, keyNames }: Collection,
+  path: `/v1/collections/${string}`,
+  query: Query,
+): HTMLElement[] {
+  const [button, told] = [createElement("button", "quiet", "Save as CSV"), createElement("span", "faint")];
   told.setAttribute("role", "status");
-  const mark = select(
+  const mark = renderSelect(
     [
       [".", "decimal point"],
       [",", "decimal comma"],
@@ -236,57 +275,57 @@ function csvButton({ name, keyNames }: Collection, path: `/v1/collections/${stri
     query.time === undefined ? undefined : new Date(Number(query.time) || Date.parse(String(query.time))).toISOString();
   const save = async (): Promise<string> => {
     const [all, heights] = [[] as Entry[], [] as number[]];
-    const version = await askServingVersion();
+    const version = await fetchServingVersion();
     for (let cursor: string | null = ""; cursor !== null;) {
-      if (all.length >= CSV_MAX)
+      if (all.length >= CSV_ENTRIES_MAX)
         throw new Error(
-          `more than ${CSV_MAX.toLocaleString()} entries match: use a filter, or ${time === undefined ? "copy them to SQL with cairn follow" : "export them with entriesAsOf of the client"}`,
+          `more than ${CSV_ENTRIES_MAX.toLocaleString()} entries match: use a filter, or ${time === undefined ? "copy them to SQL with cairn follow" : "export them with entriesAsOf of the client"}`,
         );
-      const request: typeof path = requestOf(path, { ...query, cursor, limit: PAGE_MAX });
-      const page = await ask(request);
-      if (page.entries.some(({ oldForm }) => oldForm)) throw new Error(MIXED_FORMS);
+      const request: typeof path = buildRequestPath(path, { ...query, cursor, limit: PAGE_MAX });
+      const page = await fetchJson(request);
+      if (page.entries.some(({ oldForm }) => oldForm)) throw new Error(MIXED_FORMS_NOTE);
       const why = page.entries.find(hasOldForm)?.unconverted;
       if (why !== undefined) throw new Error(`some entries have an earlier form: ${why}`);
       all.push(...page.entries);
       heights.push(page.height);
       cursor = page.next;
-      told.textContent = `reading: ${countText(all.length, "entry", "entries")}`;
+      told.textContent = `reading: ${formatCount(all.length, "entry", "entries")}`;
     }
-    if (version !== (await askServingVersion())) throw new Error(MIXED_FORMS);
+    if (version !== (await fetchServingVersion())) throw new Error(MIXED_FORMS_NOTE);
     const file = time === undefined ? name : `${name}-${time.replaceAll(":", "")}`;
-    saveText(`${file}.csv`, csvOf(all, keyNames, mark.value as DecimalMark), "text/csv");
+    saveText(`${file}.csv`, formatCsv(all, keyNames, mark.value as DecimalMark), "text/csv");
     const [first, last] = [heights[0], heights.at(-1)];
     const when = first === last ? `at block ${first}` : `read while the chain went from block ${first} to ${last}`;
-    return `saved ${countText(all.length, "entry", "entries")}, ${time === undefined ? when : `as of ${time}`}`;
+    return `saved ${formatCount(all.length, "entry", "entries")}, ${time === undefined ? when : `as of ${time}`}`;
   };
   button.addEventListener("click", () => {
     button.disabled = true;
     void save()
-      .catch((error: unknown) => `nothing was saved: ${messageOf(error)}`)
+      .catch((error: unknown) => `nothing was saved: ${getErrorMessage(error)}`)
       .then((text) => (told.textContent = text))
       .finally(() => (button.disabled = false));
   });
   return [button, mark, told];
 }
 
-async function askServingVersion(): Promise<number | undefined> {
-  const { versions } = await ask("/v1/producers");
-  return (await ask("/v1/status")).migration?.serving ?? versions.application;
+async function fetchServingVersion(): Promise<number | undefined> {
+  const { versions } = await fetchJson("/v1/producers");
+  return (await fetchJson("/v1/status")).migration?.serving ?? versions.application;
 }
 
 /** Lists the operations that this node has executed. */
-async function operations(): Promise<HTMLElement[]> {
+async function renderOperationCounts(): Promise<HTMLElement[]> {
   const request = "/v1/operations";
-  const all = (await ask(request)).operations.filter(({ executed }) => executed > 0);
+  const all = (await fetchJson(request)).operations.filter(({ executed }) => executed > 0);
   if (all.length === 0) return [];
   const rows = all.map(({ name, executed, failed, seconds }) =>
-    row(
+    renderRow(
       name,
       { number: String(executed) },
       { number: String(failed) },
       { number: `${((1_000 * seconds) / executed).toFixed(2)} ms` },
     ),
   );
-  const counts = table(["Operation", "#Executed", "#Failed", "#Mean time"], rows);
-  return [details("Operations since this node started", counts, jsonLinks(request))];
+  const counts = renderTable(["Operation", "#Executed", "#Failed", "#Mean time"], rows);
+  return [renderDetails("Operations since this node started", counts, renderJsonLinks(request))];
 }

@@ -1,6 +1,6 @@
 /** Entries as rows with columns, for a table and for CSV. */
 import { isObject } from "../../client/shape.ts";
-import { fieldOf, keyParts } from "./values.ts";
+import { getField, toKeyParts } from "./values.ts";
 
 export interface Entry {
   readonly key: unknown;
@@ -12,25 +12,29 @@ export interface Entry {
 export interface Column {
   readonly name: string;
   readonly isKey: boolean;
-  readonly of: (entry: Entry) => unknown;
+  readonly getValue: (entry: Entry) => unknown;
 }
 
 /** Values with more distinct field names than this are treated as maps, and get a single column. */
 const FIELDS_MAX = 50;
 
 /** A column for each element of the keys, and one for each field of the values. */
-export function columnsOf(entries: readonly Entry[], keyNames: readonly string[] = []): Column[] {
-  const width = entries.reduce((most, { key }) => Math.max(most, keyParts(key).length), keyNames.length || 1);
+export function computeColumns(entries: readonly Entry[], keyNames: readonly string[] = []): Column[] {
+  const width = entries.reduce((most, { key }) => Math.max(most, toKeyParts(key).length), keyNames.length || 1);
   const keys = Array.from({ length: width }, (_, at): Column => {
     const name = keyNames[at] ?? (width === 1 ? "key" : `key ${at + 1}`);
-    return { name, isKey: true, of: ({ key }) => keyParts(key)[at] };
+    return { name, isKey: true, getValue: ({ key }) => toKeyParts(key)[at] };
   });
   const names = new Set(entries.flatMap(({ value }) => (isObject(value) ? Object.keys(value) : [])));
   if (names.size === 0 || names.size > FIELDS_MAX)
-    return [...keys, { name: "value", isKey: false, of: ({ value }) => value }];
-  const fields = [...names].map((name): Column => ({ name, isKey: false, of: ({ value }) => fieldOf(value, name) }));
+    return [...keys, { name: "value", isKey: false, getValue: ({ value }) => value }];
+  const fields = [...names].map((name): Column => ({
+    name,
+    isKey: false,
+    getValue: ({ value }) => getField(value, name),
+  }));
   if (entries.some(({ value }) => !isObject(value)))
-    fields.push({ name: "value", isKey: false, of: ({ value }) => (isObject(value) ? undefined : value) });
+    fields.push({ name: "value", isKey: false, getValue: ({ value }) => (isObject(value) ? undefined : value) });
   return [...keys, ...fields];
 }
 
@@ -38,25 +42,25 @@ export function columnsOf(entries: readonly Entry[], keyNames: readonly string[]
 export type DecimalMark = "." | ",";
 
 /** Writes CSV (RFC 4180). Its byte order mark makes Excel read it as UTF-8. */
-export function csvOf(entries: readonly Entry[], keyNames?: readonly string[], mark: DecimalMark = "."): string {
-  const outer = columnsOf(entries, keyNames);
+export function formatCsv(entries: readonly Entry[], keyNames?: readonly string[], mark: DecimalMark = "."): string {
+  const outer = computeColumns(entries, keyNames);
   const columns = [...outer, ...outer.flatMap((column) => findNestedAmounts(entries, column))];
   const rows = [
-    columns.map(({ name }) => writeCell(name, true, mark)),
-    ...entries.map((entry) => columns.map(({ of, isKey }) => writeCell(of(entry), isKey, mark))),
+    columns.map(({ name }) => formatCsvCell(name, true, mark)),
+    ...entries.map((entry) => columns.map(({ getValue: of, isKey }) => formatCsvCell(of(entry), isKey, mark))),
   ];
   return `\ufeff${rows.map((cells) => `${cells.join(mark === "." ? "," : ";")}\r\n`).join("")}`;
 }
 
 /** Makes columns such as `total.amount`, since a spreadsheet cannot add up what is within JSON. */
-function findNestedAmounts(entries: readonly Entry[], { name, of }: Column): Column[] {
+function findNestedAmounts(entries: readonly Entry[], { name, getValue: of }: Column): Column[] {
   const objects = entries.map(of).filter(isObject);
   const names = new Set(objects.flatMap((each) => Object.keys(each).filter((field) => isAmount(each[field]))));
   if (names.size > FIELDS_MAX) return [];
   return [...names].map((field) => ({
     name: `${name}.${field}`,
     isKey: false,
-    of: (entry) => fieldOf(of(entry), field),
+    getValue: (entry) => getField(of(entry), field),
   }));
 }
 
@@ -69,25 +73,26 @@ function isAmount(value: unknown): value is number | string {
 }
 
 /** Starts of a text that a spreadsheet would run as a formula, or turn into a date, a rounded number or a boolean. */
-const INTERPRETED = /^\s*(?:[=+\-@＝＋－＠'\d(#$€£.]|(?:true|false)\s*$)/i;
+const REINTERPRETED_PREFIX = /^\s*(?:[=+\-@＝＋－＠'\d(#$€£.]|(?:true|false)\s*$)/i;
 /** English dates that begin with the month, such as "March 1" or the name of the gene SEPT2. */
-const MONTH_FIRST =
+const MONTH_FIRST_DATE =
   /^\s*(?:jan(?:uary)?|feb(?:ruary)?|mar(?:ch)?|apr(?:il)?|may|june?|july?|aug(?:ust)?|sep(?:t|tember)?|oct(?:ober)?|(?:nov|dec)(?:ember)?)[\s,./-]*\d/i;
 /** Whole numbers that a spreadsheet keeps digit for digit. */
-const KEPT_NUMBER = /^(?:0|[1-9]\d{0,10})$/;
+const EXACT_INTEGER_PATTERN = /^(?:0|[1-9]\d{0,10})$/;
 /** Places at which a spreadsheet with another separator would begin a formula. */
-const FORMULA_WITHIN = { ".": /([;\t\r\n])(?=[ "]*[=+\-@＝＋－＠])/g, ",": /([,\t\r\n])(?=[ "]*[=+\-@＝＋－＠])/g };
+const EMBEDDED_FORMULA = { ".": /([;\t\r\n])(?=[ "]*[=+\-@＝＋－＠])/g, ",": /([,\t\r\n])(?=[ "]*[=+\-@＝＋－＠])/g };
 
 /**
  * Formats a CSV cell, with a leading apostrophe where a spreadsheet would reinterpret text. `isName` is true for keys
  * and headings, in which `1.10` is not `1.1`.
  */
-function writeCell(value: unknown, isName: boolean, decimal: DecimalMark): string {
+function formatCsvCell(value: unknown, isName: boolean, decimal: DecimalMark): string {
   if (value === undefined || value === null) return "";
   if (typeof value === "boolean") return String(value);
   if (typeof value === "number" || (!isName && isAmount(value)))
     return String(value).replace(/^\+/, "").replace(".", decimal);
   const text = typeof value === "string" ? value : JSON.stringify(value);
-  const mark = (INTERPRETED.test(text) && !KEPT_NUMBER.test(text)) || MONTH_FIRST.test(text) ? "'" : "";
-  return `"${mark}${text.replace(FORMULA_WITHIN[decimal], "$1'").replaceAll('"', '""')}"`;
+  const mark =
+    (REINTERPRETED_PREFIX.test(text) && !EXACT_INTEGER_PATTERN.test(text)) || MONTH_FIRST_DATE.test(text) ? "'" : "";
+  return `"${mark}${text.replace(EMBEDDED_FORMULA[decimal], "$1'").replaceAll('"', '""')}"`;
 }

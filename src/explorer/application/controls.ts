@@ -1,29 +1,33 @@
 /** Parts of the forms and lists that the pages of an application share. */
-import { messageOf } from "../answers.ts";
-import { type Child, element, link } from "../dom.ts";
+import { getErrorMessage } from "../nodeApi.ts";
+import { type Child, createElement, renderLink } from "../dom.ts";
 
-export function select(
+export function renderSelect(
   options: readonly (readonly [value: string, text: string])[],
   chosen: string,
 ): HTMLSelectElement {
-  const made = element("select", "");
+  const made = createElement("select", "");
   for (const [value, text] of options)
-    made.append(Object.assign(element("option", "", text), { value, selected: value === chosen }));
+    made.append(Object.assign(createElement("option", "", text), { value, selected: value === chosen }));
   return made;
 }
 
-export function labelled(label: Child, control: HTMLElement): HTMLLabelElement {
-  return element("label", "", element("span", "faint", label), control);
+export function renderLabelled(label: Child, control: HTMLElement): HTMLLabelElement {
+  return createElement("label", "", createElement("span", "faint", label), control);
 }
 
 /**
  * Creates a form that navigates to the address which a callback returns. If the callback throws, the form shows the
  * message.
  */
-export function formTo(classes: string, children: readonly Child[], addressOf: () => string): HTMLFormElement {
-  const fault = element("p", "bad");
+export function renderNavigationForm(
+  classes: string,
+  children: readonly Child[],
+  addressOf: () => string,
+): HTMLFormElement {
+  const fault = createElement("p", "bad");
   fault.setAttribute("role", "alert");
-  const form = element("form", classes, ...children, fault);
+  const form = createElement("form", classes, ...children, fault);
   form.addEventListener("submit", (event) => {
     event.preventDefault();
     try {
@@ -33,7 +37,7 @@ export function formTo(classes: string, children: readonly Child[], addressOf: (
       if (address === location.hash) dispatchEvent(new Event("reload"));
       else location.hash = address;
     } catch (error) {
-      fault.textContent = messageOf(error);
+      fault.textContent = getErrorMessage(error);
     }
   });
   return form;
@@ -44,8 +48,8 @@ export function makeTimeFields(
   time = "",
   required = false,
 ): { readonly fields: HTMLElement[]; readonly readTime: () => string } {
-  const day = Object.assign(element("input", ""), { type: "date", required });
-  const clock = Object.assign(element("input", ""), { type: "time" });
+  const day = Object.assign(createElement("input", ""), { type: "date", required });
+  const clock = Object.assign(createElement("input", ""), { type: "time" });
   const chosen = new Date(Number(time) || Date.parse(time));
   if (!Number.isNaN(chosen.getTime())) {
     // The inputs have no time zone, and show the reader's clock.
@@ -54,29 +58,33 @@ export function makeTimeFields(
   }
   const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
   return {
-    fields: [labelled("As it was on", day), labelled(`Time in ${zone} (optional)`, clock)],
+    fields: [renderLabelled("As it was on", day), renderLabelled(`Time in ${zone} (optional)`, clock)],
     // The time is the end of the chosen minute, so that it includes all versions written in that minute.
     readTime: () => day.value && new Date(`${day.value}T${clock.value || "23:59"}:59.999`).toISOString(),
   };
 }
 
-export function tabs(names: readonly string[], current: string, addressOf: (name: string) => string): HTMLElement {
+export function renderTabs(
+  names: readonly string[],
+  current: string,
+  addressOf: (name: string) => string,
+): HTMLElement {
   const links = names.map((name) => {
-    const tab = link(addressOf(name), name);
+    const tab = renderLink(addressOf(name), name);
     if (name === current) tab.setAttribute("aria-current", "page");
     return tab;
   });
-  return element("nav", "tabs wrapped", ...links);
+  return createElement("nav", "tabs wrapped", ...links);
 }
 
 /**
  * Shows the first page of a list, and returns the line below it, whose button shows the next page.
  * @param showPage adds a page, and says what is shown and whether that is all
  */
-export async function paged(
+export async function renderPager(
   showPage: () => Promise<{ readonly note: string; readonly isAll: boolean }>,
 ): Promise<HTMLElement> {
-  const [note, more] = [element("span", "faint"), element("button", "quiet", "More")];
+  const [note, more] = [createElement("span", "faint"), createElement("button", "quiet", "More")];
   const show = async (): Promise<void> => {
     const page = await showPage();
     note.textContent = page.note;
@@ -85,14 +93,14 @@ export async function paged(
   more.addEventListener("click", () => {
     more.disabled = true;
     void show()
-      .catch((error: unknown) => (note.textContent = messageOf(error)))
+      .catch((error: unknown) => (note.textContent = getErrorMessage(error)))
       .finally(() => (more.disabled = false));
   });
   await show();
-  return element("p", "foot", note, more);
+  return createElement("p", "foot", note, more);
 }
 
 /** Replaces content that fails to load by its error message, so that the rest of the page still works. */
-export function orError(content: Promise<readonly HTMLElement[]>): Promise<readonly HTMLElement[]> {
-  return content.catch((error: unknown) => [element("p", "bad", messageOf(error))]);
+export function withErrorFallback(content: Promise<readonly HTMLElement[]>): Promise<readonly HTMLElement[]> {
+  return content.catch((error: unknown) => [createElement("p", "bad", getErrorMessage(error))]);
 }

@@ -1,66 +1,71 @@
 /** An entry of a collection: its fields at present or at an earlier time, its history, and a proof. */
 import type { EntryHistoryAnswer } from "../../api/versions.ts";
-import { historyName } from "../../application/history/versions.ts";
-import { addressOf, requestOf } from "../address.ts";
-import { ask, NodeError } from "../answers.ts";
+import { toHistoryName } from "../../application/history/entryVersions.ts";
+import { buildPageAddress, buildRequestPath } from "../address.ts";
+import { fetchJson, NodeError } from "../nodeApi.ts";
 import {
-  bodyOf,
+  getTableBody,
   type Child,
-  countText,
-  element,
-  fullTime,
-  jsonLinks,
-  link,
-  row,
-  table,
-  timeText,
-  userText,
+  formatCount,
+  createElement,
+  renderFullTime,
+  renderJsonLinks,
+  renderLink,
+  renderRow,
+  renderTable,
+  formatDateTime,
+  renderUserText,
   type View,
 } from "../dom.ts";
-import { listSigners } from "../operations.ts";
-import { stateProof } from "../stateProof.ts";
+import { renderRequestSigners } from "../operations.ts";
+import { renderProofButtons } from "../stateProof.ts";
 import { verifyEntry } from "../verify.ts";
-import { accountLink, authorLink } from "./authors.ts";
-import { formTo, makeTimeFields, orError, paged } from "./controls.ts";
-import { askCollections, entryRequest, makeOldFormNotice } from "./state.ts";
-import { differenceOf, entryAddress, fullValue, keyParts, keyText } from "./values.ts";
+import { renderAccountLink, renderAuthorLink } from "./authors.ts";
+import { renderNavigationForm, makeTimeFields, withErrorFallback, renderPager } from "./controls.ts";
+import { fetchCollections, buildEntryRequest, renderOldFormNotice } from "./state.ts";
+import { renderDifference, buildEntryAddress, renderFullValue, toKeyParts, formatKey } from "./values.ts";
 
 type Version = EntryHistoryAnswer["versions"][number];
 type Moment = Readonly<Partial<Record<"time" | "version", string>>>;
 
 const VERSIONS_SHOWN = 20;
 
-export async function entryView(
+export async function renderEntryView(
   collection: string,
   { key: json = "", ...moment }: Readonly<Record<string, string>>,
 ): Promise<View> {
-  const key = keyIn(json);
-  const isVersioned = (await askCollections()).versioned?.includes(collection) === true;
+  const key = parseEntryKey(json);
+  const isVersioned = (await fetchCollections()).versioned?.includes(collection) === true;
   const isPast = isVersioned && (moment["time"] ?? moment["version"]) !== undefined;
   const [fields, versions] = await Promise.all([
-    isPast ? orError(pastFields(collection, key, moment)) : presentFields(collection, key),
-    isVersioned ? orError(history(collection, key)) : [element("p", "faint", `${collection} keeps no history.`)],
+    isPast ? withErrorFallback(renderPastFields(collection, key, moment)) : renderCurrentFields(collection, key),
+    isVersioned
+      ? withErrorFallback(renderHistory(collection, key))
+      : [createElement("p", "faint", `${collection} keeps no history.`)],
   ]);
-  const above = element("p", "above", link(addressOf("collections", collection), collection));
+  const above = createElement("p", "above", renderLink(buildPageAddress("collections", collection), collection));
   const isAccount = (collection === "namedAccounts" || collection === "organisations") && typeof key === "string";
-  if (isAccount) above.append(" · requests and transactions of ", accountLink(key));
-  const mentions = addressOf("transactions", "", { text: JSON.stringify(keyParts(key).at(-1)) });
+  if (isAccount) above.append(" · requests and transactions of ", renderAccountLink(key));
+  const mentions = buildPageAddress("transactions", "", { text: JSON.stringify(toKeyParts(key).at(-1)) });
   return {
-    title: `${keyText(key)} in ${collection}`,
+    title: `${formatKey(key)} in ${collection}`,
     content: [
       above,
-      element("h2", "", userText(keyText(key))),
+      createElement("h2", "", renderUserText(formatKey(key))),
       ...fields,
-      element("h3", "", "History"),
-      ...(isVersioned ? [timeForm(collection, key, moment)] : []),
+      createElement("h3", "", "History"),
+      ...(isVersioned ? [renderTimeForm(collection, key, moment)] : []),
       ...versions,
-      element("p", "", link(mentions, "Transactions that mention this key")),
-      jsonLinks(entryRequest(collection, key), ...(isVersioned ? [historyRequest(collection, key, {})] : [])),
+      createElement("p", "", renderLink(mentions, "Transactions that mention this key")),
+      renderJsonLinks(
+        buildEntryRequest(collection, key),
+        ...(isVersioned ? [buildHistoryRequest(collection, key, {})] : []),
+      ),
     ],
   };
 }
 
-function keyIn(json: string): unknown {
+function parseEntryKey(json: string): unknown {
   try {
     return JSON.parse(json);
   } catch {
@@ -68,108 +73,139 @@ function keyIn(json: string): unknown {
   }
 }
 
-function historyRequest(collection: string, key: unknown, range: Record<string, string | number | undefined>) {
-  return requestOf(`/v1/collections/${encodeURIComponent(collection)}/history`, { key: JSON.stringify(key), ...range });
+function buildHistoryRequest(collection: string, key: unknown, range: Record<string, string | number | undefined>) {
+  return buildRequestPath(`/v1/collections/${encodeURIComponent(collection)}/history`, {
+    key: JSON.stringify(key),
+    ...range,
+  });
 }
 
-function proofOf(collection: string, key: unknown, isShown: (proven: unknown) => boolean, what: string): HTMLElement {
-  const proof = () => ask(entryRequest(collection, key, "true"));
+function renderEntryProof(
+  collection: string,
+  key: unknown,
+  isShown: (proven: unknown) => boolean,
+  what: string,
+): HTMLElement {
+  const proof = () => fetchJson(buildEntryRequest(collection, key, "true"));
   const verify = (url: string) => verifyEntry(url, collection, key, isShown, what);
-  return element("div", "proof", stateProof(`${collection}-${keyText(key)}`, verify, proof));
+  return createElement("div", "proof", renderProofButtons(`${collection}-${formatKey(key)}`, verify, proof));
 }
 
-function isSame(one: unknown, other: unknown): boolean {
+function isSameJson(one: unknown, other: unknown): boolean {
   return JSON.stringify(one) === JSON.stringify(other);
 }
 
-async function presentFields(collection: string, key: unknown): Promise<HTMLElement[]> {
-  const { value, oldForm } = (await ask(entryRequest(collection, key))).entries[0] ?? {};
-  if (oldForm) return [makeOldFormNotice(), element("div", "record", fullValue(value))];
+async function renderCurrentFields(collection: string, key: unknown): Promise<HTMLElement[]> {
+  const { value, oldForm } = (await fetchJson(buildEntryRequest(collection, key))).entries[0] ?? {};
+  if (oldForm) return [renderOldFormNotice(), createElement("div", "record", renderFullValue(value))];
   const what = value === undefined ? "that there is no such entry" : "that the entry has these fields";
   return [
-    element("div", "record", value === undefined ? "There is no such entry." : fullValue(value)),
-    proofOf(collection, key, (proven) => isSame(proven, value), what),
+    createElement("div", "record", value === undefined ? "There is no such entry." : renderFullValue(value)),
+    renderEntryProof(collection, key, (proven) => isSameJson(proven, value), what),
   ];
 }
 
-async function pastFields(collection: string, key: unknown, { time, version }: Moment): Promise<HTMLElement[]> {
+async function renderPastFields(collection: string, key: unknown, { time, version }: Moment): Promise<HTMLElement[]> {
   const before = version === undefined ? undefined : Number(version) + 1;
-  const [found] = (await ask(historyRequest(collection, key, { time, before, limit: 1 }))).versions;
-  const when = time === undefined ? [] : ["On ", fullTime(Number(time) || Date.parse(time)), ": "];
+  const [found] = (await fetchJson(buildHistoryRequest(collection, key, { time, before, limit: 1 }))).versions;
+  const when = time === undefined ? [] : ["On ", renderFullTime(Number(time) || Date.parse(time)), ": "];
   const notice = (...told: readonly Child[]) =>
-    element("p", "past", ...when, ...told, " ", link(entryAddress(collection, key), "Show the present entry"));
+    createElement(
+      "p",
+      "past",
+      ...when,
+      ...told,
+      " ",
+      renderLink(buildEntryAddress(collection, key), "Show the present entry"),
+    );
   if (found === undefined) return [notice("the entry did not exist yet.")];
   const { number, authorName: _, converted, unconverted: __, pending, ...stored } = found;
   const isShown = (proven: unknown): boolean =>
-    Object.entries(stored).every(([name, value]) => isSame(Object(proven)[name], value));
-  const written = found.time === undefined ? "" : `, written ${timeText(found.time)}`;
+    Object.entries(stored).every(([name, value]) => isSameJson(Object(proven)[name], value));
+  const written = found.time === undefined ? "" : `, written ${formatDateTime(found.time)}`;
   return [
     notice(
       `${time === undefined ? "This is" : "the entry had"} version ${number}${written} in `,
-      ...causeOf(found),
+      ...renderVersionCause(found),
       ".",
-      ...noteOldForm(found),
-      ...listSigners(found),
+      ...renderOldFormNote(found),
+      ...renderRequestSigners(found),
     ),
-    element("div", "record", found.deleted ? "The entry was deleted." : fullValue(found.value)),
+    createElement("div", "record", found.deleted ? "The entry was deleted." : renderFullValue(found.value)),
     pending
-      ? element("p", "faint", "This version has a proof once the migration has reached the entry.")
-      : proofOf(historyName(collection), [...keyParts(key), number], isShown, `that version ${number} is as shown`),
+      ? createElement("p", "faint", "This version has a proof once the migration has reached the entry.")
+      : renderEntryProof(
+          toHistoryName(collection),
+          [...toKeyParts(key), number],
+          isShown,
+          `that version ${number} is as shown`,
+        ),
     ...(converted
-      ? [element("h3", "", "In the present form"), element("div", "record", fullValue(converted.value))]
+      ? [
+          createElement("h3", "", "In the present form"),
+          createElement("div", "record", renderFullValue(converted.value)),
+        ]
       : []),
   ];
 }
 
-function noteOldForm({ converted, unconverted, applicationVersion = 1 }: Version): HTMLElement[] {
+function renderOldFormNote({ converted, unconverted, applicationVersion = 1 }: Version): HTMLElement[] {
   if ((converted ?? unconverted) === undefined) return [];
-  return [element("span", "faint", ` (in the form of version ${applicationVersion} of the application)`)];
+  return [createElement("span", "faint", ` (in the form of version ${applicationVersion} of the application)`)];
 }
 
-function timeForm(collection: string, key: unknown, { time }: Moment): HTMLElement {
+function renderTimeForm(collection: string, key: unknown, { time }: Moment): HTMLElement {
   const { fields, readTime } = makeTimeFields(time, true);
-  return formTo("fields", [...fields, element("button", "quiet", "Show")], () =>
-    entryAddress(collection, key, { time: readTime() }),
+  return renderNavigationForm("fields", [...fields, createElement("button", "quiet", "Show")], () =>
+    buildEntryAddress(collection, key, { time: readTime() }),
   );
 }
 
 /** Says who wrote a version by which operation. */
-function causeOf({ transaction, operation = "a transaction", author, authorName, time }: Version): Child[] {
+function renderVersionCause({ transaction, operation = "a transaction", author, authorName, time }: Version): Child[] {
   if (transaction === undefined) return [time === undefined ? "the genesis" : "an upgrade of the application"];
-  const by = author === undefined ? [] : [" by ", authorLink(author, authorName)];
-  return [link(addressOf("tx", transaction), element("strong", "", operation)), ...by];
+  const by = author === undefined ? [] : [" by ", renderAuthorLink(author, authorName)];
+  return [renderLink(buildPageAddress("tx", transaction), createElement("strong", "", operation)), ...by];
 }
 
-async function history(collection: string, key: unknown): Promise<HTMLElement[]> {
-  const all = table(["Version", "Cause", "Change"], []);
+async function renderHistory(collection: string, key: unknown): Promise<HTMLElement[]> {
+  const all = renderTable(["Version", "Cause", "Change"], []);
   all.classList.add("stacked");
   let before: number | undefined;
-  const foot = await paged(async () => {
-    const page = await ask(historyRequest(collection, key, { before, limit: VERSIONS_SHOWN }));
+  const foot = await renderPager(async () => {
+    const page = await fetchJson(buildHistoryRequest(collection, key, { before, limit: VERSIONS_SHOWN }));
     before = page.next ?? undefined;
     // The diff of the page's oldest version needs the preceding version.
     const earlier =
-      before === undefined ? [] : (await ask(historyRequest(collection, key, { before, limit: 1 }))).versions;
+      before === undefined
+        ? []
+        : (await fetchJson(buildHistoryRequest(collection, key, { before, limit: 1 }))).versions;
     const rows = page.versions.map((version, at) => {
       const { number, time, value } = version;
-      const address = entryAddress(collection, key, { version: String(number) });
-      return row(
-        element(
+      const address = buildEntryAddress(collection, key, { version: String(number) });
+      return renderRow(
+        createElement(
           "div",
           "when",
-          link(address, `Version ${number}`),
+          renderLink(address, `Version ${number}`),
           " ",
-          element("span", "faint", time === undefined ? "" : timeText(time)),
+          createElement("span", "faint", time === undefined ? "" : formatDateTime(time)),
         ),
-        element("div", "", ...causeOf(version), ...noteOldForm(version), ...listSigners(version)),
-        differenceOf((page.versions[at + 1] ?? earlier[0])?.value, value),
+        createElement(
+          "div",
+          "",
+          ...renderVersionCause(version),
+          ...renderOldFormNote(version),
+          ...renderRequestSigners(version),
+        ),
+        renderDifference((page.versions[at + 1] ?? earlier[0])?.value, value),
       );
     });
-    bodyOf(all).append(...rows);
+    getTableBody(all).append(...rows);
     all.hidden = page.count === 0;
     const since =
-      page.since === undefined ? "" : `; the history begins with an upgrade on ${timeText(page.since.time)}`;
-    return { note: `${countText(page.count, "version")}${since}`, isAll: before === undefined };
+      page.since === undefined ? "" : `; the history begins with an upgrade on ${formatDateTime(page.since.time)}`;
+    return { note: `${formatCount(page.count, "version")}${since}`, isAll: before === undefined };
   });
   return [all, foot];
 }

@@ -2,55 +2,55 @@
 import { toBase64Url } from "../../../base/base64url.ts";
 import { fromBinaryString } from "../../../base/bytes.ts";
 import type { QueryAt } from "../../api/paths.ts";
-import { collectionPrefix } from "../../application/collection.ts";
-import { encodeKey, type Key, startOfText } from "../../application/key.ts";
+import { toCollectionPrefix } from "../../application/collection.ts";
+import { encodeKey, type Key, encodeTextPrefix } from "../../application/key.ts";
 import { isText, parseJson } from "../../client/shape.ts";
-import { requestOf } from "../address.ts";
-import { ask } from "../answers.ts";
+import { buildRequestPath } from "../address.ts";
+import { fetchJson } from "../nodeApi.ts";
 import { hasWholeWords } from "../transactions.ts";
 import type { Entry } from "./columns.ts";
-import { keyParts } from "./values.ts";
+import { toKeyParts } from "./values.ts";
 
 type Query = QueryAt<`/v1/collections/${string}`>;
 
 /** Maximum number of search results of each kind. */
 export const HITS_MAX = 5;
-const SCAN_PAGE = 1_000;
+const SCAN_PAGE_SIZE = 1_000;
 /** Maximum number of distinct first key elements, such as member names, that a skip scan visits. */
 const GROUPS_MAX = 25;
 /** Maximum number of candidate keys for a search text whose elements can be numbers or strings. */
-const READINGS_MAX = 8;
+const CANDIDATE_KEYS_MAX = 8;
 
-function askPage(collection: string, query: Query) {
-  return ask(requestOf(`/v1/collections/${encodeURIComponent(collection)}`, query));
+function fetchPage(collection: string, query: Query) {
+  return fetchJson(buildRequestPath(`/v1/collections/${encodeURIComponent(collection)}`, query));
 }
 
-function isPart(value: unknown): boolean {
+function isKeyPart(value: unknown): boolean {
   return isText(value) || Number.isFinite(value) || typeof value === "boolean";
 }
 
 /** Lists the keys that a text can mean, each as its elements: `north, 7` can be `["north",7]` and `["north","7"]`. */
-function listReadings(text: string): unknown[][] {
+function listCandidateKeys(text: string): unknown[][] {
   const json = parseJson(text);
-  if (Array.isArray(json) && json.length > 0 && json.every(isPart)) return [json];
+  if (Array.isArray(json) && json.length > 0 && json.every(isKeyPart)) return [json];
   let readings: unknown[][] = [[]];
   for (const part of text.split(",")) {
-    const meanings = [parseJson(part), part.trim()].filter(isPart);
-    readings = readings.flatMap((each) => meanings.map((meaning) => [...each, meaning])).slice(0, READINGS_MAX);
+    const meanings = [parseJson(part), part.trim()].filter(isKeyPart);
+    readings = readings.flatMap((each) => meanings.map((meaning) => [...each, meaning])).slice(0, CANDIDATE_KEYS_MAX);
   }
   return readings;
 }
 
 /** Finds entries whose key, or whose value in an index, is a text or begins with it. `filter` lists all, if there are more. */
 export function lookUpEntries(collection: string, index: string | undefined, text: string) {
-  const values = listReadings(text).filter(([first]) => first !== text);
+  const values = listCandidateKeys(text).filter(([first]) => first !== text);
   const filters: { prefix?: string; is?: string }[] = [
     { prefix: text },
     ...values.map((each) => ({ is: JSON.stringify(each) })),
   ];
   return Promise.all(
     filters.map(async (filter) => {
-      const { entries, next } = await askPage(collection, {
+      const { entries, next } = await fetchPage(collection, {
         index,
         prefix: filter.prefix,
         value: filter.is,
@@ -66,22 +66,22 @@ export async function lookUpInGroups(collection: string, text: string): Promise<
   const found: Entry[] = [];
   let cursor: string | undefined;
   for (let groups = 0; groups < GROUPS_MAX && found.length <= HITS_MAX; groups++) {
-    const key = (await askPage(collection, { cursor, limit: 1 })).entries[0]?.key;
+    const key = (await fetchPage(collection, { cursor, limit: 1 })).entries[0]?.key;
     const folder = isText(key) ? key.slice(0, key.search(/[/:]/) + 1) : "";
     if (folder === "" && !Array.isArray(key)) break;
-    const [first] = keyParts(key);
-    for (const parts of folder === "" ? listReadings(text).map((each) => [first, ...each]) : [[folder + text]])
-      found.push(...(await askPage(collection, { value: JSON.stringify(parts), limit: HITS_MAX })).entries);
+    const [first] = toKeyParts(key);
+    for (const parts of folder === "" ? listCandidateKeys(text).map((each) => [first, ...each]) : [[folder + text]])
+      found.push(...(await fetchPage(collection, { value: JSON.stringify(parts), limit: HITS_MAX })).entries);
     // The explorer ships with its node, so it can rely on cursors being encoded state keys.
-    const group = folder === "" ? encodeKey(first as Key) : startOfText(folder);
-    cursor = toBase64Url(fromBinaryString(`${collectionPrefix(collection)}${group}\xff`));
+    const group = folder === "" ? encodeKey(first as Key) : encodeTextPrefix(folder);
+    cursor = toBase64Url(fromBinaryString(`${toCollectionPrefix(collection)}${group}\xff`));
   }
   return found;
 }
 
 /** Finds the entries of one page that have words anywhere in their keys or values. */
 export async function scanEntries(collection: string, words: string, cursor?: string) {
-  const { entries, next } = await askPage(collection, { cursor, limit: SCAN_PAGE });
+  const { entries, next } = await fetchPage(collection, { cursor, limit: SCAN_PAGE_SIZE });
   const found = entries.filter(({ key, value }) => hasWholeWords(JSON.stringify([key, value]), words));
   return { found, next, count: entries.length };
 }

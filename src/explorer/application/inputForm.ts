@@ -1,9 +1,9 @@
 /** Fields of a form for the input of a query or an operation, made from its JSON Schema. */
 import { parseJson } from "../../application/parseJson.ts";
 import { isObject } from "../../client/shape.ts";
-import { element } from "../dom.ts";
-import { labelled, select } from "./controls.ts";
-import { fieldOf } from "./values.ts";
+import { createElement } from "../dom.ts";
+import { renderLabelled, renderSelect } from "./controls.ts";
+import { getField } from "./values.ts";
 
 export interface JsonSchema {
   readonly type?: unknown;
@@ -20,12 +20,15 @@ export interface InputForm {
 }
 
 /** @param given the input that the fields show at first */
-export function inputForm(schema: JsonSchema, given: unknown): InputForm {
+export function createInputForm(schema: JsonSchema, given: unknown): InputForm {
   const { properties, required = [] } = schema;
-  if (!isObject(properties)) return inputField("input", {}, true, given ?? {});
+  if (!isObject(properties)) return createInputField("input", {}, true, given ?? {});
   const fields = Object.entries(properties).map(
     ([name, each]) =>
-      [name, inputField(name, Object(each) as JsonSchema, required.includes(name), fieldOf(given, name))] as const,
+      [
+        name,
+        createInputField(name, Object(each) as JsonSchema, required.includes(name), getField(given, name)),
+      ] as const,
   );
   return {
     labels: fields.flatMap(([, { labels }]) => labels),
@@ -33,15 +36,15 @@ export function inputForm(schema: JsonSchema, given: unknown): InputForm {
   };
 }
 
-function inputField(name: string, schema: JsonSchema, isRequired: boolean, given: unknown): InputForm {
+function createInputField(name: string, schema: JsonSchema, isRequired: boolean, given: unknown): InputForm {
   const choices = schema.type === "boolean" ? [true, false] : Array.isArray(schema.enum) ? schema.enum : undefined;
   const isText = choices === undefined && schema.type === "string";
   const isNumber = schema.type === "number" || schema.type === "integer";
   const value = isText && typeof given === "string" ? given : (JSON.stringify(given) ?? "");
   const control =
     choices === undefined
-      ? Object.assign(element(isText || isNumber ? "input" : "textarea", ""), { value, spellcheck: false })
-      : select([["", ""], ...choices.map((each) => [JSON.stringify(each), String(each)] as const)], value);
+      ? Object.assign(createElement(isText || isNumber ? "input" : "textarea", ""), { value, spellcheck: false })
+      : renderSelect([["", ""], ...choices.map((each) => [JSON.stringify(each), String(each)] as const)], value);
   const kind = isText || choices !== undefined ? [] : [isNumber ? "number" : "JSON"];
   const hints = [
     ...kind,
@@ -55,5 +58,5 @@ function inputField(name: string, schema: JsonSchema, isRequired: boolean, given
     if (json.ok) return json.value;
     throw new Error(isNumber ? `${name} is not a number that can be kept exactly` : `${name} ${json.error}`);
   };
-  return { labels: [labelled(hints.length === 0 ? name : `${name} (${hints.join(", ")})`, control)], read };
+  return { labels: [renderLabelled(hints.length === 0 ? name : `${name} (${hints.join(", ")})`, control)], read };
 }

@@ -1,86 +1,94 @@
 /** The work that the chain does by itself: failed calls, running jobs, and the calls that wait. */
 import type { AnswerAt } from "../../api/paths.ts";
-import { addressOf, requestOf } from "../address.ts";
-import { ask } from "../answers.ts";
+import { buildPageAddress, buildRequestPath } from "../address.ts";
+import { fetchJson } from "../nodeApi.ts";
 import {
-  bodyOf,
+  getTableBody,
   type Child,
-  countText,
-  element,
-  jsonLinks,
-  link,
-  row,
-  table,
-  timeText,
-  userText,
+  formatCount,
+  createElement,
+  renderJsonLinks,
+  renderLink,
+  renderRow,
+  renderTable,
+  formatDateTime,
+  renderUserText,
   type View,
 } from "../dom.ts";
-import { operationLines } from "../operations.ts";
-import { paged } from "./controls.ts";
+import { renderOperationLines } from "../operations.ts";
+import { renderPager } from "./controls.ts";
 
-const PATH = "/v1/scheduled";
+const SCHEDULED_PATH = "/v1/scheduled";
 const limit = 20;
 
-type Page = AnswerAt<typeof PATH>;
+type Page = AnswerAt<typeof SCHEDULED_PATH>;
 
-export async function scheduledView(): Promise<View> {
+export async function renderScheduledView(): Promise<View> {
   const sections = await Promise.all([
-    makeSection("Failed", "call", ["Call", "Error", "Failed"], async (failedCursor) => {
-      const { failed = [], nextFailed } = await ask(requestOf(PATH, { failedCursor, limit }));
-      return { rows: failed.map(makeFailureRow), next: nextFailed };
+    renderSection("Failed", "call", ["Call", "Error", "Failed"], async (failedCursor) => {
+      const { failed = [], nextFailed } = await fetchJson(buildRequestPath(SCHEDULED_PATH, { failedCursor, limit }));
+      return { rows: failed.map(renderFailureRow), next: nextFailed };
     }),
-    makeSection("Jobs", "job", ["Job", "Progress", "Started"], async (jobCursor) => {
-      const { jobs = [], nextJob } = await ask(requestOf(PATH, { jobCursor, limit }));
-      return { rows: jobs.map(makeJobRow), next: nextJob };
+    renderSection("Jobs", "job", ["Job", "Progress", "Started"], async (jobCursor) => {
+      const { jobs = [], nextJob } = await fetchJson(buildRequestPath(SCHEDULED_PATH, { jobCursor, limit }));
+      return { rows: jobs.map(renderJobRow), next: nextJob };
     }),
-    makeSection("Waiting", "call", ["Call", "Runs", "Due"], async (cursor) => {
-      const { calls, next } = await ask(requestOf(PATH, { cursor, limit }));
-      return { rows: calls.map(makeCallRow), next };
+    renderSection("Waiting", "call", ["Call", "Runs", "Due"], async (cursor) => {
+      const { calls, next } = await fetchJson(buildRequestPath(SCHEDULED_PATH, { cursor, limit }));
+      return { rows: calls.map(renderCallRow), next };
     }),
   ]);
-  const title = element("h2", "", "Scheduled calls and jobs");
-  return { title: "Scheduled", content: [title, ...sections.flat(), jsonLinks(PATH)] };
+  const title = createElement("h2", "", "Scheduled calls and jobs");
+  return { title: "Scheduled", content: [title, ...sections.flat(), renderJsonLinks(SCHEDULED_PATH)] };
 }
 
-async function makeSection(
+async function renderSection(
   title: string,
   unit: string,
   heads: readonly string[],
   askPage: (cursor: string | undefined) => Promise<{ rows: HTMLElement[]; next: string | null | undefined }>,
 ): Promise<HTMLElement[]> {
-  const all = table(heads, []);
+  const all = renderTable(heads, []);
   all.classList.add("stacked");
   let cursor: string | undefined;
-  const foot = await paged(async () => {
+  const foot = await renderPager(async () => {
     const { rows, next } = await askPage(cursor);
     cursor = next ?? undefined;
-    bodyOf(all).append(...rows);
-    const [count, isAll] = [bodyOf(all).childElementCount, cursor === undefined];
+    getTableBody(all).append(...rows);
+    const [count, isAll] = [getTableBody(all).childElementCount, cursor === undefined];
     all.hidden = count === 0;
-    return { note: count === 0 ? "None." : `${isAll ? "" : "the first "}${countText(count, unit)}`, isAll };
+    return { note: count === 0 ? "None." : `${isAll ? "" : "the first "}${formatCount(count, unit)}`, isAll };
   });
-  return [element("h3", "", title), all, foot];
+  return [createElement("h3", "", title), all, foot];
 }
 
-function describeCall({ key, operation }: Pick<Page["calls"][number], "key" | "operation">): Child {
-  const lines = operationLines({ operations: [operation], payload: "" });
-  return element("div", "", ...lines, element("div", "faint", "key ", userText(key)));
+function renderCall({ key, operation }: Pick<Page["calls"][number], "key" | "operation">): Child {
+  const lines = renderOperationLines({ operations: [operation], payload: "" });
+  return createElement("div", "", ...lines, createElement("div", "faint", "key ", renderUserText(key)));
 }
 
-function makeFailureRow(call: NonNullable<Page["failed"]>[number]): HTMLElement {
-  const error = element("span", "bad", userText(`${call.code}: ${call.message}`));
-  return row(describeCall(call), error, link(addressOf("tx", call.transaction), timeText(call.time)));
-}
-
-function makeJobRow({ name, id, status, entries, startedAt }: NonNullable<Page["jobs"]>[number]): HTMLElement {
-  const progress = `${status}, ${countText(entries, "entry", "entries")} done`;
-  return row(
-    element("span", "", element("strong", "", name), " ", userText(id)),
-    element("span", status === "failed" ? "bad" : "", progress),
-    timeText(startedAt),
+function renderFailureRow(call: NonNullable<Page["failed"]>[number]): HTMLElement {
+  const error = createElement("span", "bad", renderUserText(`${call.code}: ${call.message}`));
+  return renderRow(
+    renderCall(call),
+    error,
+    renderLink(buildPageAddress("tx", call.transaction), formatDateTime(call.time)),
   );
 }
 
-function makeCallRow(call: Page["calls"][number]): HTMLElement {
-  return row(describeCall(call), call.hasPriority ? "with priority" : "in its turn", timeText(call.scheduledFor));
+function renderJobRow({ name, id, status, entries, startedAt }: NonNullable<Page["jobs"]>[number]): HTMLElement {
+  const progress = `${status}, ${formatCount(entries, "entry", "entries")} done`;
+  return renderRow(
+    createElement("span", "", createElement("strong", "", name), " ", renderUserText(id)),
+    createElement("span", status === "failed" ? "bad" : "", progress),
+    formatDateTime(startedAt),
+  );
+}
+
+function renderCallRow(call: Page["calls"][number]): HTMLElement {
+  return renderRow(
+    renderCall(call),
+    call.hasPriority ? "with priority" : "in its turn",
+    formatDateTime(call.scheduledFor),
+  );
 }

@@ -1,8 +1,16 @@
 /** Keys and values of an application as people read them: fields by name, and text without quotes. */
 import { isSealed } from "../../accounts/v2/sealedFormat.ts";
 import { isObject } from "../../client/shape.ts";
-import { addressOf } from "../address.ts";
-import { type Child, definitionList, details, element, link, timeText, userText } from "../dom.ts";
+import { buildPageAddress } from "../address.ts";
+import {
+  type Child,
+  renderDefinitionList,
+  renderDetails,
+  createElement,
+  renderLink,
+  formatDateTime,
+  renderUserText,
+} from "../dom.ts";
 
 /** Length of a value in a cell of a table. */
 const CELL_LENGTH = 80;
@@ -12,62 +20,66 @@ const UNFOLDED_LENGTH = 400;
 const DEPTH_SHOWN = 3;
 const FIELDS_SHOWN = 100;
 
-export function keyParts(key: unknown): readonly unknown[] {
+export function toKeyParts(key: unknown): readonly unknown[] {
   return Array.isArray(key) ? key : [key];
 }
 
-export function keyText(key: unknown): string {
-  return keyParts(key).join(", ");
+export function formatKey(key: unknown): string {
+  return toKeyParts(key).join(", ");
 }
 
-export function entryAddress(collection: string, key: unknown, query: Record<string, string> = {}): string {
-  return addressOf("entry", collection, { key: JSON.stringify(key), ...query });
+export function buildEntryAddress(collection: string, key: unknown, query: Record<string, string> = {}): string {
+  return buildPageAddress("entry", collection, { key: JSON.stringify(key), ...query });
 }
 
-export function entryLink(collection: string, key: unknown): HTMLElement {
-  return link(entryAddress(collection, key), userText(keyText(key) || '""', CELL_LENGTH));
+export function renderEntryLink(collection: string, key: unknown): HTMLElement {
+  return renderLink(buildEntryAddress(collection, key), renderUserText(formatKey(key) || '""', CELL_LENGTH));
 }
 
 /** Shows a value on one line, and perhaps not all of it. @param name of its field */
-export function shortValue(value: unknown, name = ""): HTMLElement {
-  if (value === undefined) return element("span", "");
-  if (value === null) return element("span", "faint", "none");
-  return timeIn(value, name) ?? userText(lineOf(value, 0), CELL_LENGTH);
+export function renderShortValue(value: unknown, name = ""): HTMLElement {
+  if (value === undefined) return createElement("span", "");
+  if (value === null) return createElement("span", "faint", "none");
+  return renderIfTimestamp(value, name) ?? renderUserText(formatInline(value, 0), CELL_LENGTH);
 }
 
-function lineOf(value: unknown, depth: number): string {
+function formatInline(value: unknown, depth: number): string {
   if (typeof value === "string" && value !== "") return value;
   if (typeof value !== "object" || value === null) return value === null ? "none" : JSON.stringify(value);
   if (isSealed(value)) return `(sealed for ${value.to.join(", ")})`;
   const isList = Array.isArray(value);
   const parts = Object.entries(value).slice(0, FIELDS_SHOWN);
-  const line = parts.map(([name, each]) => `${isList ? "" : `${name}: `}${lineOf(each, depth + 1)}`).join(", ");
+  const line = parts.map(([name, each]) => `${isList ? "" : `${name}: `}${formatInline(each, depth + 1)}`).join(", ");
   if (depth === 0 && line !== "") return line;
   return isList ? `[${line}]` : `{${line}}`;
 }
 
-export function fullValue(value: unknown, name = "", depth = 0): HTMLElement {
-  if (value === null || value === undefined) return shortValue(null);
-  if (typeof value !== "object") return timeIn(value, name) ?? foldedIfLong(lineOf(value, 0));
-  if (isSealed(value)) return details(lineOf(value, 0), userText(JSON.stringify(value, null, 1)));
+export function renderFullValue(value: unknown, name = "", depth = 0): HTMLElement {
+  if (value === null || value === undefined) return renderShortValue(null);
+  if (typeof value !== "object") return renderIfTimestamp(value, name) ?? renderFoldedIfLong(formatInline(value, 0));
+  if (isSealed(value)) return renderDetails(formatInline(value, 0), renderUserText(JSON.stringify(value, null, 1)));
   const fields = Object.entries(value);
   if (fields.length === 0 || fields.length > FIELDS_SHOWN || depth === DEPTH_SHOWN)
-    return foldedIfLong(JSON.stringify(value));
+    return renderFoldedIfLong(JSON.stringify(value));
   if (Array.isArray(value))
-    return element("div", "list", ...value.map((each) => element("div", "", fullValue(each, name, depth + 1))));
-  return definitionList(fields.map(([field, each]) => [field, fullValue(each, field, depth + 1)]));
+    return createElement(
+      "div",
+      "list",
+      ...value.map((each) => createElement("div", "", renderFullValue(each, name, depth + 1))),
+    );
+  return renderDefinitionList(fields.map(([field, each]) => [field, renderFullValue(each, field, depth + 1)]));
 }
 
-function foldedIfLong(text: string): HTMLElement {
-  if (text.length <= UNFOLDED_LENGTH) return userText(text);
-  return details(`${text.length.toLocaleString()} characters`, userText(text));
+function renderFoldedIfLong(text: string): HTMLElement {
+  if (text.length <= UNFOLDED_LENGTH) return renderUserText(text);
+  return renderDetails(`${text.length.toLocaleString()} characters`, renderUserText(text));
 }
 
 /** Renders a number as a time if it lies in the years 2001 to 2286, and its field has a name like `expiresAt`. */
-function timeIn(value: unknown, name: string): HTMLElement | undefined {
+function renderIfTimestamp(value: unknown, name: string): HTMLElement | undefined {
   if (typeof value !== "number" || value < 1e12 || value >= 1e13) return undefined;
   if (!/^(?:at|time|deadline)$|(?:At|Until|Time|Deadline)$/.test(name)) return undefined;
-  const made = element("time", "", timeText(value));
+  const made = createElement("time", "", formatDateTime(value));
   made.title = String(value);
   return made;
 }
@@ -80,32 +92,41 @@ export interface FieldChange {
 }
 
 /** The fields in which two values differ. An entry that does not exist is undefined. */
-export function changedFields(before: unknown, after: unknown): FieldChange[] {
+export function listChangedFields(before: unknown, after: unknown): FieldChange[] {
   const present = [before, after].filter((each) => each !== undefined);
   const names = present.every(isObject) ? [...new Set(present.flatMap((each) => Object.keys(each)))] : [];
   const all =
     names.length === 0
       ? [{ name: "", before, after }]
-      : names.map((name) => ({ name, before: fieldOf(before, name), after: fieldOf(after, name) }));
+      : names.map((name) => ({ name, before: getField(before, name), after: getField(after, name) }));
   return all.filter((each) => JSON.stringify(each.before) !== JSON.stringify(each.after));
 }
 
-export function fieldOf(value: unknown, name: string): unknown {
+export function getField(value: unknown, name: string): unknown {
   return isObject(value) && Object.hasOwn(value, name) ? value[name] : undefined;
 }
 
 /** Shows a change in lines such as "owner  north → south". */
-export function differenceOf(before: unknown, after: unknown): HTMLElement {
-  const changes = changedFields(before, after);
+export function renderDifference(before: unknown, after: unknown): HTMLElement {
+  const changes = listChangedFields(before, after);
   const lines = changes.slice(0, FIELDS_SHOWN).map(({ name, ...field }) => {
-    const old: Child[] = field.before === undefined ? [] : [element("del", "", shortValue(field.before, name))];
-    const now: Child[] = field.after === undefined ? [] : [element("ins", "", shortValue(field.after, name))];
-    if (now.length === 0 && after !== undefined) now.push(element("em", "", "removed"));
+    const old: Child[] =
+      field.before === undefined ? [] : [createElement("del", "", renderShortValue(field.before, name))];
+    const now: Child[] =
+      field.after === undefined ? [] : [createElement("ins", "", renderShortValue(field.after, name))];
+    if (now.length === 0 && after !== undefined) now.push(createElement("em", "", "removed"));
     const arrow = old.length > 0 && now.length > 0 ? [" → "] : [];
-    return element("div", "", element("bdi", "faint", name === "" ? "" : `${name} `), ...old, ...arrow, ...now);
+    return createElement(
+      "div",
+      "",
+      createElement("bdi", "faint", name === "" ? "" : `${name} `),
+      ...old,
+      ...arrow,
+      ...now,
+    );
   });
   const verb =
     before === undefined ? "created" : after === undefined ? "deleted" : lines.length === 0 ? "unchanged" : "";
   const more = changes.length > lines.length ? `and ${changes.length - lines.length} more fields` : "";
-  return element("div", "difference", element("em", "", verb), ...lines, more);
+  return createElement("div", "difference", createElement("em", "", verb), ...lines, more);
 }

@@ -2,55 +2,67 @@
 import type { ProducerHistoryAnswer } from "../../api/history.ts";
 import type { ProposalView } from "../../api/proposals.ts";
 import {
-  differenceLines,
-  differenceSummary,
+  formatDifferenceLines,
+  summarizeDifference,
   type ProducerDifference,
-  shortName,
+  formatShortName,
 } from "../../../chain/producers/producerDifference.ts";
-import { addressOf } from "../address.ts";
-import { ask, type Status } from "../answers.ts";
+import { buildPageAddress } from "../address.ts";
+import { fetchJson, type Status } from "../nodeApi.ts";
 import {
-  blockLink,
+  renderBlockLink,
   type Child,
-  countText,
-  definitionList,
-  element,
-  fullTime,
-  link,
-  nameText,
-  shortId,
+  formatCount,
+  renderDefinitionList,
+  createElement,
+  renderFullTime,
+  renderLink,
+  renderName,
+  renderShortId,
 } from "../dom.ts";
 
 /** Number of proposals that are listed after they ended without a change. */
-const ENDED_SHOWN = 5;
+const CLOSED_SHOWN_MAX = 5;
 
 /** Makes the sections of the view of the producers. They are drawn again only when their data changes, so text can be selected. */
-export function changesSection(): { readonly shown: HTMLElement; refresh(): Promise<void> } {
-  const shown = element("div", "");
+export function createChangesSection(): { readonly shown: HTMLElement; refresh(): Promise<void> } {
+  const shown = createElement("div", "");
   let known = "";
   const refresh = async (): Promise<void> => {
-    const [{ proposals }, history] = await Promise.all([ask("/v1/proposals"), ask("/v1/producers/history")]);
+    const [{ proposals }, history] = await Promise.all([
+      fetchJson("/v1/proposals"),
+      fetchJson("/v1/producers/history"),
+    ]);
     const data = JSON.stringify([proposals, history]);
-    if (data !== known) shown.replaceChildren(...proposalList(proposals), ...historyList(history));
+    if (data !== known) shown.replaceChildren(...renderProposalList(proposals), ...renderSetHistory(history));
     known = data;
   };
   return { shown, refresh };
 }
 
-function proposalList(proposals: readonly ProposalView[]): HTMLElement[] {
+function renderProposalList(proposals: readonly ProposalView[]): HTMLElement[] {
   const open = proposals.filter(({ state }) => state === "open" || state === "approved");
-  const ended = proposals.filter((each) => !open.includes(each) && each.state !== "accepted").slice(-ENDED_SHOWN);
+  const ended = proposals.filter((each) => !open.includes(each) && each.state !== "accepted").slice(-CLOSED_SHOWN_MAX);
   return [
-    element("h3", "", "Open proposals"),
-    ...(open.length === 0 ? [element("p", "faint", "No proposal is waiting for approval.")] : open.map(proposalCard)),
+    createElement("h3", "", "Open proposals"),
+    ...(open.length === 0
+      ? [createElement("p", "faint", "No proposal is waiting for approval.")]
+      : open.map(renderProposalCard)),
     ...ended.map(({ id, difference, state, because }) => {
       const why = because === undefined ? "" : `: ${because}`;
-      return element("p", "faint", shortId(id), " (", nameText(differenceSummary(difference)), `) ${state}${why}`);
+      return createElement(
+        "p",
+        "faint",
+        renderShortId(id),
+        " (",
+        renderName(summarizeDifference(difference)),
+        `) ${state}${why}`,
+      );
     }),
   ];
 }
 
-function proposalCard(view: ProposalView): HTMLElement {
+function renderProposalCard(view: ProposalView): HTMLElement {
   const { id, proposer, missing, approvedBy, withdrawnBy, undecided, expiresAt, difference } = view;
   const lists = [
     ["approved by", approvedBy],
@@ -58,72 +70,74 @@ function proposalCard(view: ProposalView): HTMLElement {
     ["no answer from", undecided],
   ] as const;
   const facts: (readonly [string, Child])[] = [
-    ...differenceFacts(difference),
+    ...renderDifferenceFields(difference),
     ...lists.flatMap(([label, list]) =>
-      list.length === 0 ? [] : [[label, nameText(list.map(shortName).join(", "))] as const],
+      list.length === 0 ? [] : [[label, renderName(list.map(formatShortName).join(", "))] as const],
     ),
-    ["expires", fullTime(expiresAt)],
-    ["to approve", element("code", "", `cairn producers approve ${id.slice(0, 12)} DIR`)],
+    ["expires", renderFullTime(expiresAt)],
+    ["to approve", createElement("code", "", `cairn producers approve ${id.slice(0, 12)} DIR`)],
   ];
-  const title = element(
+  const title = createElement(
     "p",
     "",
-    shortId(id),
+    renderShortId(id),
     " by ",
-    nameText(shortName(proposer)),
+    renderName(formatShortName(proposer)),
     " ",
-    element("strong", "", needsText(missing)),
+    createElement("strong", "", formatMissingApprovals(missing)),
   );
-  return element("div", "change", title, definitionList(facts));
+  return createElement("div", "change", title, renderDefinitionList(facts));
 }
 
 /** Lists the sets of producers, newest first. A change appears as a joint set, which the new set follows. */
-function historyList({ sets, producers }: ProducerHistoryAnswer): HTMLElement[] {
-  const namesOf = (keys: readonly string[]): Child =>
-    nameText(keys.map((key) => shortName(producers.find((each) => each.key === key) ?? { key, name: "" })).join(", "));
-  const at = (height: number): Child => blockLink(height, `block ${height}`);
+function renderSetHistory({ sets, producers }: ProducerHistoryAnswer): HTMLElement[] {
+  const renderNames = (keys: readonly string[]): Child =>
+    renderName(
+      keys.map((key) => formatShortName(producers.find((each) => each.key === key) ?? { key, name: "" })).join(", "),
+    );
+  const at = (height: number): Child => renderBlockLink(height, `block ${height}`);
   const cards = sets.flatMap(({ from, changing, difference, members, engine }, index) => {
     if (index === 0 && !changing) {
-      const facts = definitionList([
-        ["producers", namesOf(members)],
+      const facts = renderDefinitionList([
+        ["producers", renderNames(members)],
         ["engine", engine],
       ]);
-      return element("div", "change", element("p", "", element("strong", "", "Genesis")), facts);
+      return createElement("div", "change", createElement("p", "", createElement("strong", "", "Genesis")), facts);
     }
     if (!changing) return [];
     const next = sets[index + 1];
     const state = next === undefined ? ["In progress"] : ["From ", at(next.from)];
-    const title = element(
+    const title = createElement(
       "p",
       "",
-      element("strong", "", ...state),
-      element("span", "faint", ", begun in ", at(from - 1)),
+      createElement("strong", "", ...state),
+      createElement("span", "faint", ", begun in ", at(from - 1)),
     );
-    const facts = difference === undefined ? [] : differenceFacts(difference);
-    if (next !== undefined) facts.unshift(["producers", namesOf(next.members)]);
-    return element("div", "change", title, definitionList(facts));
+    const facts = difference === undefined ? [] : renderDifferenceFields(difference);
+    if (next !== undefined) facts.unshift(["producers", renderNames(next.members)]);
+    return createElement("div", "change", title, renderDefinitionList(facts));
   });
-  return [element("h3", "", "History of the producer set"), ...cards.toReversed()];
+  return [createElement("h3", "", "History of the producer set"), ...cards.toReversed()];
 }
 
-function differenceFacts(difference: ProducerDifference): [string, Child][] {
-  return differenceLines(difference).map(([label, text]) => [label, nameText(text)]);
+function renderDifferenceFields(difference: ProducerDifference): [string, Child][] {
+  return formatDifferenceLines(difference).map(([label, text]) => [label, renderName(text)]);
 }
 
-function needsText(missing: number): string {
-  return missing === 0 ? "is being submitted" : `needs ${countText(missing, "more approval")}`;
+function formatMissingApprovals(missing: number): string {
+  return missing === 0 ? "is being submitted" : `needs ${formatCount(missing, "more approval")}`;
 }
 
 /** Lines of the overview, one for each open proposal. */
-export function proposalItems({ proposals = [] }: Status): HTMLElement[] {
+export function renderProposalItems({ proposals = [] }: Status): HTMLElement[] {
   return proposals.map(({ id, summary, missing }) =>
-    element(
+    createElement(
       "li",
       "",
-      element("strong", "", "proposal: ", nameText(summary)),
+      createElement("strong", "", "proposal: ", renderName(summary)),
       " ",
-      link(addressOf("producers"), id.slice(0, 12)),
-      ` ${needsText(missing)}.`,
+      renderLink(buildPageAddress("producers"), id.slice(0, 12)),
+      ` ${formatMissingApprovals(missing)}.`,
     ),
   );
 }

@@ -4,7 +4,7 @@
 const STEPS_MAX = 4;
 
 /** Returns evenly spaced round values from 0 to the first round value at or above `max`. */
-export function valueTicks(max: number, smallestStep: number): number[] {
+export function computeValueTicks(max: number, smallestStep: number): number[] {
   const least = Math.max(max / STEPS_MAX, smallestStep);
   const power = 10 ** Math.floor(Math.log10(least));
   const step = power * ([1, 2, 5].find((each) => each * power >= least) ?? 10);
@@ -14,7 +14,7 @@ export function valueTicks(max: number, smallestStep: number): number[] {
 const TIME_STEPS_MS = [5, 15, 30, 60, 120, 300, 600, 900].map((seconds) => seconds * 1_000);
 
 /** Returns round clock times after `from` and before `to`, ms. */
-export function timeTicks(from: number, to: number): number[] {
+export function computeTimeTicks(from: number, to: number): number[] {
   const step = TIME_STEPS_MS.find((each) => each * STEPS_MAX >= to - from) ?? Math.max(...TIME_STEPS_MS);
   const ticks: number[] = [];
   for (let time = (Math.floor(from / step) + 1) * step; time < to; time += step) ticks.push(time);
@@ -25,7 +25,7 @@ export function timeTicks(from: number, to: number): number[] {
 const PEAK_FACTOR = 10;
 
 /** Returns the largest value that is not a peak. One block that waited out an outage would flatten all other latencies. */
-export function largestUsual(values: readonly number[]): number {
+export function findMaxWithoutPeaks(values: readonly number[]): number {
   const sorted = values.toSorted((a, b) => a - b);
   const quartile = sorted[Math.floor(0.75 * (sorted.length - 1))] ?? 0;
   return sorted.findLast((value) => value <= PEAK_FACTOR * Math.max(1, quartile)) ?? 0;

@@ -16,10 +16,10 @@ import { BYTES_TYPE } from "../../api/schemas.ts";
 import type { DocumentService, Download } from "../../node/documents/documentService.ts";
 import { describeConsent, describeNaming } from "../../node/documents/holderSteps.ts";
 import type { HttpContext } from "../context.ts";
-import { httpError } from "../errors.ts";
-import { takeBody } from "../guards/bodies.ts";
-import { bufferChunks } from "../json/blockJson.ts";
-import { serve } from "../serve.ts";
+import { createHttpError } from "../errors.ts";
+import { detachBody } from "../guards/bodies.ts";
+import { splitBuffer } from "../json/blockJson.ts";
+import { serveRoute } from "../serve.ts";
 
 const ACCOUNT = "cairn-account";
 /** Memory reserved for a download: its first part, the part being sent, and the next one. */
@@ -31,59 +31,58 @@ export function addDocumentRoutes(app: FastifyInstance, { api, answers, hasToken
     const service = api.documents?.();
     if (service !== undefined) return service;
     const steps = `${describeConsent("ORGANISATION")}. Unless they have, ${describeNaming("ORGANISATION", [api.status().node.key])}`;
-    throw httpError("NOT_A_HOLDER", `this node holds no documents. Ask one that does, or ${steps}`);
+    throw createHttpError("NOT_A_HOLDER", `this node holds no documents. Ask one that does, or ${steps}`);
   };
   /** A node without tokens grants every right to everybody, and that must not include its documents. */
   const requireOperator = (request: FastifyRequest, reply: FastifyReply): DocumentService => {
     if (hasToken(request)) return requireService(reply);
     void reply.header("www-authenticate", "Bearer");
-    throw httpError("UNAUTHORIZED", "a backup of documents needs a token of http.tokens that may operate");
+    throw createHttpError("UNAUTHORIZED", "a backup of documents needs a token of http.tokens that may operate");
   };
   const sendFile = async (reply: FastifyReply, open: () => Promise<Download>): Promise<FastifyReply> => {
-    answers.hold(reply, DOWNLOAD_BYTES);
+    answers.reserve(reply, DOWNLOAD_BYTES);
     const { bytes, parts } = await open();
-    const chunks = reply.request.method === "HEAD" ? [] : cutParts(parts);
+    const chunks = reply.request.method === "HEAD" ? [] : splitIntoChunks(parts);
     return reply.type(BYTES_TYPE).header("content-length", bytes).send(Readable.from(chunks));
   };
 
-  serve(app, documentNodeRoute, (_, reply) => {
+  serveRoute(app, documentNodeRoute, (_, reply) => {
     void reply.header("cache-control", "no-store");
     const organisations = api.documents?.()?.listOrganisations() ?? [];
     return { node: api.status().node.key, chainId: api.chainId, time: api.now(), organisations };
   });
-  serve(app, uploadPartRoute, async (request, reply) => {
+  serveRoute(app, uploadPartRoute, async (request, reply) => {
     const { headers, params } = request;
-    const data = takeBody(request);
-    if (!Buffer.isBuffer(data) || data.length === 0) throw httpError("UPLOAD_INVALID", "the part is empty");
+    const data = detachBody(request);
+    if (!Buffer.isBuffer(data) || data.length === 0) throw createHttpError("UPLOAD_INVALID", "the part is empty");
     await requireService(reply).uploadPart(headers[ACCOUNT], params.upload, params.part, data);
     return {};
   });
-  serve(app, finishUploadRoute, async ({ headers, params, body }, reply) => {
+  serveRoute(app, finishUploadRoute, async ({ headers, params, body }, reply) => {
     const { data: file } = finishUploadRoute.bodies!["application/json"].schema.safeParse(body);
     if (file === undefined)
-      throw httpError("UPLOAD_INVALID", "the body must be JSON with the file's id, root and bytes");
+      throw createHttpError("UPLOAD_INVALID", "the body must be JSON with the file's id, root and bytes");
     await requireService(reply).finishUpload(headers[ACCOUNT], params.upload, file);
     return {};
   });
-  serve(app, listDocumentsRoute, ({ headers, query }, reply) =>
+  serveRoute(app, listDocumentsRoute, ({ headers, query }, reply) =>
     requireService(reply).list(headers[ACCOUNT], query.after, query.state),
   );
-  serve(app, documentStatusRoute, ({ headers, params, query }, reply) =>
+  serveRoute(app, documentStatusRoute, ({ headers, params, query }, reply) =>
     requireService(reply).readStatus(headers[ACCOUNT], params.id, query.copies),
   );
-  serve(app, documentFileRoute, ({ headers, params, query }, reply) =>
+  serveRoute(app, documentFileRoute, ({ headers, params, query }, reply) =>
     sendFile(reply, () => requireService(reply).download(headers[ACCOUNT], params.id, params.root, query.from)),
   );
-  serve(app, documentBackupRoute, (request, reply) =>
+  serveRoute(app, documentBackupRoute, (request, reply) =>
     requireOperator(request, reply).listForBackup(request.query.after),
   );
-  serve(app, documentBackupFileRoute, (request, reply) =>
+  serveRoute(app, documentBackupFileRoute, (request, reply) =>
     sendFile(reply, () => requireOperator(request, reply).downloadForBackup(request.params.id, request.params.root)),
   );
 }
 
 /** Splits parts into small chunks, so that the server can tell a slow reader from a stalled one. */
-async function* cutParts(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer, void, undefined> {
-  for await (const { buffer, byteOffset, length } of parts)
-    yield* bufferChunks(Buffer.from(buffer, byteOffset, length));
+async function* splitIntoChunks(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer, void, undefined> {
+  for await (const { buffer, byteOffset, length } of parts) yield* splitBuffer(Buffer.from(buffer, byteOffset, length));
 }

@@ -4,7 +4,7 @@
  */
 import type { Server } from "node:http";
 import type { Socket } from "node:net";
-import { clientOf } from "./budget.ts";
+import { toClientKey } from "./budget.ts";
 
 interface Connection {
   /** Key of the client; undefined on loopback, which has no limit per client. */
@@ -20,31 +20,31 @@ interface Connection {
  * @param clientMax connections of one client
  * @param isAnswering whether an answer is due on a connection, so that it is not idle
  */
-export function boundConnections(
+export function limitConnections(
   server: Server,
   max: number,
   clientMax: number,
   isAnswering: (socket: Socket) => boolean,
 ): void {
-  /** Open connections by {@link endsOf}. */
+  /** Open connections by {@link toConnectionKey}. */
   const open = new Map<string, Connection>();
   const bySocket = new WeakMap<Socket, Connection>();
   let uses = 0;
   server.on("connection", (socket) => {
-    const ends = endsOf(socket);
-    const connection = { socket, client: clientOf(socket.remoteAddress), usedAt: uses++ };
+    const ends = toConnectionKey(socket);
+    const connection = { socket, client: toClientKey(socket.remoteAddress), usedAt: uses++ };
     open.set(ends, connection);
     bySocket.set(socket, connection);
     socket.once("close", () => void (open.get(ends) === connection && open.delete(ends)));
     const { client } = connection;
     const ofClient = client === undefined ? [] : [...open.values()].filter((each) => each.client === client);
-    if (ofClient.length > clientMax) (longestIdle(ofClient, isAnswering) ?? socket).destroy();
-    else if (open.size > max) (longestIdle(open.values(), isAnswering) ?? socket).destroy();
+    if (ofClient.length > clientMax) (findLongestIdle(ofClient, isAnswering) ?? socket).destroy();
+    else if (open.size > max) (findLongestIdle(open.values(), isAnswering) ?? socket).destroy();
   });
   server.on("request", ({ socket }) => {
     let connection = bySocket.get(socket);
     if (connection === undefined) {
-      connection = open.get(endsOf(socket));
+      connection = open.get(toConnectionKey(socket));
       if (connection === undefined) return;
       connection.socket = socket;
       bySocket.set(socket, connection);
@@ -54,11 +54,11 @@ export function boundConnections(
 }
 
 /** Addresses and port that identify a connection, for the two sockets that it has over TLS. */
-function endsOf({ remoteAddress, remotePort, localAddress }: Socket): string {
+function toConnectionKey({ remoteAddress, remotePort, localAddress }: Socket): string {
   return `${remoteAddress} ${remotePort} ${localAddress}`;
 }
 
-function longestIdle(open: Iterable<Connection>, isAnswering: (socket: Socket) => boolean): Socket | undefined {
+function findLongestIdle(open: Iterable<Connection>, isAnswering: (socket: Socket) => boolean): Socket | undefined {
   let found: Connection | undefined;
   for (const each of open) {
     if (found !== undefined && found.usedAt < each.usedAt) continue;

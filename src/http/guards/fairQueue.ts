@@ -11,7 +11,7 @@ export class FairQueue<Job> {
   /** Clients that have jobs, or have had more than their share. The budget of requests bounds their work. */
   readonly #clients = new Map<unknown, Client<Job>>();
   /** Virtual time of the queue: the fair share so far of a client that is always busy, ms. */
-  #shareMs = 0;
+  #virtualTimeMs = 0;
   #active = 0;
 
   /** Whether no job waits or runs. */
@@ -23,21 +23,21 @@ export class FairQueue<Job> {
     const client = this.#clients.get(key) ?? { jobs: [], running: 0, usedMs: 0 };
     this.#clients.set(key, client);
     if (!isActive(client)) {
-      client.usedMs = Math.max(client.usedMs, this.#shareMs);
+      client.usedMs = Math.max(client.usedMs, this.#virtualTimeMs);
       this.#active++;
     }
     client.jobs.push(job);
   }
 
   /** Dequeues the next job. A job that ends with `hasMore` returns to the front of its client's queue. */
-  take(): { readonly job: Job; end(tookMs: number, hasMore?: boolean): void } | undefined {
+  dequeue(): { readonly job: Job; end(tookMs: number, hasMore?: boolean): void } | undefined {
     const client = this.#findNext();
     if (client === undefined) return undefined;
     const job = client.jobs.shift() as Job;
     client.running++;
     const end = (tookMs: number, hasMore = false): void => {
       client.usedMs += tookMs;
-      this.#shareMs += tookMs / this.#active;
+      this.#virtualTimeMs += tookMs / this.#active;
       client.running--;
       if (hasMore) client.jobs.unshift(job);
       if (!isActive(client)) this.#active--;
@@ -46,7 +46,7 @@ export class FairQueue<Job> {
   }
 
   /** Resets the clients' used time if no job waits or runs. */
-  forget(): void {
+  resetIfIdle(): void {
     if (this.isIdle) this.#clients.clear();
   }
 
@@ -54,7 +54,7 @@ export class FairQueue<Job> {
     let next: Client<Job> | undefined;
     for (const [key, client] of this.#clients) {
       if (client.jobs.length > 0 && (next === undefined || client.usedMs < next.usedMs)) next = client;
-      if (!isActive(client) && client.usedMs <= this.#shareMs) this.#clients.delete(key);
+      if (!isActive(client) && client.usedMs <= this.#virtualTimeMs) this.#clients.delete(key);
     }
     return next;
   }

@@ -11,7 +11,7 @@ import { hasBody } from "../negotiation.ts";
 import { awaitsContinue } from "./bodies.ts";
 
 /** Reads and drops what a client still sends after it has been answered. */
-export function lingerAfterAnswers(app: FastifyInstance): void {
+export function installLingeringClose(app: FastifyInstance): void {
   app.addHook("onSend", (request, reply, _, done) => {
     const { raw } = request;
     const isTooLarge = reply.statusCode === 413;
@@ -19,16 +19,16 @@ export function lingerAfterAnswers(app: FastifyInstance): void {
       if (isTooLarge) void reply.removeHeader("connection");
       return done();
     }
-    closeLater(raw);
+    closeAfterDrain(raw);
     if (isTooLarge) void reply.header("connection", "close");
     const readsItself = reply.statusCode === 200 && request.routeOptions.config.declared?.readsWhileAnswering === true;
     if (isTooLarge || readsItself || reply.raw.shouldKeepAlive || awaitsContinue(raw)) done();
-    else whenRead(raw, done);
+    else drainBody(raw, done);
   });
 }
 
 /** Half-closes the connection after the response, and keeps reading while the client sends. */
-function closeLater(request: IncomingMessage): void {
+function closeAfterDrain(request: IncomingMessage): void {
   const { socket } = request;
   if (!(socket instanceof Socket)) return; // a request that `inject` has made
   // Node.js calls this method after the last answer of a connection.
@@ -49,7 +49,7 @@ function closeLater(request: IncomingMessage): void {
  * Drains a body up to the usual size limit or a short timeout, and then calls `done`. A proxy that cannot send its
  * whole body would mark the node as failed.
  */
-function whenRead(request: IncomingMessage, done: () => void): void {
+function drainBody(request: IncomingMessage, done: () => void): void {
   let left = SINGLE_BODY_BYTES;
   const goOn = (): void => {
     clearTimeout(timer);

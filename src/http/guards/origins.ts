@@ -4,7 +4,7 @@
  * does not lend a page the password that its user has typed for the node's own page.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
-import { pathOf, patternOf } from "../errors.ts";
+import { parseRequestPath, toRoutePattern } from "../errors.ts";
 
 const PREFLIGHT_HEADERS = {
   "access-control-allow-methods": "GET, HEAD, POST",
@@ -17,10 +17,10 @@ const EXPOSED_HEADERS =
   "cairn-chain, cairn-height, cairn-stale, cairn-time, cairn-version, content-disposition, etag, retry-after";
 
 /** Whether a page of a listed origin may make this request. */
-export type IsForPages = (method: string, target: string) => boolean;
+export type CorsRouteFilter = (method: string, target: string) => boolean;
 
 /** Pages may read, submit and upload; other routes are for operators and producers. Call this before routes are added. */
-export function routesForPages(app: FastifyInstance): IsForPages {
+export function createCorsRouteFilter(app: FastifyInstance): CorsRouteFilter {
   const posted: RegExp[] = [];
   app.addHook("onRoute", ({ config }) => {
     const declared = config?.declared;
@@ -28,16 +28,18 @@ export function routesForPages(app: FastifyInstance): IsForPages {
       declared?.method === "POST" &&
       (declared.right === "read" || declared.tag === "transactions" || declared.tag === "documents")
     )
-      posted.push(patternOf(declared.path));
+      posted.push(toRoutePattern(declared.path));
   });
   return (method, target) =>
-    method === "GET" || method === "HEAD" || (method === "POST" && posted.some((each) => each.test(pathOf(target))));
+    method === "GET" ||
+    method === "HEAD" ||
+    (method === "POST" && posted.some((each) => each.test(parseRequestPath(target))));
 }
 
 /** Adds the headers that let a page of a listed origin read an answer, which may be an error or a stream. */
-export function shareWithOrigins(
+export function addCorsHeaders(
   origins: ReadonlySet<string>,
-  isForPages: IsForPages,
+  isForPages: CorsRouteFilter,
   request: FastifyRequest,
   reply: FastifyReply,
 ): void {

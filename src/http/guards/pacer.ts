@@ -7,14 +7,14 @@ export class Pacer {
     this.#perTurn = perTurn;
   }
 
-  pass(): Promise<void> {
+  waitForTurn(): Promise<void> {
     return new Promise((resolve) => {
-      if (this.#waiting.push(resolve) === 1) setImmediate(() => this.#turn());
+      if (this.#waiting.push(resolve) === 1) setImmediate(() => this.#resumeBatch());
     });
   }
 
-  #turn(): void {
+  #resumeBatch(): void {
     for (const resolve of this.#waiting.splice(0, this.#perTurn)) resolve();
-    if (this.#waiting.length > 0) setImmediate(() => this.#turn());
+    if (this.#waiting.length > 0) setImmediate(() => this.#resumeBatch());
   }
 }

@@ -18,12 +18,12 @@ export class StreamBudget {
   }
 
   /** Reserves stream slots until the response ends. Throws HttpError if the limit is reached. */
-  hold({ raw, request }: FastifyReply, amount = 1): void {
+  reserve({ raw, request }: FastifyReply, amount = 1): void {
     try {
-      this.#open.hold(raw, amount);
+      this.#open.reserve(raw, amount);
     } catch (error) {
       if (!this.#hasToken(request)) throw error;
-      this.#reserve.hold(raw, amount);
+      this.#reserve.reserve(raw, amount);
     }
   }
 }

@@ -5,34 +5,34 @@ import { blockSignersRoute, lostBlockRoute, producerHistoryRoute } from "../../a
 import type { TransactionState } from "../../node/api.ts";
 import type { KeptLostBlock } from "../../node/reads/lostBlocks.ts";
 import type { HttpContext } from "../context.ts";
-import { httpError } from "../errors.ts";
-import { working } from "../guards/budget.ts";
-import { foundBlock } from "../routes/blockRoutes.ts";
-import { serve } from "../serve.ts";
-import { lostBlockJson } from "./lostBlockJson.ts";
-import { ProducerHistory, signersOf } from "./producerHistory.ts";
+import { createHttpError } from "../errors.ts";
+import { keepReservedDuring } from "../guards/budget.ts";
+import { requireBlock } from "../routes/blockRoutes.ts";
+import { serveRoute } from "../serve.ts";
+import { toLostBlockJson } from "./lostBlockJson.ts";
+import { ProducerHistory, describeBlockSigners } from "./producerHistory.ts";
 
 /** Memory that the answer for a lost block may take. */
-const LOST_ANSWER_BYTES = 1024 * 1024;
+const LOST_BLOCK_RESPONSE_BYTES = 1024 * 1024;
 
 export function addHistoryRoutes(app: FastifyInstance, { api, answers }: HttpContext): void {
   const history = new ProducerHistory(api);
 
-  serve(app, producerHistoryRoute, (_, reply) => working(reply.raw, history.answer()));
+  serveRoute(app, producerHistoryRoute, (_, reply) => keepReservedDuring(reply.raw, history.getHistory()));
 
-  serve(app, blockSignersRoute, async ({ params }, reply) => {
-    const { block, certificate } = foundBlock(api, params.ref);
-    return signersOf(block.header, certificate, await working(reply.raw, history.answer()));
+  serveRoute(app, blockSignersRoute, async ({ params }, reply) => {
+    const { block, certificate } = requireBlock(api, params.ref);
+    return describeBlockSigners(block.header, certificate, await keepReservedDuring(reply.raw, history.getHistory()));
   });
 
-  serve(app, lostBlockRoute, async ({ params: { id } }, reply) => {
+  serveRoute(app, lostBlockRoute, async ({ params: { id } }, reply) => {
     const kept = api.lostBlock(id);
-    if (kept === undefined) throw httpError("BLOCK_NOT_FOUND", `this node has no record of a lost block ${id}`);
-    answers.hold(reply, LOST_ANSWER_BYTES);
-    return lostBlockJson(kept, await working(reply.raw, statesOf(kept)), api.json);
+    if (kept === undefined) throw createHttpError("BLOCK_NOT_FOUND", `this node has no record of a lost block ${id}`);
+    answers.reserve(reply, LOST_BLOCK_RESPONSE_BYTES);
+    return toLostBlockJson(kept, await keepReservedDuring(reply.raw, readTransactionStates(kept)), api.json);
   });
 
-  async function statesOf({ transactions }: KeptLostBlock): Promise<TransactionState[]> {
+  async function readTransactionStates({ transactions }: KeptLostBlock): Promise<TransactionState[]> {
     const states: TransactionState[] = [];
     for (const { id } of transactions) {
       // Each lookup may read a block, so other work gets a turn in between.

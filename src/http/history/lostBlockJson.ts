@@ -4,10 +4,10 @@ import type { JsonForm } from "../../../chain/execution/application.ts";
 import type { LostBlockAnswer, LostOutcome } from "../../api/history.ts";
 import type { TransactionState } from "../../node/api.ts";
 import type { KeptLostBlock } from "../../node/reads/lostBlocks.ts";
-import { transactionContentJson } from "../json/blockJson.ts";
+import { toTransactionContentJson } from "../json/blockJson.ts";
 
 /** @param states of the kept transactions, in their order */
-export function lostBlockJson(
+export function toLostBlockJson(
   { block, transactions }: KeptLostBlock,
   states: readonly TransactionState[],
   form: JsonForm,
@@ -15,18 +15,18 @@ export function lostBlockJson(
   const outcomes = transactions.map(({ id, expiresAt, bytes }, index) => {
     const state = states[index] as TransactionState;
     const content = bytes === undefined ? undefined : fromBase64Url(bytes);
-    const transaction = content && transactionContentJson(content, form);
+    const transaction = content && toTransactionContentJson(content, form);
     return {
       id,
       expiresAt,
-      ...outcomeOf(state, expiresAt),
+      ...toLostOutcome(state, expiresAt),
       ...(transaction && { transaction }),
     };
   });
   return { ...block, outcomes } as LostBlockAnswer;
 }
 
-function outcomeOf(state: TransactionState, expiresAt: number): Pick<LostOutcome, "status" | "height" | "index"> {
+function toLostOutcome(state: TransactionState, expiresAt: number): Pick<LostOutcome, "status" | "height" | "index"> {
   switch (state.status) {
     case "irreversible":
     case "included":

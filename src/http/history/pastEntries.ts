@@ -7,23 +7,23 @@ import { toBase64Url } from "../../../base/base64url.ts";
 import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 import type { collectionRoute } from "../../api/collections.ts";
-import type { Received } from "../../api/route.ts";
-import { collectionPrefix } from "../../application/collection.ts";
-import { deferralKey } from "../../application/history/pendingVersions.ts";
+import type { ParsedRequestPart } from "../../api/route.ts";
+import { toCollectionPrefix } from "../../application/collection.ts";
+import { toDeferralKey } from "../../application/history/pendingVersions.ts";
 import type { VersionPage } from "../../application/history/versionedCollection.ts";
-import { historyPrefixes, Versions } from "../../application/history/versions.ts";
-import { numberAt, VERSION_KEY } from "../../application/indexes.ts";
+import { toHistoryPrefixes, EntryVersions } from "../../application/history/entryVersions.ts";
+import { readStateNumber, VERSION_KEY } from "../../application/indexes.ts";
 import { decodeKey, isEncodedKey } from "../../application/key.ts";
 import { KV_PAGE, LIST_BYTES } from "../../directory/limits.ts";
 import type { HttpContext } from "../context.ts";
-import { httpError } from "../errors.ts";
-import { clientOf } from "../guards/budget.ts";
-import { keyBytes } from "../json/receiptText.ts";
+import { createHttpError } from "../errors.ts";
+import { toClientKey } from "../guards/budget.ts";
+import { parseKeyParam } from "../json/receiptText.ts";
 import { selectRange } from "../routes/orderedEntries.ts";
-import { heightOf, viewState } from "../routes/stateList.ts";
-import { readStored, readVersions, requireHistory } from "./versionForms.ts";
+import { getStateHeight, createStateView } from "../routes/stateList.ts";
+import { readStoredVersions, readVersions, requireHistory } from "./versionForms.ts";
 
-type Query = Received<typeof collectionRoute, "query">;
+type Query = ParsedRequestPart<typeof collectionRoute, "query">;
 
 /** An encoded key, and the JSON of the entry that it had, if any. */
 interface ReadEntry {
@@ -33,7 +33,7 @@ interface ReadEntry {
 
 /** Time after which a page ends, however few entries it has, ms. Any number of keys may have had no entry at that moment. */
 const PAGE_MS = 2_000;
-const CHAIN_DIGITS = 16;
+const CHAIN_ID_DIGITS = 16;
 
 /** Reads a page as JSON. Throws HttpError. */
 export async function listPastEntries(
@@ -45,38 +45,38 @@ export async function listPastEntries(
   const { api } = context;
   const { at, time, limit } = query;
   if (query.proof || query.key !== undefined || query.index !== undefined)
-    throw httpError("INVALID_REQUEST", "height and time cannot be used with index, key or proof");
-  const state = viewState(api, at);
-  const readForm = (): string => `${api.chainId.slice(0, CHAIN_DIGITS)}.${numberAt(state, VERSION_KEY)}`;
+    throw createHttpError("INVALID_REQUEST", "height and time cannot be used with index, key or proof");
+  const state = createStateView(api, at);
+  const readForm = (): string => `${api.chainId.slice(0, CHAIN_ID_DIGITS)}.${readStateNumber(state, VERSION_KEY)}`;
   // The cursor pins the height and the application's version, so that all pages show one state, even for a future time.
-  const { form = readForm(), height: fixed = query.height, after } = readCursor(query.cursor);
+  const { form = readForm(), height: fixed = query.height, after } = parseCursor(query.cursor);
   const { newest } = requireHistory(api, name, fixed, at);
   const range = { height: fixed ?? newest, time, limit: 1, at };
   // A moment before the history is an error, also if no key matches.
-  readStored(new Versions(state, name, ""), range);
+  readStoredVersions(new EntryVersions(state, name, ""), range);
 
   const batches = walkKeys(state, name, { ...query, cursor: after });
   const readEntry = async (key: string): Promise<ReadEntry> => {
     // The key is validated, because isolated code writes the version counters and is not trusted.
     const page = isEncodedKey(key)
-      ? await readVersions(context, reply, new Versions(state, name, key), range)
+      ? await readVersions(context, reply, new EntryVersions(state, name, key), range)
       : undefined;
-    return { key, text: writeEntry(key, page?.versions[0]) };
+    return { key, text: formatEntry(key, page?.versions[0]) };
   };
-  const client = clientOf(reply.raw.req.socket.remoteAddress);
+  const client = toClientKey(reply.raw.req.socket.remoteAddress);
   const readBatch = () =>
     context.readers.run(client, () => {
-      if (context.closing.hasBegun || reply.raw.destroyed) throw httpError("STOPPING");
+      if (context.closing.hasBegun || reply.raw.destroyed) throw createHttpError("STOPPING");
       return Promise.all((batches.next().value ?? []).map(readEntry));
     });
-  const { texts, last } = await fillPage(readBatch, limit, (bytes) => context.answers.hold(reply, bytes));
+  const { texts, last } = await fillPage(readBatch, limit, (bytes) => context.answers.reserve(reply, bytes));
   const next = last === undefined ? null : encodeText(`${form} ${range.height} ${last}`);
   if (form !== readForm())
-    throw httpError(
+    throw createHttpError(
       "INVALID_REQUEST",
       "the chain was upgraded or recovered since this list began; list it again without a cursor",
     );
-  return `{"entries":[${texts.join()}],"height":${heightOf(api, at)},"next":${JSON.stringify(next)}}`;
+  return `{"entries":[${texts.join()}],"height":${getStateHeight(api, at)},"next":${JSON.stringify(next)}}`;
 }
 
 /** Collects entries up to the bounds of a page. `last` is the last key that was passed, if others follow. */
@@ -101,7 +101,7 @@ async function fillPage(
   return { texts };
 }
 
-function writeEntry(key: string, found: VersionPage["versions"][number] | undefined): string | undefined {
+function formatEntry(key: string, found: VersionPage["versions"][number] | undefined): string | undefined {
   if (found === undefined || found.deleted) return undefined;
   const { number: version, converted, unconverted } = found;
   return JSON.stringify({ key: decodeKey(key), value: (converted ?? found).value, version, unconverted });
@@ -111,22 +111,26 @@ function encodeText(binary: string): string {
   return toBase64Url(fromBinaryString(binary));
 }
 
-function readCursor(cursor: string | undefined): {
+function parseCursor(cursor: string | undefined): {
   readonly form?: string;
   readonly height?: number;
   readonly after?: string;
 } {
   if (cursor === undefined) return {};
-  const text = toBinaryString(keyBytes(cursor, "base64url", "cursor"));
+  const text = toBinaryString(parseKeyParam(cursor, "base64url", "cursor"));
   const [head, form = "", height] = /^(\S{1,40}) (\d{1,15}) /.exec(text) ?? [];
-  if (head === undefined) throw httpError("INVALID_REQUEST", "cursor: must be the next of a list with height or time");
+  if (head === undefined)
+    throw createHttpError("INVALID_REQUEST", "cursor: must be the next of a list with height or time");
   return { form, height: Number(height), after: encodeText(text.slice(head.length)) };
 }
 
 /** Yields batches of the encoded keys that have versions, and those to which a migration has yet to give their first one. */
 function* walkKeys(state: StateView, name: string, query: Query): Generator<string[], void, undefined> {
   const { reverse } = query;
-  const prefixes = [historyPrefixes(name).counts, ...(state.get(deferralKey(name)) ? [collectionPrefix(name)] : [])];
+  const prefixes = [
+    toHistoryPrefixes(name).counts,
+    ...(state.get(toDeferralKey(name)) ? [toCollectionPrefix(name)] : []),
+  ];
   let [start, end] = selectRange("", query);
   const readKeys = (prefix: string): string[] =>
     state.range(prefix + start, prefix + end, KV_PAGE, reverse).map(({ key }) => key.slice(prefix.length));

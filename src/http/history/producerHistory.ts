@@ -1,5 +1,5 @@
 /** The producers of a chain by height, with the names of former producers, and the signers of a certificate. */
-import { EMPTY_BYTES, hexBytes } from "../../../base/bytes.ts";
+import { EMPTY_BYTES, fromTrustedHex } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import { headerMessage } from "../../../chain/block/header.ts";
 import {
@@ -13,11 +13,11 @@ import { quorumCertificateMessage } from "../../../consensus/bft/certificates.ts
 import { certificateMessage } from "../../../consensus/certificate.ts";
 import type { TransactionPlace } from "../../../consensus/replica/types.ts";
 import type { ProducerHistoryAnswer, SignersAnswer } from "../../api/history.ts";
-import { producerChangeJson } from "../../application/producerChangeJson.ts";
+import { toProducerChangeJson } from "../../application/producerChangeJson.ts";
 import type { NodeApi } from "../../node/api.ts";
 import type { ProducerDifference } from "../../../chain/producers/producerDifference.ts";
-import { pastDifferences } from "../../node/proposals/pastChanges.ts";
-import { producerEntryOf } from "../../../chain/producers/governed.ts";
+import { computePastDifferences } from "../../node/proposals/pastChanges.ts";
+import { findProducerEntry } from "../../../chain/producers/governedSettings.ts";
 import { type SearchSource, TransactionSearch } from "../routes/transactionSearch.ts";
 
 export type HistorySource = SearchSource &
@@ -32,27 +32,27 @@ export class ProducerHistory {
   readonly #source: HistorySource;
   readonly #search: TransactionSearch;
   /** Names that were searched for in blocks, by key. */
-  readonly #searched = new Map<string, Promise<string>>();
+  readonly #namesByKey = new Map<string, Promise<string>>();
   /** The cached history, and the node's lowest stored height when it was computed. */
-  #known: { readonly firstHeight: number; readonly answer: ProducerHistoryAnswer } | undefined;
+  #cached: { readonly firstHeight: number; readonly answer: ProducerHistoryAnswer } | undefined;
 
   constructor(source: HistorySource) {
     this.#source = source;
     this.#search = new TransactionSearch(source);
   }
 
-  async answer(): Promise<ProducerHistoryAnswer> {
+  async getHistory(): Promise<ProducerHistoryAnswer> {
     const history = this.#source.producerSets();
-    const [known, firstHeight] = [this.#known, this.#source.firstHeight()];
+    const [known, firstHeight] = [this.#cached, this.#source.firstHeight()];
     // Backfilled blocks may contain further producer names.
-    if (firstHeight < (known?.firstHeight ?? 0)) this.#searched.clear();
+    if (firstHeight < (known?.firstHeight ?? 0)) this.#namesByKey.clear();
     else if (known?.answer.sets.length === history.length) return known.answer;
-    const answer = await this.#makeAnswer(history);
-    this.#known = { answer, firstHeight };
+    const answer = await this.#buildHistory(history);
+    this.#cached = { answer, firstHeight };
     return answer;
   }
 
-  async #makeAnswer(history: readonly SetsFrom[]): Promise<ProducerHistoryAnswer> {
+  async #buildHistory(history: readonly SetsFrom[]): Promise<ProducerHistoryAnswer> {
     const { genesis } = this.#source;
     const sets = history.map(({ from, sets: { current, next, members } }) => {
       return { from, engine: current.engine ?? genesis.engine, members: [...members], changing: next !== undefined };
@@ -64,7 +64,7 @@ export class ProducerHistory {
     for (const [key, joined] of joinedAt) {
       producers.push({
         key,
-        name: producerEntryOf(key, record, genesis).name || (await this.#nameInBlocks(key, joined)),
+        name: findProducerEntry(key, record, genesis).name || (await this.#findNameInBlocks(key, joined)),
       });
     }
     const differences = this.#findDifferences(history, record, producers);
@@ -81,10 +81,10 @@ export class ProducerHistory {
     named: ProducerHistoryAnswer["producers"],
   ): ReadonlyMap<number, ProducerDifference> {
     const source = this.#source;
-    return pastDifferences(
+    return computePastDifferences(
       history,
       source.genesis,
-      (key) => ({ ...producerEntryOf(key, record, source.genesis), ...named.find((each) => each.key === key) }),
+      (key) => ({ ...findProducerEntry(key, record, source.genesis), ...named.find((each) => each.key === key) }),
       (at) => {
         const view = source.block(String(at));
         return typeof view === "object" ? view : undefined;
@@ -93,19 +93,22 @@ export class ProducerHistory {
   }
 
   /** The state has only the names of the last change. Earlier ones are in the transactions that proposed the producers. */
-  #nameInBlocks(key: string, joined: number): Promise<string> {
-    const name = this.#searched.get(key) ?? this.#searchName(key, joined);
-    this.#searched.set(key, name);
-    name.catch(() => this.#searched.delete(key));
+  #findNameInBlocks(key: string, joined: number): Promise<string> {
+    const name = this.#namesByKey.get(key) ?? this.#searchName(key, joined);
+    this.#namesByKey.set(key, name);
+    name.catch(() => this.#namesByKey.delete(key));
     return name;
   }
 
   async #searchName(key: string, joined: number): Promise<string> {
     const nameIn = (payload: Uint8Array): string => {
-      const change = producerChangeJson(payload);
+      const change = toProducerChangeJson(payload);
       return change?.confirms === true ? "" : (change?.producers.find((each) => each.key === key)?.name ?? "");
     };
-    const wanted = { has: hexBytes(key), matches: ({ payload }: { payload: Uint8Array }) => nameIn(payload) !== "" };
+    const wanted = {
+      has: fromTrustedHex(key),
+      matches: ({ payload }: { payload: Uint8Array }) => nameIn(payload) !== "",
+    };
     let before: TransactionPlace | undefined = { height: joined, index: 0 };
     for (let searches = 0; before !== undefined && searches < SEARCHES_MAX; searches++) {
       const { found, next } = await this.#search.search(wanted, before, 1);
@@ -134,7 +137,7 @@ export interface CertificateContent {
 /**
  * Decodes a certificate of any engine, since their encodings cannot be confused. Returns undefined if it is malformed.
  */
-export function certificateContent(
+export function decodeCertificateContent(
   encoded: Uint8Array,
   history: ProducerHistoryAnswer,
 ): CertificateContent | undefined {
@@ -160,14 +163,14 @@ export function certificateContent(
 }
 
 /** @param certificate the first one at or above the block's height */
-export function signersOf(
+export function describeBlockSigners(
   header: { readonly height: number; readonly producer: string },
   certificate: Uint8Array | undefined,
   history: ProducerHistoryAnswer,
 ): SignersAnswer {
   if (header.height === 0) return { producer: null, certifiedHeight: null, signers: [] };
   const withName = (key: string) => history.producers.find((each) => each.key === key) ?? { key, name: "" };
-  const content = certificate && certificateContent(certificate, history);
+  const content = certificate && decodeCertificateContent(certificate, history);
   return {
     producer: withName(header.producer),
     certifiedHeight: content?.height ?? null,

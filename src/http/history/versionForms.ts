@@ -1,39 +1,39 @@
 /** Reads stored versions, and adds their values in the present form, which only the application can compute. */
 import type { FastifyReply } from "fastify";
 import { TransactionFailed } from "../../../chain/execution/application.ts";
-import { deferralKey } from "../../application/history/pendingVersions.ts";
+import { toDeferralKey } from "../../application/history/pendingVersions.ts";
 import { HISTORY_QUERY, type VersionPage } from "../../application/history/versionedCollection.ts";
 import {
-  type Since,
-  sinceOf,
+  type HistoryStart,
+  readHistoryStart,
   type Version,
   type VersionRange,
-  type Versions,
-} from "../../application/history/versions.ts";
-import { numberAt, VERSION_KEY } from "../../application/indexes.ts";
+  type EntryVersions,
+} from "../../application/history/entryVersions.ts";
+import { readStateNumber, VERSION_KEY } from "../../application/indexes.ts";
 import { decodeKey } from "../../application/key.ts";
 import { LIST_BYTES } from "../../directory/limits.ts";
 import type { HttpContext } from "../context.ts";
-import { HttpError, httpError } from "../errors.ts";
-import { refusalOf } from "../json/queryJson.ts";
+import { HttpError, createHttpError } from "../errors.ts";
+import { toRefusalJson } from "../json/queryJson.ts";
 import { runCall } from "../routes/queryRoutes.ts";
-import { type At, heightOf, viewState } from "../routes/stateList.ts";
+import { type StateSelector, getStateHeight, createStateView } from "../routes/stateList.ts";
 
 /** Returns the start of a history, and the newest height that it can have. Throws HttpError if it is missing or lacks `height`. */
 export function requireHistory(
   api: HttpContext["api"],
   name: string,
   height: number | undefined,
-  at: At,
-): { readonly since: Since; readonly newest: number } {
+  at: StateSelector,
+): { readonly since: HistoryStart; readonly newest: number } {
   const versioned = api.describe()?.versioned ?? [];
-  const since = versioned.includes(name) ? sinceOf(viewState(api, at), name) : undefined;
+  const since = versioned.includes(name) ? readHistoryStart(createStateView(api, at), name) : undefined;
   if (since === undefined) {
     const others = versioned.filter((each) => each !== name).join(", ") || "none";
-    throw httpError("NO_HISTORY", `${name} keeps no history; collections that do: ${others}`);
+    throw createHttpError("NO_HISTORY", `${name} keeps no history; collections that do: ${others}`);
   }
-  const newest = heightOf(api, at) + (api.genesis.continues?.applicationHeight ?? 0);
-  if ((height ?? 0) > newest) throw httpError("BEHIND", `height: this node has the state up to block ${newest}`);
+  const newest = getStateHeight(api, at) + (api.genesis.continues?.applicationHeight ?? 0);
+  if ((height ?? 0) > newest) throw createHttpError("BEHIND", `height: this node has the state up to block ${newest}`);
   return { since, newest };
 }
 
@@ -44,22 +44,22 @@ export function requireHistory(
 export async function readVersions(
   context: HttpContext,
   reply: FastifyReply,
-  versions: Versions,
-  range: VersionRange & { readonly limit: number; readonly at: At },
+  versions: EntryVersions,
+  range: VersionRange & { readonly limit: number; readonly at: StateSelector },
 ): Promise<VersionPage & { readonly height?: number }> {
-  const state = viewState(context.api, range.at);
-  const present = numberAt(state, VERSION_KEY);
-  const [stored, count] = [readStored(versions, range), versions.count()];
+  const state = createStateView(context.api, range.at);
+  const present = readStateNumber(state, VERSION_KEY);
+  const [stored, count] = [readStoredVersions(versions, range), versions.count()];
   const mayDiffer =
-    state.get(deferralKey(versions.collection)) ||
+    state.get(toDeferralKey(versions.collection)) ||
     stored.some(({ applicationVersion = 1 }) => applicationVersion < present);
   if (!mayDiffer) return { versions: stored, count };
-  const marked = { versions: markOldForms(stored, versions, present), count };
-  return (await askVersions(context, reply, versions, range)) ?? marked;
+  const marked = { versions: markUnconverted(stored, versions, present), count };
+  return (await queryVersions(context, reply, versions, range)) ?? marked;
 }
 
 /** Reads an entry's versions as they are stored. Throws HttpError for a height or time before the history begins. */
-export function readStored(versions: Versions, range: VersionRange): readonly Version[] {
+export function readStoredVersions(versions: EntryVersions, range: VersionRange): readonly Version[] {
   const stored: Version[] = [];
   let length = 0;
   try {
@@ -68,17 +68,17 @@ export function readStored(versions: Versions, range: VersionRange): readonly Ve
       if ((length += JSON.stringify(each).length) >= LIST_BYTES) break;
     }
   } catch (error) {
-    throw error instanceof TransactionFailed ? httpError("BEFORE_HISTORY", error.message) : error;
+    throw error instanceof TransactionFailed ? createHttpError("BEFORE_HISTORY", error.message) : error;
   }
   return stored;
 }
 
 /** Asks the application for a page, in as many queries as that takes. Gives undefined if its library lacks the query. */
-async function askVersions(
+async function queryVersions(
   context: HttpContext,
   reply: FastifyReply,
-  { collection, key }: Versions,
-  { at, ...range }: VersionRange & { readonly limit: number; readonly at: At },
+  { collection, key }: EntryVersions,
+  { at, ...range }: VersionRange & { readonly limit: number; readonly at: StateSelector },
 ): Promise<(VersionPage & { readonly height: number }) | undefined> {
   const versions: VersionPage["versions"][number][] = [];
   let first: { count: number; height: number } | undefined;
@@ -86,7 +86,7 @@ async function askVersions(
     const input = { ...range, collection, key: decodeKey(key), before, limit: range.limit - versions.length };
     const { json, height } = await runCall(context, reply, { name: HISTORY_QUERY, input }, at);
     if (!json.ok && json.error.code === "UNKNOWN_QUERY") return undefined;
-    if (!json.ok) throw new HttpError({ statusCode: 400, ...refusalOf(json.error) });
+    if (!json.ok) throw new HttpError({ statusCode: 400, ...toRefusalJson(json.error) });
     const page = JSON.parse(json.value as string) as VersionPage;
     first ??= { count: page.count, height };
     versions.push(...page.versions);
@@ -96,20 +96,20 @@ async function askVersions(
   }
 }
 
-const PACK_AGAIN =
+const REPACK_ADVICE =
   "the chain's code cannot convert it; pack the application again with this release, and propose the file";
 
 /** Marks as unconverted all versions before the last upgrade that migrated the entry or found it deleted. */
-export function markOldForms(
+export function markUnconverted(
   page: VersionPage["versions"],
-  versions: Versions,
+  versions: EntryVersions,
   present: number,
 ): VersionPage["versions"] {
-  const last = findLastOldForm(versions, present);
-  return page.map((each) => (each.number > last || each.deleted ? each : { ...each, unconverted: PACK_AGAIN }));
+  const last = findLastUnconverted(versions, present);
+  return page.map((each) => (each.number > last || each.deleted ? each : { ...each, unconverted: REPACK_ADVICE }));
 }
 
-function findLastOldForm(versions: Versions, present: number): number {
+function findLastUnconverted(versions: EntryVersions, present: number): number {
   const count = versions.count();
   for (let upgrade = present, last = count; ;) {
     const bound = upgrade;

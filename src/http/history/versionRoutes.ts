@@ -4,17 +4,17 @@ import { toBase64Url } from "../../../base/base64url.ts";
 import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 import { entryHistoryRoute, transactionChangesRoute } from "../../api/versions.ts";
-import { authorNameKey, nameIn } from "../../application/authorNames.ts";
-import { transactionPrefix, type Version, Versions } from "../../application/history/versions.ts";
+import { toAuthorNameKey, parseAuthorName } from "../../application/authorNames.ts";
+import { toTransactionPrefix, type Version, EntryVersions } from "../../application/history/entryVersions.ts";
 import { decodeKey, encodeKey } from "../../application/key.ts";
 import { LIST_BYTES } from "../../directory/limits.ts";
 import type { HttpContext } from "../context.ts";
 import { JSON_TYPE } from "../errors.ts";
-import { working } from "../guards/budget.ts";
-import { keyBytes } from "../json/receiptText.ts";
-import { encodedKeyOf } from "../routes/applicationRoutes.ts";
-import { heightOf, viewState } from "../routes/stateList.ts";
-import { serve } from "../serve.ts";
+import { keepReservedDuring } from "../guards/budget.ts";
+import { parseKeyParam } from "../json/receiptText.ts";
+import { encodeKeyParam } from "../routes/applicationRoutes.ts";
+import { getStateHeight, createStateView } from "../routes/stateList.ts";
+import { serveRoute } from "../serve.ts";
 import { readVersions, requireHistory } from "./versionForms.ts";
 
 export function addVersionRoutes(app: FastifyInstance, context: HttpContext): void {
@@ -22,17 +22,17 @@ export function addVersionRoutes(app: FastifyInstance, context: HttpContext): vo
 
   const send = (reply: FastifyReply, name: string, { texts }: Page<unknown>, rest: object): FastifyReply => {
     const text = `{"${name}":[${texts.join()}],${JSON.stringify(rest).slice(1)}`;
-    context.answers.hold(reply, text.length);
+    context.answers.reserve(reply, text.length);
     return reply.type(JSON_TYPE).send(text);
   };
 
-  serve(app, entryHistoryRoute, async ({ params: { name }, query: { key, at, ...range } }, reply) => {
-    const state = viewState(api, at);
+  serveRoute(app, entryHistoryRoute, async ({ params: { name }, query: { key, at, ...range } }, reply) => {
+    const state = createStateView(api, at);
     const { since } = requireHistory(api, name, range.height, at);
-    const height = heightOf(api, at);
-    const versions = new Versions(state, name, encodedKeyOf(key));
-    const found = await working(reply.raw, readVersions(context, reply, versions, { ...range, at }));
-    const page = pageOf(found.versions, range.limit, (version) => named(version, state));
+    const height = getStateHeight(api, at);
+    const versions = new EntryVersions(state, name, encodeKeyParam(key));
+    const found = await keepReservedDuring(reply.raw, readVersions(context, reply, versions, { ...range, at }));
+    const page = buildPage(found.versions, range.limit, (version) => withAuthorName(version, state));
     const next = page.last !== undefined && page.last.number > 1 ? page.last.number : null;
     return send(reply, "versions", page, {
       count: found.count,
@@ -42,20 +42,23 @@ export function addVersionRoutes(app: FastifyInstance, context: HttpContext): vo
     });
   });
 
-  serve(app, transactionChangesRoute, ({ params: { id }, query: { cursor, limit, at } }, reply) => {
-    const state = viewState(api, at);
-    const from = cursor === undefined ? "" : `${toBinaryString(keyBytes(cursor, "base64url", "cursor"))}\0`;
+  serveRoute(app, transactionChangesRoute, ({ params: { id }, query: { cursor, limit, at } }, reply) => {
+    const state = createStateView(api, at);
+    const from = cursor === undefined ? "" : `${toBinaryString(parseKeyParam(cursor, "base64url", "cursor"))}\0`;
     const rows = (api.describe()?.versioned ?? [])
-      .map((collection) => ({ collection, prefix: transactionPrefix(collection, id) }))
+      .map((collection) => ({ collection, prefix: toTransactionPrefix(collection, id) }))
       .sort((a, b) => (a.prefix < b.prefix ? -1 : 1))
       .flatMap(({ collection, prefix }) => {
         const [start, end] = [from > prefix ? from : prefix, `${prefix}\xff`];
         const found = start < end ? state.range(start, end, limit + 1) : [];
         return found.map(({ key: place }) => ({ collection, place, key: place.slice(prefix.length) }));
       });
-    const page = pageOf(rows, limit, ({ collection, key }) => changeOf(state, collection, key));
+    const page = buildPage(rows, limit, ({ collection, key }) => readChange(state, collection, key));
     const next = page.last !== undefined && page.last !== rows.at(-1) ? page.last.place : undefined;
-    const rest = { next: next === undefined ? null : toBase64Url(fromBinaryString(next)), height: heightOf(api, at) };
+    const rest = {
+      next: next === undefined ? null : toBase64Url(fromBinaryString(next)),
+      height: getStateHeight(api, at),
+    };
     return send(reply, "changes", page, rest);
   });
 }
@@ -66,7 +69,7 @@ interface Page<T> {
 }
 
 /** Writes items as JSON until the limit or {@link LIST_BYTES} is reached. */
-function pageOf<T>(items: Iterable<T>, limit: number, jsonOf: (item: T) => unknown): Page<T> {
+function buildPage<T>(items: Iterable<T>, limit: number, jsonOf: (item: T) => unknown): Page<T> {
   const texts: string[] = [];
   let last: T | undefined;
   let bytes = 0;
@@ -77,19 +80,19 @@ function pageOf<T>(items: Iterable<T>, limit: number, jsonOf: (item: T) => unkno
   return { texts, last };
 }
 
-function named(version: Version, state: StateView): object {
+function withAuthorName(version: Version, state: StateView): object {
   const { author } = version;
   const authorName = /^[0-9a-f]{64}$/.test(author ?? "")
-    ? nameIn(state.get(authorNameKey(author as string)))
+    ? parseAuthorName(state.get(toAuthorNameKey(author as string)))
     : undefined;
   return { ...version, authorName };
 }
 
 /** @param versionKey the encoded key of an entry, and the number of a version */
-function changeOf(state: StateView, collection: string, versionKey: string): object {
+function readChange(state: StateView, collection: string, versionKey: string): object {
   const number = (decodeKey(versionKey) as readonly unknown[]).at(-1) as number;
   const key = versionKey.slice(0, -encodeKey(number).length);
-  const versions = new Versions(state, collection, key);
+  const versions = new EntryVersions(state, collection, key);
   const before = number > 1 ? versions.get(number - 1).value : undefined;
   const { value: after, applicationVersion } = versions.get(number);
   return { collection, key: decodeKey(key), number, before, after, applicationVersion };

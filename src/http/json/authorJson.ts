@@ -2,7 +2,7 @@
 import { fromBinaryString } from "../../../base/bytes.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import type { StateProof } from "../../../consensus/proofs/stateProof.ts";
-import { authorNameKey, nameIn } from "../../application/authorNames.ts";
+import { toAuthorNameKey, parseAuthorName } from "../../application/authorNames.ts";
 import type { NodeApi } from "../../node/api.ts";
 import { type HttpContext, isKv } from "../context.ts";
 
@@ -10,24 +10,24 @@ import { type HttpContext, isKv } from "../context.ts";
 const PROOF_LIMITS = { entries: 1, bytes: 4_096 };
 
 /** The field `authorName`, if the application has a name for the key that signed a transaction. */
-export function authorNameField(context: HttpContext, transaction: Uint8Array): { readonly authorName?: string } {
-  const key = isKv(context) ? undefined : keyOf(transaction);
-  const authorName = key && nameIn(context.api.read(fromBinaryString(key), "head"));
+export function buildAuthorNameField(context: HttpContext, transaction: Uint8Array): { readonly authorName?: string } {
+  const key = isKv(context) ? undefined : getAuthorStateKey(transaction);
+  const authorName = key && parseAuthorName(context.api.read(fromBinaryString(key), "head"));
   return authorName === undefined ? {} : { authorName };
 }
 
 /** The field `authorProof`, if the chain has proofs of its state. */
-export async function authorProofField(
+export async function buildAuthorProofField(
   api: NodeApi,
   transaction: Uint8Array,
 ): Promise<{ readonly authorProof?: StateProof }> {
-  const key = keyOf(transaction);
+  const key = getAuthorStateKey(transaction);
   if (key === undefined) return {};
   const answer = await api.stateProof(fromBinaryString(key), fromBinaryString(`${key}\0`), PROOF_LIMITS);
   return "proof" in answer ? { authorProof: answer.proof } : {};
 }
 
-function keyOf(transaction: Uint8Array): string | undefined {
+function getAuthorStateKey(transaction: Uint8Array): string | undefined {
   const decoded = decodeTransaction(transaction);
-  return decoded.ok && decoded.value.author !== undefined ? authorNameKey(decoded.value.author) : undefined;
+  return decoded.ok && decoded.value.author !== undefined ? toAuthorNameKey(decoded.value.author) : undefined;
 }

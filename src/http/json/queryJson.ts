@@ -2,32 +2,32 @@
 import type { FastifyRequest } from "fastify";
 import type { z } from "zod";
 import type { QueryRefusal } from "../../node/queries/readerCall.ts";
-import { httpError } from "../errors.ts";
-import { takeBody } from "../guards/bodies.ts";
+import { createHttpError } from "../errors.ts";
+import { detachBody } from "../guards/bodies.ts";
 
 /** Detaches and validates a request body that lists queries. Throws HttpError. */
-export function takeQueries<T>(request: FastifyRequest, schema: z.ZodType<T>): T {
-  const body = takeBody(request);
+export function parseQueriesBody<T>(request: FastifyRequest, schema: z.ZodType<T>): T {
+  const body = detachBody(request);
   if (body === undefined || Buffer.isBuffer(body))
-    throw httpError(
+    throw createHttpError(
       "UNSUPPORTED_MEDIA_TYPE",
       'the body must be application/json, such as {"queries":[{"name":"list"}]}',
     );
   const parsed = schema.safeParse(body);
   if (parsed.success) return parsed.data;
   const [issue] = parsed.error.issues;
-  throw httpError("INVALID_REQUEST", `${issue?.path.join(".") || "the body"}: ${issue?.message}`);
+  throw createHttpError("INVALID_REQUEST", `${issue?.path.join(".") || "the body"}: ${issue?.message}`);
 }
 
 /** Serializes the field `result` of a query's response, with `isUndefined` if there is no value. */
-export function resultText(json: string | undefined): string {
+export function serializeQueryResult(json: string | undefined): string {
   return `"result":${json ?? 'null,"isUndefined":true'}`;
 }
 
-export function refusalOf({ code, message, applicationCode }: QueryRefusal) {
+export function toRefusalJson({ code, message, applicationCode }: QueryRefusal) {
   return { code, message, ...(applicationCode !== undefined && { details: { applicationCode } }) };
 }
 
-export function tooLong(name: string) {
+export function createQueryTooLargeError(name: string) {
   return { code: "QUERY_TOO_LARGE", message: `${name}: the answer is too long; ask for less at a time` };
 }

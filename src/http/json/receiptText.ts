@@ -5,16 +5,16 @@ import type { JsonForm } from "../../../chain/execution/application.ts";
 import { decodeFailure, type TransactionFailure } from "../../../chain/execution/failure.ts";
 import { decodeChangeReceipt, type ProducerChangeReceipt } from "../../../chain/producers/producerChange.ts";
 import { withApplicationCode } from "../../application/failureCode.ts";
-import { showReceipt } from "../../application/shownJson.ts";
-import { httpError } from "../errors.ts";
+import { toDisplayReceipt } from "../../application/displayJson.ts";
+import { createHttpError } from "../errors.ts";
 
 /**
  * Bytes of a key that a parameter holds. Throws HttpError if they are not in the encoding.
  * @param parameter its name, for the error
  */
-export function keyBytes(text: string, encoding: "utf-8" | "base64url", parameter: string): Uint8Array {
+export function parseKeyParam(text: string, encoding: "utf-8" | "base64url", parameter: string): Uint8Array {
   const bytes = encoding === "utf-8" ? utf8(text) : fromBase64Url(text);
-  if (bytes === undefined) throw httpError("INVALID_REQUEST", `${parameter}: must be unpadded base64url text`);
+  if (bytes === undefined) throw createHttpError("INVALID_REQUEST", `${parameter}: must be unpadded base64url text`);
   return bytes;
 }
 
@@ -28,22 +28,22 @@ export interface FailureJson extends TransactionFailure {
  * A receipt as a JSON value: that of a transaction that failed, of a change of the producer set, or of the application.
  * Bytes that are none of these, as of another application, are written in base64url.
  */
-export function receiptJson(
+export function toReceiptJson(
   receipt: Uint8Array,
   form: JsonForm,
 ): FailureJson | ProducerChangeReceipt | object | string {
   const failure = decodeFailure(receipt);
   if (failure !== undefined) return { ok: false, ...withApplicationCode(failure) };
-  return decodeChangeReceipt(receipt) ?? showReceipt(receipt, form);
+  return decodeChangeReceipt(receipt) ?? toDisplayReceipt(receipt, form);
 }
 
 let lastReceipt: { readonly hex: string; readonly form: JsonForm; readonly text: string } | undefined;
 
-/** {@link receiptJson} as text. The last one is kept, because transactions of a block mostly have equal receipts. */
-export function receiptText(receipt: Uint8Array, form: JsonForm): string {
+/** {@link toReceiptJson} as text. The last one is kept, because transactions of a block mostly have equal receipts. */
+export function serializeReceipt(receipt: Uint8Array, form: JsonForm): string {
   const hex = toHex(receipt);
   if (lastReceipt?.hex !== hex || lastReceipt.form !== form) {
-    lastReceipt = { hex, form, text: JSON.stringify(receiptJson(receipt, form)) };
+    lastReceipt = { hex, form, text: JSON.stringify(toReceiptJson(receipt, form)) };
   }
   return lastReceipt.text;
 }

@@ -6,7 +6,7 @@ import { setImmediate as eventLoop, setTimeout as sleep } from "node:timers/prom
 import { LIVE_PAUSE_MS } from "../../directory/limits.ts";
 import type { PinnedState } from "../../node/api.ts";
 import { ReadInterrupted } from "../../node/queries/statePins.ts";
-import { messageOf } from "../../system/systemError.ts";
+import { getErrorMessage } from "../../system/systemError.ts";
 import type { HttpContext } from "../context.ts";
 import type { LiveStream } from "./liveStream.ts";
 import { SharedQuery } from "./sharedQuery.ts";
@@ -16,17 +16,17 @@ const ROUND_MS = 1_000;
 /** The pause after a round is as long as its work on the consensus thread, up to this time. */
 const PAUSE_MAX_MS = 300;
 /** After a refresh, a stream pauses for this multiple of its slowest query's time on the consensus thread. */
-const REST_FACTOR = 4;
+const COOLDOWN_FACTOR = 4;
 /** Maximum number of changed keys that are tracked between rounds. Beyond it, every query reruns. */
-const KEYS_MAX = 20_000;
+const CHANGED_KEYS_MAX = 20_000;
 /** Number of queries that are checked against the changed keys before the round yields. */
-const CHECKED_AT_ONCE = 32;
+const QUERIES_CHECKED_PER_SLICE = 32;
 
 export interface LaneHost {
   /** Whether the live queries of all lanes take more memory than they may. */
   isFull(): boolean;
   /** Takes over a stream that has a long query. Without this function, the lane waits for a thread itself. */
-  readonly onLong?: (stream: LiveStream, keys: readonly string[]) => void;
+  readonly onLongQuery?: (stream: LiveStream, keys: readonly string[]) => void;
 }
 
 interface Subscription {
@@ -35,7 +35,7 @@ interface Subscription {
 }
 
 /** A coroutine that yields to let other work run, or yields a promise to await it. */
-type Work = Generator<Promise<void> | undefined, void, void>;
+type Coroutine = Generator<Promise<void> | undefined, void, void>;
 
 export class LiveLane {
   bytes = 0;
@@ -45,7 +45,7 @@ export class LiveLane {
   /** Open streams, least recently served first. */
   readonly #streams = new Map<LiveStream, Subscription>();
   /** Keys that have changed since the last round began; undefined if anything may have. */
-  #changed: Set<string> | undefined = new Set();
+  #changedKeys: Set<string> | undefined = new Set();
   #isRunning = false;
   #workMs = 0;
 
@@ -59,7 +59,7 @@ export class LiveLane {
   }
 
   add(stream: LiveStream, keys: readonly string[]): void {
-    this.#streams.set(stream, { queries: keys.map((key) => this.#share(key)), restsUntil: 0 });
+    this.#streams.set(stream, { queries: keys.map((key) => this.#acquireQuery(key)), restsUntil: 0 });
     if (!this.#isRunning) void this.#run();
   }
 
@@ -74,14 +74,15 @@ export class LiveLane {
 
   /** Ends all streams. Their clients fail over, or poll and reconnect. */
   endAll(): void {
-    for (const stream of this.#streams.keys()) this.#end(stream);
+    for (const stream of this.#streams.keys()) this.#endStream(stream);
   }
 
   onIrreversible(changedKeys?: () => readonly Iterable<string>[] | undefined): void {
-    if (this.#queries.size > 0 && this.#changed !== undefined) this.#changed = withKeys(this.#changed, changedKeys?.());
+    if (this.#queries.size > 0 && this.#changedKeys !== undefined)
+      this.#changedKeys = addChangedKeys(this.#changedKeys, changedKeys?.());
   }
 
-  #share(key: string): SharedQuery {
+  #acquireQuery(key: string): SharedQuery {
     let query = this.#queries.get(key);
     if (query === undefined) {
       this.#queries.set(key, (query = new SharedQuery(key)));
@@ -91,7 +92,7 @@ export class LiveLane {
     return query;
   }
 
-  #end(stream: LiveStream): void {
+  #endStream(stream: LiveStream): void {
     this.remove(stream);
     stream.end();
   }
@@ -102,9 +103,9 @@ export class LiveLane {
     while (this.#streams.size > 0) {
       this.#workMs = 0;
       try {
-        await this.#drive(this.#round());
+        await this.#runCoroutine(this.#runRound());
       } catch (error) {
-        this.#context.log.write("warn", "http", "live queries end", { why: messageOf(error) });
+        this.#context.log.write("warn", "http", "live queries end", { why: getErrorMessage(error) });
         this.endAll();
       }
       await sleep(Math.min(PAUSE_MAX_MS, Math.max(LIVE_PAUSE_MS, this.#workMs)), undefined, { ref: false });
@@ -113,7 +114,7 @@ export class LiveLane {
   }
 
   /** Runs a coroutine in the time slices that queries get on the consensus thread. */
-  async #drive(work: Work): Promise<void> {
+  async #runCoroutine(work: Coroutine): Promise<void> {
     const step = () => {
       const began = performance.now();
       const next = work.next();
@@ -128,19 +129,19 @@ export class LiveLane {
   }
 
   /** A stream that opens during a round waits for the next, so that it gets no answer from before its request. */
-  *#round(): Work {
+  *#runRound(): Coroutine {
     const { api } = this.#context;
     const stale = api.staleBecause();
     const streams = [...this.#streams];
-    const keys = this.#changed && [...this.#changed].sort();
-    this.#changed = new Set();
+    const keys = this.#changedKeys && [...this.#changedKeys].sort();
+    this.#changedKeys = new Set();
     const state = api.pinState("irreversible");
     const served: LiveStream[] = [];
     try {
       const began = performance.now();
       for (const [index, query] of [...this.#queries.values()].entries()) {
-        query.notice({ height: state.height, keys }, began);
-        if (index % CHECKED_AT_ONCE === 0) yield;
+        query.onChanges({ height: state.height, keys }, began);
+        if (index % QUERIES_CHECKED_PER_SLICE === 0) yield;
       }
       let endsAt = Number.POSITIVE_INFINITY;
       for (const [stream, subscription] of streams) {
@@ -148,7 +149,7 @@ export class LiveLane {
         const now = performance.now();
         if (now < endsAt && now >= subscription.restsUntil && queries.some(({ isDue }) => isDue)) {
           served.push(stream);
-          yield* this.#refresh(stream, subscription, state);
+          yield* this.#refreshStream(stream, subscription, state);
           if (this.#streams.delete(stream)) this.#streams.set(stream, subscription);
           // The round's time limit starts after the first stream. Otherwise a slow shared query would rerun for every
           // stream.
@@ -158,35 +159,35 @@ export class LiveLane {
         if (!queries.some(({ isDue }) => isDue))
           subscription.restsUntil = queries.reduce((latest, query) => Math.max(latest, query.restsUntil), 0);
         if (!this.#streams.has(stream) || !stream.send(queries, stale, now)) continue;
-        if (stream.isComplete) this.#end(stream);
+        if (stream.isComplete) this.#endStream(stream);
         yield;
       }
     } catch (error) {
       if (!(error instanceof ReadInterrupted)) throw error;
       // An interrupted stream goes first in the next round. If it was already first, it may never finish, so it is
       // ended.
-      if (served.length === 1) this.#end(served[0] as LiveStream);
+      if (served.length === 1) this.#endStream(served[0] as LiveStream);
     } finally {
       state.release();
     }
   }
 
   /** Runs the outdated queries of a stream. */
-  *#refresh(stream: LiveStream, subscription: Subscription, state: PinnedState): Work {
+  *#refreshStream(stream: LiveStream, subscription: Subscription, state: PinnedState): Coroutine {
     for (const query of subscription.queries) {
       if (!query.isDue || !this.#streams.has(stream)) continue;
       const [{ call }, began] = [query, performance.now()];
       const outcome = state.runInLine(call);
       if (outcome !== undefined) {
-        this.#update(query, outcome, state.height, began);
-        query.restsUntil = began + (1 + REST_FACTOR) * (performance.now() - began);
+        this.#updateQuery(query, outcome, state.height, began);
+        query.restsUntil = began + (1 + COOLDOWN_FACTOR) * (performance.now() - began);
         yield;
-      } else if (this.#host.onLong === undefined)
-        yield state.runInThread(call).then((late) => this.#update(query, late, state.height, began));
+      } else if (this.#host.onLongQuery === undefined)
+        yield state.runInThread(call).then((late) => this.#updateQuery(query, late, state.height, began));
       else {
         for (const [each, { queries }] of this.#findStreams(query)) {
           this.remove(each);
-          this.#host.onLong(
+          this.#host.onLongQuery(
             each,
             queries.map(({ key }) => key),
           );
@@ -196,14 +197,15 @@ export class LiveLane {
     }
   }
 
-  #update(query: SharedQuery, ...run: Parameters<SharedQuery["update"]>): void {
+  #updateQuery(query: SharedQuery, ...run: Parameters<SharedQuery["update"]>): void {
     if (query.streams === 0) return;
     const before = query.bytes;
     query.update(...run);
     this.bytes += query.bytes - before;
     // Above the memory limit, the query's streams end. Their clients fall back to polling, which needs no lasting
     // memory.
-    if (query.bytes > before && this.#host.isFull()) for (const [stream] of this.#findStreams(query)) this.#end(stream);
+    if (query.bytes > before && this.#host.isFull())
+      for (const [stream] of this.#findStreams(query)) this.#endStream(stream);
   }
 
   #findStreams(query: SharedQuery): [LiveStream, Subscription][] {
@@ -211,8 +213,11 @@ export class LiveLane {
   }
 }
 
-function withKeys(changed: Set<string>, ofBlocks: readonly Iterable<string>[] | undefined): Set<string> | undefined {
+function addChangedKeys(
+  changed: Set<string>,
+  ofBlocks: readonly Iterable<string>[] | undefined,
+): Set<string> | undefined {
   if (ofBlocks === undefined) return undefined;
-  for (const keys of ofBlocks) for (const key of keys) if (changed.add(key).size > KEYS_MAX) return undefined;
+  for (const keys of ofBlocks) for (const key of keys) if (changed.add(key).size > CHANGED_KEYS_MAX) return undefined;
   return changed;
 }

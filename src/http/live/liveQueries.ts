@@ -6,11 +6,11 @@ import type { Readable } from "node:stream";
 import type { FastifyReply } from "fastify";
 import { LIVE_BYTES } from "../../directory/limits.ts";
 import type { HttpContext } from "../context.ts";
-import { httpError } from "../errors.ts";
+import { createHttpError } from "../errors.ts";
 import { StreamBudget } from "../guards/streamBudget.ts";
 import { LiveLane } from "./liveLane.ts";
-import { JOINED_BYTES, LiveStream } from "./liveStream.ts";
-import { type Asked, keyOf } from "./sharedQuery.ts";
+import { COALESCE_BYTES, LiveStream } from "./liveStream.ts";
+import { type LiveQueryRequest, toLiveQueryKey } from "./sharedQuery.ts";
 
 export class LiveQueries {
   readonly #context: HttpContext;
@@ -24,27 +24,27 @@ export class LiveQueries {
     this.#context = context;
     this.#budget = new StreamBudget(limit, "live queries", context);
     this.#maxBytes = maxBytes;
-    const isFull = (): boolean => this.#roomBytes < 0;
+    const isFull = (): boolean => this.#freeBytes < 0;
     const long = new LiveLane(context, { isFull });
-    this.#lanes = [new LiveLane(context, { isFull, onLong: (stream, keys) => long.add(stream, keys) }), long];
+    this.#lanes = [new LiveLane(context, { isFull, onLongQuery: (stream, keys) => long.add(stream, keys) }), long];
     this.#unsubscribe = context.api.onIrreversible((_, changedKeys) => {
       for (const lane of this.#lanes) lane.onIrreversible(changedKeys);
     });
   }
 
-  get #roomBytes(): number {
+  get #freeBytes(): number {
     return this.#lanes.reduce((room, { bytes }) => room - bytes, this.#maxBytes);
   }
 
   /** Opens an event stream for live queries. Throws HttpError if the node is at its limit. */
-  open(asked: readonly Asked[], reply: FastifyReply, isOnce: boolean): Readable {
+  open(asked: readonly LiveQueryRequest[], reply: FastifyReply, isOnce: boolean): Readable {
     const [short] = this.#lanes;
-    const keys = asked.map(keyOf);
+    const keys = asked.map(toLiveQueryKey);
     const newBytes = keys.reduce((sum, key) => sum + (short.has(key) ? 0 : key.length), 0);
-    if (reply.raw.destroyed || (newBytes > 0 && newBytes > this.#roomBytes))
-      throw httpError("TOO_MANY_STREAMS", "live queries take all the memory that they may; try again");
-    if (!isOnce) this.#budget.hold(reply, keys.length);
-    this.#context.answers.hold(reply, JOINED_BYTES);
+    if (reply.raw.destroyed || (newBytes > 0 && newBytes > this.#freeBytes))
+      throw createHttpError("TOO_MANY_STREAMS", "live queries take all the memory that they may; try again");
+    if (!isOnce) this.#budget.reserve(reply, keys.length);
+    this.#context.answers.reserve(reply, COALESCE_BYTES);
     const stream = new LiveStream(reply, this.#context.answers, isOnce);
     short.add(stream, keys);
     reply.raw.once("close", () => {

@@ -3,41 +3,41 @@ import { Readable } from "node:stream";
 import type { FastifyReply } from "fastify";
 import { STREAM_KEEP_ALIVE_MS } from "../../directory/limits.ts";
 import { HttpError } from "../errors.ts";
-import type { Answers } from "../guards/answers.ts";
-import { bufferChunks } from "../json/blockJson.ts";
+import type { ResponseBudget } from "../guards/responseBudget.ts";
+import { splitBuffer } from "../json/blockJson.ts";
 import type { SharedQuery } from "./sharedQuery.ts";
 
 /** Size up to which events are joined, because a write to a socket costs more than a copy. Larger ones stay shared. An idle stream counts as holding this much. */
-export const JOINED_BYTES = 16 * 1024;
+export const COALESCE_BYTES = 16 * 1024;
 
 export class LiveStream {
   readonly body: Readable;
   readonly #reply: FastifyReply;
-  readonly #answers: Answers;
+  readonly #answers: ResponseBudget;
   readonly #isOnce: boolean;
   /** Digest of the last answer that was sent for each query. */
-  #sent: readonly string[] = [];
+  #sentDigests: readonly string[] = [];
   #stale: string | undefined;
   #sentAt = performance.now();
   #hasRoom = true;
   #hasEnded = false;
 
-  constructor(reply: FastifyReply, answers: Answers, isOnce: boolean) {
+  constructor(reply: FastifyReply, answers: ResponseBudget, isOnce: boolean) {
     this.#isOnce = isOnce;
     this.#reply = reply;
     this.#answers = answers;
     const read = (): void => {
       this.#hasRoom = true;
-      answers.keep(reply, JOINED_BYTES);
+      answers.forceReserve(reply, COALESCE_BYTES);
     };
-    this.body = new Readable({ read, highWaterMark: JOINED_BYTES });
+    this.body = new Readable({ read, highWaterMark: COALESCE_BYTES });
     // An initial comment flushes the response headers.
     this.body.push(": open\n\n");
   }
 
   /** Whether the reader wants only the first answers, and has been sent them. */
   get isComplete(): boolean {
-    return this.#isOnce && this.#sent.length > 0;
+    return this.#isOnce && this.#sentDigests.length > 0;
   }
 
   /**
@@ -47,9 +47,9 @@ export class LiveStream {
   send(queries: readonly SharedQuery[], stale: string | undefined, now: number): boolean {
     if (!this.#hasRoom || this.#hasEnded) return false;
     const pieces: Buffer[] = [];
-    if (stale !== undefined && (stale !== this.#stale || this.#isQuiet(now)))
+    if (stale !== undefined && (stale !== this.#stale || this.#isKeepAliveDue(now)))
       pieces.push(Buffer.from(`stale: ${stale}\n\n`));
-    const isNew = ({ digest }: SharedQuery, index: number): boolean => digest !== this.#sent[index];
+    const isNew = ({ digest }: SharedQuery, index: number): boolean => digest !== this.#sentDigests[index];
     const last = queries.some(({ isDue }) => isDue) ? -1 : queries.findLastIndex(isNew);
     for (const [index, query] of queries.entries()) {
       if (index > last || !isNew(query, index)) continue;
@@ -57,14 +57,14 @@ export class LiveStream {
       const more = index < last ? '"more":true,' : "";
       pieces.push(Buffer.from(`data: {"index":${index},"height":${query.height},${more}${time}`), query.answer);
     }
-    if (pieces.length === 0 && this.#isQuiet(now)) pieces.push(Buffer.from(": keep-alive\n\n"));
+    if (pieces.length === 0 && this.#isKeepAliveDue(now)) pieces.push(Buffer.from(": keep-alive\n\n"));
     if (pieces.length > 0 && !this.#push(pieces, now)) return false;
     this.#stale = stale;
-    if (last >= 0) this.#sent = queries.map(({ digest }) => digest);
+    if (last >= 0) this.#sentDigests = queries.map(({ digest }) => digest);
     return pieces.length > 0;
   }
 
-  #isQuiet(now: number): boolean {
+  #isKeepAliveDue(now: number): boolean {
     return now >= this.#sentAt + STREAM_KEEP_ALIVE_MS;
   }
 
@@ -72,13 +72,13 @@ export class LiveStream {
   #push(pieces: readonly Buffer[], now: number): boolean {
     const bytes = pieces.reduce((sum, { length }) => sum + length, 0);
     try {
-      this.#answers.hold(this.#reply, Math.max(JOINED_BYTES, bytes));
+      this.#answers.reserve(this.#reply, Math.max(COALESCE_BYTES, bytes));
     } catch (error) {
       if (error instanceof HttpError) return false;
       throw error;
     }
     const chunks =
-      bytes <= JOINED_BYTES ? [Buffer.concat(pieces)] : pieces.flatMap((piece) => [...bufferChunks(piece)]);
+      bytes <= COALESCE_BYTES ? [Buffer.concat(pieces)] : pieces.flatMap((piece) => [...splitBuffer(piece)]);
     for (const chunk of chunks) this.#hasRoom = this.body.push(chunk);
     this.#sentAt = now;
     return true;

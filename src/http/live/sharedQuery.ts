@@ -3,28 +3,28 @@ import { sha256Hex } from "../../../base/hash.ts";
 import { LIST_BYTES, LIVE_REFRESH_MS, LIVE_REFRESH_MIN_MS } from "../../directory/limits.ts";
 import type { QueryCall, ReaderOutcome } from "../../node/queries/readerCall.ts";
 import { ReadSet } from "../../node/reads/readSet.ts";
-import { refusalOf, resultText, tooLong } from "../json/queryJson.ts";
+import { toRefusalJson, serializeQueryResult, createQueryTooLargeError } from "../json/queryJson.ts";
 
 /** Time after which a query that has failed runs again, because the cause may be outside the state. */
 const RETRY_MS = 5_000;
 /** Memory of a query besides its texts. */
-const QUERY_BYTES = 512;
+const QUERY_OVERHEAD_BYTES = 512;
 
-export interface Asked {
+export interface LiveQueryRequest {
   readonly name: string;
   readonly input?: unknown;
   readonly refreshMs?: number | undefined;
 }
 
 /** The changes that blocks have made since the last round. */
-export interface Changes {
+export interface StateChanges {
   readonly height: number;
   /** Sorted keys; undefined if anything may have changed. */
   readonly keys: readonly string[] | undefined;
 }
 
 /** Returns the key under which identical live queries are shared. */
-export function keyOf({ name, input = {}, refreshMs = LIVE_REFRESH_MS }: Asked): string {
+export function toLiveQueryKey({ name, input = {}, refreshMs = LIVE_REFRESH_MS }: LiveQueryRequest): string {
   return JSON.stringify([name, input, Math.max(LIVE_REFRESH_MIN_MS, refreshMs)]);
 }
 
@@ -49,7 +49,7 @@ export class SharedQuery {
 
   constructor(key: string) {
     this.key = key;
-    this.bytes = QUERY_BYTES + key.length;
+    this.bytes = QUERY_OVERHEAD_BYTES + key.length;
   }
 
   get call(): QueryCall {
@@ -58,7 +58,7 @@ export class SharedQuery {
   }
 
   /** Marks the query as due if a key that it read has changed, or its refresh time has passed. */
-  notice({ height, keys }: Changes, now: number): void {
+  onChanges({ height, keys }: StateChanges, now: number): void {
     const hasBlock = height > this.height;
     this.isDue ||= keys === undefined || now >= this.#dueAt || (hasBlock && this.#reads.isOutdatedBy(keys));
     if (!this.isDue && hasBlock) this.height = height;
@@ -69,15 +69,19 @@ export class SharedQuery {
     const [name, , refreshMs] = JSON.parse(this.key) as [string, unknown, number];
     this.#reads = new ReadSet(reads);
     this.now = now;
-    const result = asked.ok ? resultText(asked.value) : "";
-    const failure = asked.ok ? (result.length > LIST_BYTES ? tooLong(name) : undefined) : refusalOf(asked.error);
+    const result = asked.ok ? serializeQueryResult(asked.value) : "";
+    const failure = asked.ok
+      ? result.length > LIST_BYTES
+        ? createQueryTooLargeError(name)
+        : undefined
+      : toRefusalJson(asked.error);
     const answer = Buffer.from(`${failure === undefined ? result : `"error":${JSON.stringify(failure)}`}}\n\n`);
     if (!answer.equals(this.answer)) {
       // The answer gets its own allocation, because a pooled buffer would keep the whole pool alive.
       this.answer = Buffer.allocUnsafeSlow(answer.length).fill(answer);
       this.digest = sha256Hex(answer);
     }
-    this.bytes = QUERY_BYTES + this.key.length + answer.length + this.#reads.finish();
+    this.bytes = QUERY_OVERHEAD_BYTES + this.key.length + answer.length + this.#reads.finish();
     const lastsMs = this.now === undefined ? (asked.ok ? Number.POSITIVE_INFINITY : RETRY_MS) : refreshMs;
     this.#dueAt = began + lastsMs;
     this.height = height;

@@ -2,19 +2,19 @@
 import { toBase64Url } from "../../../base/base64url.ts";
 import { fromBinaryString, fromUtf8, toBinaryString } from "../../../base/bytes.ts";
 import type { collectionRoute } from "../../api/collections.ts";
-import type { Received } from "../../api/route.ts";
-import { collectionPrefix } from "../../application/collection.ts";
-import { indexPrefix } from "../../application/indexes.ts";
-import { decodeKey, encodeParts, isEncodedKey, type Key, startOfText } from "../../application/key.ts";
+import type { ParsedRequestPart } from "../../api/route.ts";
+import { toCollectionPrefix } from "../../application/collection.ts";
+import { toIndexPrefix } from "../../application/indexes.ts";
+import { decodeKey, encodeParts, isEncodedKey, type Key, encodeTextPrefix } from "../../application/key.ts";
 import { parseJson } from "../../application/parseJson.ts";
-import { makeOldFormTest, viewIndexes } from "../../application/upgrading/storedForms.ts";
+import { createOldFormPredicate, createIndexView } from "../../application/upgrading/storedForms.ts";
 import { KV_PAGE, LIST_BYTES } from "../../directory/limits.ts";
 import type { NodeApi } from "../../node/api.ts";
-import { httpError } from "../errors.ts";
-import { keyBytes } from "../json/receiptText.ts";
-import { viewState } from "./stateList.ts";
+import { createHttpError } from "../errors.ts";
+import { parseKeyParam } from "../json/receiptText.ts";
+import { createStateView } from "./stateList.ts";
 
-type Query = Received<typeof collectionRoute, "query">;
+type Query = ParsedRequestPart<typeof collectionRoute, "query">;
 
 export interface ListedEntry {
   readonly key: Key;
@@ -24,31 +24,34 @@ export interface ListedEntry {
   readonly oldForm: boolean;
 }
 
-export function indexesOf(api: NodeApi, collection: string, at?: Query["at"]): string[] {
+export function listCollectionIndexes(api: NodeApi, collection: string, at?: Query["at"]): string[] {
   const names = (api.describe(at)?.indexes ?? []).filter((name) => name.startsWith(`${collection}.`));
   return names.map((name) => name.slice(collection.length + 1)).filter((name) => /^\w+$/.test(name));
 }
 
 /** Reads a page of a collection in index or key order. Throws HttpError for incompatible parameters. */
-export function orderedEntries(
+export function readOrderedEntries(
   api: NodeApi,
   collection: string,
   query: Query,
 ): { entries: ListedEntry[]; bytes: number; next: string | null } {
   const { index, reverse, limit, at } = query;
   if (query.proof || query.key !== undefined)
-    throw httpError("INVALID_REQUEST", "index, value and reverse cannot be used with key or proof");
-  const known = indexesOf(api, collection, at);
+    throw createHttpError("INVALID_REQUEST", "index, value and reverse cannot be used with key or proof");
+  const known = listCollectionIndexes(api, collection, at);
   if (index !== undefined && !known.includes(index))
-    throw httpError("INVALID_REQUEST", `index: ${collection} has no such index, it has ${known.join(", ") || "none"}`);
-  const begin = index === undefined ? collectionPrefix(collection) : indexPrefix(collection, index);
-  const state = viewIndexes(viewState(api, at));
-  const hasOldForm = makeOldFormTest(state);
-  const entryOf = (row: string, stored: Uint8Array): ListedEntry | undefined => {
+    throw createHttpError(
+      "INVALID_REQUEST",
+      `index: ${collection} has no such index, it has ${known.join(", ") || "none"}`,
+    );
+  const begin = index === undefined ? toCollectionPrefix(collection) : toIndexPrefix(collection, index);
+  const state = createIndexView(createStateView(api, at));
+  const hasOldForm = createOldFormPredicate(state);
+  const toListedEntry = (row: string, stored: Uint8Array): ListedEntry | undefined => {
     if (index === undefined) return { key: decodeKey(row), value: stored, oldForm: hasOldForm(begin + row) };
     const length = Number(fromUtf8(stored));
     const [indexed, key] = [row.slice(0, length), row.slice(length)];
-    const place = collectionPrefix(collection) + key;
+    const place = toCollectionPrefix(collection) + key;
     const value = state.get(place);
     // The index row is validated, because isolated code writes it and is not trusted.
     return value && isEncodedKey(indexed)
@@ -64,7 +67,7 @@ export function orderedEntries(
     for (const { key, value } of page) {
       if (rows++ === limit || bytes >= LIST_BYTES) return { entries, bytes, next: toBase64Url(fromBinaryString(last)) };
       last = key;
-      const entry = entryOf(last.slice(begin.length), value);
+      const entry = toListedEntry(last.slice(begin.length), value);
       if (entry !== undefined) entries.push(entry);
       bytes += key.length + (entry?.value.length ?? 0);
     }
@@ -76,26 +79,27 @@ export function orderedEntries(
 
 /** Finds the keys under `begin` that a request selects. */
 export function selectRange(begin: string, { value, prefix, cursor, reverse }: Query): [start: string, end: string] {
-  if (value !== undefined && prefix !== "") throw httpError("INVALID_REQUEST", "give either value or prefix");
-  const start = begin + (value === undefined ? (prefix === "" ? "" : startOfText(prefix)) : encodedValue(value));
+  if (value !== undefined && prefix !== "") throw createHttpError("INVALID_REQUEST", "give either value or prefix");
+  const start =
+    begin + (value === undefined ? (prefix === "" ? "" : encodeTextPrefix(prefix)) : encodeValueParam(value));
   // The byte after a prefix is always below 0xff.
   const end = `${start}\xff`;
   if (cursor === undefined) return [start, end];
-  const last = toBinaryString(keyBytes(cursor, "base64url", "cursor"));
+  const last = toBinaryString(parseKeyParam(cursor, "base64url", "cursor"));
   if (reverse) return [start, last < end ? last : end];
   return [last < start ? start : `${last}\0`, end];
 }
 
-function encodedValue(text: string): string {
+function encodeValueParam(text: string): string {
   const json = parseJson(text);
   if (!json.ok)
-    throw httpError(
+    throw createHttpError(
       "INVALID_REQUEST",
       `value: ${json.error}; give a number, a boolean, a string in quotes, or an array of these`,
     );
   try {
     return encodeParts((Array.isArray(json.value) ? json.value : [json.value]) as Parameters<typeof encodeParts>[0]);
   } catch (error) {
-    throw httpError("INVALID_REQUEST", `value: ${(error as Error).message}`);
+    throw createHttpError("INVALID_REQUEST", `value: ${(error as Error).message}`);
   }
 }

@@ -4,7 +4,7 @@ import type { FastifyInstance, FastifyReply } from "fastify";
 import { dryRunRoute } from "../../api/dryRun.ts";
 import type { Failure } from "../../api/errorCodes.ts";
 import { queryBatchBody, queryBatchRoute, queryRoute, queryWithBodyRoute } from "../../api/query.ts";
-import type { Received } from "../../api/route.ts";
+import type { ParsedRequestPart } from "../../api/route.ts";
 import { NDJSON } from "../../api/schemas.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { decodeTransaction, type Transaction } from "../../../chain/block/transaction.ts";
@@ -14,25 +14,25 @@ import type { QueryCall, ReaderCall, ReaderOutcome } from "../../node/queries/re
 import { ReadInterrupted } from "../../node/queries/statePins.ts";
 import type { PinnedState } from "../../node/api.ts";
 import { type HttpContext, isKv } from "../context.ts";
-import { errorBody, HttpError, httpError, JSON_TYPE } from "../errors.ts";
-import { takeBody } from "../guards/bodies.ts";
-import { clientOf, working } from "../guards/budget.ts";
-import { refusalOf, resultText, takeQueries, tooLong } from "../json/queryJson.ts";
-import { Nonces, transactionFromJson } from "../json/transactionJson.ts";
-import { serve } from "../serve.ts";
-import { needLinearizable } from "./kvRoutes.ts";
+import { toErrorBody, HttpError, createHttpError, JSON_TYPE } from "../errors.ts";
+import { detachBody } from "../guards/bodies.ts";
+import { toClientKey, keepReservedDuring } from "../guards/budget.ts";
+import { toRefusalJson, serializeQueryResult, parseQueriesBody, createQueryTooLargeError } from "../json/queryJson.ts";
+import { NoncePool, transactionFromJson } from "../json/transactionJson.ts";
+import { serveRoute } from "../serve.ts";
+import { awaitLinearizable } from "./kvRoutes.ts";
 
 /**
  * Number of attempts of an interrupted query, and the delay between them, which lets a large write reach the database.
  */
-const ATTEMPTS = 5;
+const ATTEMPTS_MAX = 5;
 const RETRY_MS = 250;
 /** Limits on the response size and run time of a batch. Queries beyond them are skipped. */
-const BATCH_LENGTH = 64 * 1024;
-const BATCH_MS = 250;
+const BATCH_MAX_LENGTH = 64 * 1024;
+const BATCH_MAX_MS = 250;
 /** Run time after which a batch yields to other requests from its address, which all clients of a proxy share. */
 const BATCH_TURN_MS = 10;
-const LEFT_OUT = "null\n";
+const SKIPPED_QUERY_LINE = "null\n";
 
 export function addQueryRoutes(app: FastifyInstance, context: HttpContext): void {
   const { api } = context;
@@ -40,65 +40,69 @@ export function addQueryRoutes(app: FastifyInstance, context: HttpContext): void
   const answer = async (
     name: string,
     input: unknown,
-    query: Received<typeof queryWithBodyRoute, "query">,
+    query: ParsedRequestPart<typeof queryWithBodyRoute, "query">,
     reply: FastifyReply,
   ) => {
-    if (query.linearizable) await needLinearizable(api, query.at);
-    const outcome = await working(reply.raw, runCall(context, reply, { name, input }, query.at));
-    const members = printAnswer(name, outcome, outcome.height);
+    if (query.linearizable) await awaitLinearizable(api, query.at);
+    const outcome = await keepReservedDuring(reply.raw, runCall(context, reply, { name, input }, query.at));
+    const members = formatQueryAnswer(name, outcome, outcome.height);
     if (!members.ok) throw new HttpError(members.error);
     return reply.type(JSON_TYPE).send(`{${members.value}}`);
   };
 
-  serve(app, queryRoute, ({ params, query }, reply) => answer(params.name, inputOf(query.input), query, reply));
+  serveRoute(app, queryRoute, ({ params, query }, reply) =>
+    answer(params.name, parseQueryInput(query.input), query, reply),
+  );
 
-  serve(app, queryWithBodyRoute, (request, reply) => {
-    const input = takeBody(request);
+  serveRoute(app, queryWithBodyRoute, (request, reply) => {
+    const input = detachBody(request);
     if (input === undefined || Buffer.isBuffer(input))
-      throw httpError("UNSUPPORTED_MEDIA_TYPE", "the body must be the input of the query, as application/json");
+      throw createHttpError("UNSUPPORTED_MEDIA_TYPE", "the body must be the input of the query, as application/json");
     return answer(request.params.name, input, request.query, reply);
   });
 
-  serve(app, queryBatchRoute, async (request, reply) => {
-    const calls = takeQueries(request, queryBatchBody).queries.map(({ name, input = {} }) => ({ name, input }));
+  serveRoute(app, queryBatchRoute, async (request, reply) => {
+    const calls = parseQueriesBody(request, queryBatchBody).queries.map(({ name, input = {} }) => ({ name, input }));
     const { at, linearizable } = request.query;
-    if (linearizable) await needLinearizable(api, at);
-    const text = await working(reply.raw, runBatch(context, reply, calls, at));
+    if (linearizable) await awaitLinearizable(api, at);
+    const text = await keepReservedDuring(reply.raw, runBatch(context, reply, calls, at));
     return reply.type(NDJSON).send(text);
   });
 
-  const nonces = new Nonces(api.json);
-  serve(app, dryRunRoute, async (request, reply) => {
-    const { payload, author: signer } = transactionIn(takeBody(request), context, nonces);
+  const nonces = new NoncePool(api.json);
+  serveRoute(app, dryRunRoute, async (request, reply) => {
+    const { payload, author: signer } = parseDryRunBody(detachBody(request), context, nonces);
     const { author = signer, scheduled: isScheduled, time, at, linearizable } = request.query;
-    if (linearizable) await needLinearizable(api, at);
+    if (linearizable) await awaitLinearizable(api, at);
     const { transactionBytes } = context;
     const call = { payload, author: isScheduled ? undefined : author, isScheduled, time, transactionBytes };
-    const { json, height } = await working(reply.raw, runCall(context, reply, call, at));
+    const { json, height } = await keepReservedDuring(reply.raw, runCall(context, reply, call, at));
     if (!json.ok) throw new HttpError({ statusCode: 400, ...json.error });
     const text = `${json.value?.slice(0, -1)},"height":${height}}`;
-    if (text.length > LIST_BYTES) throw httpError("QUERY_TOO_LARGE", "the dry run: its changes are too long to show");
-    context.answers.hold(reply, text.length);
+    if (text.length > LIST_BYTES)
+      throw createHttpError("QUERY_TOO_LARGE", "the dry run: its changes are too long to show");
+    context.answers.reserve(reply, text.length);
     return reply.type(JSON_TYPE).send(text);
   });
 }
 
 /** Gives the JSON members of a query's answer. */
-function printAnswer(name: string, { json, now }: ReaderOutcome, height: number): Result<string, Failure> {
-  if (!json.ok) return err({ statusCode: json.error.code === "UNKNOWN_QUERY" ? 404 : 400, ...refusalOf(json.error) });
-  const text = `${resultText(json.value)},"height":${height}${now === undefined ? "" : `,"now":${now}`}`;
-  return text.length > LIST_BYTES ? err({ statusCode: 400, ...tooLong(name) }) : ok(text);
+function formatQueryAnswer(name: string, { json, now }: ReaderOutcome, height: number): Result<string, Failure> {
+  if (!json.ok)
+    return err({ statusCode: json.error.code === "UNKNOWN_QUERY" ? 404 : 400, ...toRefusalJson(json.error) });
+  const text = `${serializeQueryResult(json.value)},"height":${height}${now === undefined ? "" : `,"now":${now}`}`;
+  return text.length > LIST_BYTES ? err({ statusCode: 400, ...createQueryTooLargeError(name) }) : ok(text);
 }
 
-function printLine(members: ReturnType<typeof printAnswer>): string {
+function formatBatchLine(members: ReturnType<typeof formatQueryAnswer>): string {
   if (members.ok) return `{"status":200,${members.value}}\n`;
-  return `${JSON.stringify({ status: members.error.statusCode, ...errorBody(members.error) })}\n`;
+  return `${JSON.stringify({ status: members.error.statusCode, ...toErrorBody(members.error) })}\n`;
 }
 
 /** Pins a state for reading. Throws HttpError if the server is closing or the client has disconnected. */
 function pinState({ api, closing }: HttpContext, { raw }: FastifyReply, at: "irreversible" | "head"): PinnedState {
-  if (closing.hasBegun) throw httpError("STOPPING");
-  if (raw.destroyed) throw httpError("BUSY");
+  if (closing.hasBegun) throw createHttpError("STOPPING");
+  if (raw.destroyed) throw createHttpError("BUSY");
   return api.pinState(at);
 }
 
@@ -116,22 +120,25 @@ async function runBatch(
     const [call, began, state] = [calls[count] as QueryCall, performance.now(), pinState(context, reply, at)];
     try {
       const outcome = state.runInLine(call);
-      text += outcome === undefined ? LEFT_OUT : printLine(printAnswer(call.name, outcome, state.height));
+      text +=
+        outcome === undefined
+          ? SKIPPED_QUERY_LINE
+          : formatBatchLine(formatQueryAnswer(call.name, outcome, state.height));
     } finally {
       state.release();
     }
     count++;
     workMs += performance.now() - began;
   };
-  const hasMore = (): boolean => count < calls.length && text.length < BATCH_LENGTH && workMs < BATCH_MS;
-  const client = clientOf(reply.raw.req.socket.remoteAddress);
+  const hasMore = (): boolean => count < calls.length && text.length < BATCH_MAX_LENGTH && workMs < BATCH_MAX_MS;
+  const client = toClientKey(reply.raw.req.socket.remoteAddress);
   const runTurn = (untilMs: number) => context.readers.run(client, runNext, () => hasMore() && workMs < untilMs);
   try {
     while (hasMore()) await runTurn(workMs + BATCH_TURN_MS);
   } catch (error) {
     if (!(error instanceof ReadInterrupted)) throw error;
   }
-  return text + LEFT_OUT.repeat(calls.length - count);
+  return text + SKIPPED_QUERY_LINE.repeat(calls.length - count);
 }
 
 /**
@@ -145,7 +152,7 @@ export async function runCall(
   at: "irreversible" | "head",
 ): Promise<ReaderOutcome & { readonly height: number }> {
   const { readers, threads } = context;
-  const client = clientOf(reply.raw.req.socket.remoteAddress);
+  const client = toClientKey(reply.raw.req.socket.remoteAddress);
   const runInTurn = <T>(run: (state: PinnedState) => T) =>
     readers.run(client, async () => {
       const state = pinState(context, reply, at);
@@ -163,27 +170,28 @@ export async function runCall(
       return { ...long.outcome, height: long.height };
     } catch (error) {
       if (!(error instanceof ReadInterrupted)) throw error;
-      if (attempt === ATTEMPTS) throw httpError("BUSY", `the call was interrupted: ${error.message}; try again`);
+      if (attempt === ATTEMPTS_MAX)
+        throw createHttpError("BUSY", `the call was interrupted: ${error.message}; try again`);
       await sleep(RETRY_MS);
     }
   }
 }
 
 /** Parses the transaction in the body of a dry run. Throws HttpError. */
-function transactionIn(body: unknown, context: HttpContext, nonces: Nonces): Transaction {
-  if (isKv(context)) throw httpError("NO_COLLECTIONS", "the built-in application has no dry runs");
+function parseDryRunBody(body: unknown, context: HttpContext, nonces: NoncePool): Transaction {
+  if (isKv(context)) throw createHttpError("NO_COLLECTIONS", "the built-in application has no dry runs");
   if (body === undefined || Buffer.isBuffer(body))
-    throw httpError("UNSUPPORTED_MEDIA_TYPE", 'the body must be application/json, such as {"open":{"id":"a"}}');
+    throw createHttpError("UNSUPPORTED_MEDIA_TYPE", 'the body must be application/json, such as {"open":{"id":"a"}}');
   const bytes = transactionFromJson(body, nonces, 1);
   if (!bytes.ok) throw new HttpError({ statusCode: 400, code: bytes.error.code, message: bytes.error.message });
   const decoded = decodeTransaction(bytes.value);
-  if (!decoded.ok) throw httpError("INVALID_REQUEST", "the body is not a transaction");
+  if (!decoded.ok) throw createHttpError("INVALID_REQUEST", "the body is not a transaction");
   return decoded.value;
 }
 
-function inputOf(text: string | undefined): unknown {
+function parseQueryInput(text: string | undefined): unknown {
   if (text === undefined) return {};
   const json = parseJson(text);
   if (json.ok) return json.value;
-  throw httpError("INVALID_REQUEST", `input: ${json.error}; it must be JSON such as {"id":"a"}`);
+  throw createHttpError("INVALID_REQUEST", `input: ${json.error}; it must be JSON such as {"id":"a"}`);
 }

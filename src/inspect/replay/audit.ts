@@ -10,23 +10,23 @@ import { basename, join } from "node:path";
 import { toHex } from "../../../base/bytes.ts";
 import { assembleBlock, type Block } from "../../../chain/block/block.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
-import { encodeFrontier, frontierRoot } from "../../../chain/history/merkle.ts";
-import { encodeProducerSets, setsAt, versionsOf } from "../../../chain/producers/producerSets.ts";
+import { encodeFrontier, computeFrontierRoot } from "../../../chain/history/merkle.ts";
+import { encodeProducerSets, getSetsAt, getSetVersions } from "../../../chain/producers/producerSets.ts";
 import { TREE_RULES } from "../../../chain/state/stateRoot.ts";
-import type { StoredBlock, StoredSets } from "../../../chain/stored.ts";
+import type { StoredBlock, StoredSets } from "../../../chain/storedRecords.ts";
 import { decodeStoredFrontier, decodeStoredSets } from "../../storage/chain/storedBlocks.ts";
 import { type Connection, openWriter } from "../../storage/connection.ts";
 import { StateReader } from "../../storage/derived/stateDatabase.ts";
 import { toStorageError } from "../../storage/errors.ts";
 import { acquireLock, type Lock } from "../../storage/lock.ts";
-import { snapshotDir } from "../../storage/storedSnapshot.ts";
-import { whyNotWritten } from "../../system/systemError.ts";
+import { getSnapshotDir } from "../../storage/storedSnapshot.ts";
+import { describeWriteError } from "../../system/systemError.ts";
 import { listCheck } from "../report.ts";
 import type { Anchor, ChainVerifier } from "./chainVerifier.ts";
 import type { Reexecution } from "./reexecution.ts";
 
-const FORMAT = "cairn-audit/1";
-const DATABASE = "audit.db";
+const FORMAT_VERSION = "cairn-audit/1";
+const DATABASE_FILE = "audit.db";
 const SCHEMA = `
 CREATE TABLE IF NOT EXISTS audit (one INTEGER PRIMARY KEY, format TEXT NOT NULL, chainId TEXT NOT NULL) STRICT;
 CREATE TABLE IF NOT EXISTS checkpoints (height INTEGER PRIMARY KEY, baseHeight INTEGER NOT NULL,
@@ -92,24 +92,25 @@ export class Audit {
       return audit;
     } catch (error) {
       audit.close();
-      throw audit.#explain(error);
+      throw audit.#toAuditError(error);
     }
   }
 
   /** Begins a new audit with the snapshot that was installed in {@link stateDir}. */
-  beginAfter({ block, recent }: Anchor): void {
+  beginAfterSnapshot({ block, readRecentBlocks: recent }: Anchor): void {
     this.#baseHeight = block.header.height;
     this.#write(() => this.#putBlocks(recent()));
-    rmSync(snapshotDir(this.stateDir), { recursive: true, force: true });
+    rmSync(getSnapshotDir(this.stateDir), { recursive: true, force: true });
   }
 
   /** Reads the whole state, and compares its root with that of the checkpoint. */
   checkState(execution: Reexecution): void {
     try {
       const root = execution.hashState();
-      if (root !== (this.#checkpoint?.root ?? root)) throw this.#damaged("its state is not that of its block");
+      if (root !== (this.#checkpoint?.root ?? root))
+        throw this.#createDamageError("its state is not that of its block");
     } catch (error) {
-      throw this.#explain(error);
+      throw this.#toAuditError(error);
     }
   }
 
@@ -118,7 +119,7 @@ export class Audit {
   }
 
   /** Makes the last block the checkpoint. It has been executed, and all signatures up to it have been checked. */
-  async save(verifier: ChainVerifier, execution: Reexecution): Promise<void> {
+  async saveCheckpoint(verifier: ChainVerifier, execution: Reexecution): Promise<void> {
     const { blocks: height, certifiedHeight } = verifier.counts;
     if (height < execution.height || height === (this.#checkpoint?.height ?? 0)) return;
     const firstHeight = execution.trimWindow();
@@ -137,8 +138,8 @@ export class Audit {
         .run(checkpoint);
     });
     this.#blocks = [];
-    await execution.makeDurable().catch((error: unknown) => Promise.reject(this.#explain(error)));
-    this.#keepOnly(checkpoint);
+    await execution.makeDurable().catch((error: unknown) => Promise.reject(this.#toAuditError(error)));
+    this.#pruneToCheckpoint(checkpoint);
   }
 
   close(): void {
@@ -150,14 +151,21 @@ export class Audit {
     const { folder } = this;
     mkdirSync(folder, { recursive: true, mode: 0o700 });
     const names = readdirSync(folder);
-    if (!names.includes(DATABASE) && names.some((name) => !/^(?:lock(?:-journal)?|lost\+found)$/.test(name)))
+    if (!names.includes(DATABASE_FILE) && names.some((name) => !/^(?:lock(?:-journal)?|lost\+found)$/.test(name)))
       throw new AuditError(`${folder} has other files than those of an audit; name a new or empty folder`);
     this.#lock = acquireLock(folder);
-    this.#connection = openWriter(join(folder, DATABASE), { durable: true, pageBytes: 4_096, cacheBytes: 2 ** 21 });
+    this.#connection = openWriter(join(folder, DATABASE_FILE), {
+      durable: true,
+      pageBytes: 4_096,
+      cacheBytes: 2 ** 21,
+    });
     this.#write(() => {
-      this.#connection.exec(SCHEMA).prepare("INSERT OR IGNORE INTO audit VALUES (1, ?, ?)").run(FORMAT, chainId);
+      this.#connection
+        .exec(SCHEMA)
+        .prepare("INSERT OR IGNORE INTO audit VALUES (1, ?, ?)")
+        .run(FORMAT_VERSION, chainId);
       const own = this.#connection.prepare<[], { format: string; chainId: string }>("SELECT * FROM audit").get();
-      if (own?.format !== FORMAT)
+      if (own?.format !== FORMAT_VERSION)
         throw new AuditError(`${folder} is in the format of another release; use that release, or a new folder`);
       if (own.chainId !== chainId)
         throw new AuditError(`${folder} is an audit of chain ${own.chainId}, not of ${chainId}; name a new folder`);
@@ -167,15 +175,15 @@ export class Audit {
   #resume(genesis: Genesis, gapEnd: number): void {
     const saved = this.#connection.prepare<[], Checkpoint>("SELECT * FROM checkpoints").all();
     const state = saved.length === 0 ? undefined : StateReader.open(this.stateDir, genesis.chainId);
-    const applied = state?.applied();
+    const applied = state?.readAppliedBlock();
     state?.close();
     const checkpoint = saved.find(({ height }) => height === applied?.height);
     if (checkpoint === undefined && applied?.height !== saved[0]?.baseHeight)
-      throw this.#damaged("its state is of another height");
-    this.#keepOnly(checkpoint);
-    if (checkpoint !== undefined && checkpoint.height < gapEnd) this.#moveAside(checkpoint);
+      throw this.#createDamageError("its state is of another height");
+    this.#pruneToCheckpoint(checkpoint);
+    if (checkpoint !== undefined && checkpoint.height < gapEnd) this.#archiveCheckpoint(checkpoint);
     // An audit that is still at the source's snapshot reads it again, because there may be no block to compare.
-    else if (checkpoint?.height === gapEnd && checkpoint.baseHeight === gapEnd) this.#keepOnly(undefined);
+    else if (checkpoint?.height === gapEnd && checkpoint.baseHeight === gapEnd) this.#pruneToCheckpoint(undefined);
     else if (checkpoint !== undefined) {
       this.#baseHeight = checkpoint.baseHeight;
       this.anchor = this.#readAnchor(genesis, checkpoint, applied?.id);
@@ -186,12 +194,12 @@ export class Audit {
   }
 
   /** Moves the checkpoint into a subfolder, where it can be continued with blocks from another source. */
-  #moveAside({ height }: Checkpoint): void {
+  #archiveCheckpoint({ height }: Checkpoint): void {
     const aside = join(this.folder, `until-${height}`);
     rmSync(aside, { recursive: true, force: true });
     mkdirSync(aside, { mode: 0o700 });
-    this.#connection.prepare("VACUUM INTO ?").run(join(aside, DATABASE));
-    this.#keepOnly(undefined);
+    this.#connection.prepare("VACUUM INTO ?").run(join(aside, DATABASE_FILE));
+    this.#pruneToCheckpoint(undefined);
     renameSync(this.stateDir, join(aside, basename(this.stateDir)));
   }
 
@@ -205,22 +213,26 @@ export class Audit {
       const row = select.get(at);
       const read = row && assembleBlock(row.header, row.signature, row.body);
       if (read?.ok === true) return read.value;
-      throw this.#damaged(`its copy of block ${at} cannot be read`);
+      throw this.#createDamageError(`its copy of block ${at} cannot be read`);
     };
     for (let [at, expected] = [height, id]; at >= Math.min(firstHeight, height); at--) {
       const each = readBlock(at);
-      if (each.id !== expected) throw this.#damaged(`its copy of block ${at} is wrong`);
+      if (each.id !== expected) throw this.#createDamageError(`its copy of block ${at} is wrong`);
       expected = each.header.parent;
     }
     const block = readBlock(height);
     const { historyRoot, configuration, stateHash } = block.header;
-    const below = decodeStoredFrontier(DATABASE, checkpoint.frontier);
+    const below = decodeStoredFrontier(DATABASE_FILE, checkpoint.frontier);
     const rows = this.#connection.prepare<[], StoredSets>('SELECT height AS "from", sets FROM producers ORDER BY 1');
-    const producerSets = decodeStoredSets(DATABASE, genesis, rows.all());
-    const sets = setsAt(producerSets, height);
-    const hasRoot = versionsOf(sets, genesis.versions).rules >= TREE_RULES;
-    if (toHex(frontierRoot(below)) !== historyRoot || sets.hash !== configuration || (hasRoot && root !== stateHash))
-      throw this.#damaged(`its checkpoint does not match the header of block ${height}`);
+    const producerSets = decodeStoredSets(DATABASE_FILE, genesis, rows.all());
+    const sets = getSetsAt(producerSets, height);
+    const hasRoot = getSetVersions(sets, genesis.versions).rules >= TREE_RULES;
+    if (
+      toHex(computeFrontierRoot(below)) !== historyRoot ||
+      sets.hash !== configuration ||
+      (hasRoot && root !== stateHash)
+    )
+      throw this.#createDamageError(`its checkpoint does not match the header of block ${height}`);
     return {
       block,
       frontier: below,
@@ -231,7 +243,7 @@ export class Audit {
         ...listCheck("snapshot", Math.max(1, baseHeight), baseHeight),
         ...listCheck("audited", baseHeight + 1, height),
       ],
-      *recent() {
+      *readRecentBlocks() {
         for (let at = firstHeight; at <= height; at++) yield readBlock(at);
       },
     };
@@ -242,7 +254,7 @@ export class Audit {
     for (const { header, headerBytes, signature, body } of blocks) put.run(header.height, headerBytes, signature, body);
   }
 
-  #keepOnly(checkpoint: Checkpoint | undefined): void {
+  #pruneToCheckpoint(checkpoint: Checkpoint | undefined): void {
     const { height = 0, firstHeight = 0 } = checkpoint ?? {};
     this.#checkpoint = checkpoint;
     this.#write(() =>
@@ -256,26 +268,26 @@ export class Audit {
     try {
       this.#connection.transaction(write)();
     } catch (error) {
-      throw this.#explain(error);
+      throw this.#toAuditError(error);
     }
   }
 
   /** Converts an error into an AuditError, because the advice in storage errors applies to nodes. */
-  #explain(error: unknown): AuditError {
+  #toAuditError(error: unknown): AuditError {
     const { folder } = this;
     if (error instanceof AuditError) return error;
-    if (error instanceof Error && "syscall" in error) return new AuditError(whyNotWritten(folder, error));
-    const { code, file, message } = toStorageError(error, join(folder, DATABASE), "derived");
+    if (error instanceof Error && "syscall" in error) return new AuditError(describeWriteError(folder, error));
+    const { code, file, message } = toStorageError(error, join(folder, DATABASE_FILE), "derived");
     if (code === "LOCKED") return new AuditError(`another command is using ${folder}; wait until it has ended`);
     if (code === "DISK_FULL")
       return new AuditError(`the disk of ${folder} is full; an audit needs about as much space as state.db`);
     if (code === "CANNOT_OPEN")
       return new AuditError(`${file} is missing or not writable; correct that, or begin again in a new folder`);
     if (code === "IO") return new AuditError(`${message}; check the disk, and run the command again`);
-    return this.#damaged(`${file} cannot be read`);
+    return this.#createDamageError(`${file} cannot be read`);
   }
 
-  #damaged(why: string): AuditError {
+  #createDamageError(why: string): AuditError {
     return new AuditError(`the audit in ${this.folder} is damaged: ${why}. Delete that folder to begin again`);
   }
 }

@@ -1,27 +1,40 @@
 /** Verifies consecutive blocks without executing them: links, rules of headers, history, signatures and certificates. */
-import { hexBytes, toHex } from "../../../base/bytes.ts";
+import { fromTrustedHex, toHex } from "../../../base/bytes.ts";
 import type { Block } from "../../../chain/block/block.ts";
-import { type EngineFrom, engineHistory } from "../../../chain/producers/engineHistory.ts";
+import { type EngineHistoryEntry, buildEngineHistory } from "../../../chain/producers/engineHistory.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
-import { type BlockRef, headerMessage, refOf } from "../../../chain/block/header.ts";
-import type { RuleChain } from "../../../chain/headerRules.ts";
-import { append, EMPTY_FRONTIER, type Frontier, frontierRoot, leafHash } from "../../../chain/history/merkle.ts";
+import { type BlockRef, headerMessage, toBlockRef } from "../../../chain/block/header.ts";
+import type { HeaderRuleContext } from "../../../chain/headerRules.ts";
 import {
-  firstSets,
+  appendLeaf,
+  EMPTY_FRONTIER,
+  type Frontier,
+  computeFrontierRoot,
+  hashLeaf,
+} from "../../../chain/history/merkle.ts";
+import {
+  makeInitialSetsHistory,
   isMember,
   type ProducerLookup,
   type ProducerSets,
-  setsAfterIrreversible,
-  setsAt,
+  getSetsAfterIrreversible,
+  getSetsAt,
   type SetsFrom,
   startsEngine,
-  versionsOf,
+  getSetVersions,
 } from "../../../chain/producers/producerSets.ts";
-import { type StoredSets, toStoredSets } from "../../../chain/stored.ts";
-import { blockClaims, brokenRule } from "../../../chain/validity.ts";
-import { eraAbove } from "../../../consensus/engineChange.ts";
-import { type EngineKit, engineKit, firstEra } from "../../../consensus/engines.ts";
-import { type Check, type Counts, FaultFound, type FaultKind, type FaultPlace, spoiledText } from "../report.ts";
+import { type StoredSets, toStoredSets } from "../../../chain/storedRecords.ts";
+import { listBlockClaims, findRuleViolation } from "../../../chain/validity.ts";
+import { findEraAbove } from "../../../consensus/engineChange.ts";
+import { type EngineKit, createEngineKit, getFirstEra } from "../../../consensus/engines.ts";
+import {
+  type Check,
+  type VerifiedCounts,
+  FaultFound,
+  type FaultKind,
+  type FaultLocation,
+  describeBadSignature,
+} from "../report.ts";
 import { SignatureQueue } from "./signatureQueue.ts";
 import type { InvalidReason } from "../../../chain/forkDatabase.ts";
 import { quorumCertificateMessage } from "../../../consensus/bft/certificates.ts";
@@ -37,7 +50,7 @@ export interface Anchor {
   readonly frontier: Frontier;
   readonly producerSets: readonly SetsFrom[];
   /** Reads the blocks of the duplicate window, oldest first, up to `block`. */
-  readonly recent: () => Iterable<Block>;
+  readonly readRecentBlocks: () => Iterable<Block>;
   readonly certifiedHeight: number;
   /** Keys of the producers that have signed the block's snapshot. */
   readonly signers: readonly string[];
@@ -75,14 +88,14 @@ export class ChainVerifier {
   readonly #setsFrom: SetsFrom[];
   readonly #lookup: ProducerLookup = {
     findProducerSets: (hash, height) => {
-      const sets = setsAt(this.#setsFrom, height);
+      const sets = getSetsAt(this.#setsFrom, height);
       return sets.hash === hash ? sets : undefined;
     },
     isProducer: (key) => this.isProducer(key),
-    inForce: () => [],
+    listSetsInForce: () => [],
   };
-  readonly #chain: RuleChain = {
-    idAt: (height) => this.#recentIds.get(height),
+  readonly #chain: HeaderRuleContext = {
+    getAncestorId: (height) => this.#recentIds.get(height),
     findProducerSets: this.#lookup.findProducerSets,
   };
   #transactions = 0;
@@ -104,15 +117,17 @@ export class ChainVerifier {
     this.#frontier =
       this.frontierBelow.size > height
         ? this.frontierBelow
-        : append(this.frontierBelow, leafHash(hexBytes(this.#block.id)));
-    this.#setsFrom = (from?.producerSets ?? firstSets(genesis.configuration)).filter((each) => each.from <= height + 1);
+        : appendLeaf(this.frontierBelow, hashLeaf(fromTrustedHex(this.#block.id)));
+    this.#setsFrom = (from?.producerSets ?? makeInitialSetsHistory(genesis.configuration)).filter(
+      (each) => each.from <= height + 1,
+    );
     const refs = new Map<number, BlockRef>();
-    for (const { id, header } of anchor?.recent() ?? [genesisBlock]) {
-      if (header.closing) refs.set(header.height, refOf({ ...header, id }));
+    for (const { id, header } of anchor?.readRecentBlocks() ?? [genesisBlock]) {
+      if (header.closing) refs.set(header.height, toBlockRef({ ...header, id }));
       if (header.height > height - RECENT_BLOCKS) this.#recentIds.set(header.height, id);
     }
-    const era = eraAbove(height, firstEra(genesis, genesisBlock.id), this.#setsFrom, (at) => refs.get(at));
-    this.kit = engineKit(genesis, genesisBlock.id, this.#lookup, era);
+    const era = findEraAbove(height, getFirstEra(genesis, genesisBlock.id), this.#setsFrom, (at) => refs.get(at));
+    this.kit = createEngineKit(genesis, genesisBlock.id, this.#lookup, era);
     if (anchor !== undefined) this.addAnchor(anchor);
   }
 
@@ -137,7 +152,7 @@ export class ChainVerifier {
     return from === height + 1 ? toStoredSets({ height, block: this.#block, setsAfter }) : undefined;
   }
 
-  get counts(): Counts {
+  get counts(): VerifiedCounts {
     return {
       blocks: this.height,
       transactions: this.#transactions,
@@ -148,13 +163,13 @@ export class ChainVerifier {
   }
 
   /** Producer sets that vote on {@link block}. */
-  get #judging(): ProducerSets {
-    return setsAt(this.#setsFrom, this.#block.header.height);
+  get #votingSets(): ProducerSets {
+    return getSetsAt(this.#setsFrom, this.#block.header.height);
   }
 
   /** Engines of the chain so far. */
-  get engines(): readonly EngineFrom[] {
-    return engineHistory(this.genesis.engine, this.#setsFrom);
+  get engines(): readonly EngineHistoryEntry[] {
+    return buildEngineHistory(this.genesis.engine, this.#setsFrom);
   }
 
   /** Whether a key is in any producer set of the chain so far. */
@@ -177,7 +192,7 @@ export class ChainVerifier {
       throw new FaultFound("header rule", `${broken.code}: ${broken.detail}`, { height, id });
     if (broken !== undefined && this.hasFrontier) {
       const detail = "its historyRoot is not the root over the ids of the blocks below it";
-      const values = { expected: toHex(frontierRoot(this.#frontier)), found: historyRoot };
+      const values = { expected: toHex(computeFrontierRoot(this.#frontier)), found: historyRoot };
       throw new FaultFound("history root", detail, { height, id, ...values });
     }
     // Without the parent, the `entry` of an engine's first block cannot be decoded. The ids of later blocks cover it.
@@ -186,16 +201,16 @@ export class ChainVerifier {
     this.height = height;
     this.frontierBelow = this.#frontier;
     this.#block = block;
-    const following = setsAfterIrreversible(sets, block.header, block.nextConfiguration);
+    const following = getSetsAfterIrreversible(sets, block.header, block.nextConfiguration);
     if (following !== sets) this.#setsFrom.push({ from: height + 1, sets: following });
     if (startsEngine({ sets, setsAfter: following })) {
       const { engine = this.genesis.engine } = following.current;
-      const root = refOf({ ...block.header, id });
-      this.kit = engineKit(this.genesis, this.#genesisId, this.#lookup, { engine, root });
+      const root = toBlockRef({ ...block.header, id });
+      this.kit = createEngineKit(this.genesis, this.#genesisId, this.#lookup, { engine, root });
     }
     this.#recentIds.set(height, id);
     this.#recentIds.delete(height - RECENT_BLOCKS);
-    this.#frontier = append(this.#frontier, leafHash(hexBytes(id)));
+    this.#frontier = appendLeaf(this.#frontier, hashLeaf(fromTrustedHex(id)));
     this.#transactions += block.transactions.count;
   }
 
@@ -205,8 +220,8 @@ export class ChainVerifier {
       const values = { expected: this.#block.id, found: parent };
       throw new FaultFound("link", "its parent is not the block below it", { height, id: block.id, ...values });
     }
-    const place = { block: this.#block, frontier: this.#frontier, sets: this.#judging, setsAfter: sets };
-    const broken = brokenRule(block, place, this.genesis, this.kit.headerRule, this.#chain);
+    const place = { block: this.#block, frontier: this.#frontier, sets: this.#votingSets, setsAfter: sets };
+    const broken = findRuleViolation(block, place, this.genesis, this.kit.headerRule, this.#chain);
     return broken?.code === "HISTORY_ROOT" && !this.hasFrontier
       ? this.kit.headerRule(block, place, this.#chain)
       : broken;
@@ -217,7 +232,9 @@ export class ChainVerifier {
     if (height !== this.height + 1) return { code: "WRONG_HEIGHT", detail: `block ${this.height + 1} is missing` };
     if (configuration !== sets.hash) return { code: "WRONG_CONFIGURATION", detail: configuration };
     if (!isMember(sets, producer)) return { code: "NOT_THE_LEADER", detail: `${producer} is no producer` };
-    return historyRoot === toHex(frontierRoot(this.#frontier)) ? undefined : { code: "HISTORY_ROOT", detail: "" };
+    return historyRoot === toHex(computeFrontierRoot(this.#frontier))
+      ? undefined
+      : { code: "HISTORY_ROOT", detail: "" };
   }
 
   /**
@@ -228,15 +245,15 @@ export class ChainVerifier {
     const { id } = block;
     const { height } = block.header;
     const { chainId } = this.genesis;
-    const attached = this.kit.attachmentClaims(block);
+    const attached = this.kit.listAttachmentClaims(block);
     if (!attached.ok && !(isReversible && attached.error.code === "PRODUCERS_UNKNOWN"))
       throw new FaultFound("header rule", attached.error.detail, { height, id });
     for (const claim of attached.ok ? attached.value : []) {
       const detail = `one in its entry or proof is not of producer ${claim.key}`;
       this.#signatures.add(claim, () => new FaultFound("signature", detail, { height, id }));
     }
-    const { rules } = versionsOf(setsAt(this.#setsFrom, height), this.genesis.versions);
-    for (const claim of blockClaims(chainId, block, rules)) {
+    const { rules } = getSetVersions(getSetsAt(this.#setsFrom, height), this.genesis.versions);
+    for (const claim of listBlockClaims(chainId, block, rules)) {
       const { key, transaction: index } = claim;
       this.#signatures.add(claim, () => {
         if (index !== undefined) {
@@ -244,7 +261,7 @@ export class ChainVerifier {
           return new FaultFound("transaction signature", detail, { height, id, index });
         }
         if (claim.isVoucher) return new FaultFound("signature", `a voucher is not of producer ${key}`, { height, id });
-        if (onSpoiled === undefined) return new FaultFound("signature", spoiledText(key), { height, id });
+        if (onSpoiled === undefined) return new FaultFound("signature", describeBadSignature(key), { height, id });
         onSpoiled();
         return undefined;
       });
@@ -254,11 +271,11 @@ export class ChainVerifier {
   /** Adds a certificate, which has to be one of {@link block}. Throws FaultFound. */
   addCertificate(
     encoded: Uint8Array,
-    { kind = "certificate", ...where }: { kind?: FaultKind } & FaultPlace = {},
+    { kind = "certificate", ...where }: { kind?: FaultKind } & FaultLocation = {},
   ): void {
     const { id } = this.#block;
     const { height } = this.#block.header;
-    const fault = (detail: string, place: FaultPlace = {}): FaultFound =>
+    const fault = (detail: string, place: FaultLocation = {}): FaultFound =>
       new FaultFound(kind, detail, { height, id, ...where, ...place });
     const certificate = this.kit.decodeCertificate(encoded);
     if (!certificate.ok) throw fault(certificate.error.detail);
@@ -288,24 +305,24 @@ export class ChainVerifier {
 
   /** Whether the queue of signatures is full. */
   get isBusy(): boolean {
-    return !this.#signatures.hasRoom;
+    return !this.#signatures.hasCapacity;
   }
 
   /** Waits for signatures, so that memory stays bounded. Throws FaultFound for a wrong one. */
-  async pause(): Promise<void> {
-    await this.#signatures.whenRoom();
+  async awaitCapacity(): Promise<void> {
+    await this.#signatures.awaitCapacity();
     this.#throwSignatureFault();
   }
 
   /** Waits until every signature is checked. Throws FaultFound for a wrong one. */
-  async signaturesChecked(): Promise<void> {
-    await this.#signatures.whenChecked();
+  async awaitSignatureChecks(): Promise<void> {
+    await this.#signatures.awaitAllChecked();
     this.#throwSignatureFault();
   }
 
   /** Waits until every signature is checked, and finds the first wrong one. */
   async findSignatureFault(): Promise<FaultFound | undefined> {
-    await this.#signatures.whenChecked();
+    await this.#signatures.awaitAllChecked();
     return this.#signatures.fault;
   }
 

@@ -5,36 +5,45 @@
 import { randomInt } from "node:crypto";
 import { ok, type Result } from "../../../base/result.ts";
 import type { Application } from "../../../chain/execution/application.ts";
-import { type Block, hashOf } from "../../../chain/block/block.ts";
-import { elementAt } from "../../../chain/block/byteList.ts";
+import { type Block, hashAttachment } from "../../../chain/block/block.ts";
+import { getElement } from "../../../chain/block/byteList.ts";
 import { DuplicateWindow } from "../../../chain/execution/duplicateWindow.ts";
 import {
   BlockExecution,
-  type Difference,
+  type ExecutionDifference,
   type ExecutionOutcome,
-  type ExecutionSetting,
-  locateBlock,
+  type ExecutionEnvironment,
+  toExecutionContext,
 } from "../../../chain/execution/execution.ts";
-import { type Genesis, stateFileOf } from "../../../chain/genesis.ts";
+import { type Genesis, getGenesisStateFile } from "../../../chain/genesis.ts";
 import type { makeGenesisBlock } from "../../../chain/genesisBlock.ts";
-import { keptLongerMs } from "../../../chain/producers/clauses.ts";
-import { type ProducerSets, setsAfterIrreversible, setsAt, firstSets } from "../../../chain/producers/producerSets.ts";
+import { getWindowExtensionMs } from "../../../chain/producers/clauses.ts";
+import {
+  type ProducerSets,
+  getSetsAfterIrreversible,
+  getSetsAt,
+  makeInitialSetsHistory,
+} from "../../../chain/producers/producerSets.ts";
 import { type BlockUndo, State } from "../../../chain/state/state.ts";
-import { lackText, lackUnder, otherCodeText } from "../../../chain/execution/code.ts";
-import { differenceText } from "../../application/faultMessages.ts";
+import {
+  describeMissingRequirement,
+  findMissingRequirement,
+  describeSubstituteCode,
+} from "../../../chain/execution/codeSelection.ts";
+import { describeDifference } from "../../application/faultMessages.ts";
 import { applicationByName } from "../../application/loading/applicationByName.ts";
 import { DerivedStore } from "../../storage/derived/derivedStore.ts";
-import { StateReader, stateReader } from "../../storage/derived/stateDatabase.ts";
+import { StateReader, toCoreStateReader } from "../../storage/derived/stateDatabase.ts";
 import type { DerivedWrite, StorageError } from "../../storage/types.ts";
-import { FaultFound, type FaultKind, type FaultPlace } from "../report.ts";
+import { FaultFound, type FaultKind, type FaultLocation } from "../report.ts";
 import { growTree } from "../../../chain/state/stateRoot.ts";
 import type { Anchor } from "./chainVerifier.ts";
 
 /** Number of transactions, and of bytes, after which a batch of blocks is written. */
-const RUN_TRANSACTIONS = 20_000;
-const RUN_BYTES = 32 * 1024 * 1024;
+const BATCH_TRANSACTIONS = 20_000;
+const BATCH_BYTES = 32 * 1024 * 1024;
 
-interface Start {
+interface ReexecutionOptions {
   readonly genesis: Genesis;
   readonly application: Application;
   /** The directory with the state of the anchor, or with the first state if the genesis names a file. */
@@ -44,7 +53,7 @@ interface Start {
   readonly keepsReceipts?: boolean;
 }
 
-interface Run {
+interface WriteBatch {
   readonly height: number;
   readonly undos: readonly BlockUndo[];
 }
@@ -53,7 +62,7 @@ export class Reexecution {
   readonly #dir: string;
   readonly #isKept: boolean;
   #store!: DerivedStore;
-  #setting!: ExecutionSetting;
+  #setting!: ExecutionEnvironment;
   #parent: Block;
   /** Producer sets for the next block, and those of the last one. */
   #sets: ProducerSets;
@@ -63,38 +72,41 @@ export class Reexecution {
   #blocks: DerivedWrite["blocks"][number][] = [];
   #transactions = 0;
   #bytes = 0;
-  #difference: Difference | undefined;
-  #writing: Run | undefined;
+  #difference: ExecutionDifference | undefined;
+  #writing: WriteBatch | undefined;
   #applied = -1;
   #failure: StorageError | undefined;
   #wake: () => void = () => undefined;
 
-  private constructor({ genesis, dir, anchor, keepsReceipts = false }: Start, genesisBlock: Block) {
+  private constructor({ genesis, dir, anchor, keepsReceipts = false }: ReexecutionOptions, genesisBlock: Block) {
     this.#dir = dir;
     this.#isKept = keepsReceipts;
     this.#parent = anchor?.block ?? genesisBlock;
-    const history = anchor?.producerSets ?? firstSets(genesis.configuration);
-    this.#setsBefore = setsAt(history, this.height);
-    this.#sets = setsAt(history, this.height + 1);
+    const history = anchor?.producerSets ?? makeInitialSetsHistory(genesis.configuration);
+    this.#setsBefore = getSetsAt(history, this.height);
+    this.#sets = getSetsAt(history, this.height + 1);
   }
 
   /** Rejects with a StorageError if the directory cannot be written. */
-  static async start(start: Start, { block, changes }: ReturnType<typeof makeGenesisBlock>): Promise<Reexecution> {
+  static async start(
+    start: ReexecutionOptions,
+    { block, changes }: ReturnType<typeof makeGenesisBlock>,
+  ): Promise<Reexecution> {
     const execution = new Reexecution(start, block);
     await execution.#open(start);
-    if (start.anchor !== undefined || stateFileOf(start.genesis) !== undefined) return execution;
+    if (start.anchor !== undefined || getGenesisStateFile(start.genesis) !== undefined) return execution;
     execution.#store.apply({ height: 0, id: block.id, changes, blocks: [] });
     execution.#writing = { height: 0, undos: [] };
     await execution.#awaitWritten();
     return execution;
   }
 
-  async #open({ genesis, application, dir, anchor }: Start): Promise<void> {
+  async #open({ genesis, application, dir, anchor }: ReexecutionOptions): Promise<void> {
     const { chainId, engine, limits, versions, terms, continues } = genesis;
     const duplicates = new DuplicateWindow(randomInt(2 ** 47));
     if (anchor !== undefined)
-      for (const { header, transactionIds: ids } of anchor.recent()) {
-        const time = header.time + keptLongerMs(setsAt(anchor.producerSets, header.height).current);
+      for (const { header, transactionIds: ids } of anchor.readRecentBlocks()) {
+        const time = header.time + getWindowExtensionMs(getSetsAt(anchor.producerSets, header.height).current);
         duplicates.push({ height: header.height, time, ids });
       }
     const onApplied = (height: number): void => {
@@ -116,7 +128,7 @@ export class Reexecution {
       versions,
       terms,
       applicationHeight: continues?.applicationHeight,
-      state: new State(stateReader(this.#store), this.height),
+      state: new State(toCoreStateReader(this.#store), this.height),
       duplicates,
       differs: isBuiltIn ? undefined : (difference) => void (this.#difference ??= difference),
     };
@@ -160,42 +172,42 @@ export class Reexecution {
    */
   execute(block: Block, after?: (index: number | undefined) => void): ExecutionOutcome {
     const { height } = block.header;
-    const fail = (kind: FaultKind, detail: string, place: FaultPlace = {}): never => {
+    const fail = (kind: FaultKind, detail: string, place: FaultLocation = {}): never => {
       throw new FaultFound(kind, detail, { height, id: block.id, ...place });
     };
-    const lacking = lackUnder(this.#setting.application, this.#sets, this.#setting);
-    if (lacking !== undefined) fail("version", lackText("this program", lacking));
+    const lacking = findMissingRequirement(this.#setting.application, this.#sets, this.#setting);
+    if (lacking !== undefined) fail("version", describeMissingRequirement("this program", lacking));
     const execution = new BlockExecution(this.#setting, {
-      ...locateBlock(block, this.#parent),
+      ...toExecutionContext(block, this.#parent),
       sets: this.#sets,
       setsBefore: this.#setsBefore,
     });
-    while (!execution.prepareSome());
+    while (!execution.runMigrationBatch());
     after?.(undefined);
     for (let index = 0; index < block.transactions.count; index++) {
-      const applied = execution.apply(elementAt(block.transactions, index), block.transactionIds, 32 * index);
+      const applied = execution.apply(getElement(block.transactions, index), block.transactionIds, 32 * index);
       after?.(index);
       if (applied.ok) continue;
       const { code, detail } = applied.error;
       fail("transaction", `it may not be in this block: ${code} ${detail}`.trim(), { index });
     }
-    const refusal = execution.refusalOfEnd();
+    const refusal = execution.checkBlockEnd();
     if (refusal !== undefined) fail("transaction", `the block is empty: ${refusal.code} ${refusal.detail}`);
     if (this.#difference !== undefined)
-      fail("application", differenceText(this.#difference), { index: this.#difference.index });
+      fail("application", describeDifference(this.#difference), { index: this.#difference.index });
     const outcome = execution.finish(this.#parent.header.stateHash);
     const { stateHash, receiptRoot } = block.header;
-    const otherCode = otherCodeText(this.#setting.application, this.#sets, this.#setting);
+    const otherCode = describeSubstituteCode(this.#setting.application, this.#sets, this.#setting);
     const why = `executed again, the block has another one than its header${otherCode}`;
     if (outcome.receiptRoot !== receiptRoot)
       fail("receipt root", why, { expected: outcome.receiptRoot, found: receiptRoot });
     if (outcome.stateHash !== stateHash) fail("state hash", why, { expected: outcome.stateHash, found: stateHash });
     if (outcome.proposed?.hash !== block.header.nextConfiguration)
       fail("header rule", "executed again, the block proposes another producer set than its header says");
-    if (hashOf(outcome.bill) !== block.header.billHash)
+    if (hashAttachment(outcome.bill) !== block.header.billHash)
       fail("header rule", "executed again, the block has another bill than its header says");
     this.#setsBefore = this.#sets;
-    this.#sets = setsAfterIrreversible(this.#sets, block.header, block.nextConfiguration);
+    this.#sets = getSetsAfterIrreversible(this.#sets, block.header, block.nextConfiguration);
     this.#parent = block;
     this.#undos.push(outcome.undo);
     if (this.#isKept)
@@ -205,16 +217,18 @@ export class Reexecution {
     return outcome;
   }
 
-  get runIsFull(): boolean {
-    return this.#transactions >= RUN_TRANSACTIONS || this.#bytes >= RUN_BYTES || this.#undos.length >= RUN_TRANSACTIONS;
+  get isBatchFull(): boolean {
+    return (
+      this.#transactions >= BATCH_TRANSACTIONS || this.#bytes >= BATCH_BYTES || this.#undos.length >= BATCH_TRANSACTIONS
+    );
   }
 
   /** Starts writing the current batch, once the previous one is written. */
-  async endRun(): Promise<void> {
+  async flushBatch(): Promise<void> {
     await this.#awaitWritten();
     if (this.#undos.length === 0) return;
     const { height } = this;
-    const changes = this.#setting.state.netChanges(this.#undos, [], height);
+    const changes = this.#setting.state.computeNetChanges(this.#undos, [], height);
     const tree = this.#setting.state.saveTree();
     this.#store.apply({ height, id: this.#parent.id, changes, tree, blocks: this.#blocks });
     this.#writing = { height, undos: this.#undos };
@@ -224,20 +238,20 @@ export class Reexecution {
     this.trimWindow();
   }
 
-  /** Opens the state after the last block; call {@link settled} before. The caller closes it. */
+  /** Opens the state after the last block; call {@link awaitFlushed} before. The caller closes it. */
   openState(): StateReader {
     return StateReader.open(this.#dir);
   }
 
   /** Resolves when the whole state is in its database. */
-  async settled(): Promise<void> {
-    await this.endRun();
+  async awaitFlushed(): Promise<void> {
+    await this.flushBatch();
     await this.#awaitWritten();
   }
 
   /** Resolves when the whole state survives a power loss. */
   async makeDurable(): Promise<void> {
-    await this.settled();
+    await this.awaitFlushed();
     await this.#store.makeDurable();
   }
 
@@ -252,7 +266,7 @@ export class Reexecution {
       await new Promise<void>((resolve) => (this.#wake = resolve));
     }
     if (this.#failure !== undefined) throw this.#failure;
-    this.#setting.state.flushed(run.height, run.undos);
+    this.#setting.state.onFlushed(run.height, run.undos);
     this.#writing = undefined;
   }
 }
@@ -261,13 +275,13 @@ export class Reexecution {
  * Combines two applications that should behave alike, and alternates between them. The determinism check executes each
  * transaction twice, and so finds the first one for which they differ.
  */
-export function compareApplications(application: Application, other: Application): Application {
+export function createComparingApplication(application: Application, other: Application): Application {
   let isOther = false;
   const under = (each: Application, code: string | undefined, version: number): Result<Application, string> =>
     each.withCode?.(code, version) ?? ok(each);
   const withCode = (code: string | undefined, version: number): Result<Application, string> => {
     const [own, theirs] = [under(application, code, version), under(other, code, version)];
-    return !own.ok ? own : !theirs.ok ? theirs : ok(compareApplications(own.value, theirs.value));
+    return !own.ok ? own : !theirs.ok ? theirs : ok(createComparingApplication(own.value, theirs.value));
   };
   return {
     name: application.name,

@@ -4,18 +4,18 @@ import { verifySignatures } from "../../system/signatures.ts";
 import type { FaultFound } from "../report.ts";
 
 /** Number of signatures that a thread checks together, which takes some milliseconds. */
-const BATCH = 256;
+const BATCH_SIZE = 256;
 /** Maximum number of signatures in flight. That bounds memory, and keeps every thread busy. */
-const IN_FLIGHT_MAX = 16 * BATCH;
+const IN_FLIGHT_MAX = 16 * BATCH_SIZE;
 
-interface Waiting {
+interface PendingSignature {
   readonly claim: SignatureClaim;
   readonly order: number;
-  readonly faultOf: () => FaultFound | undefined;
+  readonly createFault: () => FaultFound | undefined;
 }
 
 export class SignatureQueue {
-  #waiting: Waiting[] = [];
+  #waiting: PendingSignature[] = [];
   #inFlight = 0;
   #added = 0;
   #firstWrong: { readonly order: number; readonly fault: FaultFound } | undefined;
@@ -33,38 +33,38 @@ export class SignatureQueue {
 
   /** @param faultOf is called if the signature is wrong, and makes the fault; undefined: that is tolerated */
   add(claim: SignatureClaim, faultOf: () => FaultFound | undefined): void {
-    this.#waiting.push({ claim, order: this.#added++, faultOf });
-    if (this.#waiting.length >= BATCH) this.#send();
+    this.#waiting.push({ claim, order: this.#added++, createFault: faultOf });
+    if (this.#waiting.length >= BATCH_SIZE) this.#dispatchBatch();
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return this.#inFlight < IN_FLIGHT_MAX;
   }
 
-  async whenRoom(): Promise<void> {
-    while (!this.hasRoom) await Promise.race(this.#running);
+  async awaitCapacity(): Promise<void> {
+    while (!this.hasCapacity) await Promise.race(this.#running);
   }
 
   /** Resolves when every signature is checked. */
-  async whenChecked(): Promise<void> {
-    if (this.#waiting.length > 0) this.#send();
+  async awaitAllChecked(): Promise<void> {
+    if (this.#waiting.length > 0) this.#dispatchBatch();
     await Promise.all(this.#running);
   }
 
-  #send(): void {
+  #dispatchBatch(): void {
     const batch = this.#waiting;
     this.#waiting = [];
     this.#inFlight += batch.length;
-    const run = this.#check(batch).finally(() => {
+    const run = this.#verifyBatch(batch).finally(() => {
       this.#inFlight -= batch.length;
       this.#running.delete(run);
     });
     this.#running.add(run);
   }
 
-  async #check(batch: readonly Waiting[]): Promise<void> {
+  async #verifyBatch(batch: readonly PendingSignature[]): Promise<void> {
     const valid = await verifySignatures(batch.map(({ claim }) => claim));
-    for (const [index, { order, faultOf }] of batch.entries()) {
+    for (const [index, { order, createFault: faultOf }] of batch.entries()) {
       if (valid[index] === true || order > (this.#firstWrong?.order ?? Number.POSITIVE_INFINITY)) continue;
       const fault = faultOf();
       if (fault !== undefined) this.#firstWrong = { order, fault };

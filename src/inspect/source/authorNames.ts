@@ -1,28 +1,28 @@
 /** Names of authors in a node's directory. */
 import { fromBase64Url } from "../../../base/base64url.ts";
 import { fromBinaryString } from "../../../base/bytes.ts";
-import { AUTHOR_NAMES, authorNameKey, nameIn } from "../../application/authorNames.ts";
+import { AUTHOR_NAMES, toAuthorNameKey, parseAuthorName } from "../../application/authorNames.ts";
 import type { ChainDirectory } from "../chainDirectory.ts";
 
-interface Signed {
+interface AuthoredTransaction {
   readonly transaction?: { readonly author?: string | undefined } | undefined;
 }
 
 /** Adds `authorName` to a transaction, as a running node does. */
-export async function withAuthorName<T extends Signed>(chain: ChainDirectory, shown: T): Promise<T> {
+export async function withAuthorName<T extends AuthoredTransaction>(chain: ChainDirectory, shown: T): Promise<T> {
   const author = shown.transaction?.author;
   if (author === undefined || chain.genesis.application.name === "kv") return shown;
-  const key = authorNameKey(author);
+  const key = toAuthorNameKey(author);
   // The transaction is worth showing without a name, for instance if the application is not installed here.
-  const value = chain.read(fromBinaryString(key)) ?? (await newerValue(chain, key).catch(() => undefined));
-  const authorName = nameIn(value);
+  const value = chain.read(fromBinaryString(key)) ?? (await findUnappliedValue(chain, key).catch(() => undefined));
+  const authorName = parseAuthorName(value);
   return authorName === undefined ? shown : { ...shown, authorName };
 }
 
 /** Looks for an entry in the blocks that state.db does not have yet. */
-async function newerValue(chain: ChainDirectory, key: string): Promise<Uint8Array | undefined> {
+async function findUnappliedValue(chain: ChainDirectory, key: string): Promise<Uint8Array | undefined> {
   if (chain.application.describe?.().collections?.includes(AUTHOR_NAMES) !== true) return undefined;
-  const answer = await chain.stateProof(fromBinaryString(key), fromBinaryString(`${key}\0`), {
+  const answer = await chain.proveState(fromBinaryString(key), fromBinaryString(`${key}\0`), {
     entries: 1,
     bytes: 4_096,
   });

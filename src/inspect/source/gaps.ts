@@ -1,20 +1,20 @@
 /** Messages that explain why a node lacks blocks or receipts, and where to get them. */
-import type { Source } from "./source.ts";
+import type { ChainSource } from "./source.ts";
 
-const ASK_FULL_NODE = "ask a node that has all blocks, or one restored from a full backup";
+const FULL_NODE_HINT = "ask a node that has all blocks, or one restored from a full backup";
 
-export async function missingBlocks(source: Source, firstHeight: number): Promise<string> {
-  const why = (await source.explainBackfill()) ?? `not kept here: ${ASK_FULL_NODE}`;
+export async function explainMissingBlocks(source: ChainSource, firstHeight: number): Promise<string> {
+  const why = (await source.explainBackfill()) ?? `not kept here: ${FULL_NODE_HINT}`;
   return `blocks below ${firstHeight} are ${why}`;
 }
 
 /** @param height of an irreversible block whose receipts the node has not given */
-export async function missingReceipts(source: Source, height: number): Promise<string> {
-  const { firstReceiptHeight: first = 0 } = await source.summary();
+export async function explainMissingReceipts(source: ChainSource, height: number): Promise<string> {
+  const { firstReceiptHeight: first = 0 } = await source.getSummary();
   const later = height < first && (await source.explainBackfill());
   if (later) return `receipts below block ${first} are ${later}`;
   if (height < first)
-    return `this node began with a snapshot, and has receipts only from block ${first} on: ${ASK_FULL_NODE}`;
+    return `this node began with a snapshot, and has receipts only from block ${first} on: ${FULL_NODE_HINT}`;
   return `this node does not have the receipts of block ${height}: start it if it is stopped, or ask another node`;
 }
 
@@ -23,12 +23,12 @@ export async function missingReceipts(source: Source, height: number): Promise<s
  * @param from the lowest block that was asked for; undefined: the whole history
  * @param lowest the lowest block that could be read
  */
-export async function missingHistory(
-  source: Source,
+export async function explainMissingHistory(
+  source: ChainSource,
   from: number | undefined,
   lowest: number,
 ): Promise<string | undefined> {
-  if (lowest > Math.max(1, from ?? 0)) return missingBlocks(source, lowest);
+  if (lowest > Math.max(1, from ?? 0)) return explainMissingBlocks(source, lowest);
   if (from !== undefined) return undefined;
   const { continues } = (await source.genesis()) as { readonly continues?: { readonly chainId: string } };
   return (

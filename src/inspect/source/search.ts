@@ -5,16 +5,16 @@ import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import type { ForkView } from "../../api/chain.ts";
 import type { SearchAnswer, SearchQuery } from "../../api/transactions.ts";
 import { SEARCH_LIMIT } from "../../directory/limits.ts";
-import { wantedOf } from "../../http/routes/searchRoutes.ts";
+import { buildSearchFilter } from "../../http/routes/searchRoutes.ts";
 import { ClientError } from "../../client/errors.ts";
 import { SourceError } from "./error.ts";
-import { missingHistory, missingReceipts } from "./gaps.ts";
-import type { Source } from "./source.ts";
+import { explainMissingHistory, explainMissingReceipts } from "./gaps.ts";
+import type { ChainSource } from "./source.ts";
 
-export type Found = SearchAnswer["transactions"][number];
-export type Wanted = Omit<SearchQuery, "before" | "limit">;
+export type FoundTransaction = SearchAnswer["transactions"][number];
+export type SearchFilter = Omit<SearchQuery, "before" | "limit">;
 
-export interface Range {
+export interface SearchRange {
   /** Undefined: from the beginning of the history. */
   readonly from: number | undefined;
   readonly to: number;
@@ -22,18 +22,22 @@ export interface Range {
 }
 
 /** Progress callback. It receives the height that a search has reached, and undefined at the end. */
-type OnSearch = (height: number | undefined) => void;
+type OnSearchProgress = (height: number | undefined) => void;
 
 /** An id prefix of this many hex digits is assumed to be unique. */
 const UNIQUE_DIGITS = 12;
 
 /** Finds transaction ids by prefix: first in uncommitted blocks, then from the newest irreversible block down. */
-export async function idsBeginningWith(source: Source, digits: string, onSearch?: OnSearch): Promise<string[]> {
+export async function findIdsByPrefix(
+  source: ChainSource,
+  digits: string,
+  onSearch?: OnSearchProgress,
+): Promise<string[]> {
   const ids = new Set<string>();
-  for (const { id } of await uncommittedOf(source, { id: digits })) ids.add(id);
+  for (const { id } of await searchUncommitted(source, { id: digits })) ids.add(id);
   const enough = digits.length < UNIQUE_DIGITS ? 2 : 1;
   if (ids.size >= enough) return [...ids];
-  for await (const { transactions } of pagesOf(source, { id: digits }, undefined, 2, onSearch)) {
+  for await (const { transactions } of searchPages(source, { id: digits }, undefined, 2, onSearch)) {
     for (const { id } of transactions) ids.add(id);
     if (ids.size >= enough) break;
   }
@@ -41,12 +45,12 @@ export async function idsBeginningWith(source: Source, digits: string, onSearch?
 }
 
 /** Finds transactions in the blocks above the irreversible one that lead to the head, newest first. */
-export async function uncommittedOf(source: Source, query: Wanted): Promise<Found[]> {
-  const { matches } = wantedOf(query);
-  const found: Found[] = [];
+export async function searchUncommitted(source: ChainSource, query: SearchFilter): Promise<FoundTransaction[]> {
+  const { matches } = buildSearchFilter(query);
+  const found: FoundTransaction[] = [];
   const next = (block: ForkView): ForkView | undefined => block.children.find(({ onBestChain }) => onBestChain);
-  for (let at = next(await source.forks()); at !== undefined; at = next(at)) {
-    const block = at.transactions === 0 ? undefined : await source.block(at.id);
+  for (let at = next(await source.getForks()); at !== undefined; at = next(at)) {
+    const block = at.transactions === 0 ? undefined : await source.findBlock(at.id);
     const { transactions = [] } = typeof block === "object" ? block : {};
     for (const { id, index, ...transaction } of transactions) {
       const bytes = fromBase64Url(transaction.bytes) ?? EMPTY_BYTES;
@@ -59,19 +63,19 @@ export async function uncommittedOf(source: Source, query: Wanted): Promise<Foun
 }
 
 /** Searches from a block downwards, page by page. */
-async function* pagesOf(
-  source: Source,
-  wanted: Wanted,
+async function* searchPages(
+  source: ChainSource,
+  wanted: SearchFilter,
   highest: number | undefined,
   limit: number,
-  onSearch: OnSearch | undefined,
+  onSearch: OnSearchProgress | undefined,
 ): AsyncGenerator<SearchAnswer, void, undefined> {
   try {
     for (let before = highest === undefined ? undefined : String(highest + 1); ;) {
       const page = await source.search({ ...wanted, limit, ...(before !== undefined && { before }) });
       yield page;
       if (page.next === null) return;
-      if (before !== undefined && !isBelow(page.next, before))
+      if (before !== undefined && !isCursorBelow(page.next, before))
         throw new SourceError("noProgress", "the node's search makes no progress; ask another node");
       before = page.next;
       onSearch?.(Number.parseInt(before));
@@ -85,7 +89,7 @@ async function* pagesOf(
 }
 
 /** Compares two cursors of the form HEIGHT.INDEX, such as `812.5`. */
-function isBelow(place: string, other: string): boolean {
+function isCursorBelow(place: string, other: string): boolean {
   const [[height = 0, index = 0], [otherHeight = 0, otherIndex = 0]] = [place, other].map((each) =>
     each.split(".").map(Number),
   ) as [number[], number[]];
@@ -108,16 +112,16 @@ export const LIST_LENGTH_MAX = 128 * 1024 * 1024;
 
 /** Finds the newest transactions within a range of blocks. */
 export async function searchRange(
-  source: Source,
-  wanted: Wanted,
-  { from, to, limit }: Range,
-  onSearch?: OnSearch,
-): Promise<Coverage & { readonly transactions: readonly Found[] }> {
-  const transactions: Found[] = [];
+  source: ChainSource,
+  wanted: SearchFilter,
+  { from, to, limit }: SearchRange,
+  onSearch?: OnSearchProgress,
+): Promise<Coverage & { readonly transactions: readonly FoundTransaction[] }> {
+  const transactions: FoundTransaction[] = [];
   let [length, more] = [0, false];
   const floor = Math.max(1, from ?? 0);
   let lowest = to + 1;
-  for await (const page of pagesOf(source, wanted, to, Math.min(limit + 1, SEARCH_LIMIT), onSearch)) {
+  for await (const page of searchPages(source, wanted, to, Math.min(limit + 1, SEARCH_LIMIT), onSearch)) {
     for (const each of page.transactions.filter(({ height }) => height >= floor)) {
       more = transactions.length === limit || (length > LIST_LENGTH_MAX && each.height !== transactions.at(-1)?.height);
       if (more) break;
@@ -128,11 +132,11 @@ export async function searchRange(
     // The next page may go on within the lowest block of this one.
     if (more || lowest < floor) break;
   }
-  const first = lowest > floor ? Math.max(Math.min(lowest, to), await source.firstHeight()) : floor;
+  const first = lowest > floor ? Math.max(Math.min(lowest, to), await source.getFirstHeight()) : floor;
   const withoutResult = transactions.find(({ receipt }) => receipt === undefined);
   const missing =
-    (more ? undefined : await missingHistory(source, from, first)) ??
-    (withoutResult && (await missingReceipts(source, withoutResult.height)));
-  const searched = { from: more ? (transactions.at(-1) as Found).height : first, to };
+    (more ? undefined : await explainMissingHistory(source, from, first)) ??
+    (withoutResult && (await explainMissingReceipts(source, withoutResult.height)));
+  const searched = { from: more ? (transactions.at(-1) as FoundTransaction).height : first, to };
   return { transactions, complete: !more && missing === undefined, more, ...(missing && { missing }), searched };
 }

@@ -4,7 +4,7 @@
  */
 import { fromBase64Url, toBase64Url } from "../../../base/base64url.ts";
 import { ok } from "../../../base/result.ts";
-import type { EngineFrom } from "../../../chain/producers/engineHistory.ts";
+import type { EngineHistoryEntry } from "../../../chain/producers/engineHistory.ts";
 import { type BlockAnswer, blockRoute, blocksRoute } from "../../api/blocks.ts";
 import { collectionsRoute } from "../../api/collections.ts";
 import { evidenceRoute } from "../../api/evidence.ts";
@@ -26,39 +26,39 @@ import {
 import { codeRoute } from "../../api/upgrade.ts";
 import { decodePacked, type Packed } from "../../application/loading/packedFile.ts";
 import { findCode } from "../../directory/codeFiles.ts";
-import { call } from "../../client/call.ts";
+import { callRoute } from "../../client/call.ts";
 import { type CairnClient, ClientError } from "../../client/index.ts";
 import type { ProducerEvidence } from "../../../consensus/proofs/producerEvidence.ts";
-import { blockJson } from "../../http/json/blockJson.ts";
+import { serializeBlock } from "../../http/json/blockJson.ts";
 import { forksRoute, type ForkView, type LostBlock, lostBlocksRoute } from "../../api/chain.ts";
 import type { KeyRange } from "../../client/light/state.ts";
 import { LIST_BYTES } from "../../directory/limits.ts";
-import { lostBlockJson } from "../../http/history/lostBlockJson.ts";
+import { toLostBlockJson } from "../../http/history/lostBlockJson.ts";
 import { ProducerHistory } from "../../http/history/producerHistory.ts";
-import { searchAnswer } from "../../http/routes/searchRoutes.ts";
-import { transactionStateJson } from "../../http/routes/transactionRoutes.ts";
+import { runTransactionSearch } from "../../http/routes/searchRoutes.ts";
+import { toTransactionStateJson } from "../../http/routes/transactionRoutes.ts";
 import { TransactionSearch } from "../../http/routes/transactionSearch.ts";
 import { type KeptLostBlock, readLostBlocks } from "../../node/reads/lostBlocks.ts";
-import { blockOfJson, type ReadBlock, type ExportedBlock } from "../exportChain.ts";
+import { parseBlockJson, type LoadedBlock, type ExportedBlock } from "../exportChain.ts";
 import type { ChainDirectory, VoteRecord } from "../chainDirectory.ts";
 import type { BlockView, ProofAnswer } from "../../node/api.ts";
-import { jsonFormOf } from "../../application/loading/applicationByName.ts";
+import { getJsonForm } from "../../application/loading/applicationByName.ts";
 import type { ProducersProof } from "../../client/light/index.ts";
 import type { ProducerDifference } from "../../../chain/producers/producerDifference.ts";
 import { withAuthorName } from "./authorNames.ts";
 import { SourceError } from "./error.ts";
-import { changesOf } from "./provenChanges.ts";
-import { type VoteRecordJson, voteRecordJson } from "./voteRecordJson.ts";
+import { fetchProvenChanges } from "./provenChanges.ts";
+import { type VoteRecordJson, toVoteRecordJson } from "./voteRecordJson.ts";
 import { describeGap, findGap, type HeightRange, listGaps } from "../../../chain/history/heightRanges.ts";
 import { explainPageFiles } from "../openChain.ts";
 
-export interface Summary {
+export interface ChainSummary {
   readonly chainId: string;
   readonly name: string;
   /** Engine that commits the next block. */
   readonly engine: string;
   /** All engines of the chain, each with the first block that it committed. */
-  readonly engines?: readonly EngineFrom[];
+  readonly engines?: readonly EngineHistoryEntry[];
   readonly application: string;
   readonly producers: readonly { readonly name: string; readonly key: string }[];
   readonly head: { readonly height: number; readonly id: string; readonly view: number; readonly time: number };
@@ -90,60 +90,60 @@ export interface Summary {
 export type ProofSubject =
   { readonly kind: "tx" | "block"; readonly id: string } | { readonly kind: "key"; readonly range: KeyRange };
 
-export interface Source {
+export interface ChainSource {
   /** The node's directory; absent for a node over HTTP. */
   readonly directory?: Pick<ChainDirectory, "dir" | "application">;
-  summary(): Promise<Summary>;
-  headHeight(): Promise<number>;
+  getSummary(): Promise<ChainSummary>;
+  getHeadHeight(): Promise<number>;
   /** Height from which on all blocks are kept; 0 is the genesis block. */
-  firstHeight(): Promise<number>;
+  getFirstHeight(): Promise<number>;
   /** The ranges of older blocks that the node lacks. */
   gaps(): Promise<readonly HeightRange[]>;
   /** Explains that older blocks and receipts are still being copied; undefined if no backfill is pending. */
   explainBackfill(): Promise<string | undefined>;
   /** Lists blocks without their transactions. */
-  blocks(from: number, limit: number): AsyncIterable<BlockAnswer>;
-  block(ref: string): Promise<BlockAnswer | "ambiguous" | undefined>;
-  forks(): Promise<ForkView>;
+  listBlocks(from: number, limit: number): AsyncIterable<BlockAnswer>;
+  findBlock(ref: string): Promise<BlockAnswer | "ambiguous" | undefined>;
+  getForks(): Promise<ForkView>;
   /** Finds a transaction by its whole id. */
-  transaction(id: string): Promise<TransactionAnswer | undefined>;
+  findTransaction(id: string): Promise<TransactionAnswer | undefined>;
   /** One page of a search, as `GET /v1/transactions` gives it. */
   search(query: SearchQuery): Promise<SearchAnswer>;
-  producerHistory(): Promise<ProducerHistoryAnswer>;
+  getProducerHistory(): Promise<ProducerHistoryAnswer>;
   /** Lists the blocks of abandoned forks, newest first. */
-  lostBlocks(): Promise<readonly LostBlock[]>;
+  listLostBlocks(): Promise<readonly LostBlock[]>;
   /** Adds the outcomes of its transactions to a block of an abandoned fork. */
-  lostBlock(block: LostBlock): Promise<LostBlockAnswer>;
+  addLostBlockOutcomes(block: LostBlock): Promise<LostBlockAnswer>;
   /** Names of the application's collections. */
-  collections(): Promise<readonly string[]>;
+  listCollections(): Promise<readonly string[]>;
   /** A proof, unchecked and without the changes of the producers. Throws SourceError with the reason if there is none. */
-  proof(subject: ProofSubject): Promise<unknown>;
+  getProof(subject: ProofSubject): Promise<unknown>;
   /** The first certificate at or above a height. */
-  certificate(height: number): Promise<Uint8Array | undefined>;
+  findCertificate(height: number): Promise<Uint8Array | undefined>;
   /** Blocks of the best chain with transactions, receipts and certificates. */
-  exported(from: number, to: number): AsyncIterable<ExportedBlock>;
+  exportBlocks(from: number, to: number): AsyncIterable<ExportedBlock>;
   /** The value of genesis.json. */
   genesis(): Promise<unknown>;
   /** A packed application, checked by its hash; undefined if the node does not have it. */
   code(hash: string): Promise<Packed | undefined>;
   /** Evidence against producers, unchecked. */
-  evidence(): Promise<readonly ProducerEvidence[]>;
+  listEvidence(): Promise<readonly ProducerEvidence[]>;
   /** Returns all available proofs of producer changes, unverified. */
-  provenChanges(): Promise<readonly ProducersProof[]>;
+  listProvenChanges(): Promise<readonly ProducersProof[]>;
   /** Whether a key is or was a producer. Without this method only the producers of the genesis are known. */
   wasProducer?(key: string): boolean;
   /** Reads the node's vote record; undefined for a node over HTTP. */
-  voteRecord(): VoteRecord | undefined;
+  readVoteRecord(): VoteRecord | undefined;
   close(): void;
 }
 
-export function directorySource(chain: ChainDirectory): Source {
-  const form = jsonFormOf(chain.genesis.application.name);
-  const json = (view: BlockView, transactions: boolean) => [...blockJson(view, { form, transactions })].join("");
+export function createDirectorySource(chain: ChainDirectory): ChainSource {
+  const form = getJsonForm(chain.genesis.application.name);
+  const json = (view: BlockView, transactions: boolean) => [...serializeBlock(view, { form, transactions })].join("");
   const shown = (view: BlockView, transactions = true) => JSON.parse(json(view, transactions)) as BlockAnswer;
 
   /** Throws SourceError for blocks that were deleted. */
-  function needKept(height: number): void {
+  function assertNotPruned(height: number): void {
     const gap = findGap(chain, height);
     if (gap === undefined) return;
     const later = explainPageFiles(chain.dir);
@@ -155,29 +155,29 @@ export function directorySource(chain: ChainDirectory): Source {
 
   /** Yields consecutive blocks. Throws SourceError at a gap in the history. */
   function* readBlocks(from: number, limit: number): Generator<BlockView, void, undefined> {
-    needKept(from);
+    assertNotPruned(from);
     let count = 0;
-    for (const view of chain.blocks(from, limit)) {
+    for (const view of chain.listBlocks(from, limit)) {
       count++;
       yield view;
     }
-    if (count < limit) needKept(from + count);
+    if (count < limit) assertNotPruned(from + count);
   }
 
   let lost: readonly KeptLostBlock[] | undefined;
-  function keptLost(): readonly KeptLostBlock[] {
+  function loadLostBlocks(): readonly KeptLostBlock[] {
     const read = lost === undefined ? readLostBlocks(chain.dir, chain.genesis.chainId) : ok(lost);
     if (read.ok) return (lost = read.value);
     throw new SourceError("wrongData", `${read.error}; it only lists lost blocks, and may be deleted`);
   }
 
-  async function proof(subject: ProofSubject): Promise<ProofAnswer<unknown>> {
+  async function buildProof(subject: ProofSubject): Promise<ProofAnswer<unknown>> {
     if (subject.kind === "key")
-      return chain.stateProof(subject.range.start, subject.range.end, { entries: 1, bytes: LIST_BYTES });
+      return chain.proveState(subject.range.start, subject.range.end, { entries: 1, bytes: LIST_BYTES });
     const view = subject.kind === "block" ? chain.block(subject.id) : undefined;
-    if (typeof view === "object") return chain.blockProof(view);
-    const [state] = subject.kind === "tx" ? chain.transactions([subject.id]) : [];
-    if (state !== undefined && "blockId" in state) return chain.transactionProof(state.place);
+    if (typeof view === "object") return chain.proveBlock(view);
+    const [state] = subject.kind === "tx" ? chain.findTransactions([subject.id]) : [];
+    if (state !== undefined && "blockId" in state) return chain.proveTransaction(state.place);
     return { refused: "it is not in the chain any more", lasting: true };
   }
 
@@ -185,42 +185,42 @@ export function directorySource(chain: ChainDirectory): Source {
   const history = new ProducerHistory(chain);
   return {
     directory: chain,
-    summary: async () => directorySummary(chain),
-    headHeight: async () => chain.tree().head.block.height,
-    firstHeight: async () => chain.firstHeight(),
+    getSummary: async () => summarizeDirectory(chain),
+    getHeadHeight: async () => chain.readForkTree().head.block.height,
+    getFirstHeight: async () => chain.firstHeight(),
     gaps: async () => listGaps(chain.firstHeight(), chain.archived()),
     explainBackfill: async () => explainPageFiles(chain.dir),
-    async *blocks(from, limit) {
+    async *listBlocks(from, limit) {
       for (const view of readBlocks(from, limit)) yield shown(view, false);
     },
-    async block(ref) {
+    async findBlock(ref) {
       const view = chain.block(ref);
-      if (view === undefined && /^\d{1,15}$/.test(ref)) needKept(Number(ref));
+      if (view === undefined && /^\d{1,15}$/.test(ref)) assertNotPruned(Number(ref));
       return view === undefined || view === "ambiguous" ? view : shown(chain.withReceipts(view));
     },
-    forks: async () => chain.forks(),
-    async transaction(id) {
-      const [state] = chain.transactions([id]);
+    getForks: async () => chain.getForkView(),
+    async findTransaction(id) {
+      const [state] = chain.findTransactions([id]);
       if (state === undefined || state.status === "unknown") return undefined;
-      return withAuthorName(chain, transactionStateJson(id, state, form) as TransactionAnswer);
+      return withAuthorName(chain, toTransactionStateJson(id, state, form) as TransactionAnswer);
     },
     async search(query) {
-      const page = await searchAnswer(search, query, form);
+      const page = await runTransactionSearch(search, query, form);
       return { ...page, transactions: await Promise.all(page.transactions.map((each) => withAuthorName(chain, each))) };
     },
-    producerHistory: () => history.answer(),
-    lostBlocks: async () => keptLost().map(({ block }) => block),
-    async lostBlock(block) {
-      const kept = keptLost().find((each) => each.block.id === block.id) ?? { block, transactions: [] };
+    getProducerHistory: () => history.getHistory(),
+    listLostBlocks: async () => loadLostBlocks().map(({ block }) => block),
+    async addLostBlockOutcomes(block) {
+      const kept = loadLostBlocks().find((each) => each.block.id === block.id) ?? { block, transactions: [] };
       const ids = kept.transactions.map(({ id }) => id);
       // Only an invalid block can repeat a transaction of its ancestors.
       const lowest = block.detail === undefined ? block.winner?.height : 0;
       const expiresAt = Math.max(...kept.transactions.map((each) => each.expiresAt));
-      return lostBlockJson(kept, chain.transactions(ids, lowest, expiresAt), form);
+      return toLostBlockJson(kept, chain.findTransactions(ids, lowest, expiresAt), form);
     },
-    collections: async () => chain.application.describe?.().collections ?? [],
-    async proof(subject) {
-      const answer = await proof(subject);
+    listCollections: async () => chain.application.describe?.().collections ?? [],
+    async getProof(subject) {
+      const answer = await buildProof(subject);
       if ("proof" in answer) return answer.proof;
       const remedy = answer.everywhere
         ? ""
@@ -229,16 +229,16 @@ export function directorySource(chain: ChainDirectory): Source {
           : "; try again when the node has run with its peers";
       throw new SourceError("noProof", `there is no proof here: ${answer.refused}${remedy}`);
     },
-    async certificate(height) {
-      needKept(height);
-      return chain.certificate(height);
+    async findCertificate(height) {
+      assertNotPruned(height);
+      return chain.readCertificate(height);
     },
-    async *exported(from, to) {
+    async *exportBlocks(from, to) {
       for (const view of readBlocks(from, to - from + 1)) {
         const { block, certificate, status } = view;
         yield {
           read: () => ({ block, certificate }),
-          json: () => json(chain.withReceipts(view), true),
+          toJsonLine: () => json(chain.withReceipts(view), true),
           isIrreversible: status === "irreversible",
           lacksReceipts: () => chain.withReceipts(view).receipts === undefined,
         };
@@ -246,51 +246,51 @@ export function directorySource(chain: ChainDirectory): Source {
     },
     genesis: async () => chain.genesis.value,
     code: async (hash) => findCode(chain.dir, hash),
-    evidence: async () => chain.evidence(),
-    provenChanges: () => chain.provenChanges(),
+    listEvidence: async () => chain.listEvidence(),
+    listProvenChanges: () => chain.proveProducerChanges(),
     wasProducer: (key) => chain.wasProducer(key),
-    voteRecord: () => chain.voteRecord(),
+    readVoteRecord: () => chain.readVoteRecord(),
     close: () => chain.close(),
   };
 }
 
-function directorySummary(chain: ChainDirectory): Summary {
+function summarizeDirectory(chain: ChainDirectory): ChainSummary {
   const { chainId, name, application } = chain.genesis;
-  const engines = chain.engines();
-  const { root, head } = chain.tree();
+  const engines = chain.listEngines();
+  const { root, head } = chain.readForkTree();
   return {
     chainId,
     name,
     engine: engines.at(-1)?.engine ?? chain.genesis.engine,
     engines,
     application: application.name,
-    producers: chain.producers(),
+    producers: chain.listProducers(),
     head: { height: head.block.height, id: head.block.id, view: head.block.view, time: head.block.time },
     irreversible: { height: root.block.height, id: root.block.id, time: root.block.time },
-    branches: leaves(root),
+    branches: countLeaves(root),
     firstHeight: chain.firstHeight(),
     ...(chain.archived().length > 0 && { archived: chain.archived() }),
-    firstReceiptHeight: chain.firstReceiptHeight(),
-    record: voteRecordJson(chain.voteRecord()),
-    stateHeight: chain.applied()?.height ?? null,
-    indexHeight: chain.indexedHeight() ?? null,
-    files: chain.files(),
+    firstReceiptHeight: chain.getFirstReceiptHeight(),
+    record: toVoteRecordJson(chain.readVoteRecord()),
+    stateHeight: chain.getAppliedBlock()?.height ?? null,
+    indexHeight: chain.getIndexedHeight() ?? null,
+    files: chain.listDatabaseFiles(),
   };
 }
 
 /** Number of blocks in a request. */
-const PAGE = 100;
+const PAGE_SIZE = 100;
 
-export function nodeSource(client: CairnClient): Source {
+export function createNodeSource(client: CairnClient): ChainSource {
   const status = () => client.status({ current: true });
   const genesis = () => client.genesis();
-  const forks = () => call(client, forksRoute, {});
+  const forks = () => callRoute(client, forksRoute, {});
 
-  async function* pages(from: number, limit: number, transactions: boolean): AsyncGenerator<BlockAnswer> {
+  async function* fetchBlockPages(from: number, limit: number, transactions: boolean): AsyncGenerator<BlockAnswer> {
     let next: number | null = from;
     for (let left = limit; left > 0 && next !== null;) {
-      const page: RouteAnswer<typeof blocksRoute> = await call(client, blocksRoute, {
-        query: { from: next, limit: Math.min(PAGE, left), transactions },
+      const page: RouteAnswer<typeof blocksRoute> = await callRoute(client, blocksRoute, {
+        query: { from: next, limit: Math.min(PAGE_SIZE, left), transactions },
       });
       if (page.blocks.length === 0) return; // a wrong `next` must not make this loop endless
       yield* page.blocks;
@@ -299,9 +299,9 @@ export function nodeSource(client: CairnClient): Source {
     }
   }
 
-  async function block(ref: string): Promise<BlockAnswer | "ambiguous" | undefined> {
+  async function fetchBlock(ref: string): Promise<BlockAnswer | "ambiguous" | undefined> {
     try {
-      return await call(client, blockRoute, { params: { ref } });
+      return await callRoute(client, blockRoute, { params: { ref } });
     } catch (error) {
       const code = error instanceof ClientError ? error.details.nodeCode : undefined;
       if (code === "BLOCK_NOT_FOUND") return undefined;
@@ -311,17 +311,17 @@ export function nodeSource(client: CairnClient): Source {
   }
 
   return {
-    async summary() {
+    async getSummary() {
       const { chainId, name, consensus, head, irreversible, firstHeight, firstReceiptHeight, archived } =
         await status();
       const { engine, engines, producers } = consensus;
       const application = (await client.genesis({ initialState: false })).application.name;
-      const branches = leaves(await forks());
+      const branches = countLeaves(await forks());
       const known = { chainId, name, engine, engines, application, producers };
       return { ...known, head, irreversible, branches, firstHeight, firstReceiptHeight, archived, record: null };
     },
-    headHeight: async () => (await status()).head.height,
-    firstHeight: async () => (await status()).firstHeight,
+    getHeadHeight: async () => (await status()).head.height,
+    getFirstHeight: async () => (await status()).firstHeight,
     async gaps() {
       const { firstHeight, archived = [] } = await status();
       return listGaps(firstHeight, archived);
@@ -329,33 +329,38 @@ export function nodeSource(client: CairnClient): Source {
     explainBackfill: async () =>
       (await status()).backfill &&
       "not here yet: this node is copying its history; try again later, or ask another node",
-    blocks: (from, limit) => pages(from, limit, false),
-    block,
-    forks,
-    transaction: (id) => ifThere(call(client, transactionRoute, { params: { id } })),
-    search: (query) => call(client, searchTransactionsRoute, { query }),
-    producerHistory: () => call(client, producerHistoryRoute, {}),
-    lostBlocks: async () => (await call(client, lostBlocksRoute, {})).blocks,
-    lostBlock: async (lost) =>
-      (await ifThere(call(client, lostBlockRoute, { params: { id: lost.id } }))) ?? { ...lost, outcomes: [] },
-    collections: async () => (await call(client, collectionsRoute, {})).collections,
-    async proof(subject) {
+    listBlocks: (from, limit) => fetchBlockPages(from, limit, false),
+    findBlock: fetchBlock,
+    getForks: forks,
+    findTransaction: (id) => ignoreNotFound(callRoute(client, transactionRoute, { params: { id } })),
+    search: (query) => callRoute(client, searchTransactionsRoute, { query }),
+    getProducerHistory: () => callRoute(client, producerHistoryRoute, {}),
+    listLostBlocks: async () => (await callRoute(client, lostBlocksRoute, {})).blocks,
+    addLostBlockOutcomes: async (lost) =>
+      (await ignoreNotFound(callRoute(client, lostBlockRoute, { params: { id: lost.id } }))) ?? {
+        ...lost,
+        outcomes: [],
+      },
+    listCollections: async () => (await callRoute(client, collectionsRoute, {})).collections,
+    async getProof(subject) {
       if (subject.kind === "key") {
         const { start, end } = subject.range;
-        return call(client, stateProofRoute, { query: { start: toBase64Url(start), end: toBase64Url(end), limit: 1 } });
+        return callRoute(client, stateProofRoute, {
+          query: { start: toBase64Url(start), end: toBase64Url(end), limit: 1 },
+        });
       }
-      if (subject.kind === "block") return call(client, blockProofRoute, { params: { ref: subject.id } });
-      return (await call(client, transactionRoute, { params: { id: subject.id }, query: { proof: true } })).proof;
+      if (subject.kind === "block") return callRoute(client, blockProofRoute, { params: { ref: subject.id } });
+      return (await callRoute(client, transactionRoute, { params: { id: subject.id }, query: { proof: true } })).proof;
     },
-    async certificate(height) {
-      const found = await block(String(height));
+    async findCertificate(height) {
+      const found = await fetchBlock(String(height));
       return typeof found === "object" && found.certificate !== null ? fromBase64Url(found.certificate) : undefined;
     },
-    async *exported(from, to) {
-      for await (const each of pages(from, to - from + 1, true)) {
+    async *exportBlocks(from, to) {
+      for await (const each of fetchBlockPages(from, to - from + 1, true)) {
         yield {
-          read: () => readBlock(each),
-          json: () => JSON.stringify(each),
+          read: () => parseBlockResponse(each),
+          toJsonLine: () => JSON.stringify(each),
           isIrreversible: each.status === "irreversible",
           lacksReceipts: () => each.receipts === null && each.transactionCount > 0,
         };
@@ -363,28 +368,28 @@ export function nodeSource(client: CairnClient): Source {
     },
     genesis,
     async code(hash) {
-      const answer = await call(client, codeRoute, { params: { hash } }).catch((error: unknown) => {
+      const answer = await callRoute(client, codeRoute, { params: { hash } }).catch((error: unknown) => {
         if (!(error instanceof ClientError && error.details.nodeCode === "NO_CODE")) throw error;
       });
       const packed = answer && decodePacked(Buffer.from(answer.text));
       return packed?.ok === true && packed.value.code === hash ? packed.value : undefined;
     },
-    evidence: async () => (await call(client, evidenceRoute, {})).evidence,
-    provenChanges: () => changesOf(client),
-    voteRecord: () => undefined,
+    listEvidence: async () => (await callRoute(client, evidenceRoute, {})).evidence,
+    listProvenChanges: () => fetchProvenChanges(client),
+    readVoteRecord: () => undefined,
     close() {},
   };
 }
 
 /** Parses a block from a node's response. Throws SourceError if its hashes are wrong. */
-function readBlock(shown: BlockAnswer): ReadBlock {
-  const read = blockOfJson(shown);
+function parseBlockResponse(shown: BlockAnswer): LoadedBlock {
+  const read = parseBlockJson(shown);
   if (read.ok) return read.value;
   throw new SourceError("wrongData", `the node's block ${shown.height} is wrong: ${read.error}`);
 }
 
 /** Undefined if the node has no such thing. */
-async function ifThere<T>(answer: Promise<T>): Promise<T | undefined> {
+async function ignoreNotFound<T>(answer: Promise<T>): Promise<T | undefined> {
   try {
     return await answer;
   } catch (error) {
@@ -394,11 +399,11 @@ async function ifThere<T>(answer: Promise<T>): Promise<T | undefined> {
   }
 }
 
-interface Branching {
-  readonly children: readonly Branching[];
+interface TreeShape {
+  readonly children: readonly TreeShape[];
 }
 
-function leaves(root: Branching): number {
+function countLeaves(root: TreeShape): number {
   let count = 0;
   const waiting = [root];
   for (let node = waiting.pop(); node !== undefined; node = waiting.pop()) {

@@ -2,9 +2,9 @@
 import { toBase64Url } from "../../../base/base64url.ts";
 import type { VoteRecord } from "../chainDirectory.ts";
 
-export type VoteRecordJson = ReturnType<typeof voteRecordJson>;
+export type VoteRecordJson = ReturnType<typeof toVoteRecordJson>;
 
-export function voteRecordJson(vote: VoteRecord) {
+export function toVoteRecordJson(vote: VoteRecord) {
   if (vote.verdict !== "ok") return { verdict: vote.verdict };
   const { engine, content } = vote.record;
   if (engine === "raft") return { verdict: "ok" as const, engine, ...content };

@@ -1,20 +1,20 @@
 /** The hashes of the code that the genesis and the irreversible chain have named. Each change is looked at once. */
-import { codeOf } from "../../../chain/execution/code.ts";
+import { getCodeHash } from "../../../chain/execution/codeSelection.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
-import { type SetsFrom, versionsOf } from "../../../chain/producers/producerSets.ts";
+import { type SetsFrom, getSetVersions } from "../../../chain/producers/producerSets.ts";
 import { ISOLATION_RULES } from "../../../chain/versions.ts";
 
-type First = Pick<Genesis, "versions" | "terms">;
+type GenesisTerms = Pick<Genesis, "versions" | "terms">;
 
 export class NamedCode {
-  readonly #genesis: First;
+  readonly #genesis: GenesisTerms;
   readonly #history: () => readonly SetsFrom[];
   /** For each hash, whether it was in force under rules that allow isolated code. */
   readonly #codes = new Map<string, boolean>();
   #seenSets = 0;
 
   /** @param history returns the producer sets from block 0 on */
-  constructor(genesis: First, history: () => readonly SetsFrom[]) {
+  constructor(genesis: GenesisTerms, history: () => readonly SetsFrom[]) {
     this.#genesis = genesis;
     this.#history = history;
   }
@@ -31,8 +31,9 @@ export class NamedCode {
   #update(): ReadonlyMap<string, boolean> {
     const history = this.#history();
     for (const { sets } of history.slice(this.#seenSets)) {
-      const code = codeOf(sets, this.#genesis);
-      if (code !== undefined) this.#codes.set(code, versionsOf(sets, this.#genesis.versions).rules >= ISOLATION_RULES);
+      const code = getCodeHash(sets, this.#genesis);
+      if (code !== undefined)
+        this.#codes.set(code, getSetVersions(sets, this.#genesis.versions).rules >= ISOLATION_RULES);
     }
     this.#seenSets = history.length;
     return this.#codes;

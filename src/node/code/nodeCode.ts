@@ -1,25 +1,25 @@
 /** The code of a running node: which application runs, which files it holds, and when it goes on after a halt. */
 import type { Application } from "../../../chain/execution/application.ts";
-import { applicationUnder, codeOf } from "../../../chain/execution/code.ts";
+import { resolveApplication, getCodeHash } from "../../../chain/execution/codeSelection.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
 import { type ProducerSets, type SetsFrom } from "../../../chain/producers/producerSets.ts";
 import { decodePacked, type Packed } from "../../application/loading/packedFile.ts";
 import {
-  codesIn,
+  listCodesByAge,
   findCode,
-  installAdvice,
-  listedIn,
+  formatInstallAdvice,
+  readCodeList,
   moveCode,
   removeCode,
-  supplyAdvice,
+  formatSupplyAdvice,
   writeCode,
-  writeList,
+  writeCodeList,
 } from "../../directory/codeFiles.ts";
 import type { InstalledCode } from "../../directory/installedCode.ts";
-import { messageOf } from "../../system/systemError.ts";
+import { getErrorMessage } from "../../system/systemError.ts";
 import type { StartOptions } from "../startTypes.ts";
-import type { Halt } from "../../../consensus/reasons.ts";
-import type { CodeFacts, Wanted } from "./codeProblems.ts";
+import type { HaltReason } from "../../../consensus/reasons.ts";
+import type { CodeFacts, MissingCode } from "./codeProblems.ts";
 import { CodePreloader } from "./codePreloader.ts";
 import { NamedCode } from "./namedCode.ts";
 import { CODE_FILES_MAX, type CodeStore } from "../../../consensus/replica/gossip/codeExchange.ts";
@@ -28,26 +28,26 @@ import { CODE_FILES_MAX, type CodeStore } from "../../../consensus/replica/gossi
 export const REPORTED_CODES_MAX = 8;
 
 /** Time after which a node reports that no peer sends a code file, ms. One silent peer takes half of it. */
-const ARRIVES_WITHIN_MS = 30_000;
+const FETCH_WARNING_MS = 30_000;
 
 export interface CodeHost {
   /** Monotonic time, ms. */
   now(): number;
   isSynced(): boolean;
   /** Hash of the code of a change that is under way or waits for its new producers. */
-  decided(): string | undefined;
+  getDecidedCode(): string | undefined;
   /** Hashes of the code that open and approved proposals name. */
-  proposed(): readonly string[];
+  listProposedCodes(): readonly string[];
   /** Hashes of the proposed code that is likely to come into force. */
-  expected(): readonly string[];
+  listExpectedCodes(): readonly string[];
   /** Producer sets that vote on the next block. */
-  sets(): ProducerSets;
+  getProducerSets(): ProducerSets;
   /** Producer sets of the irreversible chain. */
-  history(): readonly SetsFrom[];
+  getSetsHistory(): readonly SetsFrom[];
   /** Hashes of the code that enough producers report running to include an honest one. */
-  reported(): readonly string[];
+  listReportedCodes(): readonly string[];
   /** Restarts the node within the process. */
-  startAgain(): void;
+  restart(): void;
 }
 
 /** The running code, as health reports and the status show it. */
@@ -67,16 +67,16 @@ export class NodeCode implements CodeStore {
   readonly #named: NamedCode;
   readonly #preloader = new CodePreloader();
   /** Hash of the missing code because of which the node has halted. */
-  #awaited: string | undefined;
+  #awaitedCode: string | undefined;
   /** True while the node opens again. It shows its last status meanwhile, so the code still counts as awaited. */
   #isResuming = false;
   /** True if the node has halted because no file at all could execute the next block. */
   #awaitsAnyFile = false;
   /** The last logged state of the awaited code. */
-  #told: Wanted["state"] | undefined;
+  #lastLoggedState: MissingCode["state"] | undefined;
   #logHalt: () => void = () => undefined;
   /** The file that the chain needs next, and since when this node has lacked it. */
-  #sought: { readonly code: string; readonly since: number } | undefined;
+  #neededCode: { readonly code: string; readonly since: number } | undefined;
   /** The kinds of the received files, by hash. */
   readonly #received = new Map<string, "isolated" | "trusted" | "unusable">();
 
@@ -86,15 +86,15 @@ export class NodeCode implements CodeStore {
     this.#genesis = genesis;
     this.#installed = installed;
     this.#host = host;
-    this.#named = new NamedCode(genesis, () => host.history());
-    this.#readReceived();
+    this.#named = new NamedCode(genesis, () => host.getSetsHistory());
+    this.#scanReceived();
   }
 
   /** Lets the chain choose among the installed files. To be called when the host has producer sets. */
-  begin(): void {
+  start(): void {
     const installed = this.#installed;
     if (installed === undefined) return;
-    installed.current = () => applicationUnder(installed.application, this.#host.sets(), this.#genesis);
+    installed.current = () => resolveApplication(installed.application, this.#host.getProducerSets(), this.#genesis);
     this.refresh();
   }
 
@@ -104,21 +104,24 @@ export class NodeCode implements CodeStore {
 
   /** Hash of the code that the chain names for the next block. */
   get inForce(): string | undefined {
-    return codeOf(this.#host.sets(), this.#genesis);
+    return getCodeHash(this.#host.getProducerSets(), this.#genesis);
   }
 
   /** The code for lack of which the node has halted, and other code that the chain needs and that cannot run here. */
   get wanted(): Pick<CodeFacts, "awaited" | "lacking"> {
-    const lacking = [this.#host.decided(), this.inForce].find((code) => code !== undefined && !this.mayRun(code));
-    if (this.#awaited !== undefined) return { awaited: this.#wanted(this.#awaited), lacking: undefined };
-    return { awaited: undefined, lacking: lacking === undefined ? undefined : this.#wanted(lacking) };
+    const lacking = [this.#host.getDecidedCode(), this.inForce].find(
+      (code) => code !== undefined && !this.canRun(code),
+    );
+    if (this.#awaitedCode !== undefined)
+      return { awaited: this.#describeMissing(this.#awaitedCode), lacking: undefined };
+    return { awaited: undefined, lacking: lacking === undefined ? undefined : this.#describeMissing(lacking) };
   }
 
-  #wanted(code: string): Wanted {
-    if (this.has(code)) return { code, state: this.mayRun(code) ? "fetching" : "notInstalled" };
+  #describeMissing(code: string): MissingCode {
+    if (this.has(code)) return { code, state: this.canRun(code) ? "fetching" : "notInstalled" };
     const now = this.#host.now();
-    if (this.#sought?.code !== code) this.#sought = { code, since: now };
-    return { code, state: now < this.#sought.since + ARRIVES_WITHIN_MS ? "fetching" : "notGiven" };
+    if (this.#neededCode?.code !== code) this.#neededCode = { code, since: now };
+    return { code, state: now < this.#neededCode.since + FETCH_WARNING_MS ? "fetching" : "notGiven" };
   }
 
   /** The running code; undefined for a built-in application, and for one that an embedding program supplies. */
@@ -134,40 +137,40 @@ export class NodeCode implements CodeStore {
   }
 
   /** Whether a file is here, and is installed or isolated. */
-  mayRun(code: string): boolean {
-    return this.#installed?.mayRun(code) === true;
+  canRun(code: string): boolean {
+    return this.#installed?.canRun(code) === true;
   }
 
   /** A file that this node holds, whether it is installed or not. */
-  file(code: string): Packed | undefined {
-    return this.#installed?.file(code) ?? findCode(this.#options.dir, code);
+  findFile(code: string): Packed | undefined {
+    return this.#installed?.findFile(code) ?? findCode(this.#options.dir, code);
   }
 
   /** Rescans the code folders, and installs or uninstalls files according to the chain and the proposals. */
   refresh(): void {
     try {
-      this.#readReceived();
-      this.#keepNamed();
-      this.#followProposals();
+      this.#scanReceived();
+      this.#installNamedCode();
+      this.#uninstallUnproposed();
       this.#installed?.refresh();
-      if (this.#noteNamed()) this.#installed?.refresh();
+      if (this.#recordNamedCode()) this.#installed?.refresh();
     } catch (error) {
-      this.#options.log.write("warn", "application", `the installed code cannot be read: ${messageOf(error)}`);
+      this.#options.log.write("warn", "application", `the installed code cannot be read: ${getErrorMessage(error)}`);
     }
   }
 
   /** Scans the folder of received code, which also gets the files that are uninstalled. */
-  #readReceived(): void {
-    for (const code of codesIn(this.#options.dir, "received")) {
-      const file = this.#received.has(code) ? undefined : this.file(code);
-      if (file !== undefined) this.#received.set(code, kindOf(file));
+  #scanReceived(): void {
+    for (const code of listCodesByAge(this.#options.dir, "received")) {
+      const file = this.#received.has(code) ? undefined : this.findFile(code);
+      if (file !== undefined) this.#received.set(code, getCodeKind(file));
     }
   }
 
   /** Installs the received isolated files that the irreversible chain names. */
-  #keepNamed(): void {
+  #installNamedCode(): void {
     for (const [code, kind] of this.#received) {
-      if (kind !== "isolated" || !this.wasNamed(code)) continue;
+      if (kind !== "isolated" || !this.isReferenced(code)) continue;
       moveCode(this.#options.dir, "installed", code);
       this.#received.delete(code);
     }
@@ -177,43 +180,43 @@ export class NodeCode implements CodeStore {
    * Uninstalls a file whose last proposal has ended without effect. A node that is behind cannot know that, so it
    * waits.
    */
-  #followProposals(): void {
+  #uninstallUnproposed(): void {
     const { dir, log } = this.#options;
-    const [before, proposed] = [listedIn(dir, "proposed") ?? [], this.#host.proposed()];
+    const [before, proposed] = [readCodeList(dir, "proposed") ?? [], this.#host.listProposedCodes()];
     if (before.length + proposed.length === 0) return;
-    const after = codesIn(dir, "installed").filter((code) => {
-      if (this.wasNamed(code)) return false;
+    const after = listCodesByAge(dir, "installed").filter((code) => {
+      if (this.isReferenced(code)) return false;
       if (proposed.includes(code)) return true;
       if (!before.includes(code)) return false;
-      if (code === this.inForce || code === this.#host.decided() || !this.#host.isSynced()) return true;
+      if (code === this.inForce || code === this.#host.getDecidedCode() || !this.#host.isSynced()) return true;
       moveCode(dir, "received", code);
       log.write("info", "application", "has uninstalled code whose proposal has ended", { code });
       return false;
     });
-    if (after.join() !== before.join()) writeList(dir, "proposed", after);
+    if (after.join() !== before.join()) writeCodeList(dir, "proposed", after);
   }
 
   /**
    * Records the installed files that the chain names, because only those may replace missing code.
    * @returns whether the list changed
    */
-  #noteNamed(): boolean {
+  #recordNamedCode(): boolean {
     const codes = this.#installed?.codes ?? [];
     if (codes.length === 0) return false;
     const { dir } = this.#options;
-    const [known, reported] = [listedIn(dir, "named"), this.#host.reported()];
-    const named = codes.filter((code) => this.wasNamed(code) || reported.includes(code));
+    const [known, reported] = [readCodeList(dir, "named"), this.#host.listReportedCodes()];
+    const named = codes.filter((code) => this.isReferenced(code) || reported.includes(code));
     const noted = new Set(known);
     const added = named.filter((code) => !noted.has(code));
     if (added.length === 0 && (known !== undefined || !this.#beganUnpacked)) return false;
-    writeList(dir, "named", [...(known ?? []), ...added]);
+    writeCodeList(dir, "named", [...(known ?? []), ...added]);
     return true;
   }
 
   /** Whether the chain's first blocks run with unpacked code here. */
   get #beganUnpacked(): boolean {
     const { terms, versions } = this.#genesis;
-    const first = this.#installed?.withCode(terms?.code, versions.application);
+    const first = this.#installed?.loadByHash(terms?.code, versions.application);
     return first?.ok === true && !this.isInstalled(first.value.code ?? "");
   }
 
@@ -223,14 +226,16 @@ export class NodeCode implements CodeStore {
   tick(): void {
     if (this.#installed === undefined) return;
     this.refresh();
-    this.#installed.checkNext();
-    this.#preloader.update(this.#host.expected(), (code) => (this.has(code) ? this.file(code) : undefined));
-    if (this.#awaited === undefined || this.#isResuming) return;
-    if (!this.mayRun(this.#awaited) && !(this.#awaitsAnyFile && this.#installed.current().ok))
-      return this.#tell(this.#awaited);
-    this.#options.log.write("info", "application", "continues with the installed code", { code: this.#awaited });
+    this.#installed.verifyNextFile();
+    this.#preloader.update(this.#host.listExpectedCodes(), (code) =>
+      this.has(code) ? this.findFile(code) : undefined,
+    );
+    if (this.#awaitedCode === undefined || this.#isResuming) return;
+    if (!this.canRun(this.#awaitedCode) && !(this.#awaitsAnyFile && this.#installed.current().ok))
+      return this.#logWaitReason(this.#awaitedCode);
+    this.#options.log.write("info", "application", "continues with the installed code", { code: this.#awaitedCode });
     this.#isResuming = true;
-    this.#host.startAgain();
+    this.#host.restart();
   }
 
   /**
@@ -238,31 +243,33 @@ export class NodeCode implements CodeStore {
    * @param logHalt is called once the operator has to act
    * @returns whether the node only waits for code
    */
-  halted(reason: Halt, logHalt: () => void): boolean {
+  onHalt(reason: HaltReason, logHalt: () => void): boolean {
     const code = this.inForce;
     // A later file that stands in may give another result for an old block.
     const isAwaited = reason.code === "CODE_MISSING" ? reason.hash === code : reason.code === "EXECUTION_DIFFERS";
     // The file may have arrived since it was missed.
     if (!isAwaited || code === undefined || this.#installed?.wasMissed(code) !== true) return false;
-    this.#awaited = code;
+    this.#awaitedCode = code;
     this.#logHalt = logHalt;
     this.#awaitsAnyFile = !this.#installed.current().ok;
-    this.#tell(code);
+    this.#logWaitReason(code);
     return true;
   }
 
   /** Logs why the node waits for code, if the reason has changed. */
-  #tell(code: string): void {
+  #logWaitReason(code: string): void {
     const { dir, log } = this.#options;
-    const { state } = this.#wanted(code);
-    if (state === this.#told) return;
-    this.#told = state;
+    const { state } = this.#describeMissing(code);
+    if (state === this.#lastLoggedState) return;
+    this.#lastLoggedState = state;
     if (state === "fetching")
       return log.write("info", "application", "fetches the code that the chain names from its peers", { code });
     this.#logHalt();
     const until = "HALTED until the application code that the chain names is installed";
     const advice =
-      state === "notInstalled" ? installAdvice(dir, code) : `No peer has sent it. ${supplyAdvice(dir, code)}`;
+      state === "notInstalled"
+        ? formatInstallAdvice(dir, code)
+        : `No peer has sent it. ${formatSupplyAdvice(dir, code)}`;
     log.write("error", "node", `${until}. ${advice}. The node then continues automatically`, { code });
   }
 
@@ -271,10 +278,10 @@ export class NodeCode implements CodeStore {
   }
 
   read(code: string): Uint8Array | undefined {
-    return this.file(code)?.bytes;
+    return this.findFile(code)?.bytes;
   }
 
-  wasNamed(code: string): boolean {
+  isReferenced(code: string): boolean {
     return this.#named.has(code);
   }
 
@@ -282,35 +289,35 @@ export class NodeCode implements CodeStore {
    * Lists past code that this node lacks because it began with a snapshot or a later file. Backups and new nodes need
    * it.
    */
-  earlier(): string[] {
+  listEarlierCodes(): string[] {
     const held = new Set(this.#installed?.codes);
     return this.#named.listFetchable().filter((code) => !held.has(code));
   }
 
   /** Stores a received file, and deletes old ones that nothing names. */
-  keep(code: string, bytes: Uint8Array, named: readonly string[]): void {
+  storeReceived(code: string, bytes: Uint8Array, named: readonly string[]): void {
     const { dir, log } = this.#options;
     const packed = decodePacked(bytes);
-    const isNeeded = (each: string): boolean => named.includes(each) || this.wasNamed(each);
+    const isNeeded = (each: string): boolean => named.includes(each) || this.isReferenced(each);
     try {
-      const unnamed = codesIn(dir, "received").filter((each) => !isNeeded(each));
+      const unnamed = listCodesByAge(dir, "received").filter((each) => !isNeeded(each));
       for (const old of unnamed.slice(0, -CODE_FILES_MAX)) removeCode(dir, "received", old);
-      const held = codesIn(dir, "received");
+      const held = listCodesByAge(dir, "received");
       for (const each of this.#received.keys())
         if (!held.includes(each) && !isNeeded(each)) this.#received.delete(each);
       if (packed.ok) writeCode(dir, "received", packed.value);
-      const kind = packed.ok ? kindOf(packed.value) : "unusable";
+      const kind = packed.ok ? getCodeKind(packed.value) : "unusable";
       this.#received.set(code, kind);
       this.#installed?.refresh();
       if (!packed.ok) log.write("warn", "application", `the file of code ${code} is unusable: ${packed.error}`);
       else if (kind === "isolated") log.write("info", "application", "has received isolated code", { code });
       else log.write("info", "application", "has received code, which does not run unless it is installed", { code });
     } catch (error) {
-      log.write("warn", "application", `received code cannot be stored: ${messageOf(error)}`, { code });
+      log.write("warn", "application", `received code cannot be stored: ${getErrorMessage(error)}`, { code });
     }
   }
 }
 
-function kindOf({ isIsolated }: Packed): "isolated" | "trusted" {
+function getCodeKind({ isIsolated }: Packed): "isolated" | "trusted" {
   return isIsolated ? "isolated" : "trusted";
 }

@@ -4,19 +4,19 @@
  */
 import { statfs } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { OpenedPage } from "../../../chain/history/historyPage.ts";
-import { type DatedHeight, type Retention, wantsBlock } from "../../../chain/history/retention.ts";
+import type { VerifiedHistoryPage } from "../../../chain/history/historyPage.ts";
+import { type HeightAndTime, type Retention, shouldRetainBlock } from "../../../chain/history/retention.ts";
 import type { HistoryStore } from "../../../consensus/replica/start.ts";
 import { LocalBackfill } from "../../storage/history/localBackfill.ts";
 import { type MissingBlock, StoredHistory } from "../../storage/history/storedHistory.ts";
 import { StorageError } from "../../storage/types.ts";
 import type { Logger } from "../../system/logging.ts";
-import { messageOf } from "../../system/systemError.ts";
+import { getErrorMessage } from "../../system/systemError.ts";
 import { type BackfillFacts, isNearlyFull } from "../health/health.ts";
 import type { NodeDisk } from "./disk.ts";
 
 /** Interval of the checks for new page files and free disk space, ms. */
-const LOOK_EVERY_MS = 2_000;
+const POLL_INTERVAL_MS = 2_000;
 /** Time without a page after which the backfill counts as stalled, ms. */
 const STALLED_AFTER_MS = 30_000;
 
@@ -26,10 +26,10 @@ export interface BackfillHost {
   readonly retention: Retention;
   readonly log: Logger;
   /** The newest irreversible block. */
-  readonly newest: () => DatedHeight;
+  readonly getNewestBlock: () => HeightAndTime;
   readonly isCatchingUp: () => boolean;
   /** Called when a block is wanted from peers. */
-  readonly onWanted: () => void;
+  readonly onBlockWanted: () => void;
 }
 
 export class NodeBackfill implements HistoryStore {
@@ -41,7 +41,7 @@ export class NodeBackfill implements HistoryStore {
   #missing: MissingBlock | undefined;
   /** The block to request from peers. It is set only while no page is being written and no local page has the block. */
   #wanted: MissingBlock | undefined;
-  #fetched: OpenedPage | undefined;
+  #fetched: VerifiedHistoryPage | undefined;
   /** The last reason why a page could not be read or written. */
   #fault: string | undefined;
   #movedAt = performance.now();
@@ -73,21 +73,21 @@ export class NodeBackfill implements HistoryStore {
     };
   }
 
-  findWanted(): MissingBlock | undefined {
+  findNewestMissing(): MissingBlock | undefined {
     return this.#wanted;
   }
 
   readReceipts(height: number): Uint8Array | undefined {
     try {
-      return this.#disk.derived.receipts(height);
+      return this.#disk.derived.readReceipts(height);
     } catch (error) {
       if (!(error instanceof StorageError)) throw error;
-      this.#disk.tellDamaged(error);
+      this.#disk.logDamagedBlock(error);
       return undefined;
     }
   }
 
-  onFetched(page: OpenedPage): void {
+  onFetched(page: VerifiedHistoryPage): void {
     this.#wanted = undefined;
     this.#fetched = page;
     this.#pause.abort();
@@ -106,16 +106,16 @@ export class NodeBackfill implements HistoryStore {
   async #run(): Promise<void> {
     while (!this.#isStopped) {
       const { signal } = (this.#pause = new AbortController());
-      const isMore = await this.#work().catch((error: unknown) => this.#onFault(messageOf(error)));
-      if (isMore !== true) await sleep(LOOK_EVERY_MS, undefined, { signal, ref: false }).catch(() => undefined);
+      const isMore = await this.#runStep().catch((error: unknown) => this.#onFault(getErrorMessage(error)));
+      if (isMore !== true) await sleep(POLL_INTERVAL_MS, undefined, { signal, ref: false }).catch(() => undefined);
     }
   }
 
   /** Performs one step of the backfill. @returns whether another step can follow at once */
-  async #work(): Promise<boolean> {
+  async #runStep(): Promise<boolean> {
     this.#updateMissing();
     if (await this.#fillIndex()) return true;
-    if (performance.now() >= this.#looksAt) await this.#look();
+    if (performance.now() >= this.#looksAt) await this.#refresh();
     const fetched = this.#fetched;
     this.#fetched = undefined;
     if (fetched !== undefined) await this.#history.add(fetched);
@@ -126,15 +126,16 @@ export class NodeBackfill implements HistoryStore {
     }
     if (this.#fetched !== undefined) return true;
     this.#wanted = mayCopy ? this.#missing : undefined;
-    if (mayCopy && !this.#isStopped) this.#host.onWanted();
+    if (mayCopy && !this.#isStopped) this.#host.onBlockWanted();
     return false;
   }
 
-  readonly #wants = (block: MissingBlock): boolean => wantsBlock(this.#host.retention, block, this.#host.newest());
+  readonly #wants = (block: MissingBlock): boolean =>
+    shouldRetainBlock(this.#host.retention, block, this.#host.getNewestBlock());
 
   #updateMissing(): void {
-    const { firstWhole } = this.#history;
-    const next = this.#history.findBelow(firstWhole);
+    const { firstWithReceipts: firstWhole } = this.#history;
+    const next = this.#history.findMissingBelow(firstWhole);
     const before = this.#missing;
     this.#missing = next !== undefined && this.#wants(next) ? next : undefined;
     if ((before === undefined) === (this.#missing === undefined)) return;
@@ -145,9 +146,9 @@ export class NodeBackfill implements HistoryStore {
     else log.write("info", "storage", "has copied its history", { from: firstWhole });
   }
 
-  async #look(): Promise<void> {
-    const { newest, isCatchingUp } = this.#host;
-    this.#looksAt = performance.now() + LOOK_EVERY_MS;
+  async #refresh(): Promise<void> {
+    const { getNewestBlock: newest, isCatchingUp } = this.#host;
+    this.#looksAt = performance.now() + POLL_INTERVAL_MS;
     await this.#local.pages.refresh();
     await this.#local.removeCopied(newest().height);
     if (this.#missing === undefined) return this.#local.pages.removeFiles(newest().height);
@@ -164,7 +165,7 @@ export class NodeBackfill implements HistoryStore {
       this.#indexes = false;
       this.#host.log.write("error", "storage", `the transaction index is incomplete: ${String(error)}`);
     }
-    await sleep(this.#disk.derived.hasRoom ? 0 : 100);
+    await sleep(this.#disk.derived.hasCapacity ? 0 : 100);
     return true;
   }
 

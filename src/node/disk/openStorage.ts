@@ -1,21 +1,21 @@
 /** The first half of a start: opens what a node's directory holds, and restores the chain from it. */
 import type { Application } from "../../../chain/execution/application.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
-import { type ProducerSets, setsAt, versionsOf } from "../../../chain/producers/producerSets.ts";
+import { type ProducerSets, getSetsAt, getSetVersions } from "../../../chain/producers/producerSets.ts";
 import { ISOLATION_RULES } from "../../../chain/versions.ts";
 import { findCode } from "../../directory/codeFiles.ts";
-import { installedCodeOf } from "../../directory/findApplication.ts";
+import { openInstalledCode } from "../../directory/findApplication.ts";
 import { toGenesis } from "../../directory/genesisFile.ts";
 import { KnownPeers } from "../../directory/knownPeers.ts";
-import { OFF_PEERS, OperatorList, REJECTED_BLOCKS } from "../../directory/operatorList.ts";
-import { forgetRestoredKey, hasForeignKey } from "../../directory/restoredNode.ts";
+import { BANNED_PEERS, OperatorList, REJECTED_BLOCKS } from "../../directory/operatorList.ts";
+import { removeRestoredKeyFile, hasForeignKey } from "../../directory/restoredNode.ts";
 import type { ChainReader } from "../../storage/chain/chainReader.ts";
 import { StartError, type StartOptions } from "../startTypes.ts";
 import { type DiskEvents, NodeDisk } from "./disk.ts";
-import { rebuildState } from "./firstState.ts";
-import { type Restored, restoreFromDisk, voteRecordWarning } from "./restoreFromDisk.ts";
+import { rebuildState } from "./rebuildState.ts";
+import { type RestoredState, restoreFromDisk, findVoteRecordWarning } from "./restoreFromDisk.ts";
 import { ok } from "../../../base/result.ts";
-import { applicationUnder, codeOf } from "../../../chain/execution/code.ts";
+import { resolveApplication, getCodeHash } from "../../../chain/execution/codeSelection.ts";
 import { applicationByName } from "../../application/loading/applicationByName.ts";
 import { openNodeCode } from "../../directory/codeSources.ts";
 import { InstalledCode } from "../../directory/installedCode.ts";
@@ -32,7 +32,7 @@ export interface NodeStorage {
   readonly knownPeers: KnownPeers;
   /** The open databases. The caller closes them. */
   readonly disk: NodeDisk;
-  readonly restored: Restored;
+  readonly restored: RestoredState;
 }
 
 /**
@@ -46,7 +46,7 @@ export async function openStorage(options: StartOptions, events: DiskEvents, was
   const { chainId } = genesis;
   const { application, installed } = applicationOf(options, genesis);
   const rejected = OperatorList.open(REJECTED_BLOCKS, dir);
-  const off = OperatorList.open(OFF_PEERS, dir);
+  const off = OperatorList.open(BANNED_PEERS, dir);
   const knownPeers = await KnownPeers.open(dir, chainId, log);
   onProgress("makes state.db from a snapshot or the first state, if it is missing");
   await rebuildState(dir, genesis, application, log);
@@ -58,13 +58,13 @@ export async function openStorage(options: StartOptions, events: DiskEvents, was
     await dropForeignRecord(disk, options);
     const restored = await restoreFromDisk(genesis, application, disk, log, {
       onProgress: (doing) => onProgress(doing, true),
-      mayLackCode: (next) => wasRunning || mayFetch(dir, genesis, next, installed),
+      canStartWithoutCode: (next) => wasRunning || canFetchCode(dir, genesis, next, installed),
     });
     const { reader } = disk.chain;
-    requireTrusted(reader, options);
+    assertTrustedBlock(reader, options);
     const { record, oldest } = restored;
-    const { engine = genesis.engine } = setsAt(oldest.producerSets, oldest.block.header.height + 1).current;
-    const warning = voteRecordWarning(engine, reader.file, record ?? reader.meta().record.verdict);
+    const { engine = genesis.engine } = getSetsAt(oldest.producerSets, oldest.block.header.height + 1).current;
+    const warning = findVoteRecordWarning(engine, reader.file, record ?? reader.readMeta().record.verdict);
     if (warning !== undefined) log.write(warning.level, "consensus", warning.message);
     return { genesis, application, installed, rejected, off, knownPeers, disk, restored };
   } catch (error) {
@@ -74,17 +74,22 @@ export async function openStorage(options: StartOptions, events: DiskEvents, was
 }
 
 /** Whether the code of the next block is missing, and may be isolated. */
-function mayFetch(dir: string, genesis: Genesis, next: ProducerSets, installed: InstalledCode | undefined): boolean {
-  const code = codeOf(next, genesis);
+function canFetchCode(
+  dir: string,
+  genesis: Genesis,
+  next: ProducerSets,
+  installed: InstalledCode | undefined,
+): boolean {
+  const code = getCodeHash(next, genesis);
   if (code === undefined || installed?.has(code) === true) return false;
-  return versionsOf(next, genesis.versions).rules >= ISOLATION_RULES && !findCode(dir, code);
+  return getSetVersions(next, genesis.versions).rules >= ISOLATION_RULES && !findCode(dir, code);
 }
 
 /** Drops the first vote record of a restored directory if the key is not the one for which the record was made [S12]. */
 async function dropForeignRecord(disk: NodeDisk, { dir, key, log }: StartOptions): Promise<void> {
   if (!hasForeignKey(dir, key.publicKey)) return;
-  await disk.chain.dropRecord();
-  forgetRestoredKey(dir);
+  await disk.chain.dropVoteRecord();
+  removeRestoredKeyFile(dir);
   const what = `${dir} was restored with a new key, and has another key now`;
   log.write("error", "storage", `${what}. The node does not know the votes of this key, so it follows without voting`);
 }
@@ -93,8 +98,8 @@ async function dropForeignRecord(disk: NodeDisk, { dir, key, log }: StartOptions
  * Throws if the stored block at the trusted height is not the trusted block. The replica checks blocks that arrive
  * later.
  */
-function requireTrusted(chain: ChainReader, { config: { trustedBlock } }: StartOptions): void {
-  const id = trustedBlock && chain.idAt(trustedBlock.height);
+function assertTrustedBlock(chain: ChainReader, { config: { trustedBlock } }: StartOptions): void {
+  const id = trustedBlock && chain.readIdAt(trustedBlock.height);
   if (id === undefined || id === trustedBlock?.id) return;
   const message = `block ${trustedBlock?.height} is ${id} here, and node.trustedBlock says ${trustedBlock?.id}`;
   throw new StartError("OTHER_CHAIN", `${message}: this node is not on the chain that you trust`);
@@ -107,10 +112,10 @@ function applicationOf(options: StartOptions, first: Genesis): Pick<NodeStorage,
   if (builtIn !== undefined) return { application: given ?? builtIn, installed: undefined };
   const installed =
     given === undefined
-      ? installedCodeOf(name, config.applicationModule, dir)
+      ? openInstalledCode(name, config.applicationModule, dir)
       : new InstalledCode(name, openNodeCode(dir, undefined), () => ok(given));
   const { application } = installed;
-  const ofGenesis = applicationUnder(application, { current: first.configuration }, first);
+  const ofGenesis = resolveApplication(application, { current: first.configuration }, first);
   if (!ofGenesis.ok) throw new StartError("UNKNOWN_APPLICATION", ofGenesis.error);
   installed.current = () => ofGenesis;
   return { application, installed };

@@ -1,7 +1,7 @@
 /** Answers clients' requests for private documents, and decides who may ask. Every method rejects with a DocumentRefusal. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { utf8 } from "../../../base/bytes.ts";
-import { signingDigest } from "../../../chain/block/signing.ts";
+import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import { countParts } from "../../../chain/documents/pieces.ts";
 import { type DocumentRecord, PART_BYTES } from "../../../chain/documents/records.ts";
 import type { DocumentCopy, DocumentsView } from "../../../consensus/replica/documents/types.ts";
@@ -15,21 +15,21 @@ import { verifySignature } from "../../system/signatures.ts";
 import type { ReadVerdict } from "../reads/pendingReads.ts";
 import { describeConsent, describeNaming } from "./holderSteps.ts";
 
-const HEADER = /^([0-9a-f]{64})\.(\d{1,16})\.([\w-]{86})$/;
+const AUTH_HEADER_PATTERN = /^([0-9a-f]{64})\.(\d{1,16})\.([\w-]{86})$/;
 const HEADER_LIFETIME_MS = 300_000;
 const PAGE_ROWS = 200;
 /** Number and interval of the polls with which a backup request waits until the change feeds are applied. */
 const FEED_WAIT = { tries: 100, ms: 50 };
-const WORST_FIRST = ["overQuota", "missing", "fetching"] as const;
+const STATES_BY_SEVERITY = ["overQuota", "missing", "fetching"] as const;
 
 export interface ServiceHost {
   readonly self: string;
   readonly chainId: string;
   /** The organisations in the setting `documents.organisations`. */
   readonly organisations: readonly string[];
-  readonly view: () => DocumentsView;
+  readonly getView: () => DocumentsView;
   readonly now: () => number;
-  readonly linearizable: () => Promise<ReadVerdict>;
+  readonly awaitLinearizable: () => Promise<ReadVerdict>;
   readonly findCopies: (id: string) => Promise<readonly DocumentCopy[]>;
 }
 
@@ -38,7 +38,7 @@ export interface Download {
   readonly parts: AsyncIterable<Uint8Array>;
 }
 
-type Header = string | undefined;
+type AuthHeader = string | undefined;
 
 export class DocumentService {
   readonly #store: DocumentStore;
@@ -50,24 +50,24 @@ export class DocumentService {
   }
 
   listOrganisations(): readonly string[] {
-    return this.#host.view().holdsFor;
+    return this.#host.getView().holdsFor;
   }
 
-  async uploadPart(header: Header, upload: string, part: number, data: Uint8Array): Promise<void> {
+  async uploadPart(header: AuthHeader, upload: string, part: number, data: Uint8Array): Promise<void> {
     const key = this.#authenticate(header, "upload");
-    const view = this.#host.view();
+    const view = this.#host.getView();
     // A linearizable read is needed only before a refusal, because `finishUpload` checks the account again.
     if (!view.holdsFor.includes(view.readState().findOrganisation(key) ?? "")) await this.#catchUp();
     await this.#store.uploadPart(this.#requireOrganisation(key), `${key}.${upload}`, part, data);
   }
 
-  async finishUpload(header: Header, upload: string, file: DocumentFile): Promise<void> {
+  async finishUpload(header: AuthHeader, upload: string, file: DocumentFile): Promise<void> {
     const key = this.#authenticate(header, "upload");
     const name = `${key}.${upload}`;
     await this.#catchUp();
     try {
       const organisation = this.#requireOrganisation(key);
-      const record = this.#host.view().readState().findRecord(file.id);
+      const record = this.#host.getView().readState().findRecord(file.id);
       if (record !== undefined) requireRecipient(record, organisation);
       else if (parseSender(file.id) !== organisation)
         throw new DocumentRefusal(
@@ -83,7 +83,7 @@ export class DocumentService {
   }
 
   async list(
-    header: Header,
+    header: AuthHeader,
     after: number,
     wanted?: DocumentStatus["state"],
   ): Promise<RouteAnswer<typeof listDocumentsRoute>> {
@@ -102,17 +102,17 @@ export class DocumentService {
     };
   }
 
-  async readStatus(header: Header, id: string, withCopies: boolean): Promise<DocumentStatus> {
+  async readStatus(header: AuthHeader, id: string, withCopies: boolean): Promise<DocumentStatus> {
     const key = this.#authenticate(header, id);
     await this.#catchUp();
     const organisation = this.#requireOrganisation(key);
     const status = this.#describe(id, this.#requireRecord(id, organisation), organisation);
     if (status.heldFiles.length < status.record.files.length && this.#store.listPayers().length > 0)
-      this.#store.index.makeDue(id);
+      this.#store.index.scheduleRetry(id);
     return withCopies ? { ...status, copies: await this.#host.findCopies(id) } : status;
   }
 
-  async download(header: Header, id: string, root: string, from: number): Promise<Download> {
+  async download(header: AuthHeader, id: string, root: string, from: number): Promise<Download> {
     const key = this.#authenticate(header, id);
     await this.#catchUp();
     const upload = await this.#store.findUpload(id, root);
@@ -136,7 +136,7 @@ export class DocumentService {
   async listForBackup(after: number): Promise<RouteAnswer<typeof documentBackupRoute>> {
     await this.#catchUp();
     const cursors = this.#store.readCursors();
-    const last = this.#host.view().readState().readLastChange();
+    const last = this.#host.getView().readState().readLastChange();
     for (let tries = 0; cursors.size > 0 && !hasApplied(this.#requireCurrent().readState(), cursors, last); tries++) {
       if (tries === FEED_WAIT.tries) throw new DocumentRefusal("DOCUMENTS_BEHIND");
       await sleep(FEED_WAIT.ms);
@@ -159,14 +159,14 @@ export class DocumentService {
   #describe(id: string, record: DocumentRecord, organisation: string): DocumentStatus {
     const states = record.files.map(({ root }) => this.#store.findState(id, root) ?? "fetching");
     const needed = [states[0], states[record.recipients.find((each) => each.organisation === organisation)?.file ?? 0]];
-    const state = record.erased ? "erased" : (WORST_FIRST.find((each) => needed.includes(each)) ?? "held");
+    const state = record.erased ? "erased" : (STATES_BY_SEVERITY.find((each) => needed.includes(each)) ?? "held");
     return { id, record, state, heldFiles: states.flatMap((each, at) => (each === "held" ? at : [])) };
   }
 
   /** @returns the key that has signed the header */
-  #authenticate(header: Header, scope: string): string {
+  #authenticate(header: AuthHeader, scope: string): string {
     const { self, chainId, now } = this.#host;
-    const [, key, expires = "", signature = ""] = HEADER.exec(header ?? "") ?? [];
+    const [, key, expires = "", signature = ""] = AUTH_HEADER_PATTERN.exec(header ?? "") ?? [];
     if (key === undefined)
       throw new DocumentRefusal(
         "ACCOUNT_REQUIRED",
@@ -179,24 +179,24 @@ export class DocumentService {
         `Cairn-Account must expire within 5 minutes after the node's time, ${now()}`,
       );
     const text = `${self} ${scope} ${expires}`;
-    const digest = signingDigest("documentAccess", chainId, utf8(text));
+    const digest = computeSigningDigest("documentAccess", chainId, utf8(text));
     if (verifySignature({ key, digest, signature: Buffer.from(signature, "base64url") })) return key;
     throw new DocumentRefusal("ACCOUNT_REQUIRED", `Cairn-Account has no valid signature of "${text}"`);
   }
 
   async #catchUp(): Promise<void> {
-    if ((await this.#host.linearizable()) !== "readable") throw new DocumentRefusal("DOCUMENTS_BEHIND");
+    if ((await this.#host.awaitLinearizable()) !== "readable") throw new DocumentRefusal("DOCUMENTS_BEHIND");
   }
 
   #requireCurrent(): DocumentsView {
-    const view = this.#host.view();
+    const view = this.#host.getView();
     if (!view.isCurrent) throw new DocumentRefusal("DOCUMENTS_BEHIND");
     return view;
   }
 
   /** Finds the organisation of a key's account, for which this node must hold documents. */
   #requireOrganisation(key: string): string {
-    const { self, organisations, view } = this.#host;
+    const { self, organisations, getView: view } = this.#host;
     const state = view().readState();
     const name = state.findOrganisation(key);
     if (name === undefined) throw new DocumentRefusal("ACCOUNT_REQUIRED", `the key ${key} signs for no account`);

@@ -4,7 +4,7 @@ import type {
   DocumentCopy,
   DocumentEffect,
   DocumentInput,
-  DocumentsStart,
+  DocumentsOptions,
   FileState,
 } from "../../../consensus/replica/documents/types.ts";
 import type { NodeStatus } from "../../api/node.ts";
@@ -12,23 +12,23 @@ import { readDocumentState } from "../../application/documents/documentState.ts"
 import { DocumentStore } from "../../storage/documents/documentStore.ts";
 import { removeIndex } from "../../storage/documents/fileIndex.ts";
 import { DocumentRefusal, locateDocuments } from "../../storage/documents/folder.ts";
-import { messageOf } from "../../system/systemError.ts";
+import { getErrorMessage } from "../../system/systemError.ts";
 import { type HealthFacts, isNearlyFull } from "../health/health.ts";
 import type { StartOptions } from "../startTypes.ts";
 import { DocumentService, type ServiceHost } from "./documentService.ts";
 
 const EXPIRE_EVERY_MS = 60_000;
 /** Time for which a storage fault is reported. Failed tasks are retried, so a lasting fault stays visible. */
-const FAULT_SHOWN_MS = 120_000;
+const FAULT_REPORT_MS = 120_000;
 
-interface DocumentsHost extends Pick<ServiceHost, "view" | "now" | "linearizable"> {
+interface DocumentsHost extends Pick<ServiceHost, "getView" | "now" | "awaitLinearizable"> {
   step(input: DocumentInput): void;
 }
 
 export class NodeDocuments {
   readonly store: DocumentStore;
   readonly service: DocumentService;
-  readonly replicaStart: DocumentsStart;
+  readonly replicaStart: DocumentsOptions;
   readonly #options: StartOptions;
   readonly #host: DocumentsHost;
   readonly #awaitedCopies = new Map<number, (copies: readonly DocumentCopy[]) => void>();
@@ -50,10 +50,10 @@ export class NodeDocuments {
     this.store = new DocumentStore(locateDocuments(dir), {
       chainId,
       quotaBytes,
-      hasRoom: (bytes) => hasRoom(dir, bytes),
+      hasRoom: (bytes) => hasDiskSpace(dir, bytes),
       onDamaged: (file) => log.write("warn", "storage", "a document's file is damaged, and is fetched again", { file }),
     });
-    const readState: DocumentsStart["readState"] = isDev
+    const readState: DocumentsOptions["readState"] = isDev
       ? (view) => ({ ...readDocumentState(view), listNodes: () => [self] })
       : readDocumentState;
     this.replicaStart = { organisations, quotaBytes, readState, index: this.store };
@@ -74,12 +74,12 @@ export class NodeDocuments {
   async stop(): Promise<void> {
     this.#isStopped = true;
     clearInterval(this.#timer);
-    this.endWaits();
+    this.cancelSearches();
     await this.store.close();
   }
 
   /** Resolves the pending searches for copies with an empty result, when the replica halts or stops. */
-  endWaits(): void {
+  cancelSearches(): void {
     for (const resolve of this.#awaitedCopies.values()) resolve([]);
   }
 
@@ -103,7 +103,7 @@ export class NodeDocuments {
     const totals = this.store.index.listTotals();
     const sum = (state: FileState, field: "files" | "bytes" = "files"): number =>
       totals.reduce((total, each) => total + (each.state === state ? each[field] : 0), 0);
-    const { holdsFor: organisations, isCurrent, isDrained } = this.#host.view();
+    const { holdsFor: organisations, isCurrent, isDrained } = this.#host.getView();
     return {
       organisations,
       current: isCurrent && isDrained,
@@ -116,7 +116,7 @@ export class NodeDocuments {
   }
 
   readHealth(): HealthFacts["documents"] {
-    const { holdsFor } = this.#host.view();
+    const { holdsFor } = this.#host.getView();
     // A folder that also has documents of a present organisation must stay, so it is no problem.
     const former = holdsFor.length === 0 ? this.store.organisations : [];
     const names = new Set([...this.replicaStart.organisations, ...former]);
@@ -133,27 +133,27 @@ export class NodeDocuments {
   }
 
   #expireUploads(): void {
-    const { isCurrent, isDrained } = this.#host.view();
+    const { isCurrent, isDrained } = this.#host.getView();
     this.store.expireUploads(Date.now(), isCurrent && isDrained).catch((error: unknown) => this.#onError(error));
   }
 
   #onError(error: unknown): void {
     if (error instanceof DocumentRefusal) return;
-    const message = messageOf(error);
+    const message = getErrorMessage(error);
     if (this.#findRecentFault() === undefined)
       this.#options.log.write("error", "storage", `cannot store or erase documents: ${message}`);
     this.#fault = { message, at: performance.now() };
   }
 
   #findRecentFault(): string | undefined {
-    return this.#fault !== undefined && performance.now() < this.#fault.at + FAULT_SHOWN_MS
+    return this.#fault !== undefined && performance.now() < this.#fault.at + FAULT_REPORT_MS
       ? this.#fault.message
       : undefined;
   }
 }
 
 /** A full disk would stop the node's votes, so documents leave it a reserve. */
-function hasRoom(dir: string, bytes: number): boolean {
+function hasDiskSpace(dir: string, bytes: number): boolean {
   try {
     const { bavail, blocks, bsize } = statfsSync(dir);
     return !isNearlyFull({ freeBytes: bavail * bsize - bytes, totalBytes: blocks * bsize });

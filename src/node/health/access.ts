@@ -13,7 +13,7 @@ export interface AccessFacts {
   readonly followersDiffer?: string | undefined;
 }
 
-export function accessOf({ http }: Config, isPrivate: boolean): AccessFacts {
+export function computeAccessFacts({ http }: Config, isPrivate: boolean): AccessFacts {
   const tokenFor = !hasToken(http) ? "nothing" : http.readWithoutToken ? "writing" : "everything";
   return { isPrivate, tokenFor, isHttpPublic: !LOOPBACK.test(http.host) };
 }

@@ -1,9 +1,9 @@
 /** Problems that come from the application's own work: migrations and scheduled calls. */
 import { type ProblemCode, PROBLEMS } from "../../api/codes.ts";
 import type { Problem } from "../../api/node.ts";
-import { nextAttempt } from "../../application/faultMessages.ts";
-import type { CallFailure } from "./callWatch.ts";
-import type { MigrationFacts } from "./migrationWatch.ts";
+import { describeUpgradeRetry } from "../../application/faultMessages.ts";
+import type { CallFailure } from "./scheduledCallMonitor.ts";
+import type { MigrationFacts } from "./migrationMonitor.ts";
 
 export function describeMigration({ status, isSkipped }: MigrationFacts): Problem {
   const { version, serving, phase, entries, collection, failure } = status;
@@ -26,7 +26,7 @@ export function describeMigration({ status, isSkipped }: MigrationFacts): Proble
     }
     case "failed": {
       const message = `${subject} has failed: ${failure ?? "the log of that time says why"}`;
-      const fix = isSkipped ? nextAttempt(version, serving) : "Correct the code, which can keep its version";
+      const fix = isSkipped ? describeUpgradeRetry(version, serving) : "Correct the code, which can keep its version";
       const action = `Version ${serving} serves, and no data is lost. ${fix}. Then pack and propose it.`;
       return makeProblem("MIGRATION_FAILED", message, action, facts);
     }

@@ -1,21 +1,21 @@
 /** The sentences for the reasons of `consensus/reasons.ts`: what has happened, and what the operator can do. */
 import { unreachable } from "../../../base/result.ts";
-import { lackText } from "../../../chain/execution/code.ts";
-import type { Abstention, Halt, Stall } from "../../../consensus/reasons.ts";
-import type { SetEnd } from "../../../consensus/sync/shownChain.ts";
+import { describeMissingRequirement } from "../../../chain/execution/codeSelection.ts";
+import type { AbstentionReason, HaltReason, StallReason } from "../../../consensus/reasons.ts";
+import type { ProducerSetEnd } from "../../../consensus/sync/chainComparison.ts";
 
 export interface Explanation {
   readonly message: string;
   readonly action: string;
 }
 
-const ASK = "Ask somebody whom you trust for a block of the right chain";
+const ASK_ADVICE = "Ask somebody whom you trust for a block of the right chain";
 
-export function haltText(halt: Halt): string {
+export function describeHalt(halt: HaltReason): string {
   switch (halt.code) {
     case "VERSION_MISSING":
     case "CODE_MISSING":
-      return lackText("this node", halt);
+      return describeMissingRequirement("this node", halt);
     case "EXECUTION_DIFFERS":
     case "OPERATOR_REJECTED":
       return `block ${halt.id} is certified and not valid here: ${halt.cause.detail}`;
@@ -33,13 +33,13 @@ export function haltText(halt: Halt): string {
       return `block ${halt.height} of this chain is ${halt.own}, but the trusted one is ${halt.other}`;
     case "TWO_CHAINS":
       return (
-        `neighbours show two chains, and producers of this one have signed both: ${endText(halt.first)}; ` +
-        `${endText(halt.second)}. ${ASK}, and start this node with --trust HEIGHT:ID`
+        `neighbours show two chains, and producers of this one have signed both: ${describeChainEnd(halt.first)}; ` +
+        `${describeChainEnd(halt.second)}. ${ASK_ADVICE}, and start this node with --trust HEIGHT:ID`
       );
     case "FALSE_CHAIN":
       return (
         `this node has a false chain, which former producers continued after their end: block ${halt.end.height} is ` +
-        `${halt.own} here, and ${endText(halt.end)}. ${ASK}, and make a new directory with --trust HEIGHT:ID`
+        `${halt.own} here, and ${describeChainEnd(halt.end)}. ${ASK_ADVICE}, and make a new directory with --trust HEIGHT:ID`
       );
     case "INVARIANT_VIOLATED":
       return `this invariant is violated, which is a bug to report: ${halt.invariant}`;
@@ -49,53 +49,59 @@ export function haltText(halt: Halt): string {
 }
 
 /** Advice that follows the reason of a halt if a transaction had another result here; else empty. */
-export function haltAdvice({ code }: Halt): string {
+export function getHaltAdvice({ code }: HaltReason): string {
   if (code !== "EXECUTION_DIFFERS") return "";
   const commands =
     "cairn status --all shows the code of each node, and cairn inspect DIR verify --against OTHER the transaction";
   return `. Compare the application's files and packages with those of the other nodes: ${commands}`;
 }
 
-function endText({ height, id, signers, next }: SetEnd): string {
+function describeChainEnd({ height, id, signers, next }: ProducerSetEnd): string {
   if (signers === undefined || next.producers === undefined)
     return `block ${height} ${id} hands over to the producer set ${next.hash}`;
-  return `block ${height} ${id}, signed by ${keysText(signers)}, makes ${keysText(next.producers)} the producers`;
+  return `block ${height} ${id}, signed by ${formatKeyList(signers)}, makes ${formatKeyList(next.producers)} the producers`;
 }
 
-const KEYS_SHOWN = 7;
+const LISTED_KEYS_MAX = 7;
 
-function keysText(keys: readonly string[]): string {
-  const shown = keys.slice(0, KEYS_SHOWN).map((key) => key.slice(0, 16));
-  return `${shown.join(", ")}${keys.length > KEYS_SHOWN ? ` and ${keys.length - KEYS_SHOWN} more` : ""}`;
+function formatKeyList(keys: readonly string[]): string {
+  const shown = keys.slice(0, LISTED_KEYS_MAX).map((key) => key.slice(0, 16));
+  return `${shown.join(", ")}${keys.length > LISTED_KEYS_MAX ? ` and ${keys.length - LISTED_KEYS_MAX} more` : ""}`;
 }
 
-const CONNECT = "Connect to a node that has the blocks: --peer.";
-const FASTER_DISK = "Wait. If this persists, give the node a faster disk.";
+const CONNECT_ADVICE = "Connect to a node that has the blocks: --peer.";
+const FASTER_DISK_ADVICE = "Wait. If this persists, give the node a faster disk.";
 
-export const STALL_TEXTS: Readonly<Record<Stall["code"], Explanation>> = {
+export const STALL_TEXTS: Readonly<Record<StallReason["code"], Explanation>> = {
   TRUSTED_BLOCK_UNSEEN: {
     message: "no connected peer shows that the trusted block is in its chain",
     action: "Check the block given with --trust, or connect to a node that has it: --peer.",
   },
-  SNAPSHOT_NOT_SERVED: { message: "no connected peer gives what comes next of the snapshot", action: CONNECT },
+  SNAPSHOT_NOT_SERVED: { message: "no connected peer gives what comes next of the snapshot", action: CONNECT_ADVICE },
   SNAPSHOT_NEEDED: {
     message:
       "no connected peer has the blocks that come next; with storage.snapshotSeconds above 0 a snapshot would do",
-    action: CONNECT,
+    action: CONNECT_ADVICE,
   },
-  BLOCKS_NOT_SERVED: { message: "no connected peer serves the blocks that come next", action: CONNECT },
-  BLOCKS_NOT_SENT: { message: "peers have more blocks, but are not sending them", action: CONNECT },
-  PEERS_BEHIND: { message: "producers report blocks that no connected peer sends", action: CONNECT },
-  PEERS_SILENT: { message: "peers were asked for the blocks that come next and have not answered", action: CONNECT },
+  BLOCKS_NOT_SERVED: { message: "no connected peer serves the blocks that come next", action: CONNECT_ADVICE },
+  BLOCKS_NOT_SENT: { message: "peers have more blocks, but are not sending them", action: CONNECT_ADVICE },
+  PEERS_BEHIND: { message: "producers report blocks that no connected peer sends", action: CONNECT_ADVICE },
+  PEERS_SILENT: {
+    message: "peers were asked for the blocks that come next and have not answered",
+    action: CONNECT_ADVICE,
+  },
   STATE_WRITES_BEHIND: {
     message: "execution waits for the state database to take what was executed",
-    action: FASTER_DISK,
+    action: FASTER_DISK_ADVICE,
   },
-  BLOCK_WRITES_BEHIND: { message: "the disk does not keep up", action: FASTER_DISK },
+  BLOCK_WRITES_BEHIND: { message: "the disk does not keep up", action: FASTER_DISK_ADVICE },
 };
 
 /** Explains why a producer does not vote. @param namesOf formats a list of producers */
-export function abstentionText(abstention: Abstention, namesOf: (keys: readonly string[]) => string): Explanation {
+export function explainAbstention(
+  abstention: AbstentionReason,
+  namesOf: (keys: readonly string[]) => string,
+): Explanation {
   switch (abstention.code) {
     case "RECORD_LOST":
       return {

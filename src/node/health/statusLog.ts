@@ -1,7 +1,7 @@
 /** Decides when a node logs its status: at once if its problems change, and otherwise at most once a minute. */
 import type { LogFields, Logger } from "../../system/logging.ts";
 
-const QUIET_MS = 60_000;
+const LOG_INTERVAL_MS = 60_000;
 
 interface StatusFields extends LogFields {
   readonly problems?: readonly string[];
@@ -24,7 +24,7 @@ export class StatusLog {
     const line = JSON.stringify(fields);
     const condition = JSON.stringify([isReady, fields.problems, fields.stalledBecause]);
     const isRoutine = isReady && condition === this.#last.condition;
-    if (line === this.#last.line || (isRoutine && now < this.#last.at + QUIET_MS)) return;
+    if (line === this.#last.line || (isRoutine && now < this.#last.at + LOG_INTERVAL_MS)) return;
     this.#last = { line, condition, at: now };
     this.#log.write(fields.stalledBecause === undefined ? "info" : "warn", "node", "status", fields);
   }

@@ -1,14 +1,14 @@
 /** Lists and publishes proposals for the API. The replica holds and gossips them. */
 import { ok, type Result } from "../../../base/result.ts";
-import { differenceSummary } from "../../../chain/producers/producerDifference.ts";
+import { summarizeDifference } from "../../../chain/producers/producerDifference.ts";
 import type { ReplicaDriver } from "../../../consensus/replica/driver.ts";
-import type { Board } from "../../../consensus/replica/gossip/proposalBoard.ts";
+import type { ProposalBoard } from "../../../consensus/replica/gossip/proposalBoard.ts";
 import { isLive } from "../../../consensus/replica/gossip/signedProposal.ts";
 import type { Replica } from "../../../consensus/replica/replica.ts";
 import type { ProposalSummary, ProposalView, SignedProposal } from "../../api/proposals.ts";
 import type { Clock } from "../../system/clock.ts";
 import type { StartOptions } from "../startTypes.ts";
-import { writeBoard } from "./proposalsFile.ts";
+import { writeProposalsFile } from "./proposalsFile.ts";
 
 export class NodeProposals {
   readonly #options: StartOptions;
@@ -23,17 +23,17 @@ export class NodeProposals {
     this.#clock = clock;
   }
 
-  views(): ProposalView[] {
-    return this.#replica.proposals.views(this.#time);
+  listViews(): ProposalView[] {
+    return this.#replica.proposals.listProposals(this.#time);
   }
 
   /** The field `proposals` of the node's status. */
-  statusField(): { readonly proposals?: ProposalSummary[] } {
+  buildStatusField(): { readonly proposals?: ProposalSummary[] } {
     const proposals = this.#replica.proposals
-      .views(this.#time)
+      .listProposals(this.#time)
       .filter(isLive)
       .map(({ id, approvedBy, missing, expiresAt, difference }) => {
-        return { id, summary: differenceSummary(difference), approvedBy, missing, expiresAt };
+        return { id, summary: summarizeDifference(difference), approvedBy, missing, expiresAt };
       });
     return proposals.length === 0 ? {} : { proposals };
   }
@@ -41,31 +41,32 @@ export class NodeProposals {
   /** Counts the open proposals that this node's member has neither approved nor withdrawn from. */
   countAwaiting(): number {
     const self = this.#options.key.publicKey;
-    return this.views().filter(({ state, undecided }) => state === "open" && undecided.some(({ key }) => key === self))
-      .length;
+    return this.listViews().filter(
+      ({ state, undecided }) => state === "open" && undecided.some(({ key }) => key === self),
+    ).length;
   }
 
   /** Stores and publishes a proposal that an operator has signed. Throws NotKeptError, and then nothing has changed. */
   publish(signed: SignedProposal): Result<ProposalView, string> {
-    const judged = this.#replica.proposals.judge(signed, this.#time);
+    const judged = this.#replica.proposals.validate(signed, this.#time);
     if (!judged.ok) return judged;
     const { board, view } = judged.value;
     if (board === undefined) return ok(view);
-    writeBoard(this.#options.dir, board);
+    writeProposalsFile(this.#options.dir, board);
     this.#driver.step({ kind: "proposalPublished", signed });
     return ok(view);
   }
 
   /** Stores the proposals. If that fails, peers send them again after a restart. */
-  keep(board: Board): void {
+  save(board: ProposalBoard): void {
     try {
-      writeBoard(this.#options.dir, board);
+      writeProposalsFile(this.#options.dir, board);
     } catch (error) {
       this.#options.log.write("warn", "node", "open proposals were not stored", { why: String(error) });
     }
   }
 
   get #time(): number {
-    return this.#replica.timeAt(this.#clock.now());
+    return this.#replica.toCommonTime(this.#clock.now());
   }
 }

@@ -1,22 +1,26 @@
 /** The irreversible changes of a chain's producers, each with the difference that it made. */
 import type { Configuration } from "../../../chain/producers/configuration.ts";
-import { acceptedIn, governedUnder } from "../../../chain/producers/governed.ts";
+import { listAcceptedChanges, getGovernedSettings } from "../../../chain/producers/governedSettings.ts";
 import type { ProducerEntry } from "../../../chain/producers/producerChange.ts";
-import { differenceOf, type Governed, type ProducerDifference } from "../../../chain/producers/producerDifference.ts";
+import {
+  diffGovernedSettings,
+  type GovernedSettings,
+  type ProducerDifference,
+} from "../../../chain/producers/producerDifference.ts";
 import type { SetsFrom } from "../../../chain/producers/producerSets.ts";
-import { firstVersions, type GenesisFile } from "../../directory/genesisFile.ts";
+import { getInitialVersions, type GenesisFile } from "../../directory/genesisFile.ts";
 import type { BlockView } from "../api.ts";
 
 /** Maximum number of past changes that are described. Each requires reading a block. */
-const CHANGES_TOLD = 100;
+const DESCRIBED_CHANGES_MAX = 100;
 
 /** The settings that are in force under a configuration. */
 export function governedBy(
   configuration: Configuration,
   genesis: GenesisFile,
   entryOf: (key: string) => ProducerEntry,
-): Governed {
-  return governedUnder(configuration, { ...genesis, versions: firstVersions(genesis) }, entryOf);
+): GovernedSettings {
+  return getGovernedSettings(configuration, { ...genesis, versions: getInitialVersions(genesis) }, entryOf);
 }
 
 /**
@@ -25,22 +29,22 @@ export function governedBy(
  * @param known name and address of a producer that no such proposal has named yet
  * @param blockAt undefined for a block that is not kept
  */
-export function pastDifferences(
+export function computePastDifferences(
   history: readonly SetsFrom[],
   genesis: GenesisFile,
   known: (key: string) => ProducerEntry,
   blockAt: (height: number) => BlockView | undefined,
 ): ReadonlyMap<number, ProducerDifference> {
   const entries = new Map<string, ProducerEntry>(genesis.producers.map((each) => [each.key, each]));
-  const entryOf = (key: string): ProducerEntry => entries.get(key) ?? known(key);
+  const getProducerEntry = (key: string): ProducerEntry => entries.get(key) ?? known(key);
   const differences = new Map<number, ProducerDifference>();
-  for (const { from, sets } of history.slice(-2 * CHANGES_TOLD)) {
+  for (const { from, sets } of history.slice(-2 * DESCRIBED_CHANGES_MAX)) {
     if (sets.next === undefined) continue;
-    const before = governedBy(sets.current, genesis, entryOf);
+    const before = governedBy(sets.current, genesis, getProducerEntry);
     const view = blockAt(from - 1);
-    const accepted = view && acceptedIn(view.block.transactions, view.receipts ?? []).at(-1);
+    const accepted = view && listAcceptedChanges(view.block.transactions, view.receipts ?? []).at(-1);
     for (const entry of accepted?.proposal.producers ?? []) entries.set(entry.key, entry);
-    differences.set(from, differenceOf(before, governedBy(sets.next.configuration, genesis, entryOf)));
+    differences.set(from, diffGovernedSettings(before, governedBy(sets.next.configuration, genesis, getProducerEntry)));
   }
   return differences;
 }

@@ -1,25 +1,25 @@
 /** The file in which a node keeps the proposals that it holds. */
 import { join } from "node:path";
 import { z } from "zod";
-import type { Board } from "../../../consensus/replica/gossip/proposalBoard.ts";
-import { differenceSchema, endSchema, namedKey, signedProposalSchema } from "../../api/proposals.ts";
+import type { ProposalBoard } from "../../../consensus/replica/gossip/proposalBoard.ts";
+import { differenceSchema, endSchema, namedKeySchema, signedProposalSchema } from "../../api/proposals.ts";
 import { count, hex } from "../../api/schemas.ts";
 import { NotKeptError } from "../../directory/operatorList.ts";
-import { systemCode, whyNotWritten } from "../../system/systemError.ts";
+import { getSystemErrorCode, describeWriteError } from "../../system/systemError.ts";
 import { readJsonValue } from "../../system/textFile.ts";
-import { writeWhole } from "../../system/wholeFile.ts";
+import { writeAtomically } from "../../system/atomicFile.ts";
 
 export const PROPOSALS_FILE = "open-proposals.json";
 const FILE_MAX_BYTES = 256 * 1024 * 1024;
 
-export const boardSchema = z.array(
+export const proposalsFileSchema = z.array(
   z.object({
     id: hex,
     signed: signedProposalSchema,
     position: z.string(),
     height: count,
     next: hex,
-    producers: z.array(namedKey),
+    producers: z.array(namedKeySchema),
     needed: count,
     difference: differenceSchema,
     end: endSchema.optional(),
@@ -28,23 +28,23 @@ export const boardSchema = z.array(
 );
 
 /** Reads the stored proposals. A damaged file does not stop the node, because its peers have the same proposals. */
-export function readBoard(dir: string, warn: (message: string) => void): Board {
+export function readProposalsFile(dir: string, warn: (message: string) => void): ProposalBoard {
   const file = join(dir, PROPOSALS_FILE);
   try {
-    return boardSchema.parse(readJsonValue(file, FILE_MAX_BYTES)) as Board;
+    return proposalsFileSchema.parse(readJsonValue(file, FILE_MAX_BYTES)) as ProposalBoard;
   } catch (error) {
-    if (systemCode(error) !== "ENOENT")
+    if (getSystemErrorCode(error) !== "ENOENT")
       warn(`${file} cannot be read; the open proposals are fetched from other nodes again`);
     return [];
   }
 }
 
 /** Writes the proposals atomically. Throws NotKeptError. */
-export function writeBoard(dir: string, board: Board): void {
+export function writeProposalsFile(dir: string, board: ProposalBoard): void {
   const file = join(dir, PROPOSALS_FILE);
   try {
-    writeWhole(file, `${JSON.stringify(board)}\n`);
+    writeAtomically(file, `${JSON.stringify(board)}\n`);
   } catch (error) {
-    throw new NotKeptError(`${whyNotWritten(file, error)}; nothing has changed`, { cause: error });
+    throw new NotKeptError(`${describeWriteError(file, error)}; nothing has changed`, { cause: error });
   }
 }

@@ -4,19 +4,19 @@
  */
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
-import { REUSED_ANSWERS_BYTES } from "../../directory/limits.ts";
-import { keysChangedSince, ReadSet } from "../reads/readSet.ts";
+import { ANSWER_CACHE_BYTES } from "../../directory/limits.ts";
+import { listKeysChangedSince, ReadSet } from "../reads/readSet.ts";
 import type { ReaderOutcome } from "./readerCall.ts";
 
 /** Cache limits. Few changes are tracked, so that validating an answer takes less time than running its query. */
-const LIMITS = { answersBytes: REUSED_ANSWERS_BYTES, changes: 256, changesBytes: 1024 * 1024 };
+const LIMITS = { answersBytes: ANSWER_CACHE_BYTES, changes: 256, changesBytes: 1024 * 1024 };
 /** Share of the memory that one answer may take. */
 const ANSWER_SHARE = 1 / 8;
 /** Memory of an answer and of a changed key, besides their texts. */
-const ANSWER_BYTES = 384;
-const KEY_BYTES = 32;
+const ANSWER_OVERHEAD_BYTES = 384;
+const KEY_OVERHEAD_BYTES = 32;
 
-interface Answer {
+interface CachedAnswer {
   readonly json: ReaderOutcome["json"];
   readonly reads: ReadSet;
   readonly bytes: number;
@@ -25,7 +25,7 @@ interface Answer {
 }
 
 /** The keys that consecutive blocks have written. They are sorted only when a query needs them. */
-interface Change {
+interface ChangedKeySet {
   /** Height of the last block. */
   readonly height: number;
   readonly keys: string[];
@@ -44,18 +44,18 @@ export class AnswerCache {
   readonly #ledger: Ledger;
   readonly #limits: typeof LIMITS;
   /** When the recent answers fill half of the memory, they replace the older ones. */
-  #recent = new Map<string, Answer>();
-  #older = new Map<string, Answer>();
+  #recent = new Map<string, CachedAnswer>();
+  #older = new Map<string, CachedAnswer>();
   #recentBytes = 0;
   /** Changes of all irreversible blocks above `#floor`, oldest first. */
-  #changes: Change[] = [];
+  #changes: ChangedKeySet[] = [];
   #changesBytes = 0;
   #floor = 0;
   /** The block at which the changes end; undefined while none are tracked. */
-  #tracked: Pick<BlockNode, "height" | "sets"> | undefined;
+  #lastTrackedBlock: Pick<BlockNode, "height" | "sets"> | undefined;
   #askedHeight = 0;
   /** The change from the irreversible block to a tip. */
-  #toTip: { readonly id: string; readonly change: Change | undefined } | undefined;
+  #changeToTip: { readonly id: string; readonly change: ChangedKeySet | undefined } | undefined;
 
   constructor(ledger: Ledger, limits = LIMITS) {
     this.#ledger = ledger;
@@ -70,12 +70,12 @@ export class AnswerCache {
     this.onIrreversible();
     const { irreversible, tip } = this.#ledger;
     const { height, sets } = irreversible;
-    if (this.#tracked === undefined) [this.#tracked, this.#floor] = [{ height, sets }, height];
+    if (this.#lastTrackedBlock === undefined) [this.#lastTrackedBlock, this.#floor] = [{ height, sets }, height];
     this.#askedHeight = height;
     const isIrreversible = block === irreversible.block;
     const above = !isIrreversible && block === tip.block ? this.#findChangeToTip() : undefined;
     if (!isIrreversible && above === undefined) return undefined;
-    const holdsForBoth = (reads: ReadSet): boolean => above === undefined || !affects(above, reads);
+    const holdsForBoth = (reads: ReadSet): boolean => above === undefined || !invalidatesReads(above, reads);
     const found = this.#findCurrent(key, height);
     return {
       json: found !== undefined && holdsForBoth(found.reads) ? found.json : undefined,
@@ -83,7 +83,7 @@ export class AnswerCache {
         // A failure may have a cause outside the state.
         if (!json.ok || now !== undefined || listed === undefined) return;
         const reads = new ReadSet(listed);
-        const bytes = ANSWER_BYTES + 2 * (key.length + (json.value?.length ?? 0)) + reads.finish();
+        const bytes = ANSWER_OVERHEAD_BYTES + 2 * (key.length + (json.value?.length ?? 0)) + reads.finish();
         if (holdsForBoth(reads)) this.#add(key, { json, reads, bytes, height });
       },
     };
@@ -92,26 +92,26 @@ export class AnswerCache {
   /** Notes the changes of new irreversible blocks, for as long as some answer is recent enough to need them. */
   onIrreversible(): void {
     const { irreversible } = this.#ledger;
-    if (this.#tracked === undefined || this.#tracked.height === irreversible.height) return;
-    const change = this.#listChange(this.#tracked, irreversible);
-    this.#toTip = undefined;
+    if (this.#lastTrackedBlock === undefined || this.#lastTrackedBlock.height === irreversible.height) return;
+    const change = this.#collectChangedKeys(this.#lastTrackedBlock, irreversible);
+    this.#changeToTip = undefined;
     if (change === undefined) return this.#clear();
-    this.#tracked = { height: irreversible.height, sets: irreversible.sets };
+    this.#lastTrackedBlock = { height: irreversible.height, sets: irreversible.sets };
     this.#changes.push(change);
     this.#changesBytes += change.bytes;
     while (this.#changes.length > this.#limits.changes || this.#changesBytes > this.#limits.changesBytes) {
-      const oldest = this.#changes.shift() as Change;
+      const oldest = this.#changes.shift() as ChangedKeySet;
       this.#changesBytes -= oldest.bytes;
       this.#floor = oldest.height;
     }
     if (this.#askedHeight < this.#floor) this.#clear();
   }
 
-  #findCurrent(key: string, height: number): Answer | undefined {
+  #findCurrent(key: string, height: number): CachedAnswer | undefined {
     const answer = this.#recent.get(key) ?? this.#older.get(key);
     if (answer === undefined) return undefined;
     const later = this.#changes.slice(this.#changes.findLastIndex((each) => each.height <= answer.height) + 1);
-    if (answer.height < this.#floor || later.some((change) => affects(change, answer.reads))) {
+    if (answer.height < this.#floor || later.some((change) => invalidatesReads(change, answer.reads))) {
       this.#remove(key);
       return undefined;
     }
@@ -120,7 +120,7 @@ export class AnswerCache {
     return answer;
   }
 
-  #add(key: string, answer: Answer): void {
+  #add(key: string, answer: CachedAnswer): void {
     const { answersBytes } = this.#limits;
     if (answer.bytes > answersBytes * ANSWER_SHARE) return;
     this.#remove(key);
@@ -141,31 +141,32 @@ export class AnswerCache {
     this.#older.clear();
     this.#changes = [];
     this.#recentBytes = this.#changesBytes = 0;
-    this.#tracked = undefined;
+    this.#lastTrackedBlock = undefined;
   }
 
-  #findChangeToTip(): Change | undefined {
+  #findChangeToTip(): ChangedKeySet | undefined {
     const { irreversible, tip } = this.#ledger;
-    if (this.#toTip?.id !== tip.id) this.#toTip = { id: tip.id, change: this.#listChange(irreversible, tip) };
-    return this.#toTip.change;
+    if (this.#changeToTip?.id !== tip.id)
+      this.#changeToTip = { id: tip.id, change: this.#collectChangedKeys(irreversible, tip) };
+    return this.#changeToTip.change;
   }
 
   /** Collects the keys written between two blocks; undefined if they are unknown or too many. */
-  #listChange(earlier: Pick<BlockNode, "height" | "sets">, newest: BlockNode): Change | undefined {
-    const ofBlocks = keysChangedSince(earlier, newest);
+  #collectChangedKeys(earlier: Pick<BlockNode, "height" | "sets">, newest: BlockNode): ChangedKeySet | undefined {
+    const ofBlocks = listKeysChangedSince(earlier, newest);
     if (ofBlocks === undefined) return undefined;
     const keys: string[] = [];
     let bytes = 0;
     for (const ofBlock of ofBlocks)
       for (const key of ofBlock) {
-        if ((bytes += KEY_BYTES + key.length) > this.#limits.changesBytes) return undefined;
+        if ((bytes += KEY_OVERHEAD_BYTES + key.length) > this.#limits.changesBytes) return undefined;
         keys.push(key);
       }
     return { height: newest.height, keys, bytes, isSorted: false };
   }
 }
 
-function affects(change: Change, reads: ReadSet): boolean {
+function invalidatesReads(change: ChangedKeySet, reads: ReadSet): boolean {
   if (!change.isSorted) change.keys.sort();
   change.isSorted = true;
   return reads.isOutdatedBy(change.keys);

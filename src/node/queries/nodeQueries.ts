@@ -1,23 +1,23 @@
 /** Runs the queries and dry runs of a node on pinned states: short ones in line, and long ones of isolated code in threads. */
 import type { Application, QueryContext, StateView } from "../../../chain/execution/application.ts";
-import { applicationUnder } from "../../../chain/execution/code.ts";
-import { STEPS_A_MS } from "../../../chain/execution/isolation.ts";
+import { resolveApplication } from "../../../chain/execution/codeSelection.ts";
+import { STEPS_PER_MS } from "../../../chain/execution/isolation.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
-import { versionsInForce } from "../../../chain/producers/producerChange.ts";
+import { getVersionsInForce } from "../../../chain/producers/producerChange.ts";
 import { findIsolate, type Isolate } from "../../application/isolation/isolatedApplication.ts";
-import { firstVersions } from "../../directory/genesisFile.ts";
+import { getInitialVersions } from "../../directory/genesisFile.ts";
 import type { NodeApi, PinnedState } from "../api.ts";
 import type { OperationStatistics } from "../health/operationStatistics.ts";
 import { dryRun } from "../reads/dryRun.ts";
 import type { StartOptions } from "../startTypes.ts";
 import { AnswerCache, type AnswerSlot } from "./answerCache.ts";
-import { type PlacedCall, type ReaderCall, type ReaderOutcome, runCall, runQuery } from "./readerCall.ts";
+import { type CallWithContext, type ReaderCall, type ReaderOutcome, runCall, runQuery } from "./readerCall.ts";
 import { ReaderThreads } from "./readerThreads.ts";
 import type { ReaderReport } from "./readerWorker.ts";
 import { type PinnedBlock, ReadInterrupted, type StatePin, StatePins } from "./statePins.ts";
 
 /** Steps of isolated code after which a call leaves the consensus thread, and begins again in another. */
-const IN_LINE_STEPS = 10 * STEPS_A_MS;
+const IN_LINE_STEPS = 10 * STEPS_PER_MS;
 /** Maximum number of long queries that are remembered, and the length of each. */
 const LONG_QUERIES_MAX = 1_000;
 const LONG_QUERY_LENGTH = 1_000;
@@ -39,14 +39,14 @@ export class NodeQueries {
   readonly #threads: ReaderThreads;
   readonly #chain;
   /** Queries whose last run was long. They go straight to a thread. */
-  readonly #long = new Set<string>();
+  readonly #longQueries = new Set<string>();
   #isStopped = false;
 
   constructor({ dir, log, genesis }: StartOptions, host: QueryHost) {
     const { engine, limits, terms, continues } = genesis;
     // A chain that continues another one has heights after those of that chain.
     const applicationHeight = continues?.applicationHeight ?? 0;
-    this.#chain = { engine, limits, terms, versions: firstVersions(genesis), applicationHeight };
+    this.#chain = { engine, limits, terms, versions: getInitialVersions(genesis), applicationHeight };
     this.#host = host;
     this.pins = new StatePins(host.ledger, host.database);
     this.answers = new AnswerCache(host.ledger);
@@ -65,15 +65,15 @@ export class NodeQueries {
   };
 
   readonly ask: NodeApi["ask"] = (name, input, at, onNow, reads) => {
-    const { node, state } = this.#view(at);
+    const { node, state } = this.#getStateView(at);
     const call = { query: { name, input }, context: this.#makeContext(node, state) };
     return runQuery(this.#host.application, state, call, onNow, reads);
   };
 
   readonly dryRun: NodeApi["dryRun"] = (request, at) => {
     const { application, operations } = this.#host;
-    const { node, state } = this.#view(at);
-    return operations.without(() => dryRun({ ...this.#makeSetting(node), application, state }, request));
+    const { node, state } = this.#getStateView(at);
+    return operations.runUncounted(() => dryRun({ ...this.#makeSetting(node), application, state }, request));
   };
 
   stop(): Promise<void> {
@@ -82,21 +82,21 @@ export class NodeQueries {
     return this.#threads.stop();
   }
 
-  #view(at: "irreversible" | "head") {
+  #getStateView(at: "irreversible" | "head") {
     const { ledger } = this.#host;
     const node = at === "head" ? ledger.tip : ledger.irreversible;
-    return { node, state: ledger.viewAfter(node.height) };
+    return { node, state: ledger.getStateAfter(node.height) };
   }
 
   #runInLine(call: ReaderCall, pin: StatePin): ReaderOutcome | undefined {
     const isolate = this.#findIsolate(call, pin);
     // Trusted code may keep variables, so its answers are never reused.
-    if (isolate === undefined) return this.#count(call, this.#run(call, pin.node, pin.view()));
+    if (isolate === undefined) return this.#countQuery(call, this.#run(call, pin.node, pin.getView()));
     const query = describeQuery(call);
     const slot = this.#findSlot(call, query, isolate, pin);
-    if (slot?.json !== undefined) return this.#count(call, { json: slot.json }, "reused");
-    if (this.#long.has(query)) return undefined;
-    const report = isolate.tryWithin(IN_LINE_STEPS, pin.view(), (state, output) => ({
+    if (slot?.json !== undefined) return this.#countQuery(call, { json: slot.json }, "reused");
+    if (this.#longQueries.has(query)) return undefined;
+    const report = isolate.tryWithin(IN_LINE_STEPS, pin.getView(), (state, output) => ({
       outcome: this.#run(slot ? { ...call, listsReads: true } : call, pin.node, state),
       output,
     }));
@@ -106,17 +106,17 @@ export class NodeQueries {
   async #runInThread(call: ReaderCall, pin: StatePin): Promise<ReaderOutcome> {
     const isolate = this.#findIsolate(call, pin);
     // Trusted code has come into force since the call was tried.
-    if (isolate === undefined) return this.#count(call, this.#run(call, pin.node, pin.view()));
+    if (isolate === undefined) return this.#countQuery(call, this.#run(call, pin.node, pin.getView()));
     const query = describeQuery(call);
     // An equal query may have ended while this one waited for a thread.
     const slot = this.#findSlot(call, query, isolate, pin);
-    if (slot?.json !== undefined) return this.#count(call, { json: slot.json }, "reused");
-    const placed = this.#place(slot ? { ...call, listsReads: true } : call, pin.node, pin.view());
+    if (slot?.json !== undefined) return this.#countQuery(call, { json: slot.json }, "reused");
+    const placed = this.#attachContext(slot ? { ...call, listsReads: true } : call, pin.node, pin.getView());
     const { steps, ...report } = await this.#threads.run(isolate, placed, pin);
     isolate.emit(report.output);
-    if (this.#long.size === LONG_QUERIES_MAX) this.#long.clear();
-    if (steps > IN_LINE_STEPS && query !== "" && query.length <= LONG_QUERY_LENGTH) this.#long.add(query);
-    else this.#long.delete(query);
+    if (this.#longQueries.size === LONG_QUERIES_MAX) this.#longQueries.clear();
+    if (steps > IN_LINE_STEPS && query !== "" && query.length <= LONG_QUERY_LENGTH) this.#longQueries.add(query);
+    else this.#longQueries.delete(query);
     return this.#finish(call, report, slot);
   }
 
@@ -129,34 +129,34 @@ export class NodeQueries {
   /** A query that prints is run each time, so that it prints each time. */
   #finish(call: ReaderCall, { outcome, output }: Omit<ReaderReport, "steps">, slot?: AnswerSlot): ReaderOutcome {
     if (output.length === 0) slot?.store(outcome);
-    return this.#count(call, outcome);
+    return this.#countQuery(call, outcome);
   }
 
-  #count(call: ReaderCall, outcome: ReaderOutcome, answer: "computed" | "reused" = "computed"): ReaderOutcome {
+  #countQuery(call: ReaderCall, outcome: ReaderOutcome, answer: "computed" | "reused" = "computed"): ReaderOutcome {
     if ("name" in call) this.counts[answer]++;
     return outcome;
   }
 
   #run(call: ReaderCall, node: PinnedBlock, state: StateView): ReaderOutcome {
     const { application, operations } = this.#host;
-    return operations.without(() => runCall(application, state, this.#place(call, node, state)));
+    return operations.runUncounted(() => runCall(application, state, this.#attachContext(call, node, state)));
   }
 
   /** A query runs the code in force, and a dry run that of its block. */
   #findIsolate(call: ReaderCall, { node }: StatePin): Isolate | undefined {
     if ("name" in call) return findIsolate(this.#host.application);
-    const found = applicationUnder(this.#host.application, node.sets, this.#chain);
+    const found = resolveApplication(this.#host.application, node.sets, this.#chain);
     return found.ok ? findIsolate(found.value) : undefined;
   }
 
-  #place(call: ReaderCall, node: PinnedBlock, state: StateView): PlacedCall {
+  #attachContext(call: ReaderCall, node: PinnedBlock, state: StateView): CallWithContext {
     if ("name" in call) return { query: call, context: this.#makeContext(node, state) };
     return { request: call, setting: this.#makeSetting(node) };
   }
 
   #makeContext({ height, sets, block }: PinnedBlock, state: StateView): QueryContext {
     const { versions, applicationHeight } = this.#chain;
-    const { rules, application: version } = versionsInForce(sets, versions, state);
+    const { rules, application: version } = getVersionsInForce(sets, versions, state);
     const { time } = block.header;
     return { height: applicationHeight + height, time, now: Math.max(time, this.#host.now()), version, rules };
   }

@@ -2,8 +2,8 @@
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { Application, ApplicationRefusal, QueryContext, StateView } from "../../../chain/execution/application.ts";
 import { dryRun, type DryRunRequest, type DryRunSetting } from "../reads/dryRun.ts";
-import { boundedForQuery } from "../reads/queryState.ts";
-import { type Reads, ReadSet } from "../reads/readSet.ts";
+import { withQueryReadLimits } from "../reads/queryState.ts";
+import { type ReadSetData, ReadSet } from "../reads/readSet.ts";
 
 export interface QueryCall {
   readonly name: string;
@@ -15,7 +15,7 @@ export interface QueryCall {
 export type ReaderCall = QueryCall | DryRunRequest;
 
 /** A call with the facts about the block on whose state it runs. */
-export type PlacedCall =
+export type CallWithContext =
   | { readonly query: QueryCall; readonly context: QueryContext }
   | { readonly request: DryRunRequest; readonly setting: Omit<DryRunSetting, "application" | "state"> };
 
@@ -29,10 +29,10 @@ export interface ReaderOutcome {
   readonly json: Result<string | undefined, QueryRefusal>;
   /** The present time, if the query has read it. */
   readonly now?: number | undefined;
-  readonly reads?: Reads | undefined;
+  readonly reads?: ReadSetData | undefined;
 }
 
-export function runCall(application: Application, state: StateView, call: PlacedCall): ReaderOutcome {
+export function runCall(application: Application, state: StateView, call: CallWithContext): ReaderOutcome {
   if ("request" in call) return { json: toJson(dryRun({ ...call.setting, application, state }, call.request)) };
   let now: number | undefined;
   const reads = call.query.listsReads === true ? new ReadSet() : undefined;
@@ -52,7 +52,7 @@ export function toJson(result: Result<unknown, QueryRefusal>): ReaderOutcome["js
 export function runQuery(
   application: Application,
   state: StateView,
-  { query: { name, input }, context }: Extract<PlacedCall, { query: unknown }>,
+  { query: { name, input }, context }: Extract<CallWithContext, { query: unknown }>,
   onNow?: (now: number) => void,
   reads?: ReadSet,
 ): Result<unknown, QueryRefusal> {
@@ -77,7 +77,7 @@ export function runQuery(
     rules: context.rules,
   };
   try {
-    return application.ask(name, input, boundedForQuery(reads?.watching(state) ?? state), watched);
+    return application.ask(name, input, withQueryReadLimits(reads?.trackReads(state) ?? state), watched);
   } catch (error) {
     // An exception fails only this query.
     const { name: kind, message, code } = Object(error) as Readonly<Record<string, unknown>>;

@@ -4,8 +4,8 @@
 import { MessageChannel, Worker } from "node:worker_threads";
 import type { Isolate } from "../../application/isolation/isolatedApplication.ts";
 import type { Logger } from "../../system/logging.ts";
-import { messageOf } from "../../system/systemError.ts";
-import type { PlacedCall } from "./readerCall.ts";
+import { getErrorMessage } from "../../system/systemError.ts";
+import type { CallWithContext } from "./readerCall.ts";
 import type { ReaderReport, ReaderTask } from "./readerWorker.ts";
 import { ReadInterrupted, type StatePin } from "./statePins.ts";
 
@@ -25,7 +25,7 @@ export class ReaderThreads {
   }
 
   /** Runs a call in a free thread. Rejects with ReadInterrupted. */
-  async run(isolate: Isolate, call: PlacedCall, pin: StatePin): Promise<ReaderReport> {
+  async run(isolate: Isolate, call: CallWithContext, pin: StatePin): Promise<ReaderReport> {
     const { port1: sender, port2: values } = new MessageChannel();
     try {
       pin.subscribe((saved) => sender.postMessage(saved));
@@ -69,7 +69,7 @@ class ReaderThread {
       this.#idle.refresh();
     });
     this.#worker.on("error", (error) =>
-      log.write("warn", "application", "a thread for queries has failed", { why: messageOf(error) }),
+      log.write("warn", "application", "a thread for queries has failed", { why: getErrorMessage(error) }),
     );
     this.ended = new Promise((resolve) => {
       this.#worker.once("exit", () => {

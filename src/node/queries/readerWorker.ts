@@ -1,15 +1,15 @@
 /** A thread that runs readers' calls of isolated code, one at a time, on its own connection to state.db. */
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from "node:worker_threads";
 import type { Application } from "../../../chain/execution/application.ts";
-import { isolatedApplication, type Output, recordOutput } from "../../application/isolation/isolatedApplication.ts";
+import { loadIsolatedApplication, type Output, recordOutput } from "../../application/isolation/isolatedApplication.ts";
 import type { IsolatedCode } from "../../application/isolation/loadMachine.ts";
-import { stateFile, StateReader, stateReader } from "../../storage/derived/stateDatabase.ts";
+import { getStateDbPath, StateReader, toCoreStateReader } from "../../storage/derived/stateDatabase.ts";
 import { markOpen } from "../../storage/fileCheck.ts";
-import { type PlacedCall, type ReaderOutcome, runCall } from "./readerCall.ts";
+import { type CallWithContext, type ReaderOutcome, runCall } from "./readerCall.ts";
 import { overlayValues } from "./savedValues.ts";
 
 export interface ReaderTask {
-  readonly call: PlacedCall;
+  readonly call: CallWithContext;
   /** The code to load; undefined to reuse the code of the previous task. */
   readonly code: IsolatedCode | undefined;
   readonly tracesStops: boolean;
@@ -26,14 +26,14 @@ export interface ReaderReport {
 const port = parentPort as MessagePort;
 const dir = workerData as string;
 // The node has the file open, so it must not be read directly (see `fileCheck`).
-markOpen(stateFile(dir));
+markOpen(getStateDbPath(dir));
 const database = StateReader.open(dir);
 const output: Output[] = [];
 let application: Application;
 
 function runTask({ call, code, tracesStops, values }: ReaderTask): ReaderReport {
-  if (code !== undefined) application = isolatedApplication(code, { tracesStops, ...recordOutput(output) });
-  const state = overlayValues(stateReader(database), () => receiveMessageOnPort(values)?.message as ArrayBuffer);
+  if (code !== undefined) application = loadIsolatedApplication(code, { tracesStops, ...recordOutput(output) });
+  const state = overlayValues(toCoreStateReader(database), () => receiveMessageOnPort(values)?.message as ArrayBuffer);
   const countSteps = application.usedSteps as () => number;
   const before = countSteps();
   const outcome = runCall(application, state, call);

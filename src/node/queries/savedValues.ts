@@ -37,10 +37,10 @@ export function overlayValues(database: StateView, receive: () => ArrayBuffer | 
     for (let packed = receive(); packed !== undefined; packed = receive()) {
       hasReceived = true;
       for (const values = new Unpacker(packed); !values.isAtEnd;) {
-        const key = values.bytes(values.length()).toString("latin1");
-        const length = values.optionalLength();
+        const key = values.readBytes(values.readLength()).toString("latin1");
+        const length = values.readOptionalLength();
         if (length === undefined) state.delete(key);
-        else state.put(key, values.bytes(length));
+        else state.put(key, values.readBytes(length));
       }
     }
     return hasReceived;

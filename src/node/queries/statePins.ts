@@ -7,16 +7,16 @@ import type { StateView } from "../../../chain/execution/application.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
 import type { StateChange } from "../../../chain/state/state.ts";
-import { scaledToMemory } from "../../system/processLimits.ts";
+import { scaleToMemory } from "../../system/processLimits.ts";
 import { countPackedBytes, overlayValues, packValues } from "./savedValues.ts";
 
 /**
  * Maximum number of values that a pin saves at once, which blocks the consensus thread, and the memory of all that it
  * saves.
  */
-const LIMITS = { keysAtOnce: 20_000, bytes: scaledToMemory(64 * 1024 * 1024) };
+const LIMITS = { keysAtOnce: 20_000, bytes: scaleToMemory(64 * 1024 * 1024) };
 /** Memory of a saved value besides its bytes. */
-const ENTRY_BYTES = 128;
+const ENTRY_OVERHEAD_BYTES = 128;
 
 /** A query or dry run was interrupted through no fault of its own. It may be retried on a new pin. */
 export class ReadInterrupted extends Error {
@@ -82,16 +82,16 @@ export class StatePin {
   }
 
   /** The state, for use until the next step. Throws ReadInterrupted. */
-  view(): StateView {
+  getView(): StateView {
     this.assertHeld();
-    if (this.#keys === undefined) return this.#pins.ledger.viewAfter(this.node.height);
+    if (this.#keys === undefined) return this.#pins.ledger.getStateAfter(this.node.height);
     let next = 0;
     return (this.#overlay ??= overlayValues(this.#pins.database, () => this.#saved[next] && this.#saved[next++]));
   }
 
   /** Sends all past and future saved values to a listener, which replaces the previous one. Throws ReadInterrupted. */
   subscribe(onSaved: (values: ArrayBuffer) => void): void {
-    this.#leaveLedger();
+    this.#detachFromLedger();
     for (const values of this.#saved) onSaved(values);
     this.#onSaved = onSaved;
   }
@@ -112,12 +112,12 @@ export class StatePin {
 
   onFlush(height: number, keys: readonly string[], read: Read): void {
     if (this.#keys === undefined && height <= this.node.height) return;
-    this.#leaveLedger();
+    this.#detachFromLedger();
     this.#save(keys, read);
   }
 
-  #leaveLedger(): void {
-    const state = this.view();
+  #detachFromLedger(): void {
+    const state = this.getView();
     if (this.#keys === undefined)
       this.#save(this.#pins.ledger.listUnflushedKeys(this.node.height), (key) => state.get(key));
   }
@@ -127,14 +127,14 @@ export class StatePin {
     const known = (this.#keys ??= new Set());
     const fresh: string[] = [];
     for (const key of keys) {
-      if (!known.has(key) && fresh.push(key) > keysAtOnce) this.#overflow();
+      if (!known.has(key) && fresh.push(key) > keysAtOnce) this.#failOnOverflow();
       known.add(key);
     }
     if (fresh.length === 0) return;
     const values = packValues(
       fresh.map((key) => {
         const saved = { key, value: read(key) ?? null };
-        if ((this.#bytes += ENTRY_BYTES + countPackedBytes(saved)) > bytes) this.#overflow();
+        if ((this.#bytes += ENTRY_OVERHEAD_BYTES + countPackedBytes(saved)) > bytes) this.#failOnOverflow();
         return saved;
       }),
     );
@@ -142,7 +142,7 @@ export class StatePin {
     this.#onSaved?.(values);
   }
 
-  #overflow(): never {
+  #failOnOverflow(): never {
     const failure = new ReadInterrupted("too much of the state is changing");
     this.release(failure);
     throw failure;

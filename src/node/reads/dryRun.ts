@@ -2,49 +2,49 @@
 import { equalBytes } from "../../../base/bytes.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { NONCE_BYTES, SIGNATURE_BYTES } from "../../../chain/constants.ts";
-import { scheduledNonce } from "../../../chain/block/scheduledCall.ts";
-import { encodeTransaction, transactionId } from "../../../chain/block/transaction.ts";
+import { encodeScheduledNonce } from "../../../chain/block/scheduledCall.ts";
+import { encodeTransaction, computeTransactionId } from "../../../chain/block/transaction.ts";
 import type {
   Application,
   ApplicationDescription,
   ApplicationRefusal,
   StateView,
 } from "../../../chain/execution/application.ts";
-import { FIRST_CREDIT } from "../../../chain/execution/calls/creditPlacement.ts";
+import { INITIAL_CREDIT } from "../../../chain/execution/calls/creditPlacement.ts";
 import { SCHEDULE_LIMITS } from "../../../chain/execution/calls/limits.ts";
 import type { NextCall } from "../../../chain/execution/calls/nextCalls.ts";
-import { applicationUnder } from "../../../chain/execution/code.ts";
+import { resolveApplication } from "../../../chain/execution/codeSelection.ts";
 import { DuplicateWindow } from "../../../chain/execution/duplicateWindow.ts";
 import {
   BlockExecution,
-  type BlockPlace,
-  type ExecutionSetting,
+  type BlockExecutionContext,
+  type ExecutionEnvironment,
   readTransaction,
 } from "../../../chain/execution/execution.ts";
 import { decodeFailure } from "../../../chain/execution/failure.ts";
 import { hasSchedule } from "../../../chain/execution/schedule.ts";
 import { NodeFault } from "../../../chain/nodeFault.ts";
-import { versionsInForce } from "../../../chain/producers/producerChange.ts";
+import { getVersionsInForce } from "../../../chain/producers/producerChange.ts";
 import { State } from "../../../chain/state/state.ts";
 import type { DryRunAnswer } from "../../api/dryRun.ts";
 import { withApplicationCode } from "../../application/failureCode.ts";
-import { historyName } from "../../application/history/versions.ts";
-import { decodeJson, type DoneReceipt } from "../../application/json.ts";
+import { toHistoryName } from "../../application/history/entryVersions.ts";
+import { decodeJson, type SuccessReceipt } from "../../application/json.ts";
 import { decodeKey } from "../../application/key.ts";
-import { makeOldFormTest } from "../../application/upgrading/storedForms.ts";
+import { createOldFormPredicate } from "../../application/upgrading/storedForms.ts";
 import { countedSteps } from "../../application/trusted/steps.ts";
-import { tooLargeText } from "../../application/tooLarge.ts";
-import { boundedForQuery, QueryTooLarge } from "./queryState.ts";
+import { describeTooLarge } from "../../application/transactionSize.ts";
+import { withQueryReadLimits, QueryTooLarge } from "./queryState.ts";
 
-const NEEDS_STEPS = `a call of more than ${SCHEDULE_LIMITS.steps} steps fails unless it is scheduled with the option steps`;
+const NEEDS_STEPS_MESSAGE = `a call of more than ${SCHEDULE_LIMITS.steps} steps fails unless it is scheduled with the option steps`;
 
 export interface DryRunSetting extends Pick<
-  ExecutionSetting,
+  ExecutionEnvironment,
   "application" | "engine" | "limits" | "versions" | "terms" | "applicationHeight"
 > {
   readonly state: StateView;
   /** The block that would come next, with the producers and versions of the block before: no migration runs. */
-  readonly next: Pick<BlockPlace, "height" | "time" | "view" | "sets">;
+  readonly next: Pick<BlockExecutionContext, "height" | "time" | "view" | "sets">;
 }
 
 export interface DryRunRequest {
@@ -66,12 +66,12 @@ type ScheduleChange = readonly [key: string, call: DryRun["scheduled"][number] |
 
 /** Simulates a transaction. @returns an error if the node cannot determine the outcome */
 export function dryRun(setting: DryRunSetting, request: DryRunRequest): Result<DryRun, ApplicationRefusal> {
-  const application = applicationUnder(setting.application, setting.next.sets, setting);
+  const application = resolveApplication(setting.application, setting.next.sets, setting);
   if (!application.ok) return err({ code: "QUERY_FAILED", message: application.error });
-  const state = boundedForQuery(setting.state);
+  const state = withQueryReadLimits(setting.state);
   try {
     const next = { ...setting.next, time: request.time ?? setting.next.time };
-    const outcome = run({ ...setting, next, application: application.value }, state, request);
+    const outcome = executeDryRun({ ...setting, next, application: application.value }, state, request);
     // The application may have caught the error of a read. Every later read throws it again.
     state.get("");
     return ok(outcome);
@@ -82,7 +82,7 @@ export function dryRun(setting: DryRunSetting, request: DryRunRequest): Result<D
   }
 }
 
-function run(setting: DryRunSetting, bounded: StateView, request: DryRunRequest): DryRun {
+function executeDryRun(setting: DryRunSetting, bounded: StateView, request: DryRunRequest): DryRun {
   const { payload, author, transactionBytes, isScheduled = false } = request;
   const { application, next, applicationHeight = 0 } = setting;
   const state = new State(bounded, next.height - 1);
@@ -91,7 +91,7 @@ function run(setting: DryRunSetting, bounded: StateView, request: DryRunRequest)
   const block = new BlockExecution(
     {
       ...setting,
-      application: noting(application, noted),
+      application: withScheduleRecording(application, noted),
       state,
       duplicates: new DuplicateWindow(0),
       isTrial: true,
@@ -102,42 +102,42 @@ function run(setting: DryRunSetting, bounded: StateView, request: DryRunRequest)
   const signed = author !== undefined && { author, signature: new Uint8Array(SIGNATURE_BYTES) };
   const bytes = encodeTransaction({ payload, nonce: new Uint8Array(NONCE_BYTES), expiresAt: next.time, ...signed });
   if (bytes.length > transactionBytes) {
-    const message = tooLargeText(bytes.length, transactionBytes, block.limits.transactionBytes);
-    return failed({ code: "TRANSACTION_TOO_LARGE", message });
+    const message = describeTooLarge(bytes.length, transactionBytes, block.limits.transactionBytes);
+    return toFailedDryRun({ code: "TRANSACTION_TOO_LARGE", message });
   }
-  const { application: version, rules } = versionsInForce(next.sets, setting.versions, state);
+  const { application: version, rules } = getVersionsInForce(next.sets, setting.versions, state);
   const limits = isScheduled ? { ...block.limits, signaturesRequired: false } : block.limits;
   const transaction = readTransaction(bytes, limits, rules);
-  if (!transaction.ok) return failed({ code: transaction.error.code, message: transaction.error.detail });
+  if (!transaction.ok) return toFailedDryRun({ code: transaction.error.code, message: transaction.error.detail });
 
   const call = isScheduled ? makeCall(payload, next) : undefined;
   if (call !== undefined && !hasSchedule(application, rules))
-    return failed({ code: "INVALID_SCHEDULE", message: "this chain has no scheduled calls" });
+    return toFailedDryRun({ code: "INVALID_SCHEDULE", message: "this chain has no scheduled calls" });
   if (call?.payload.startsWith("{") === false)
-    return failed({ code: "INVALID_SCHEDULE", message: "a scheduled call is one operation, not a list" });
+    return toFailedDryRun({ code: "INVALID_SCHEDULE", message: "a scheduled call is one operation, not a list" });
 
   const facts = { author, height: applicationHeight + next.height, time: next.time, version, rules };
   const screened = isScheduled ? undefined : application.screen?.(payload, state, facts);
   const checked = screened ?? application.check(payload, state, version, rules, next.time);
-  if (!checked.ok) return failed(checked.error);
+  if (!checked.ok) return toFailedDryRun(checked.error);
 
   const stepsSoFar = application.usedSteps ?? countedSteps;
   const stepsBefore = stepsSoFar();
-  const receipt = block.attempt(transaction.value, transactionId(bytes), call);
+  const receipt = block.executeDryRun(transaction.value, computeTransactionId(bytes), call);
   const steps = Math.ceil(stepsSoFar() - stepsBefore) || null;
   const needsSteps = isScheduled && application.usedSteps !== undefined && (steps ?? 0) > SCHEDULE_LIMITS.steps;
-  const warnings = [checked.value ?? [], needsSteps ? NEEDS_STEPS : []].flat();
+  const warnings = [checked.value ?? [], needsSteps ? NEEDS_STEPS_MESSAGE : []].flat();
   const warning = warnings.length === 0 ? {} : { warning: warnings.join("; ") };
   const failure = decodeFailure(receipt);
   if (failure !== undefined) {
     // A receipt has only the name of an exception, because its message may differ among nodes.
     const words = thrown instanceof Error && { ...failure, message: `${thrown.name}: ${thrown.message}` };
-    return { ...failed(failure), ...(words && { error: words }), steps, ...warning };
+    return { ...toFailedDryRun(failure), ...(words && { error: words }), steps, ...warning };
   }
-  const { result, events = [] } = Object(decodeJson(receipt)) as DoneReceipt;
-  const changes = changesOf(
-    state.transactionChanges(),
-    boundedForQuery(setting.state),
+  const { result, events = [] } = Object(decodeJson(receipt)) as SuccessReceipt;
+  const changes = listEntryChanges(
+    state.getTransactionChanges(),
+    withQueryReadLimits(setting.state),
     application.describe?.(version),
   );
   const calls = [...new Map(noted).values()].filter((each) => each !== undefined);
@@ -149,23 +149,23 @@ function makeCall(payload: Uint8Array, { height, time }: DryRunSetting["next"]):
   return {
     key: "dry-run",
     payload: Buffer.from(payload).toString(),
-    nonce: scheduledNonce(time, { height, index: 0, ordinal: 0 }),
+    nonce: encodeScheduledNonce(time, { height, index: 0, ordinal: 0 }),
     kind: "flexible",
     tier: "priority",
     readyAt: time,
-    credit: FIRST_CREDIT,
+    credit: INITIAL_CREDIT,
     steps: SCHEDULE_LIMITS.stepsMax,
     booked: 0,
     party: "",
   };
 }
 
-function failed(error: ApplicationRefusal): DryRun {
+function toFailedDryRun(error: ApplicationRefusal): DryRun {
   return { ok: false, error: withApplicationCode(error), events: [], changes: [], scheduled: [], steps: null };
 }
 
 /** Wraps an application so that it skips its migration and records its changes to the schedule. */
-function noting(application: Application, noted: ScheduleChange[]): Application {
+function withScheduleRecording(application: Application, noted: ScheduleChange[]): Application {
   const { name, version, code, usesAllKeys, usedSteps } = application;
   let saved: number | undefined;
   const execute: Application["execute"] = (payload, state, { scheduler, savepoint, ...context }) =>
@@ -199,14 +199,14 @@ function noting(application: Application, noted: ScheduleChange[]): Application 
   };
 }
 
-function changesOf(
+function listEntryChanges(
   written: ReadonlyMap<string, Uint8Array | null>,
   state: StateView,
   described: ApplicationDescription | undefined,
 ): DryRun["changes"] {
-  const histories = new Set(described?.versioned?.map(historyName));
+  const histories = new Set(described?.versioned?.map(toHistoryName));
   const collections = new Set(described?.collections).difference(histories);
-  const hasOldForm = makeOldFormTest(state);
+  const hasOldForm = createOldFormPredicate(state);
   return [...written.keys()].sort().flatMap((place) => {
     const collection = place.slice(0, place.indexOf("\0"));
     if (!collections.has(collection)) return [];

@@ -16,13 +16,13 @@ import { concatBytes, utf8 } from "../../../base/bytes.ts";
 import { type Decoded, hash, message, repeated, uint } from "../../../base/codec.ts";
 import type { TransactionPlace } from "../../../consensus/replica/types.ts";
 import { FIRST_STATE_FILE } from "../../directory/firstStateFile.ts";
-import { messageOf } from "../../system/systemError.ts";
+import { getErrorMessage } from "../../system/systemError.ts";
 import { readAt, StoredSnapshot } from "../../storage/storedSnapshot.ts";
 
 /**
  * First bytes of the value. Otherwise the key has the chain's record of its producers, which begins with another byte.
  */
-const PREFIX = utf8("\0cairn/earlier/1");
+const VALUE_PREFIX = utf8("\0cairn/earlier/1");
 const LENGTH_BYTES = 4;
 const ID_BYTES = 16;
 const RECORD_BYTES = 32;
@@ -55,7 +55,7 @@ export class EarlierCollector {
   readonly #records: Uint8Array[] = [];
   readonly #receipts: Uint8Array[] = [];
   /** Offsets of the receipts so far, for deduplication: most receipts of a chain are equal. */
-  readonly #receiptPlaces = new Map<string, number>();
+  readonly #receiptOffsets = new Map<string, number>();
   #receiptBytes = 0;
   #count = 0;
 
@@ -71,12 +71,12 @@ export class EarlierCollector {
    */
   add(height: number, ids: Uint8Array, receipts: readonly Uint8Array[] | undefined): boolean {
     const count = ids.length / 32;
-    if (!this.#hasRoom(count, receipts?.reduce((sum, { length }) => sum + length, 0) ?? 0)) return false;
+    if (!this.#hasCapacity(count, receipts?.reduce((sum, { length }) => sum + length, 0) ?? 0)) return false;
     const records = Buffer.alloc(count * RECORD_BYTES);
     for (let index = 0; index < count; index++) {
       const record = records.subarray(index * RECORD_BYTES, (index + 1) * RECORD_BYTES);
       record.set(ids.subarray(32 * index, 32 * index + ID_BYTES));
-      write(record, { height, index }, 0, this.#receiptPlace(receipts?.[index]));
+      writeRecord(record, { height, index }, 0, this.#internReceipt(receipts?.[index]));
     }
     this.#records.push(records);
     this.#count += count;
@@ -86,15 +86,16 @@ export class EarlierCollector {
   /** Adds the outcomes that this chain knew of the chains before it. @returns whether there was room for them */
   addEarlier(earlier: EarlierTransactions): boolean {
     const { chains, count } = earlier;
-    if (!this.#hasRoom(count, earlier.receiptBytes) || this.#chains.length + chains.length > CHAINS_MAX) return false;
+    if (!this.#hasCapacity(count, earlier.receiptBytes) || this.#chains.length + chains.length > CHAINS_MAX)
+      return false;
     const first = this.#chains.length;
     this.#chains.push(...chains);
     const records: Buffer[] = [];
-    for (const { id, transaction } of earlier.all()) {
+    for (const { id, transaction } of earlier.listAll()) {
       const record = Buffer.alloc(RECORD_BYTES);
       record.set(id);
       const chain = first + chains.indexOf(transaction.chainId);
-      write(record, transaction.place, chain, this.#receiptPlace(transaction.receipt));
+      writeRecord(record, transaction.place, chain, this.#internReceipt(transaction.receipt));
       records.push(record);
     }
     this.#records.push(Buffer.concat(records));
@@ -107,39 +108,39 @@ export class EarlierCollector {
     const head = earlierTransactionsMessage.encode({ since, records: this.#count, chains: this.#chains });
     const length = Buffer.alloc(LENGTH_BYTES);
     length.writeUInt32BE(head.length);
-    return concatBytes(PREFIX, length, head, inOrder(Buffer.concat(this.#records)), ...this.#receipts);
+    return concatBytes(VALUE_PREFIX, length, head, sortRecords(Buffer.concat(this.#records)), ...this.#receipts);
   }
 
-  #hasRoom(records: number, receiptBytes: number): boolean {
+  #hasCapacity(records: number, receiptBytes: number): boolean {
     const headBytes = 40 * CHAINS_MAX;
     const bytes = headBytes + (this.#count + records) * RECORD_BYTES + this.#receiptBytes;
     return bytes + receiptBytes + records * LENGTH_BYTES <= VALUE_MAX_BYTES;
   }
 
   /** Adds a receipt unless an equal one exists. @returns its offset plus 1, or 0 if the receipt is not kept */
-  #receiptPlace(receipt: Uint8Array | undefined): number {
+  #internReceipt(receipt: Uint8Array | undefined): number {
     if (receipt === undefined || receipt.length > RECEIPT_MAX_BYTES) return 0;
     const text = Buffer.from(receipt).toString("latin1");
-    const known = this.#receiptPlaces.get(text);
+    const known = this.#receiptOffsets.get(text);
     if (known !== undefined) return known;
     const length = Buffer.alloc(LENGTH_BYTES);
     length.writeUInt32BE(receipt.length);
     this.#receipts.push(length, receipt);
     const place = this.#receiptBytes + 1;
-    this.#receiptPlaces.set(text, place);
+    this.#receiptOffsets.set(text, place);
     this.#receiptBytes += LENGTH_BYTES + receipt.length;
     return place;
   }
 }
 
-function write(record: Buffer, { height, index }: TransactionPlace, chain: number, receipt: number): void {
+function writeRecord(record: Buffer, { height, index }: TransactionPlace, chain: number, receipt: number): void {
   record.writeUIntBE(height, 16, 6);
   record.writeUInt32BE(index, 22);
   record.writeUInt16BE(chain, 26);
   record.writeUInt32BE(receipt, 28);
 }
 
-function inOrder(records: Buffer): Uint8Array {
+function sortRecords(records: Buffer): Uint8Array {
   const count = records.length / RECORD_BYTES;
   const begins = Float64Array.from({ length: count }, (_, i) => records.readUIntBE(i * RECORD_BYTES, 6));
   const idAt = (i: number): Buffer => records.subarray(i * RECORD_BYTES, i * RECORD_BYTES + ID_BYTES);
@@ -179,18 +180,18 @@ export class EarlierTransactions {
     try {
       if (file.root.root !== state.root) throw new Error("it is not the state that genesis.json names");
       // The part begins with the anchor, the lengths of the first key and its value, and the key, which is empty.
-      const part = Buffer.from(file.part(0) ?? []);
+      const part = Buffer.from(file.readPart(0) ?? []);
       const lengthsAt = LENGTH_BYTES + part.readUInt32BE(0);
       const [keyLength, valueLength] = [part.readUInt32BE(lengthsAt), part.readUInt32BE(lengthsAt + LENGTH_BYTES)];
       const valueAt = lengthsAt + 2 * LENGTH_BYTES;
-      const headAt = valueAt + PREFIX.length + LENGTH_BYTES;
-      if (keyLength > 0 || !part.subarray(valueAt, headAt - LENGTH_BYTES).equals(PREFIX)) return undefined;
+      const headAt = valueAt + VALUE_PREFIX.length + LENGTH_BYTES;
+      if (keyLength > 0 || !part.subarray(valueAt, headAt - LENGTH_BYTES).equals(VALUE_PREFIX)) return undefined;
       const recordsAt = headAt + part.readUInt32BE(headAt - LENGTH_BYTES);
       const head = earlierTransactionsMessage.decode(part.subarray(headAt, recordsAt));
       if (!head.ok) throw new Error(head.error.detail);
       const end = valueAt + valueLength;
       for (let index = 1; index * SNAPSHOT_PART_BYTES < end; index++)
-        if (file.part(index) === undefined) throw new Error(`part ${index} is damaged`);
+        if (file.readPart(index) === undefined) throw new Error(`part ${index} is damaged`);
       return new EarlierTransactions(path, head.value, recordsAt, end);
     } finally {
       file.close();
@@ -218,7 +219,7 @@ export class EarlierTransactions {
         const middle = (low + end) >>> 1;
         const record = at(this.#recordsAt + middle * RECORD_BYTES, RECORD_BYTES);
         const order = record.subarray(0, ID_BYTES).compare(wanted);
-        if (order === 0) return this.#transactionOf(record, at);
+        if (order === 0) return this.#decodeRecord(record, at);
         if (order < 0) low = middle + 1;
         else end = middle;
       }
@@ -226,17 +227,17 @@ export class EarlierTransactions {
     });
   }
 
-  all(): { readonly id: Uint8Array; readonly transaction: EarlierTransaction }[] {
+  listAll(): { readonly id: Uint8Array; readonly transaction: EarlierTransaction }[] {
     return this.#read((at) => {
       const records = at(this.#recordsAt, this.count * RECORD_BYTES);
       return Array.from({ length: this.count }, (_, i) => {
         const record = records.subarray(i * RECORD_BYTES, (i + 1) * RECORD_BYTES);
-        return { id: record.subarray(0, ID_BYTES), transaction: this.#transactionOf(record, at) };
+        return { id: record.subarray(0, ID_BYTES), transaction: this.#decodeRecord(record, at) };
       });
     });
   }
 
-  #transactionOf(record: Buffer, at: ReadBytes): EarlierTransaction {
+  #decodeRecord(record: Buffer, at: ReadBytes): EarlierTransaction {
     const place = { height: record.readUIntBE(16, 6), index: record.readUInt32BE(22) };
     const receiptAt = this.#receiptsAt + record.readUInt32BE(28) - 1;
     const receipt =
@@ -287,7 +288,7 @@ export class EarlierChains {
       const { since } = transactions;
       return new EarlierChains(transactions, since === 0 ? 0 : Math.min(since + limits.expiryAheadMs, unknown));
     } catch (error) {
-      failed(messageOf(error));
+      failed(getErrorMessage(error));
       return new EarlierChains(undefined, unknown);
     }
   }

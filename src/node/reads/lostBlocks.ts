@@ -10,13 +10,13 @@ import { toHex } from "../../../base/bytes.ts";
 import { HASH_BYTES } from "../../../base/hash.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { Block } from "../../../chain/block/block.ts";
-import { elementAt } from "../../../chain/block/byteList.ts";
+import { getElement } from "../../../chain/block/byteList.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { GIVEN_UP } from "../../../chain/ledger.ts";
 import { type LostBlock, lostBlockSchema } from "../../api/chain.ts";
 import { type AnswerOf, base64url, hex, time } from "../../api/schemas.ts";
-import { systemCode, whyNotRead, whyNotWritten } from "../../system/systemError.ts";
+import { getSystemErrorCode, describeReadError, describeWriteError } from "../../system/systemError.ts";
 import { readJsonValue } from "../../system/textFile.ts";
 
 export const LOST_BLOCKS_FILE = "lost-blocks.json";
@@ -25,7 +25,7 @@ export const LOST_BLOCKS_FILE = "lost-blocks.json";
 const BLOCKS_MAX = 100;
 export const LOST_FILE_MAX_BYTES = 4 * 1024 * 1024;
 /** Room in the file for everything besides the blocks. */
-const FRAME_BYTES = 1024;
+const FILE_OVERHEAD_BYTES = 1024;
 /** Bounds for one block: the number of transactions whose ids are kept, and the bytes of those that are kept whole. */
 const TRANSACTIONS_MAX = 1_000;
 const CONTENT_MAX_BYTES = 128 * 1024;
@@ -47,9 +47,9 @@ export function readLostBlocks(dir: string, chainId: string): Result<readonly Ke
     const read = fileSchema.parse(readJsonValue(file, LOST_FILE_MAX_BYTES));
     return read.chainId === chainId ? ok(read.blocks as KeptLostBlock[]) : err(`${file} belongs to another chain`);
   } catch (error) {
-    if (systemCode(error) === "ENOENT") return ok([]);
+    if (getSystemErrorCode(error) === "ENOENT") return ok([]);
     const isDamaged = error instanceof SyntaxError || error instanceof z.ZodError;
-    return err(isDamaged ? `${file} is damaged` : whyNotRead(file, error));
+    return err(isDamaged ? `${file} is damaged` : describeReadError(file, error));
   }
 }
 
@@ -85,7 +85,7 @@ export class LostBlocks {
   }
 
   /** Records the siblings of newly irreversible blocks, before the ledger drops them. */
-  irreversible(newest: BlockNode): void {
+  onIrreversible(newest: BlockNode): void {
     const branches: (readonly [first: BlockNode, winner: BlockNode])[] = [];
     for (let node = newest; node.height > this.#height && node.parent !== undefined; node = node.parent) {
       if (node.parent.children.size === 1) continue;
@@ -94,7 +94,7 @@ export class LostBlocks {
     this.#height = newest.height;
     if (branches.length === 0) return;
     const before = this.#kept;
-    this.#kept = withinBounds(
+    this.#kept = truncateToFileLimits(
       (function* () {
         for (const [first, winner] of branches) yield* describeBranch(first, winner);
         yield* before;
@@ -114,15 +114,15 @@ export class LostBlocks {
       await rename(unfinished, this.#file);
     } catch (error) {
       await rm(unfinished, { force: true }).catch(() => undefined);
-      this.#warn(`${whyNotWritten(this.#file, error)}; the newest lost blocks are forgotten at a restart`);
+      this.#warn(`${describeWriteError(this.#file, error)}; the newest lost blocks are forgotten at a restart`);
     }
   }
 }
 
 /** Takes the first blocks that fit into the file. A node that was killed may find the same block again. */
-function withinBounds(candidates: Iterable<KeptLostBlock>): KeptLostBlock[] {
+function truncateToFileLimits(candidates: Iterable<KeptLostBlock>): KeptLostBlock[] {
   const kept = new Map<string, KeptLostBlock>();
-  let bytes = FRAME_BYTES;
+  let bytes = FILE_OVERHEAD_BYTES;
   for (const each of candidates) {
     if (kept.has(each.block.id)) continue;
     bytes += Buffer.byteLength(JSON.stringify(each)) + 1;
@@ -137,7 +137,7 @@ function* describeBranch(first: BlockNode, winner: BlockNode): Generator<KeptLos
   const found = [first];
   for (let i = 0; i < found.length && found.length < BLOCKS_MAX; i++) found.push(...(found[i] as BlockNode).children);
   const why = {
-    reason: reasonOf(first, winner),
+    reason: getLossReason(first, winner),
     ...(first.invalid && { detail: `${first.invalid.code}: ${first.invalid.detail}`.slice(0, DETAIL_MAX_LENGTH) }),
     winner: { height: winner.height, id: winner.id, view: winner.view, producer: winner.block.header.producer },
   };
@@ -145,21 +145,21 @@ function* describeBranch(first: BlockNode, winner: BlockNode): Generator<KeptLos
     const { parent, producer, time: made } = block.header;
     yield {
       block: { height, id, parent, view, producer, time: made, transactions: block.transactions.count, ...why },
-      transactions: firstTransactions(block),
+      transactions: listFirstTransactions(block),
     };
   }
 }
 
-function reasonOf({ invalid, view }: BlockNode, winner: BlockNode): NonNullable<LostBlock["reason"]> {
+function getLossReason({ invalid, view }: BlockNode, winner: BlockNode): NonNullable<LostBlock["reason"]> {
   if (invalid?.code === "OPERATOR_REJECTED") return "rejected";
   if (invalid !== undefined) return invalid.code === GIVEN_UP ? "refused" : "invalid";
   return winner.view > view ? "laterView" : winner.view < view ? "earlierView" : "sameView";
 }
 
-function firstTransactions({ transactions, transactionIds }: Block): KeptLostBlock["transactions"] {
+function listFirstTransactions({ transactions, transactionIds }: Block): KeptLostBlock["transactions"] {
   let room = CONTENT_MAX_BYTES;
   return Array.from({ length: Math.min(transactions.count, TRANSACTIONS_MAX) }, (_, index) => {
-    const bytes = elementAt(transactions, index);
+    const bytes = getElement(transactions, index);
     const decoded = decodeTransaction(bytes);
     const fits = bytes.length <= room;
     if (fits) room -= bytes.length;

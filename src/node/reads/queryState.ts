@@ -15,7 +15,7 @@ export class QueryTooLarge extends Error {
 }
 
 /** A state whose reads throw an error with the code QUERY_TOO_LARGE beyond the bounds. */
-export function boundedForQuery(state: StateView): StateView {
+export function withQueryReadLimits(state: StateView): StateView {
   const read = { entries: 0, others: 0, inVain: 0, bytes: 0 };
   const check = (): void => {
     if (Math.max(read.entries, read.others, read.inVain) > ENTRIES_MAX)

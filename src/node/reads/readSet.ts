@@ -15,10 +15,10 @@ type KeyRange = [start: string, end: string | undefined];
  */
 const RANGES_MAX = 256;
 /** Memory of a range besides its keys. */
-const RANGE_BYTES = 128;
+const RANGE_OVERHEAD_BYTES = 128;
 
 /** A read set as plain data. */
-export interface Reads {
+export interface ReadSetData {
   readonly ranges: KeyRange[];
   readonly hasReadBlock: boolean;
 }
@@ -28,21 +28,21 @@ export class ReadSet {
   /** True if the query has read the height or the time of the newest block. */
   hasReadBlock: boolean;
 
-  constructor(reads?: Reads) {
+  constructor(reads?: ReadSetData) {
     this.#ranges = reads?.ranges ?? [];
     this.hasReadBlock = reads?.hasReadBlock ?? false;
   }
 
-  toData(): Reads {
+  toData(): ReadSetData {
     this.finish();
     return { ranges: this.#ranges, hasReadBlock: this.hasReadBlock };
   }
 
   /** Wraps a state so that its reads are recorded in this set, including reads of absent keys. */
-  watching(state: StateView): StateView {
+  trackReads(state: StateView): StateView {
     return {
       get: (key) => {
-        this.#ranges.push([key, after(key)]);
+        this.#ranges.push([key, getSuccessorKey(key)]);
         return state.get(key);
       },
       range: (start, end, limit, reverse) => {
@@ -52,7 +52,7 @@ export class ReadSet {
         // Keys beyond the last row of a full page cannot change that page.
         const last = rows.length >= limit ? rows.at(-1)?.key : undefined;
         if (last !== undefined && reverse) range[0] = last;
-        else if (last !== undefined) range[1] = after(last);
+        else if (last !== undefined) range[1] = getSuccessorKey(last);
         return rows;
       },
     };
@@ -69,16 +69,16 @@ export class ReadSet {
         this.#ranges.push([start, end]);
       else if (last[1] !== undefined && (end === undefined || end > last[1])) last[1] = end;
     }
-    return this.#ranges.reduce((sum, [start, end = ""]) => sum + start.length + end.length + RANGE_BYTES, 0);
+    return this.#ranges.reduce((sum, [start, end = ""]) => sum + start.length + end.length + RANGE_OVERHEAD_BYTES, 0);
   }
 
   /** Whether further blocks may have changed the answer. @param keys those that they have written, sorted */
   isOutdatedBy(keys: readonly string[]): boolean {
-    return this.hasReadBlock || this.hasAnyOf(keys);
+    return this.hasReadBlock || this.containsAnyKey(keys);
   }
 
   /** Whether any of the sorted keys lies in a range that was read. */
-  hasAnyOf(keys: readonly string[]): boolean {
+  containsAnyKey(keys: readonly string[]): boolean {
     if (keys.length === 0) return false;
     for (const [start, end] of this.#ranges) {
       let [low, high] = [0, keys.length];
@@ -93,7 +93,7 @@ export class ReadSet {
   }
 }
 
-function after(key: string): string {
+function getSuccessorKey(key: string): string {
   return `${key}\0`;
 }
 
@@ -102,7 +102,7 @@ function after(key: string): string {
  * more, or the producers have changed, and with them perhaps the application.
  * @param earlier an ancestor of `newest`, whose own keys are left out
  */
-export function keysChangedSince(
+export function listKeysChangedSince(
   earlier: Pick<BlockNode, "height" | "sets">,
   newest: BlockNode,
 ): Iterable<string>[] | undefined {

@@ -2,18 +2,18 @@
  * Runs the pieces of a background migration through all its phases. Each walk has a budget. When half of that is used, the
  * cursor jumps ahead between pieces, so that the rest of a large collection is sampled evenly.
  */
-import { callWithKey } from "../../../chain/execution/schedule.ts";
+import { findCallByKey } from "../../../chain/execution/schedule.ts";
 import type { BackgroundTrial } from "../../api/upgrade.ts";
-import { collectionPrefix } from "../../application/collection.ts";
-import { placedText } from "../../application/faultMessages.ts";
+import { toCollectionPrefix } from "../../application/collection.ts";
+import { formatErrorWithLocation } from "../../application/faultMessages.ts";
 import {
   isUnfinished,
   MIGRATION_CALL,
   type MigrationProgress,
-  type Pass,
+  type CollectionScan,
   readMigration,
 } from "../../application/upgrading/progress.ts";
-import type { StateCopy, Survey } from "./stateCopy.ts";
+import type { StateCopy, KeySurvey } from "./stateCopy.ts";
 import type { TrialChain } from "./trialChain.ts";
 
 /** Processor time, and memory for writes. */
@@ -25,19 +25,19 @@ interface Budget {
 /** The passes of a building phase share this budget. */
 const BUDGET: Budget = { ms: 3_000, bytes: 24 * 2 ** 20 };
 /** Factor by which elapsed time may exceed the CPU budget on a busy machine. */
-const BUSY_TIMES = 2;
+const BUSY_MACHINE_FACTOR = 2;
 /** Share of the budget for each kind of scan. Conversions and sweeps find few faults, and run mainly to be timed. */
-const SHARES = { building: 1, converting: 0.3, sweep: 0.05 } as const;
+const BUDGET_SHARES = { building: 1, converting: 0.3, sweep: 0.05 } as const;
 /** Memory that a written key takes besides its bytes. */
-const KEY_BYTES = 200;
+const KEY_OVERHEAD_BYTES = 200;
 /** A piece ends before an entry that throws. The cursor reaches that entry within this many pieces. */
 const APPROACH_PIECES = 12;
 /** Factor from the time of the pieces here to their time on an idle chain, where voters execute after the leader. */
-const CHAIN_TIMES = 3;
+const CHAIN_SLOWDOWN_FACTOR = 3;
 
 /** A pass or a sweep, and what the trial has spent on it. */
-interface Walk {
-  readonly survey: Survey;
+interface MigrationScan {
+  readonly survey: KeySurvey;
   readonly budget: Budget;
   readonly isBeforeSwitch: boolean;
   /** The collection of a pass; undefined for a sweep. */
@@ -55,18 +55,18 @@ export class BackgroundRun {
   readonly #copy: StateCopy;
   readonly #chain: TrialChain;
   readonly #budget: Budget;
-  readonly #walks = new Map<string, Walk>();
+  readonly #walks = new Map<string, MigrationScan>();
   /** The migration that has failed on the chain. Sampling never skips its failing entry. */
-  readonly #failed: MigrationProgress | undefined;
+  readonly #failedMigration: MigrationProgress | undefined;
   /** Collections whose conversion has left out entries. */
-  readonly #thinned = new Set<string>();
+  readonly #sampledCollections = new Set<string>();
 
   constructor(copy: StateCopy, chain: TrialChain, budget = BUDGET) {
     this.#copy = copy;
     this.#chain = chain;
     this.#budget = budget;
     const before = readMigration(copy.stored);
-    this.#failed = before?.failure && before;
+    this.#failedMigration = before?.failure && before;
   }
 
   /** Runs the migration to its end. @returns why it has failed, or undefined on success */
@@ -75,9 +75,9 @@ export class BackgroundRun {
     for (let record = readMigration(state); record !== undefined; record = readMigration(state)) {
       if (record.failure !== undefined) {
         const { thrown } = this.#chain;
-        return `${record.failure.message}; ${thrown === undefined ? record.failure.code : placedText(thrown)}`;
+        return `${record.failure.message}; ${thrown === undefined ? record.failure.code : formatErrorWithLocation(thrown)}`;
       }
-      if (callWithKey(state, MIGRATION_CALL.key) === undefined) return "this code does not continue it";
+      if (findCallByKey(state, MIGRATION_CALL.key) === undefined) return "this code does not continue it";
       this.#runPiece(record);
     }
     return undefined;
@@ -85,8 +85,8 @@ export class BackgroundRun {
 
   summarize(): BackgroundTrial {
     const walks = [...this.#walks.values()];
-    const estimateMs = (some: readonly Walk[]): number =>
-      Math.ceil(CHAIN_TIMES * some.reduce((sum, walk) => sum + walk.ms / (findCoverage(walk) || 1), 0));
+    const estimateMs = (some: readonly MigrationScan[]): number =>
+      Math.ceil(CHAIN_SLOWDOWN_FACTOR * some.reduce((sum, walk) => sum + walk.ms / (computeCoverage(walk) || 1), 0));
     const collections = new Map<string, BackgroundTrial["collections"][number]>();
     for (const { collection: name, phase, survey, rows, isSampled } of walks)
       if (name !== undefined && (phase === "building" || !collections.has(name)))
@@ -101,32 +101,32 @@ export class BackgroundRun {
 
   #runPiece(before: MigrationProgress): void {
     // One piece may complete a small collection and continue with the next.
-    for (const pass of before.passes.filter(isUnfinished)) this.#findWalk(before, pass);
-    const walk = this.#findWalk(before);
+    for (const pass of before.passes.filter(isUnfinished)) this.#findScan(before, pass);
+    const walk = this.#findScan(before);
     const [began, usedMs] = [performance.now(), readThreadMs()];
     const written = this.#chain.runCall();
     walk.ms += readThreadMs() - usedMs;
     walk.elapsedMs += performance.now() - began;
-    for (const [key, value] of written) walk.bytes += KEY_BYTES + key.length + (value?.length ?? 0);
+    for (const [key, value] of written) walk.bytes += KEY_OVERHEAD_BYTES + key.length + (value?.length ?? 0);
     const after = readMigration(this.#copy.state);
     if (after === undefined) return;
     // A later version must not meet the entries that are left in the old form.
     if (after.version !== before.version)
-      for (const collection of this.#thinned) this.#copy.hideStored(collectionPrefix(collection));
-    if (after.failure !== undefined || nameWalk(after) !== nameWalk(before)) return;
+      for (const collection of this.#sampledCollections) this.#copy.hideStored(toCollectionPrefix(collection));
+    if (after.failure !== undefined || toScanKey(after) !== toScanKey(before)) return;
     walk.rows += walk.collection === undefined ? written.size : after.entries - before.entries;
     if (this.#chain.thrown === undefined || walk.approaches++ >= APPROACH_PIECES) this.#skipAhead(after, walk);
   }
 
-  #skipAhead(record: MigrationProgress, walk: Walk): void {
-    const ms = Math.max(walk.ms, walk.elapsedMs / BUSY_TIMES);
+  #skipAhead(record: MigrationProgress, walk: MigrationScan): void {
+    const ms = Math.max(walk.ms, walk.elapsedMs / BUSY_MACHINE_FACTOR);
     const used = Math.max(ms / walk.budget.ms, walk.bytes / walk.budget.bytes);
     const [pass, sweep] = [record.passes.find(isUnfinished), record.sweeps[0]];
     if (pass !== undefined) {
       const cursor = this.#chooseCursor(pass, walk.survey, 2 * used - 1);
       if (cursor <= pass.cursor) return;
       pass.cursor = cursor;
-      if (record.phase === "converting") this.#thinned.add(pass.collection);
+      if (record.phase === "converting") this.#sampledCollections.add(pass.collection);
     } else if (sweep?.start !== undefined && used >= 1) this.#copy.hideStored(sweep.prefix);
     else return;
     walk.isSampled = true;
@@ -134,25 +134,25 @@ export class BackgroundRun {
   }
 
   /** Chooses the key to which sampling skips. @param share fraction of the pass that should be behind the cursor */
-  #chooseCursor({ collection, cursor, last }: Pass, { landmarks }: Survey, share: number): string {
+  #chooseCursor({ collection, cursor, last }: CollectionScan, { landmarks }: KeySurvey, share: number): string {
     const wanted = share >= 1 ? last : (landmarks[Math.floor(share * landmarks.length)] ?? "");
-    const stop = this.#failed?.collection === collection ? (this.#failed.cursor ?? "") : "";
+    const stop = this.#failedMigration?.collection === collection ? (this.#failedMigration.cursor ?? "") : "";
     return cursor <= stop && stop < wanted ? stop : wanted;
   }
 
-  #findWalk(record: MigrationProgress, pass = record.passes.find(isUnfinished)): Walk {
-    const name = nameWalk(record, pass);
+  #findScan(record: MigrationProgress, pass = record.passes.find(isUnfinished)): MigrationScan {
+    const name = toScanKey(record, pass);
     const known = this.#walks.get(name);
     if (known !== undefined) return known;
     const { phase, passes, sweeps, version, target } = record;
-    const prefix = pass ? collectionPrefix(pass.collection) : sweeps[0]?.prefix;
+    const prefix = pass ? toCollectionPrefix(pass.collection) : sweeps[0]?.prefix;
     // Only a conversion that the chain has begun is partly done.
     const onChain = readMigration(this.#copy.stored);
     const after = onChain?.phase === "converting" && onChain.version === version ? pass?.cursor : undefined;
     const survey =
-      prefix === undefined ? { count: 0, landmarks: [], isComplete: true } : this.#copy.survey(prefix, after);
-    const share = pass ? SHARES[phase] / passes.length : SHARES.sweep;
-    const walk: Walk = {
+      prefix === undefined ? { count: 0, landmarks: [], isComplete: true } : this.#copy.surveyKeys(prefix, after);
+    const share = pass ? BUDGET_SHARES[phase] / passes.length : BUDGET_SHARES.sweep;
+    const walk: MigrationScan = {
       survey,
       budget: { ms: share * this.#budget.ms, bytes: share * this.#budget.bytes },
       isBeforeSwitch: phase === "building" || version < target,
@@ -163,7 +163,7 @@ export class BackgroundRun {
       elapsedMs: 0,
       bytes: 0,
       approaches: 0,
-      isSampled: pass !== undefined && this.#thinned.has(pass.collection),
+      isSampled: pass !== undefined && this.#sampledCollections.has(pass.collection),
     };
     this.#walks.set(name, walk);
     return walk;
@@ -176,11 +176,11 @@ function readThreadMs(): number {
   return usage === undefined ? performance.now() : (usage.user + usage.system) / 1_000;
 }
 
-function nameWalk({ version, phase, passes, sweeps }: MigrationProgress, pass = passes.find(isUnfinished)): string {
+function toScanKey({ version, phase, passes, sweeps }: MigrationProgress, pass = passes.find(isUnfinished)): string {
   return JSON.stringify([version, phase, pass ? [pass.collection, pass.shadow] : sweeps[0]?.prefix]);
 }
 
 /** Computes the fraction of a scan that the trial has executed. */
-function findCoverage({ isSampled, rows, survey }: Walk): number {
+function computeCoverage({ isSampled, rows, survey }: MigrationScan): number {
   return isSampled ? Math.min(1, rows / survey.count) : 1;
 }

@@ -3,15 +3,15 @@ import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 import { State } from "../../../chain/state/state.ts";
 import type { MigrationRecord } from "../../application/upgrading/progress.ts";
-import { saveRecord } from "../../application/upgrading/walks.ts";
-import { type StateReader, stateReader } from "../../storage/derived/stateDatabase.ts";
+import { saveRecord } from "../../application/upgrading/scans.ts";
+import { type StateReader, toCoreStateReader } from "../../storage/derived/stateDatabase.ts";
 
 /** Number of stored keys from one landmark to the next. */
 const LANDMARK_KEYS = 500;
 const SURVEY_MAX_MS = 5_000;
 
 /** The stored keys of a range. */
-export interface Survey {
+export interface KeySurvey {
   readonly count: number;
   /** Evenly spaced sample keys. */
   readonly landmarks: readonly string[];
@@ -35,11 +35,11 @@ export class StateCopy {
   readonly stored: StateView;
   readonly #database: Database;
   readonly #hidden: string[] = [];
-  readonly #surveys = new Map<string, Survey>();
+  readonly #surveys = new Map<string, KeySurvey>();
 
   constructor(database: Database, height: number) {
     this.#database = database;
-    const stored = (this.stored = stateReader(database));
+    const stored = (this.stored = toCoreStateReader(database));
     const isHidden = (key: string): boolean => this.#hidden.some((prefix) => key.startsWith(prefix));
     const get: StateView["get"] = (key) => (isHidden(key) ? undefined : stored.get(key));
     const range: StateView["range"] = (start, ...rest) => (isHidden(start) ? [] : stored.range(start, ...rest));
@@ -60,7 +60,7 @@ export class StateCopy {
   }
 
   /** Surveys the keys with a prefix that follow `prefix + after`. Its landmarks lack the prefix. */
-  survey(prefix: string, after = ""): Survey {
+  surveyKeys(prefix: string, after = ""): KeySurvey {
     const known = this.#surveys.get(prefix + after);
     if (known !== undefined) return known;
     const [end, until] = [fromBinaryString(`${prefix}\xff`), performance.now() + SURVEY_MAX_MS];

@@ -1,15 +1,15 @@
 /** Finds code that runs without an error, but would give the stored entries another form than the code in force does. */
 import type { Application, StateView } from "../../../chain/execution/application.ts";
-import { collectionPrefix } from "../../application/collection.ts";
+import { toCollectionPrefix } from "../../application/collection.ts";
 import { VERSION_KEY } from "../../application/indexes.ts";
 import { isUnfinished, readMigration, readStateVersion } from "../../application/upgrading/progress.ts";
-import { labelEntry } from "../../application/upgrading/walks.ts";
-import { messageOf } from "../../system/systemError.ts";
+import { labelEntry } from "../../application/upgrading/scans.ts";
+import { getErrorMessage } from "../../system/systemError.ts";
 import type { StateCopy } from "./stateCopy.ts";
 import type { TrialChain } from "./trialChain.ts";
 
 /** Maximum number of pieces of a collection that are compared. */
-const SAMPLES = 12;
+const SAMPLED_PIECES_MAX = 12;
 /** A piece may not be due in the first block, and small limits give calls only every second one. */
 const PIECE_BLOCKS = 3;
 
@@ -22,7 +22,7 @@ export function findMissingVersion(application: Application, stored: StateView, 
     // The library of every release refuses to prepare a version that it lacks.
     application.prepare?.({ get, range: () => [], put() {}, delete() {} }, version, rules)?.next();
   } catch (error) {
-    if (messageOf(error).includes(`has no version ${version}:`))
+    if (getErrorMessage(error).includes(`has no version ${version}:`))
       return `the entries have the form of version ${version}, which this code leaves out; let the next version follow that one`;
   }
   return undefined;
@@ -40,9 +40,9 @@ export function findChangedConversion(copy: StateCopy, both: readonly [OpenChain
   const record = readMigration(copy.stored);
   if (record?.phase !== "converting" || record.failure !== undefined) return undefined;
   for (const pass of record.passes.filter((each) => isUnfinished(each) && record.converted.includes(each.collection))) {
-    const prefix = collectionPrefix(pass.collection);
-    const cursors = [pass.cursor, ...copy.survey(prefix, pass.cursor).landmarks];
-    for (const cursor of cursors.filter((_, i) => i % Math.ceil(cursors.length / SAMPLES) === 0)) {
+    const prefix = toCollectionPrefix(pass.collection);
+    const cursors = [pass.cursor, ...copy.surveyKeys(prefix, pass.cursor).landmarks];
+    for (const cursor of cursors.filter((_, i) => i % Math.ceil(cursors.length / SAMPLED_PIECES_MAX) === 0)) {
       const runPiece = (open: OpenChain) => {
         const opened = open();
         opened.copy.replaceMigration({ ...record, passes: [{ ...pass, cursor }] });

@@ -1,22 +1,26 @@
 /** The blocks of a trial: that of the upgrade, and then one for each scheduled call. */
-import { transactionId } from "../../../chain/block/transaction.ts";
+import { computeTransactionId } from "../../../chain/block/transaction.ts";
 import { DuplicateWindow } from "../../../chain/execution/duplicateWindow.ts";
-import { BlockExecution, type BlockPlace, type ExecutionSetting } from "../../../chain/execution/execution.ts";
+import {
+  BlockExecution,
+  type BlockExecutionContext,
+  type ExecutionEnvironment,
+} from "../../../chain/execution/execution.ts";
 import { type BlockUndo, NO_STATE_HASH } from "../../../chain/state/state.ts";
 
-type Place = Pick<BlockPlace, "height" | "time" | "sets" | "setsBefore">;
+type NextBlockContext = Pick<BlockExecutionContext, "height" | "time" | "sets" | "setsBefore">;
 
 /** Small limits give calls only every second block. */
 const IDLE_BLOCKS_MAX = 4;
 
 export class TrialChain {
-  readonly #setting: Omit<ExecutionSetting, "duplicates">;
-  #next: Place;
+  readonly #setting: Omit<ExecutionEnvironment, "duplicates">;
+  #next: NextBlockContext;
   #idleBlocks = 0;
   /** The exception of the last call, also if a smaller attempt has then succeeded. */
   thrown: unknown;
 
-  constructor(setting: Omit<ExecutionSetting, "duplicates">, first: Place) {
+  constructor(setting: Omit<ExecutionEnvironment, "duplicates">, first: NextBlockContext) {
     this.#setting = { ...setting, isTrial: true, threw: (error) => (this.thrown = error) };
     this.#next = first;
   }
@@ -43,9 +47,9 @@ export class TrialChain {
   runCall(): ReadonlyMap<string, Uint8Array | null> {
     const block = this.#beginBlock();
     this.thrown = undefined;
-    const call = block.nextCall();
-    if (call !== undefined) block.apply(call.bytes, transactionId(call.bytes), 0);
-    const written = this.#setting.state.blockChanges();
+    const call = block.findNextCall();
+    if (call !== undefined) block.apply(call.bytes, computeTransactionId(call.bytes), 0);
+    const written = this.#setting.state.getBlockChanges();
     block.finish(NO_STATE_HASH);
     this.#idleBlocks = block.count === 0 ? this.#idleBlocks + 1 : 0;
     if (this.#idleBlocks > IDLE_BLOCKS_MAX) throw new Error("no block runs the next piece of the migration");

@@ -2,10 +2,10 @@
 import type { Application, QueryContext, StateView } from "../../../chain/execution/application.ts";
 import { countFailedCalls, findFailedCall, listFailedCalls } from "../../../chain/execution/failedCalls.ts";
 import {
-  callAt,
-  callWithKey,
+  parseQueueEntry,
+  findCallByKey,
   countCalls,
-  describeRunningCall,
+  toRunningCall,
   QUEUE_KEYS,
   type WaitingCall,
 } from "../../../chain/execution/schedule.ts";
@@ -15,9 +15,9 @@ import { checkWaitingCall } from "../../application/jobs/progress.ts";
 import { MIGRATION_CALL } from "../../application/upgrading/progress.ts";
 
 /** Time limit for checking each kind of pending work, ms. */
-const CHECKS_MS = 4_000;
+const CHECK_TIMEOUT_MS = 4_000;
 /** In the second half of the time limit, an operation is skipped once this many of its calls are checked. */
-const OPERATION_CALLS = 200;
+const CALLS_PER_OPERATION_MAX = 200;
 const EXAMPLES_MAX = 5;
 const MESSAGE_CHARACTERS = 300;
 const PAGE_CALLS = 200;
@@ -35,21 +35,21 @@ export function checkCalls(
   version: number,
 ): Pick<UpgradeTrial, "waitingCalls" | "failedCalls"> {
   const judge = (call: Call | WaitingCall): string | undefined => {
-    const time = Math.max(Date.now(), "nonce" in call ? describeRunningCall(call).plannedAt : 0);
+    const time = Math.max(Date.now(), "nonce" in call ? toRunningCall(call).plannedAt : 0);
     const refusal = checkWaitingCall(application, state, call.payload, version, time);
     // A strict application refuses unknown fields only in submitted transactions.
     return refusal?.code === "UNKNOWN_FIELD" ? undefined : refusal?.message;
   };
   const waiting =
-    countCalls(state).reduce((sum, each) => sum + each) - (callWithKey(state, MIGRATION_CALL.key) ? 1 : 0);
+    countCalls(state).reduce((sum, each) => sum + each) - (findCallByKey(state, MIGRATION_CALL.key) ? 1 : 0);
   const failed = countFailedCalls(state) - (findFailedCall(state, MIGRATION_CALL.key) ? 1 : 0);
   return {
-    ...(waiting > 0 && { waitingCalls: judgeCalls(listWaitingCalls(state), waiting, judge) }),
-    ...(failed > 0 && { failedCalls: judgeCalls(listFailedCalls(state, FAILED_CALLS_MAX), failed, judge) }),
+    ...(waiting > 0 && { waitingCalls: validateCalls(listWaitingCalls(state), waiting, judge) }),
+    ...(failed > 0 && { failedCalls: validateCalls(listFailedCalls(state, FAILED_CALLS_MAX), failed, judge) }),
   };
 }
 
-function judgeCalls(calls: Iterable<Call>, count: number, judge: (call: Call) => string | undefined): CheckedCalls {
+function validateCalls(calls: Iterable<Call>, count: number, judge: (call: Call) => string | undefined): CheckedCalls {
   const began = performance.now();
   const byOperation = new Map<string, number>();
   const examples = new Map<string, { key: string; message: string }>();
@@ -57,10 +57,10 @@ function judgeCalls(calls: Iterable<Call>, count: number, judge: (call: Call) =>
   for (const call of calls) {
     if (call.key === MIGRATION_CALL.key) continue;
     const usedMs = performance.now() - began;
-    if (usedMs > CHECKS_MS) break;
+    if (usedMs > CHECK_TIMEOUT_MS) break;
     const operation = call.payload.slice(0, call.payload.indexOf(":"));
     const before = byOperation.get(operation) ?? 0;
-    if (usedMs > CHECKS_MS / 2 && before >= OPERATION_CALLS) continue;
+    if (usedMs > CHECK_TIMEOUT_MS / 2 && before >= CALLS_PER_OPERATION_MAX) continue;
     byOperation.set(operation, before + 1);
     checked++;
     const message = judge(call)?.slice(0, MESSAGE_CHARACTERS);
@@ -74,7 +74,7 @@ function judgeCalls(calls: Iterable<Call>, count: number, judge: (call: Call) =>
 function* listWaitingCalls(state: StateView): Generator<Call, void, undefined> {
   const readPage = (start: string) => state.range(start, QUEUE_KEYS.end, PAGE_CALLS);
   for (let rows = readPage(QUEUE_KEYS.start); rows.length > 0; rows = readPage(`${rows.at(-1)?.key}\0`))
-    yield* rows.flatMap(({ key, value }) => callAt(key, value) ?? []);
+    yield* rows.flatMap(({ key, value }) => parseQueueEntry(key, value) ?? []);
 }
 
 /**
@@ -88,7 +88,7 @@ export function checkRequests(
   context: QueryContext,
   from: number,
 ): UpgradeTrial["requests"] {
-  const until = performance.now() + CHECKS_MS;
+  const until = performance.now() + CHECK_TIMEOUT_MS;
   let counted = true;
   const ask = (name: string, input: unknown) => {
     const answer = application.ask?.(name, input, state, context);

@@ -2,35 +2,35 @@
 import type { PeerKey } from "../../../base/key.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import type { Application } from "../../../chain/execution/application.ts";
-import { STEPS_A_MS } from "../../../chain/execution/isolation.ts";
+import { STEPS_PER_MS } from "../../../chain/execution/isolation.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
-import type { OwnReport } from "../../../consensus/replica/gossip/reports.ts";
+import type { OwnReport } from "../../../consensus/replica/gossip/healthReports.ts";
 import type { Replica } from "../../../consensus/replica/replica.ts";
 import type { Usage } from "../../api/node.ts";
-import { authorNameKey, nameIn } from "../../application/authorNames.ts";
+import { toAuthorNameKey, parseAuthorName } from "../../application/authorNames.ts";
 import { PLAIN_FORM } from "../../application/json.ts";
 import { JOB_OPERATION } from "../../application/jobs/progress.ts";
 import { MIGRATION_CALL } from "../../application/upgrading/progress.ts";
 import type { Clock } from "../../system/clock.ts";
 import type { OperationStatistics } from "../health/operationStatistics.ts";
 import type { NodeProducers } from "../nodeProducers.ts";
-import { divideAmongMembers, listIncluded } from "./memberUse.ts";
+import { divideAmongMembers, listReportedPayers } from "./memberUsage.ts";
 import { Saturation } from "./saturation.ts";
 import { listHeaviest, USAGE_WINDOW_MS, UsageWindow } from "./usageWindow.ts";
 
 /** Number of authors, and of operations, that are shown. */
-const HEAVIEST_SHOWN = 5;
+const TOP_ENTRIES_MAX = 5;
 /** The name for payloads that are no operation of the application, such as changes of the producers. */
-const OTHER = "(other)";
+const OTHER_OPERATION = "(other)";
 /** The library's operations for the pieces of jobs and migrations. */
-const PIECES: readonly string[] = [JOB_OPERATION, MIGRATION_CALL.name];
+const PIECE_OPERATIONS: readonly string[] = [JOB_OPERATION, MIGRATION_CALL.name];
 
 interface UsageHost {
   readonly clock: Pick<Clock, "now">;
   readonly replica: Replica;
   readonly application: Application;
   readonly operations: Pick<OperationStatistics, "has">;
-  readonly producers: Pick<NodeProducers, "entries">;
+  readonly producers: Pick<NodeProducers, "listEntries">;
 }
 
 export class NodeUsage {
@@ -42,7 +42,7 @@ export class NodeUsage {
   /** Height of the last block that was counted. */
   #height: number;
   /** Steps outside blocks at the last sample, by payer. */
-  #outside = new Map<string, number>();
+  #offChainSteps = new Map<string, number>();
   /** The summary since the last sample. Many answers of the API begin with the status. */
   #summary: Usage | undefined;
 
@@ -54,7 +54,7 @@ export class NodeUsage {
   }
 
   get #time(): number {
-    return this.#host.replica.timeAt(this.#host.clock.now());
+    return this.#host.replica.toCommonTime(this.#host.clock.now());
   }
 
   onIrreversible(): void {
@@ -66,7 +66,7 @@ export class NodeUsage {
       const { payers = [], firstArrivedAt } = replica.mempool.committed.get(node) ?? {};
       this.#window.addBlock(node, header.producer === this.#self ? payers : undefined, this.#time);
       const parentTime = node.parent?.block.header.time ?? 0;
-      this.saturation.onCommitted(firstArrivedAt === undefined ? 0 : parentTime - replica.timeAt(firstArrivedAt));
+      this.saturation.onCommitted(firstArrivedAt === undefined ? 0 : parentTime - replica.toCommonTime(firstArrivedAt));
     }
     this.#height = newest.height;
   }
@@ -74,15 +74,17 @@ export class NodeUsage {
   /** Samples the saturation and the work outside blocks. The node calls this every second. */
   sample(): void {
     this.saturation.sample();
-    const before = this.#outside;
-    this.#outside = new Map(this.#host.replica.status().peerWork.map(({ payer, ms }) => [payer, ms * STEPS_A_MS]));
-    for (const [payer, steps] of this.#outside)
-      this.#window.addOutside(payer, Math.max(0, steps - (before.get(payer) ?? 0)), this.#time);
+    const before = this.#offChainSteps;
+    this.#offChainSteps = new Map(
+      this.#host.replica.getStatus().peerWork.map(({ payer, ms }) => [payer, ms * STEPS_PER_MS]),
+    );
+    for (const [payer, steps] of this.#offChainSteps)
+      this.#window.addOffChainSteps(payer, Math.max(0, steps - (before.get(payer) ?? 0)), this.#time);
     this.#summary = undefined;
   }
 
-  report(): Pick<OwnReport, "included"> {
-    const payers = listIncluded(this.#window.sum("payers", this.#time));
+  buildReport(): Pick<OwnReport, "included"> {
+    const payers = listReportedPayers(this.#window.sum("payers", this.#time));
     return payers.length > 0 ? { included: { payers } } : {};
   }
 
@@ -93,12 +95,12 @@ export class NodeUsage {
   #summarize(): Usage {
     const { replica, producers } = this.#host;
     const now = this.#time;
-    const names = new Map(producers.entries().map(({ key, name }) => [key, name || key.slice(0, 12)]));
+    const names = new Map(producers.listEntries().map(({ key, name }) => [key, name || key.slice(0, 12)]));
     const reports = replica.reports.all;
     const leaders = this.#window.sum("leaders", now);
     const outside = this.#window.sum("outside", now);
     const findIncluded = (key: PeerKey) =>
-      (key === this.#self ? this.report() : reports.get(key)?.report)?.included?.payers;
+      (key === this.#self ? this.buildReport() : reports.get(key)?.report)?.included?.payers;
     const members = divideAmongMembers(leaders, findIncluded, [...names.keys()]);
     for (const payer of [...names.keys(), ...outside.keys()]) members.set(payer, members.get(payer) ?? 0);
     const operations = this.#window.sum("operations", now);
@@ -113,12 +115,14 @@ export class NodeUsage {
         steps,
         outsideSteps: Math.round(outside.get(key) ?? 0),
       })),
-      authors: listHeaviest(this.#window.sum("authors", now), HEAVIEST_SHOWN).map(([key, steps]) => {
+      authors: listHeaviest(this.#window.sum("authors", now), TOP_ENTRIES_MAX).map(([key, steps]) => {
         if (key === "") return { steps };
-        const name = this.#isKv ? undefined : nameIn(replica.ledger.read(authorNameKey(key), "irreversible"));
+        const name = this.#isKv
+          ? undefined
+          : parseAuthorName(replica.ledger.read(toAuthorNameKey(key), "irreversible"));
         return { key, ...(name !== undefined && { name }), steps };
       }),
-      operations: listHeaviest(operations, HEAVIEST_SHOWN).map(([name, steps]) => ({
+      operations: listHeaviest(operations, TOP_ENTRIES_MAX).map(([name, steps]) => ({
         name,
         steps: Math.round(steps * scale),
       })),
@@ -130,10 +134,10 @@ export class NodeUsage {
     const { application, operations } = this.#host;
     const decoded = decodeTransaction(transaction);
     const listed = decoded.ok ? (application.json ?? PLAIN_FORM).operations(decoded.value.payload) : undefined;
-    if (listed === undefined || listed.length === 0) return [OTHER];
+    if (listed === undefined || listed.length === 0) return [OTHER_OPERATION];
     return listed.map((operation) => {
-      const [name = OTHER] = Object.keys(Object(operation) as object);
-      return this.#isKv || operations.has(name) || PIECES.includes(name) ? name : OTHER;
+      const [name = OTHER_OPERATION] = Object.keys(Object(operation) as object);
+      return this.#isKv || operations.has(name) || PIECE_OPERATIONS.includes(name) ? name : OTHER_OPERATION;
     });
   }
 }

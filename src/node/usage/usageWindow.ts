@@ -1,8 +1,8 @@
 /** Sums of the cost of recent irreversible blocks: by leader, payer, author and operation. */
 import { addCount } from "../../../base/counts.ts";
-import { elementAt } from "../../../chain/block/byteList.ts";
-import { looksSigned, readAuthor } from "../../../chain/block/transaction.ts";
-import { countFee, FEES } from "../../../chain/execution/cost.ts";
+import { getElement } from "../../../chain/block/byteList.ts";
+import { hasSignatureField, readAuthor } from "../../../chain/block/transaction.ts";
+import { computeFee, FEES } from "../../../chain/execution/cost.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 
 /** Time over which use is summed, and the length of its intervals, ms. */
@@ -13,14 +13,14 @@ export const AUTHORS_MAX = 256;
 /** Steps of an interval for parsing the operations of all transactions. Further ones are sampled. */
 const PARSING_STEPS = 500_000;
 /** Sampling interval for plain writes. Costlier transactions are sampled more often. */
-const SAMPLED_EVERY = 100;
+const SAMPLING_INTERVAL = 100;
 /** The payer of scheduled calls, and of what no report accounts for. */
-export const UNKNOWN = "unknown";
+export const UNKNOWN_PAYER = "unknown";
 
 /** `payers` covers this node's own blocks, and `outside` its work for members outside blocks. */
-type Table = "leaders" | "payers" | "authors" | "operations" | "outside";
+type UsageTable = "leaders" | "payers" | "authors" | "operations" | "outside";
 
-interface Interval extends Readonly<Record<Table, Map<string, number>>> {
+interface Interval extends Readonly<Record<UsageTable, Map<string, number>>> {
   parsingSteps: number;
 }
 
@@ -52,30 +52,30 @@ export class UsageWindow {
     for (let index = 0; index < transactions.count; index++) {
       // Offsets are used because a subarray for each transaction would cost more than the rest of this loop.
       const [start, end] = [offsets[2 * index] as number, offsets[2 * index + 1] as number];
-      const cost = countFee(buffer, start, end) + (execution?.transactionSteps?.[index] ?? 0);
-      const author = looksSigned(buffer, start, end) ? readAuthor(elementAt(transactions, index)) : "";
+      const cost = computeFee(buffer, start, end) + (execution?.transactionSteps?.[index] ?? 0);
+      const author = hasSignatureField(buffer, start, end) ? readAuthor(getElement(transactions, index)) : "";
       total += cost;
       if (author === "") unsigned += cost;
       else addAuthor(interval.authors, author, cost);
-      if (payers !== undefined) addCount(interval.payers, payers[index] ?? UNKNOWN, cost);
+      if (payers !== undefined) addCount(interval.payers, payers[index] ?? UNKNOWN_PAYER, cost);
       const parsing = FEES.transaction + FEES.byte * (end - start);
-      const chance = interval.parsingSteps < PARSING_STEPS ? 1 : Math.min(1, cost / (SAMPLED_EVERY * parsing));
+      const chance = interval.parsingSteps < PARSING_STEPS ? 1 : Math.min(1, cost / (SAMPLING_INTERVAL * parsing));
       if (this.#random() >= chance) continue;
       interval.parsingSteps += parsing;
-      const names = this.#listOperations(elementAt(transactions, index));
+      const names = this.#listOperations(getElement(transactions, index));
       for (const name of names) addCount(interval.operations, name, cost / chance / names.length);
     }
     addAuthor(interval.authors, "", unsigned);
     addCount(interval.leaders, header.producer, total);
   }
 
-  addOutside(payer: string, steps: number, now: number): void {
+  addOffChainSteps(payer: string, steps: number, now: number): void {
     addCount(this.#findInterval(now, now).outside, payer, steps);
   }
 
   /** Sums a table over the window. */
-  sum(table: Table, now: number): Map<string, number> {
-    this.#dropOld(now);
+  sum(table: UsageTable, now: number): Map<string, number> {
+    this.#dropOldIntervals(now);
     const sums = new Map<string, number>();
     for (const interval of this.#intervals.values())
       for (const [key, steps] of interval[table]) addCount(sums, key, steps);
@@ -86,7 +86,7 @@ export class UsageWindow {
     const start = time - (time % INTERVAL_MS);
     const known = this.#intervals.get(start);
     if (known !== undefined) return known;
-    this.#dropOld(now);
+    this.#dropOldIntervals(now);
     const interval: Interval = {
       leaders: new Map(),
       payers: new Map(),
@@ -99,7 +99,7 @@ export class UsageWindow {
     return interval;
   }
 
-  #dropOld(now: number): void {
+  #dropOldIntervals(now: number): void {
     for (const start of this.#intervals.keys())
       if (Math.abs(now - start) > USAGE_WINDOW_MS) this.#intervals.delete(start);
   }

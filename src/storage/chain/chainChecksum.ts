@@ -2,15 +2,15 @@
 import { createHash } from "node:crypto";
 import { crc32 } from "node:zlib";
 
-function heightBytes(height: number): Buffer {
+function encodeHeight(height: number): Buffer {
   const bytes = Buffer.allocUnsafe(8);
   bytes.writeDoubleLE(height, 0);
   return bytes;
 }
 
 /** Checksum of a height (a little-endian double) and parts: the CRC-32 of their concatenation. */
-export function checksum(height: number, ...parts: readonly Uint8Array[]): number {
-  return parts.reduce(extendChecksum, crc32(heightBytes(height)));
+export function computeRowChecksum(height: number, ...parts: readonly Uint8Array[]): number {
+  return parts.reduce(extendChecksum, crc32(encodeHeight(height)));
 }
 
 /** Continues a checksum over one more part. Before Node.js 24.15, `crc32` gives 0 for an empty part from SQLite. */
@@ -18,11 +18,11 @@ export function extendChecksum(crc: number, part: Uint8Array): number {
   return part.length === 0 ? crc : crc32(part, crc);
 }
 
-export function evidenceChecksum(producer: Uint8Array, kind: Uint8Array, bytes: Uint8Array): number {
+export function computeEvidenceChecksum(producer: Uint8Array, kind: Uint8Array, bytes: Uint8Array): number {
   return [producer, kind, bytes].reduce(extendChecksum, 0);
 }
 
 /** SHA-256 of the vote record, because no hash or signature elsewhere covers it. */
-export function recordChecksum(record: Uint8Array): Buffer {
+export function hashVoteRecord(record: Uint8Array): Buffer {
   return createHash("sha256").update(record).digest();
 }

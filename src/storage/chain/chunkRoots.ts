@@ -5,10 +5,10 @@
 import Database from "better-sqlite3";
 import { concatBytes } from "../../../base/bytes.ts";
 import { CHUNK_LEAVES } from "../../../chain/history/historyTree.ts";
-import { leafHash, rootOfLeafHashes } from "../../../chain/history/merkle.ts";
+import { hashLeaf, computeMerkleRoot } from "../../../chain/history/merkle.ts";
 import type { Connection } from "../connection.ts";
-import { checksum } from "./chainChecksum.ts";
-import { idReader } from "./deletedBlocks.ts";
+import { computeRowChecksum } from "./chainChecksum.ts";
+import { createIdReader } from "./deletedBlocks.ts";
 
 export const CHUNKS_TABLE = `CREATE TABLE IF NOT EXISTS chunks (number INTEGER PRIMARY KEY, root BLOB NOT NULL,
   crc INTEGER NOT NULL)`;
@@ -61,8 +61,8 @@ export class ChunkRoots {
       .transaction(() => {
         deleteBelow.run(first);
         for (let number = start; number < start + SLICE_CHUNKS; number++) {
-          const root = rootOfLeafHashes(concatBytes(...ids.splice(0, CHUNK_LEAVES).map((id) => leafHash(id))));
-          put.run(number, root, checksum(number, root));
+          const root = computeMerkleRoot(concatBytes(...ids.splice(0, CHUNK_LEAVES).map((id) => hashLeaf(id))));
+          put.run(number, root, computeRowChecksum(number, root));
         }
       })
       .immediate();
@@ -82,7 +82,7 @@ function prepareStatements(connection: Connection) {
       `SELECT (SELECT min(height) FROM chain) AS firstHeight, (SELECT max(height) FROM chain) AS lastHeight,
          (SELECT min(number) FROM chunks) AS lowest, (SELECT max(number) FROM chunks) AS highest`,
     ),
-    idsFrom: idReader(connection),
+    idsFrom: createIdReader(connection),
     parents: connection
       .prepare<[number, number], string>(
         `SELECT lower(hex(b.parent)) FROM chain c JOIN blocks b ON b.number = c.block

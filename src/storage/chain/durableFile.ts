@@ -13,9 +13,9 @@ const GROW_BYTES = 1024 * 1024;
 const BUFFER_BYTES = 8 * 1024 * 1024;
 
 /** On Linux the file is opened so that a write returns when it is on the disk. Elsewhere a sync follows. */
-const SYNCS_BY_ITSELF = process.platform === "linux";
+const HAS_SYNCHRONOUS_WRITES = process.platform === "linux";
 
-type OnEnd = (error: unknown) => void;
+type WriteCallback = (error: unknown) => void;
 
 export class DurableFile {
   readonly #descriptor: number;
@@ -31,7 +31,7 @@ export class DurableFile {
   constructor(file: string, head: Uint8Array) {
     this.#head = head;
     this.rewind();
-    this.#descriptor = create(file, this.#fillPages([head], 0), SYNCS_BY_ITSELF);
+    this.#descriptor = createFile(file, this.#fillPages([head], 0), HAS_SYNCHRONOUS_WRITES);
   }
 
   /** End of the last append. */
@@ -41,7 +41,7 @@ export class DurableFile {
 
   /** Whether an append of this size after {@link rewind} leaves the file as it is from a position on. */
   fitsBefore(bytes: number, position: number): boolean {
-    return roundUp(this.#head.length + bytes) <= position;
+    return roundUpToPage(this.#head.length + bytes) <= position;
   }
 
   /** Moves the write position back to the end of the file's head. */
@@ -55,10 +55,10 @@ export class DurableFile {
    * first one always follows the head. Only one may be under way.
    * @param bytes length of all parts
    */
-  append(parts: readonly Uint8Array[], bytes: number, onEnd: OnEnd): void {
+  append(parts: readonly Uint8Array[], bytes: number, onEnd: WriteCallback): void {
     const used = this.#position % PAGE_BYTES;
-    if (roundUp(used + bytes) > roundUp(bytes) && this.#position > this.#head.length)
-      this.#position = roundUp(this.#position);
+    if (roundUpToPage(used + bytes) > roundUpToPage(bytes) && this.#position > this.#head.length)
+      this.#position = roundUpToPage(this.#position);
     const kept = this.#position % PAGE_BYTES;
     const start = this.#position - kept;
     const content = [this.#lastPage.subarray(0, kept), ...parts];
@@ -88,22 +88,22 @@ export class DurableFile {
       length += piece.length;
       toSkip = Math.max(0, toSkip - part.length);
     }
-    return this.#buffer.subarray(0, roundUp(length)).fill(0, length);
+    return this.#buffer.subarray(0, roundUpToPage(length)).fill(0, length);
   }
 
-  #write(pages: Uint8Array, start: number, onEnd: OnEnd): void {
+  #write(pages: Uint8Array, start: number, onEnd: WriteCallback): void {
     if (start + pages.length > this.#size)
       return this.#grow((error) => (error === null ? this.#write(pages, start, onEnd) : onEnd(error)));
     writev(this.#descriptor, [pages], start, (error, written) => {
       if (error !== null) onEnd(error);
       else if (written < pages.length) onEnd(makeShortWriteError());
-      else if (SYNCS_BY_ITSELF) onEnd(null);
+      else if (HAS_SYNCHRONOUS_WRITES) onEnd(null);
       else fdatasync(this.#descriptor, onEnd);
     });
   }
 
   /** Adds zeros to the file, because a write into existing room needs no sync of the file system's own data. */
-  #grow(onEnd: OnEnd): void {
+  #grow(onEnd: WriteCallback): void {
     write(this.#descriptor, this.#zeros, 0, GROW_BYTES, this.#size, (error, written) => {
       if (error !== null || written < PAGE_BYTES) return onEnd(error ?? makeShortWriteError());
       this.#size += written - (written % PAGE_BYTES);
@@ -113,21 +113,21 @@ export class DurableFile {
 }
 
 /** Creates the file with its first page, durably. @returns its descriptor */
-function create(file: string, firstPage: Uint8Array, isDirect: boolean): number {
+function createFile(file: string, firstPage: Uint8Array, isDirect: boolean): number {
   const { O_CREAT, O_RDWR, O_TRUNC, O_DSYNC, O_DIRECT } = constants;
-  const flags = O_CREAT | O_RDWR | O_TRUNC | (SYNCS_BY_ITSELF ? O_DSYNC : 0) | (isDirect ? O_DIRECT : 0);
+  const flags = O_CREAT | O_RDWR | O_TRUNC | (HAS_SYNCHRONOUS_WRITES ? O_DSYNC : 0) | (isDirect ? O_DIRECT : 0);
   let descriptor: number | undefined;
   try {
     descriptor = openSync(file, flags, 0o600);
     writeSync(descriptor, firstPage);
-    if (!SYNCS_BY_ITSELF) fdatasyncSync(descriptor);
+    if (!HAS_SYNCHRONOUS_WRITES) fdatasyncSync(descriptor);
     syncDirectory(dirname(file));
     return descriptor;
   } catch (error) {
     if (descriptor !== undefined) closeSync(descriptor);
     // Some file systems have no direct I/O, or need larger pages for it.
     const { code } = error as NodeJS.ErrnoException;
-    if (isDirect && (code === "EINVAL" || code === "ENOTSUP")) return create(file, firstPage, false);
+    if (isDirect && (code === "EINVAL" || code === "ENOTSUP")) return createFile(file, firstPage, false);
     throw error;
   }
 }
@@ -137,7 +137,7 @@ function allocateAligned(bytes: number): Uint8Array {
   return new Uint8Array(new ArrayBuffer(bytes, { maxByteLength: bytes }), 0, bytes);
 }
 
-function roundUp(bytes: number): number {
+function roundUpToPage(bytes: number): number {
   return Math.ceil(bytes / PAGE_BYTES) * PAGE_BYTES;
 }
 

@@ -10,7 +10,7 @@
  */
 import type { TransactionPlace } from "../../../consensus/replica/types.ts";
 
-export const WORDS = 4;
+export const WORDS_PER_ENTRY = 4;
 const INDEX_BITS = 24;
 const ID_BYTES = 32;
 
@@ -24,19 +24,19 @@ export interface IdPrefix {
   readonly low: number;
 }
 
-export function prefixOf(id: string): IdPrefix {
+export function parseIdPrefix(id: string): IdPrefix {
   return { high: Number.parseInt(id.slice(0, 8), 16), low: Number.parseInt(id.slice(8, 16), 16) };
 }
 
-export function positionAt(words: Uint32Array, entry: number): TransactionPlace {
-  const high = words[entry * WORDS + 2]!;
-  const low = words[entry * WORDS + 3]!;
+export function decodePosition(words: Uint32Array, entry: number): TransactionPlace {
+  const high = words[entry * WORDS_PER_ENTRY + 2]!;
+  const low = words[entry * WORDS_PER_ENTRY + 3]!;
   return { height: high * 256 + (low >>> INDEX_BITS), index: low & 0xff_ffff };
 }
 
 /** Entries that wait to be written as a segment, in the order of their blocks. */
 export class PendingEntries {
-  #words = new Uint32Array(1_024 * WORDS);
+  #words = new Uint32Array(1_024 * WORDS_PER_ENTRY);
   #count = 0;
 
   get count(): number {
@@ -51,7 +51,7 @@ export class PendingEntries {
     const positionHigh = Math.floor(height / 256);
     const positionLow = (height % 256) << INDEX_BITS;
     const words = this.#words;
-    let at = this.#count * WORDS;
+    let at = this.#count * WORDS_PER_ENTRY;
     for (let index = 0; index < added; index++) {
       words[at++] = view.getUint32(index * ID_BYTES);
       words[at++] = view.getUint32(index * ID_BYTES + 4);
@@ -62,21 +62,21 @@ export class PendingEntries {
   }
 
   #reserve(count: number): void {
-    if (count * WORDS <= this.#words.length) return;
-    const larger = new Uint32Array(Math.max(count * WORDS, 2 * this.#words.length));
-    larger.set(this.#words.subarray(0, this.#count * WORDS));
+    if (count * WORDS_PER_ENTRY <= this.#words.length) return;
+    const larger = new Uint32Array(Math.max(count * WORDS_PER_ENTRY, 2 * this.#words.length));
+    larger.set(this.#words.subarray(0, this.#count * WORDS_PER_ENTRY));
     this.#words = larger;
   }
 
   find(prefix: IdPrefix, found: TransactionPlace[]): void {
     const words = this.#words;
-    for (let entry = 0, at = 0; entry < this.#count; entry++, at += WORDS) {
-      if (words[at] === prefix.high && words[at + 1] === prefix.low) found.push(positionAt(words, entry));
+    for (let entry = 0, at = 0; entry < this.#count; entry++, at += WORDS_PER_ENTRY) {
+      if (words[at] === prefix.high && words[at + 1] === prefix.low) found.push(decodePosition(words, entry));
     }
   }
 
-  sorted(): Uint32Array {
-    return sortEntries(this.#words.subarray(0, this.#count * WORDS));
+  toSorted(): Uint32Array {
+    return sortEntries(this.#words.subarray(0, this.#count * WORDS_PER_ENTRY));
   }
 
   clear(): void {
@@ -88,7 +88,7 @@ export class PendingEntries {
  * Copies entries in the order of their prefixes; equal ones keep their order. This is a radix sort with eight passes.
  */
 export function sortEntries(words: Uint32Array): Uint32Array {
-  const count = words.length / WORDS;
+  const count = words.length / WORDS_PER_ENTRY;
   let from = new Uint32Array(count);
   for (let entry = 0; entry < count; entry++) from[entry] = entry;
   let to = new Uint32Array(count);
@@ -97,11 +97,11 @@ export function sortEntries(words: Uint32Array): Uint32Array {
     const word = pass < 4 ? 1 : 0;
     const shift = (pass % 4) * 8;
     starts.fill(0);
-    for (let i = 0; i < count; i++) starts[((words[i * WORDS + word]! >>> shift) & 0xff) + 1]!++;
+    for (let i = 0; i < count; i++) starts[((words[i * WORDS_PER_ENTRY + word]! >>> shift) & 0xff) + 1]!++;
     for (let digit = 0; digit < 256; digit++) starts[digit + 1]! += starts[digit]!;
     for (let i = 0; i < count; i++) {
       const entry = from[i]!;
-      to[starts[(words[entry * WORDS + word]! >>> shift) & 0xff]!++] = entry;
+      to[starts[(words[entry * WORDS_PER_ENTRY + word]! >>> shift) & 0xff]!++] = entry;
     }
     [from, to] = [to, from];
   }
@@ -111,8 +111,8 @@ export function sortEntries(words: Uint32Array): Uint32Array {
 }
 
 export function copyEntry(source: Uint32Array, from: number, target: Uint32Array, to: number): void {
-  const a = from * WORDS;
-  const b = to * WORDS;
+  const a = from * WORDS_PER_ENTRY;
+  const b = to * WORDS_PER_ENTRY;
   target[b] = source[a]!;
   target[b + 1] = source[a + 1]!;
   target[b + 2] = source[a + 2]!;
@@ -120,12 +120,12 @@ export function copyEntry(source: Uint32Array, from: number, target: Uint32Array
 }
 
 /** Index of the first entry whose prefix is not below `prefix`, or the number of entries. */
-export function lowerBound(words: Uint32Array, prefix: IdPrefix): number {
+export function findLowerBound(words: Uint32Array, prefix: IdPrefix): number {
   let low = 0;
-  let high = words.length / WORDS;
+  let high = words.length / WORDS_PER_ENTRY;
   while (low < high) {
     const middle = (low + high) >>> 1;
-    const at = middle * WORDS;
+    const at = middle * WORDS_PER_ENTRY;
     const isLess = words[at]! < prefix.high || (words[at]! === prefix.high && words[at + 1]! < prefix.low);
     if (isLess) low = middle + 1;
     else high = middle;

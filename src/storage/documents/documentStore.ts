@@ -20,7 +20,7 @@ import {
   listNames,
   readPart,
   removePath,
-  removeWithList,
+  removeWithHashList,
   sealFile,
   writePiece,
 } from "./heldFiles.ts";
@@ -35,7 +35,7 @@ interface StoreOptions {
 
 export class DocumentStore implements DocumentIndex {
   readonly index: FileIndex;
-  readonly hasRoom: StoreOptions["hasRoom"];
+  readonly hasSpace: StoreOptions["hasRoom"];
   /** Number of documents whose files were deleted since the start. */
   erasedCount = 0;
   /** The organisations whose files can be on the disk. */
@@ -50,7 +50,7 @@ export class DocumentStore implements DocumentIndex {
   #isClosed = false;
 
   constructor(folder: string, { chainId, quotaBytes, hasRoom, onDamaged }: StoreOptions) {
-    this.hasRoom = hasRoom;
+    this.hasSpace = hasRoom;
     this.#onDamaged = onDamaged;
     this.#files = new HeldFiles(folder);
     this.#uploads = new Uploads(this.#files, quotaBytes);
@@ -129,8 +129,8 @@ export class DocumentStore implements DocumentIndex {
   /** @param name identifies the upload among those of all accounts, and is safe as the name of a file */
   uploadPart(organisation: string, name: string, part: number, data: Uint8Array): Promise<void> {
     return this.#enqueue([name], async () => {
-      this.#requireRoom(data.length);
-      await this.#follow(organisation);
+      this.#requireDiskSpace(data.length);
+      await this.#addOrganisation(organisation);
       await this.#uploads.writePart(organisation, name, part, data);
     });
   }
@@ -166,7 +166,7 @@ export class DocumentStore implements DocumentIndex {
   async #apply({ organisation, cursor, files, erased }: Extract<DocumentTask, { kind: "apply" }>): Promise<void> {
     // An empty feed leaves no trace, so a chain without documents gets no folder for them.
     if (cursor === 0) return void this.#cursors.set(organisation, 0);
-    await this.#follow(organisation);
+    await this.#addOrganisation(organisation);
     const partial = erased.length === 0 ? [] : listNames(this.#files.partial);
     for (const id of erased) {
       for (const name of partial) if (name.startsWith(`${id}.`)) await removePath(join(this.#files.partial, name));
@@ -185,10 +185,10 @@ export class DocumentStore implements DocumentIndex {
     const { file } = task;
     const path = join(this.#files.partial, `${file.id}.${file.root}`);
     const state = this.#findExactState(file);
-    if (state === undefined || state === "held") return removeWithList(path);
+    if (state === undefined || state === "held") return removeWithHashList(path);
     switch (task.kind) {
       case "write":
-        this.#requireRoom(task.data.length);
+        this.#requireDiskSpace(task.data.length);
         // The state returns to "fetching", because clients stop waiting for a "missing" file.
         if (state !== "fetching") this.index.setState(file, "fetching");
         return writePiece(path, task.piece, task.data);
@@ -197,7 +197,7 @@ export class DocumentStore implements DocumentIndex {
         await this.#files.adopt(file, path);
         return this.index.setState(file, "held");
       case "defer":
-        await removeWithList(path);
+        await removeWithHashList(path);
         // After a power loss the disk can have a file that the index lacks.
         if (await this.#adopt(file)) return this.index.setState(file, "held");
         return this.index.setState(file, task.state, task.dueAt);
@@ -224,15 +224,15 @@ export class DocumentStore implements DocumentIndex {
     return known?.bytes === bytes ? known.state : undefined;
   }
 
-  async #follow(organisation: string): Promise<void> {
+  async #addOrganisation(organisation: string): Promise<void> {
     if (this.organisations.has(organisation)) return;
     await this.#files.addOrganisation(organisation);
     this.organisations.add(organisation);
     if (!this.#cursors.has(organisation)) this.#cursors.set(organisation, 0);
   }
 
-  #requireRoom(bytes: number): void {
-    if (!this.hasRoom(bytes)) throw new DocumentRefusal("DOCUMENT_QUOTA", "the node's disk is nearly full");
+  #requireDiskSpace(bytes: number): void {
+    if (!this.hasSpace(bytes)) throw new DocumentRefusal("DOCUMENT_QUOTA", "the node's disk is nearly full");
   }
 
   /** Deletes partial files and loads the uploads. This runs lazily, so that it does not delay the node's start. */

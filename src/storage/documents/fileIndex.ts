@@ -8,7 +8,7 @@ import { join } from "node:path";
 import Database from "better-sqlite3";
 import type { DocumentState } from "../../../chain/documents/records.ts";
 import type { FileState, StoredFile } from "../../../consensus/replica/documents/types.ts";
-import { messageOf } from "../../system/systemError.ts";
+import { getErrorMessage } from "../../system/systemError.ts";
 import { checkpointWhenDue, type Connection, openReader, openWriter } from "../connection.ts";
 import type { DocumentFile } from "./heldFiles.ts";
 
@@ -17,7 +17,7 @@ const CHECKPOINT_PAGES = 1_000;
 const PAGE_ENTRIES = 500;
 const ADD_TO_TOTALS = `INSERT INTO totals VALUES (new.payer, new.state, 1, new.bytes)
   ON CONFLICT DO UPDATE SET files = files + 1, bytes = bytes + new.bytes;`;
-const TAKE_FROM_TOTALS =
+const SUBTRACT_FROM_TOTALS =
   "UPDATE totals SET files = files - 1, bytes = bytes - old.bytes WHERE payer = old.payer AND state = old.state;";
 /** An erased document has one row with an empty root. Held and erased rows have a serial, by which backups continue. */
 const SCHEMA = `
@@ -29,8 +29,8 @@ const SCHEMA = `
   CREATE INDEX settled ON files (serial) WHERE serial IS NOT NULL;
   CREATE TABLE totals (payer TEXT, state TEXT, files INTEGER, bytes INTEGER, PRIMARY KEY (payer, state)) WITHOUT ROWID;
   CREATE TRIGGER added AFTER INSERT ON files BEGIN ${ADD_TO_TOTALS} END;
-  CREATE TRIGGER changed AFTER UPDATE OF state ON files BEGIN ${TAKE_FROM_TOTALS} ${ADD_TO_TOTALS} END;
-  CREATE TRIGGER removed AFTER DELETE ON files BEGIN ${TAKE_FROM_TOTALS} END;`;
+  CREATE TRIGGER changed AFTER UPDATE OF state ON files BEGIN ${SUBTRACT_FROM_TOTALS} ${ADD_TO_TOTALS} END;
+  CREATE TRIGGER removed AFTER DELETE ON files BEGIN ${SUBTRACT_FROM_TOTALS} END;`;
 
 interface Total {
   readonly payer: string;
@@ -134,9 +134,9 @@ export class FileIndex {
       "INSERT INTO files (id, root, bytes, payer, state, serial) VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING";
     this.#write(() => {
       for (const { id, root, bytes, payer, isHeld } of files)
-        this.#run(insert, id, root, bytes, payer, isHeld ? "held" : "fetching", isHeld ? this.#takeSerial() : null);
+        this.#run(insert, id, root, bytes, payer, isHeld ? "held" : "fetching", isHeld ? this.#allocateSerial() : null);
       for (const id of erased) {
-        this.#run(insert, id, "", 0, "", "erased", this.#takeSerial());
+        this.#run(insert, id, "", 0, "", "erased", this.#allocateSerial());
         this.#run("DELETE FROM files WHERE id = ? AND root > ''", id);
       }
       this.#run("REPLACE INTO cursors VALUES (?, ?)", organisation, cursor);
@@ -146,16 +146,16 @@ export class FileIndex {
   /** Changes the state of a known file. A `dueAt` above 0 also increments its count of tries. */
   setState({ id, root }: DocumentFile, state: FileState, dueAt = 0): void {
     const sql = "UPDATE files SET state = ?, serial = ?, dueAt = ?, tries = tries + (? > 0) WHERE id = ? AND root = ?";
-    this.#write(() => this.#run(sql, state, state === "held" ? this.#takeSerial() : null, dueAt, dueAt, id, root));
+    this.#write(() => this.#run(sql, state, state === "held" ? this.#allocateSerial() : null, dueAt, dueAt, id, root));
   }
 
   /** Schedules an immediate retry for a document's files that are missing or over quota. */
-  makeDue(id: string): void {
+  scheduleRetry(id: string): void {
     this.#write(() => this.#run("UPDATE files SET dueAt = 0 WHERE id = ? AND state IN ('missing', 'overQuota')", id));
   }
 
   /** Serials follow the clock, so an index that loses its last writes never reuses a serial below a backup's cursor. */
-  #takeSerial(): number {
+  #allocateSerial(): number {
     const last = this.#prepare("SELECT max(serial) FROM files WHERE serial IS NOT NULL").pluck().get();
     return Math.max(Number(last) + 1, Date.now() * 1_000);
   }
@@ -185,7 +185,7 @@ export class FileIndex {
   }
 
   #fail(error: unknown): void {
-    this.fault = `${locateIndex(this.#folder)} is damaged (${messageOf(error)}), and the next start builds it again`;
+    this.fault = `${locateIndex(this.#folder)} is damaged (${getErrorMessage(error)}), and the next start builds it again`;
     this.#discard();
   }
 

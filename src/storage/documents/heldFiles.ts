@@ -7,18 +7,18 @@ import { createHash } from "node:crypto";
 import { constants, createReadStream, existsSync, readdirSync } from "node:fs";
 import { mkdir, open, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { countParts, isPiece } from "../../../chain/documents/pieces.ts";
+import { countParts, isValidPiece } from "../../../chain/documents/pieces.ts";
 import { type FileReference, isDocumentId, PART_BYTES } from "../../../chain/documents/records.ts";
 import { syncDirectoryInBackground } from "../../system/diskSync.ts";
-import { MODES } from "../../system/ownership.ts";
-import { systemCode } from "../../system/systemError.ts";
+import { FILE_MODES } from "../../system/ownership.ts";
+import { getSystemErrorCode } from "../../system/systemError.ts";
 
 export interface DocumentFile extends FileReference {
   readonly id: string;
 }
 
 /** The hashes of a file's parts lie beside it under this suffix, if it has several parts. */
-export const LIST_SUFFIX = ".list";
+export const HASH_LIST_SUFFIX = ".list";
 const DAMAGED_SUFFIX = ".damaged";
 /** Number of parts between two syncs of a large file. Small syncs do not delay those of the journal. */
 const SYNC_EVERY_PARTS = 4;
@@ -54,7 +54,7 @@ export class HeldFiles {
     if (!isOrganisation(name)) throw new Error("an organisation has a malformed name");
     const names = join(this.folder, "organisations");
     for (const each of [names, join(this.folder, "held")]) await mkdir(each, NEW_FOLDER);
-    await writeFile(join(names, name), "", { mode: MODES.ownerOnly });
+    await writeFile(join(names, name), "", { mode: FILE_MODES.ownerOnly });
     for (const each of [names, this.folder, dirname(this.folder)]) await syncDirectoryInBackground(each);
   }
 
@@ -72,7 +72,7 @@ export class HeldFiles {
 
   /** Whether a file of this name and length exists. Its content is not checked. */
   async has(file: DocumentFile): Promise<boolean> {
-    return (await stat(this.locate(file)).catch(ignoreLost))?.size === file.bytes;
+    return (await stat(this.locate(file)).catch(ignoreLostFileError))?.size === file.bytes;
   }
 
   /** Moves a synced file and its hash list to the held files. */
@@ -88,9 +88,9 @@ export class HeldFiles {
     const path = join(this.partial, "copy");
     await removePath(this.partial);
     await mkdir(this.partial, NEW_FOLDER);
-    const handle = await open(path, "wx", MODES.ownerOnly);
+    const handle = await open(path, "wx", FILE_MODES.ownerOnly);
     try {
-      const list = await computeList(file, chunks, (chunk) => handle.writeFile(chunk));
+      const list = await computeHashList(file, chunks, (chunk) => handle.writeFile(chunk));
       await handle.close();
       if (list === undefined) return false;
       await sealFile(file, path, list);
@@ -109,24 +109,27 @@ export class HeldFiles {
 
   /** Hashes a whole file. @returns the hashes of its parts; undefined if the file is damaged or absent */
   verify(file: DocumentFile): Promise<Uint8Array | undefined> {
-    return computeList(file, this.read(file)).catch(ignoreLost);
+    return computeHashList(file, this.read(file)).catch(ignoreLostFileError);
   }
 
   /** @returns undefined if the piece is damaged or absent */
   async readPiece(file: DocumentFile, piece: number): Promise<Uint8Array | undefined> {
     const path = this.locate(file);
-    const list = countParts(file.bytes) > 1 ? await readFile(path + LIST_SUFFIX).catch(ignoreLost) : undefined;
-    if (list !== undefined && !isPiece(file, 0, list)) return undefined;
+    const list =
+      countParts(file.bytes) > 1 ? await readFile(path + HASH_LIST_SUFFIX).catch(ignoreLostFileError) : undefined;
+    if (list !== undefined && !isValidPiece(file, 0, list)) return undefined;
     if (piece === 0) return list;
-    const data = await readPart(path, file, piece).catch(ignoreLost);
-    return data !== undefined && isPiece(file, piece, data, list) ? data : undefined;
+    const data = await readPart(path, file, piece).catch(ignoreLostFileError);
+    return data !== undefined && isValidPiece(file, piece, data, list) ? data : undefined;
   }
 
   /** Rebuilds the hash list of an intact file, or quarantines a damaged file. @returns whether the file is intact */
   async repair(file: DocumentFile): Promise<boolean> {
     const path = this.locate(file);
     const list = await this.verify(file);
-    await (list === undefined ? rename(path, path + DAMAGED_SUFFIX).catch(ignoreLost) : sealFile(file, path, list));
+    await (list === undefined
+      ? rename(path, path + DAMAGED_SUFFIX).catch(ignoreLostFileError)
+      : sealFile(file, path, list));
     return list !== undefined;
   }
 
@@ -152,8 +155,8 @@ export class HeldFiles {
 /** Writes a piece of an unfinished file. Pieces come in any order. */
 export async function writePiece(path: string, piece: number, data: Uint8Array): Promise<void> {
   await mkdir(dirname(path), NEW_FOLDER);
-  if (piece === 0) return writeFile(path + LIST_SUFFIX, data, { mode: MODES.ownerOnly, flush: true });
-  const handle = await open(path, constants.O_WRONLY | constants.O_CREAT, MODES.ownerOnly);
+  if (piece === 0) return writeFile(path + HASH_LIST_SUFFIX, data, { mode: FILE_MODES.ownerOnly, flush: true });
+  const handle = await open(path, constants.O_WRONLY | constants.O_CREAT, FILE_MODES.ownerOnly);
   try {
     for (let at = 0; at < data.length;)
       at += (await handle.write(data, at, data.length - at, (piece - 1) * PART_BYTES + at)).bytesWritten;
@@ -181,7 +184,8 @@ export async function sealFile(file: FileReference, path: string, list?: Uint8Ar
 /** Moves a file with its hash list, and syncs the directories. A missing list is rebuilt at the next read. */
 export async function moveFile(file: FileReference, from: string, to: string): Promise<void> {
   await mkdir(dirname(to), NEW_FOLDER);
-  if (countParts(file.bytes) > 1) await rename(from + LIST_SUFFIX, to + LIST_SUFFIX).catch(ignoreLost);
+  if (countParts(file.bytes) > 1)
+    await rename(from + HASH_LIST_SUFFIX, to + HASH_LIST_SUFFIX).catch(ignoreLostFileError);
   await rename(from, to);
   for (const each of [dirname(to), dirname(dirname(to))]) await syncDirectoryInBackground(each);
 }
@@ -189,11 +193,11 @@ export async function moveFile(file: FileReference, from: string, to: string): P
 /** Writes an empty file, and its folder if need be. */
 export async function writeMarker(path: string): Promise<void> {
   await mkdir(dirname(path), NEW_FOLDER);
-  await writeFile(path, "", { mode: MODES.ownerOnly });
+  await writeFile(path, "", { mode: FILE_MODES.ownerOnly });
 }
 
-export async function removeWithList(path: string): Promise<void> {
-  for (const each of [path + LIST_SUFFIX, path]) await removePath(each);
+export async function removeWithHashList(path: string): Promise<void> {
+  for (const each of [path + HASH_LIST_SUFFIX, path]) await removePath(each);
 }
 
 export function removePath(path: string): Promise<void> {
@@ -216,7 +220,7 @@ export async function readPart(path: string, { bytes }: FileReference, part: num
 }
 
 /** @returns the hashes of the parts; undefined if they are not those of the file */
-async function computeList(
+async function computeHashList(
   file: FileReference,
   chunks: AsyncIterable<Uint8Array>,
   onChunk?: (chunk: Uint8Array) => Promise<void>,
@@ -238,12 +242,12 @@ async function computeList(
     }
   }
   const list = Buffer.concat(hashes);
-  return isPiece(file, 0, list) ? list : undefined;
+  return isValidPiece(file, 0, list) ? list : undefined;
 }
 
 /** Ignores errors that mean a lost file. Others, such as EMFILE, are thrown again. */
-function ignoreLost(error: unknown): undefined {
-  if (systemCode(error) === "ENOENT" || systemCode(error) === "EIO") return undefined;
+function ignoreLostFileError(error: unknown): undefined {
+  if (getSystemErrorCode(error) === "ENOENT" || getSystemErrorCode(error) === "EIO") return undefined;
   throw error;
 }
 

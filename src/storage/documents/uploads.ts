@@ -6,18 +6,18 @@ import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import { addCount } from "../../../base/counts.ts";
 import { HASH_BYTES, sha256Into } from "../../../base/hash.ts";
-import { countParts, isPiece } from "../../../chain/documents/pieces.ts";
+import { countParts, isValidPiece } from "../../../chain/documents/pieces.ts";
 import { BODY_MAX_BYTES, PART_BYTES } from "../../../chain/documents/records.ts";
 import { syncDirectoryInBackground } from "../../system/diskSync.ts";
 import { DocumentRefusal } from "./folder.ts";
 import {
   type DocumentFile,
   type HeldFiles,
-  LIST_SUFFIX,
+  HASH_LIST_SUFFIX,
   listNames,
   moveFile,
   removePath,
-  removeWithList,
+  removeWithHashList,
   sealFile,
   writePiece,
 } from "./heldFiles.ts";
@@ -33,7 +33,7 @@ const WAITING_MAX = 50_000;
 const UNFINISHED_MAX = 256;
 const PARTS_MAX = countParts(BODY_MAX_BYTES);
 
-interface Unfinished {
+interface UnfinishedUpload {
   readonly organisation: string;
   readonly list: Uint8Array;
   readonly lengths: Uint32Array;
@@ -51,11 +51,11 @@ export class Uploads {
   readonly #files: HeldFiles;
   readonly #folder: string;
   readonly #quotaBytes: number;
-  readonly #unfinished = new Map<string, Unfinished>();
+  readonly #unfinished = new Map<string, UnfinishedUpload>();
   /** Finished uploads by the id of their document. */
   readonly #waiting = new Map<string, Upload[]>();
   /** Quota usage by organisation. */
-  readonly #used = {
+  readonly #quotaUsage = {
     bytes: new Map<string, number>(),
     waiting: new Map<string, number>(),
     unfinished: new Map<string, number>(),
@@ -72,7 +72,8 @@ export class Uploads {
     const found: Upload[] = [];
     for (const name of names) {
       const path = join(this.#folder, name);
-      if (name.endsWith(LIST_SUFFIX) && !names.has(name.slice(0, -LIST_SUFFIX.length))) await removePath(path);
+      if (name.endsWith(HASH_LIST_SUFFIX) && !names.has(name.slice(0, -HASH_LIST_SUFFIX.length)))
+        await removePath(path);
       const [id = "", organisation = "", root, suffix] = name.split(".");
       if (root === undefined || suffix !== undefined) continue;
       const { size, mtimeMs } = await stat(path);
@@ -83,31 +84,31 @@ export class Uploads {
 
   async writePart(organisation: string, name: string, part: number, data: Uint8Array): Promise<void> {
     const growth = Math.max(0, (part - 1) * PART_BYTES + data.length - (this.#unfinished.get(name)?.bytes ?? 0));
-    if ((this.#used.bytes.get(organisation) ?? 0) + growth > this.#quotaBytes) {
+    if ((this.#quotaUsage.bytes.get(organisation) ?? 0) + growth > this.#quotaBytes) {
       const why = `the uploads of ${organisation} that no operation has attached would exceed ${this.#quotaBytes} bytes`;
       throw new DocumentRefusal("DOCUMENT_QUOTA", `${why}; attach them, or raise documents.quotaBytes`);
     }
     const upload = this.#unfinished.get(name) ?? this.#begin(organisation, name);
     upload.bytes += growth;
     upload.expiresAt = Date.now() + IDLE_MS;
-    addCount(this.#used.bytes, upload.organisation, growth);
+    addCount(this.#quotaUsage.bytes, upload.organisation, growth);
     upload.lengths[part - 1] = 0;
     await writePiece(join(this.#files.partial, name), part, data);
     upload.lengths[part - 1] = data.length;
     sha256Into(data, upload.list, (part - 1) * HASH_BYTES);
   }
 
-  #begin(organisation: string, name: string): Unfinished {
+  #begin(organisation: string, name: string): UnfinishedUpload {
     for (const [kind, most] of [
       ["unfinished", UNFINISHED_MAX],
       ["waiting", WAITING_MAX],
     ] as const)
-      if ((this.#used[kind].get(organisation) ?? 0) >= most)
+      if ((this.#quotaUsage[kind].get(organisation) ?? 0) >= most)
         throw new DocumentRefusal("DOCUMENT_QUOTA", `${organisation} has ${most} ${kind} uploads; try again later`);
     const list = new Uint8Array(PARTS_MAX * HASH_BYTES);
     const upload = { organisation, list, lengths: new Uint32Array(PARTS_MAX), bytes: 0, expiresAt: 0 };
     this.#unfinished.set(name, upload);
-    addCount(this.#used.unfinished, organisation, 1);
+    addCount(this.#quotaUsage.unfinished, organisation, 1);
     return upload;
   }
 
@@ -125,7 +126,7 @@ export class Uploads {
     const isWhole = lengths
       .subarray(0, parts)
       .every((length, at) => length === Math.min(PART_BYTES, bytes - at * PART_BYTES));
-    if (bytes !== file.bytes || !isWhole || !isPiece(file, 0, list))
+    if (bytes !== file.bytes || !isWhole || !isValidPiece(file, 0, list))
       throw new DocumentRefusal(
         "UPLOAD_INVALID",
         "the parts do not match the root and the length; upload the file again",
@@ -140,10 +141,10 @@ export class Uploads {
   async dropUnfinished(name: string): Promise<void> {
     const upload = this.#unfinished.get(name);
     if (upload === undefined) return;
-    await removeWithList(join(this.#files.partial, name));
+    await removeWithHashList(join(this.#files.partial, name));
     this.#unfinished.delete(name);
-    addCount(this.#used.unfinished, upload.organisation, -1);
-    addCount(this.#used.bytes, upload.organisation, -upload.bytes);
+    addCount(this.#quotaUsage.unfinished, upload.organisation, -1);
+    addCount(this.#quotaUsage.bytes, upload.organisation, -upload.bytes);
   }
 
   list(id: string): readonly Upload[] {
@@ -170,20 +171,20 @@ export class Uploads {
   async drop(id: string, isChosen: (upload: Upload) => boolean = () => true): Promise<void> {
     const { true: chosen, false: kept } = Object.groupBy(this.list(id), (each) => `${isChosen(each)}`);
     if (chosen === undefined) return;
-    for (const upload of chosen) await removeWithList(this.locate(upload));
+    for (const upload of chosen) await removeWithHashList(this.locate(upload));
     await syncDirectoryInBackground(this.#folder);
-    for (const upload of chosen) this.#count(upload, -1);
+    for (const upload of chosen) this.#updateQuotaUsage(upload, -1);
     if (kept === undefined) this.#waiting.delete(id);
     else this.#waiting.set(id, kept);
   }
 
   #add(upload: Upload): void {
     this.#waiting.set(upload.id, [...this.list(upload.id), upload]);
-    this.#count(upload, 1);
+    this.#updateQuotaUsage(upload, 1);
   }
 
-  #count({ organisation, bytes }: Upload, sign: 1 | -1): void {
-    addCount(this.#used.waiting, organisation, sign);
-    addCount(this.#used.bytes, organisation, sign * bytes);
+  #updateQuotaUsage({ organisation, bytes }: Upload, sign: 1 | -1): void {
+    addCount(this.#quotaUsage.waiting, organisation, sign);
+    addCount(this.#quotaUsage.bytes, organisation, sign * bytes);
   }
 }

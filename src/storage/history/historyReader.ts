@@ -5,20 +5,20 @@
 import { type Block, BLOCK_MAX_BYTES } from "../../../chain/block/block.ts";
 import { type ByteList, decodeList } from "../../../chain/block/byteList.ts";
 import { HARD_LIMITS } from "../../../chain/constants.ts";
-import type { HeightRange, KeptBlocks } from "../../../chain/history/heightRanges.ts";
-import type { StoredBlock } from "../../../chain/stored.ts";
+import type { HeightRange, RetainedBlocks } from "../../../chain/history/heightRanges.ts";
+import type { StoredBlock } from "../../../chain/storedRecords.ts";
 import type { Archive } from "../archive.ts";
 import type { ChainReader } from "../chain/chainReader.ts";
-import { decodeStored, firstKeptHeight } from "../chain/storedBlocks.ts";
+import { decodeStoredBlock, getFirstRetainedHeight } from "../chain/storedBlocks.ts";
 import type { StateReader } from "../derived/stateDatabase.ts";
 
-type ReceiptReader = Pick<StateReader, "receipts" | "firstReceiptHeight">;
+type ReceiptReader = Pick<StateReader, "readReceipts" | "readFirstReceiptHeight">;
 
 /**
  * Reads history from the databases and the archive. All methods throw StorageError. Block 0 is not stored, and counts
  * with block 1.
  */
-export class HistoryReader implements KeptBlocks {
+export class HistoryReader implements RetainedBlocks {
   protected readonly chain: ChainReader;
   protected readonly archive: Archive;
   readonly #state: ReceiptReader | undefined;
@@ -31,12 +31,12 @@ export class HistoryReader implements KeptBlocks {
 
   /** Height from which on the node has all irreversible blocks; 0 if it lacks none. */
   firstHeight(): number {
-    return firstKeptHeight(this.chain);
+    return getFirstRetainedHeight(this.chain);
   }
 
   /** Height from which on the node has the receipts of all irreversible blocks, or can make them again. */
-  firstReceiptHeight(): number {
-    return Math.max(this.firstHeight(), this.#state?.firstReceiptHeight() ?? 0);
+  getFirstReceiptHeight(): number {
+    return Math.max(this.firstHeight(), this.#state?.readFirstReceiptHeight() ?? 0);
   }
 
   archived(): HeightRange[] {
@@ -49,28 +49,28 @@ export class HistoryReader implements KeptBlocks {
 
   readBlock(height: number): Block | undefined {
     const stored = this.#readStored(height);
-    return stored && decodeStored(this.chain.file, stored);
+    return stored && decodeStoredBlock(this.chain.file, stored);
   }
 
   readReceipts(height: number): Uint8Array | undefined {
-    return this.#state?.receipts(height) ?? this.archive.receipts(height);
+    return this.#state?.readReceipts(height) ?? this.archive.readReceipts(height);
   }
 
   /** Reads the first certificate at or above a height. */
-  certificate(height: number): Uint8Array | undefined {
+  readCertificate(height: number): Uint8Array | undefined {
     // The node deletes a segment once it has copied it, so the archive is read only for blocks that chain.db lacks.
     const isArchived = this.archive.sources.length > 0 && height < this.firstHeight();
-    const archived = isArchived ? this.archive.certificateFor(height) : undefined;
-    return (archived ?? this.chain.certificateFor(height))?.certificate;
+    const archived = isArchived ? this.archive.findCertificate(height) : undefined;
+    return (archived ?? this.chain.findCertificate(height))?.certificate;
   }
 
   /** Finds enough ids that begin with some hex digits to tell whether these are ambiguous. */
   findIds(prefix: string): Set<string> {
-    return new Set([this.chain, this.archive].flatMap((store) => store.idsWithPrefix(prefix, 2)));
+    return new Set([this.chain, this.archive].flatMap((store) => store.findIdsByPrefix(prefix, 2)));
   }
 
   #readStored(height: number): StoredBlock | undefined {
-    return this.chain.byHeight(height) ?? this.archive.byHeight(height);
+    return this.chain.readBlockAt(height) ?? this.archive.readBlockAt(height);
   }
 }
 

@@ -1,16 +1,16 @@
 /** Copies history from the pages within a node's directory, which are trusted no more than those of peers. */
 import { setImmediate as eventLoop } from "node:timers/promises";
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
-import { blockClaim } from "../../../chain/block/block.ts";
-import { type OpenedPage, openPageInSteps } from "../../../chain/history/historyPage.ts";
+import { toBlockClaim } from "../../../chain/block/block.ts";
+import { type VerifiedHistoryPage, verifyHistoryPageInSteps } from "../../../chain/history/historyPage.ts";
 import { verifySignatures } from "../../system/signatures.ts";
-import { messageOf } from "../../system/systemError.ts";
+import { getErrorMessage } from "../../system/systemError.ts";
 import type { Archive, LocalSource } from "../archive.ts";
 import { LocalPages } from "./localPages.ts";
 import type { MissingBlock, StoredHistory } from "./storedHistory.ts";
 
 /** Longest work between two turns of the event loop, ms. */
-const TURN_EVERY_MS = 3;
+const YIELD_INTERVAL_MS = 3;
 
 export interface LocalBackfillOptions {
   readonly dir: string;
@@ -26,7 +26,7 @@ export interface LocalBackfillOptions {
 }
 
 interface CheckedPage {
-  readonly page: OpenedPage;
+  readonly page: VerifiedHistoryPage;
   readonly spoiledFrom: number | undefined;
 }
 
@@ -40,7 +40,7 @@ export class LocalBackfill {
   constructor(history: StoredHistory, options: LocalBackfillOptions) {
     this.#history = history;
     this.#options = options;
-    this.pages = new LocalPages(options.dir, options.archive, (error) => options.onFault(messageOf(error)));
+    this.pages = new LocalPages(options.dir, options.archive, (error) => options.onFault(getErrorMessage(error)));
   }
 
   /**
@@ -50,14 +50,14 @@ export class LocalBackfill {
   async copyPage(wants: (block: MissingBlock) => boolean): Promise<boolean> {
     const history = this.#history;
     for (const need of ["receipts", "blocks"] as const) {
-      const missing = history.findBelow(need === "receipts" ? history.firstWhole : history.firstBlock);
+      const missing = history.findMissingBelow(need === "receipts" ? history.firstWithReceipts : history.firstBlock);
       if (missing === undefined || !wants(missing)) continue;
       const { height } = missing;
       for (const source of this.pages.sources) {
         if (height < source.from || height > source.to || this.#failedAt[need].get(source) === height) continue;
-        const checked = await this.#check(source, missing).catch((error: unknown) => {
+        const checked = await this.#readVerifiedPage(source, missing).catch((error: unknown) => {
           this.#failedAt.blocks.set(source, height);
-          this.#options.onFault(messageOf(error));
+          this.#options.onFault(getErrorMessage(error));
         });
         if (checked !== undefined && (need === "blocks" || checked.page.entries.at(-1)?.receipts !== undefined)) {
           await history.add(checked.page, checked.spoiledFrom);
@@ -71,13 +71,13 @@ export class LocalBackfill {
 
   /** Deletes the sources whose blocks and receipts are all stored. @param height of the newest irreversible block */
   async removeCopied(height: number): Promise<void> {
-    const { firstWhole } = this.#history;
+    const { firstWithReceipts: firstWhole } = this.#history;
     const copied = this.pages.sources.filter(({ from, to }) => from >= firstWhole && to <= height);
     if (copied.length > 0) await this.#history.makeDurable();
     for (const source of copied) {
       const id = this.#history.findId(source.to);
       if (id === undefined) continue;
-      const kept = await source.keepIfForked?.(id);
+      const kept = await source.preserveIfForked?.(id);
       if (kept === undefined) await source.remove();
       else
         this.#options.onFault(
@@ -87,15 +87,18 @@ export class LocalBackfill {
   }
 
   /** Reads and checks a page up to a block. Rejects if it is damaged or false. */
-  async #check(source: LocalSource, { height, id }: MissingBlock): Promise<CheckedPage | undefined> {
+  async #readVerifiedPage(source: LocalSource, { height, id }: MissingBlock): Promise<CheckedPage | undefined> {
     const read = await source.readPage(height);
     if (read === undefined) return undefined;
-    const steps = openPageInSteps({ ...read, entries: read.entries.slice(0, height + 1 - read.frontier.size) });
+    const steps = verifyHistoryPageInSteps({
+      ...read,
+      entries: read.entries.slice(0, height + 1 - read.frontier.size),
+    });
     let step = steps.next();
     for (let turnAt = 0; step.done !== true; step = steps.next()) {
       if (performance.now() < turnAt) continue;
       await eventLoop();
-      turnAt = performance.now() + TURN_EVERY_MS;
+      turnAt = performance.now() + YIELD_INTERVAL_MS;
     }
     if (!step.value.ok) throw new Error(`${source.path} is damaged: ${step.value.error}`);
     const { frontier, entries } = step.value.value;
@@ -104,7 +107,7 @@ export class LocalBackfill {
     const { chainId, takesSpoiled } = this.#options;
     const { firstBlock } = this.#history;
     const news = entries.filter(({ block }) => block.header.height < firstBlock);
-    const spoiled = (await verifySignatures(news.map(({ block }) => blockClaim(chainId, block)))).indexOf(false);
+    const spoiled = (await verifySignatures(news.map(({ block }) => toBlockClaim(chainId, block)))).indexOf(false);
     const spoiledFrom = spoiled === -1 ? undefined : frontier.size + spoiled;
     if (spoiledFrom !== undefined) {
       const what = `${source.path} has block ${spoiledFrom} with a wrong signature`;

@@ -4,7 +4,7 @@ import { rm } from "node:fs/promises";
 import { setImmediate as eventLoop } from "node:timers/promises";
 import { findRange } from "../../../chain/history/heightRanges.ts";
 import type { Archive, LocalSource } from "../archive.ts";
-import { listPageFiles, listPages, type PagePlace, readPage } from "./pageFile.ts";
+import { listPageFiles, listPages, type PageLocation, readPage } from "./pageFile.ts";
 
 export class LocalPages {
   readonly #dir: string;
@@ -41,9 +41,9 @@ export class LocalPages {
   }
 
   async #open(path: string, key: string): Promise<LocalSource> {
-    const places: PagePlace[] = [];
+    const places: PageLocation[] = [];
     try {
-      for (const place of listPages(path)) if (places.push(place) % LISTED_AT_ONCE === 1) await eventLoop();
+      for (const place of listPages(path)) if (places.push(place) % PAGES_LISTED_PER_TURN === 1) await eventLoop();
     } catch (error) {
       this.#onDamaged(error);
     }
@@ -64,4 +64,4 @@ export class LocalPages {
 }
 
 /** Heads of pages that are read before the event loop gets a turn. */
-const LISTED_AT_ONCE = 64;
+const PAGES_LISTED_PER_TURN = 64;

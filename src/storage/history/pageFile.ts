@@ -26,7 +26,7 @@ const SKIPPABLE_MAGIC = 0x184d2a5c;
 const HEAD_BYTES = 28;
 
 /** Place of a page's zstd frame in its file. */
-export interface PagePlace extends HeightRange {
+export interface PageLocation extends HeightRange {
   readonly offset: number;
   readonly packedBytes: number;
   readonly plainBytes: number;
@@ -57,7 +57,7 @@ export function packPage(page: HistoryPage): Buffer {
 }
 
 /** Lists the pages of a file without unpacking them. Throws DAMAGED after the last whole one, or the system's error. */
-export function* listPages(file: string): Generator<PagePlace, void, undefined> {
+export function* listPages(file: string): Generator<PageLocation, void, undefined> {
   const descriptor = openSync(file, "r");
   try {
     const { size } = fstatSync(descriptor);
@@ -74,7 +74,7 @@ export function* listPages(file: string): Generator<PagePlace, void, undefined> 
 }
 
 /** Unpacks a page, whose content remains to be checked. Throws DAMAGED, or the system's error. */
-export function readPage(file: string, { from, to, offset, packedBytes, plainBytes }: PagePlace): HistoryPage {
+export function readPage(file: string, { from, to, offset, packedBytes, plainBytes }: PageLocation): HistoryPage {
   const descriptor = openSync(file, "r");
   try {
     const plain = decompress(readAt(descriptor, offset, packedBytes), plainBytes);
@@ -88,7 +88,7 @@ export function readPage(file: string, { from, to, offset, packedBytes, plainByt
   }
 }
 
-function decodeHead(head: Buffer, offset: number): PagePlace | undefined {
+function decodeHead(head: Buffer, offset: number): PageLocation | undefined {
   if (head.length < HEAD_BYTES || head.readUInt32LE(0) !== SKIPPABLE_MAGIC || head.readUInt32LE(4) !== HEAD_BYTES - 8)
     return undefined;
   const [from, blocks] = [Number(head.readBigUInt64LE(8)), head.readUInt32LE(16)];

@@ -2,12 +2,12 @@
  * The lower end of a node's history, which checked pages extend (docs/design/storage.md, "Backfill"). Blocks, receipts and
  * index each cover consecutive heights up to the newest block. So after any crash, their lowest rows say where to go on.
  */
-import type { OpenedPage } from "../../../chain/history/historyPage.ts";
-import { toStoredBlock } from "../../../chain/stored.ts";
+import type { VerifiedHistoryPage } from "../../../chain/history/historyPage.ts";
+import { toStoredBlock } from "../../../chain/storedRecords.ts";
 import type { ChainStore } from "../chain/chainStore.ts";
 import type { ChainReader } from "../chain/chainReader.ts";
 import type { IndexedFrom } from "../derived/indexSegments.ts";
-import { decodeStored, timeOf } from "../chain/storedBlocks.ts";
+import { decodeStoredBlock, readBlockTime } from "../chain/storedBlocks.ts";
 import type { DerivedStore } from "../derived/derivedStore.ts";
 import { StorageError } from "../types.ts";
 
@@ -30,53 +30,53 @@ export class StoredHistory {
   }
 
   get firstBlock(): number {
-    return Math.max(1, this.#chain.reader.firstHeight() ?? 1);
+    return Math.max(1, this.#chain.reader.readFirstHeight() ?? 1);
   }
 
   /** Height from which on every block is stored with its receipts. */
-  get firstWhole(): number {
-    return Math.max(this.firstBlock, this.#derived.firstReceiptHeight());
+  get firstWithReceipts(): number {
+    return Math.max(this.firstBlock, this.#derived.readFirstReceiptHeight());
   }
 
   findId(height: number): string | undefined {
-    return this.#chain.reader.idAt(height);
+    return this.#chain.reader.readIdAt(height);
   }
 
-  /** Describes the block below a height that is {@link firstBlock} or {@link firstWhole}; undefined below block 1. */
-  findBelow(first: number): MissingBlock | undefined {
+  /** Describes the block below a height that is {@link firstBlock} or {@link firstWithReceipts}; undefined below block 1. */
+  findMissingBelow(first: number): MissingBlock | undefined {
     if (first <= 1) return undefined;
     const { reader } = this.#chain;
-    const stored = reader.byHeight(first - 1) ?? reader.byHeight(first);
+    const stored = reader.readBlockAt(first - 1) ?? reader.readBlockAt(first);
     if (stored === undefined) return undefined; // pruned meanwhile
-    const { id, header } = decodeStored(reader.file, stored);
+    const { id, header } = decodeStoredBlock(reader.file, stored);
     return { height: first - 1, id: header.height === first ? header.parent : id, time: header.time };
   }
 
   /**
-   * Stores the missing blocks and receipts of a page. Its last block must be one that {@link findBelow} has returned.
+   * Stores the missing blocks and receipts of a page. Its last block must be one that {@link findMissingBelow} has returned.
    * Receipts and index come first, so that readers never find a partial block.
    * @param spoiledFrom height of the first block whose producer's signature is wrong, which the node replaces after a
    * start
    */
-  async add({ frontier, entries }: OpenedPage, spoiledFrom?: number): Promise<void> {
-    const [firstBlock, firstReceipts] = [this.firstBlock, this.#derived.firstReceiptHeight()];
+  async add({ frontier, entries }: VerifiedHistoryPage, spoiledFrom?: number): Promise<void> {
+    const [firstBlock, firstReceipts] = [this.firstBlock, this.#derived.readFirstReceiptHeight()];
     const lacking = firstReceipts > frontier.size + entries.length ? [] : sliceBelow(entries, firstReceipts);
     const receipts = lacking
       .slice(lacking.findLastIndex((entry) => entry.receipts === undefined) + 1)
       .map(({ block, receipts: bytes }) => ({ height: block.header.height, receipts: bytes as Uint8Array }));
-    await this.#derived.addEarlier(
+    await this.#derived.addBackfilledBlocks(
       receipts,
       entries.map(({ block }) => block),
     );
     const blocks = sliceBelow(entries, firstBlock).map(({ block }) => toStoredBlock(block));
-    if (blocks.length > 0) await this.#chain.addEarlier(blocks, frontier, spoiledFrom);
+    if (blocks.length > 0) await this.#chain.addBackfilledBlocks(blocks, frontier, spoiledFrom);
   }
 
   /** Indexes some stored blocks that the index lacks, the newer ones first. @returns false if it lacks none */
   async fillIndex(): Promise<boolean> {
     const derived = this.#derived;
     const { reader } = this.#chain;
-    const [height, from] = [derived.indexedHeight(), derived.indexedFrom];
+    const [height, from] = [derived.getIndexedHeight(), derived.indexedFrom];
     if (height === undefined || from === undefined) return false;
     const isBehind = height < derived.queuedHeight;
     if (!isBehind && from <= this.firstBlock) return false;
@@ -84,15 +84,19 @@ export class StoredHistory {
       ? [height + 1, derived.queuedHeight + 1, 1]
       : [from - 1, this.firstBlock - 1, -1];
     const blocks = [];
-    for (let at = start, bytes = 0; at !== end && blocks.length < INDEXED.blocks && bytes < INDEXED.bytes; at += step) {
-      const stored = reader.byHeight(at);
+    for (
+      let at = start, bytes = 0;
+      at !== end && blocks.length < INDEX_BATCH_LIMITS.blocks && bytes < INDEX_BATCH_LIMITS.bytes;
+      at += step
+    ) {
+      const stored = reader.readBlockAt(at);
       if (stored === undefined)
         throw new StorageError("REFUSED", reader.file, `${reader.file}: block ${at} is missing`);
-      blocks.push(decodeStored(reader.file, stored));
+      blocks.push(decodeStoredBlock(reader.file, stored));
       bytes += stored.body.length;
     }
     if (isBehind) derived.fillIndex(blocks.map(({ header, transactionIds }) => ({ ...header, transactionIds })));
-    else await derived.addEarlier([], blocks.reverse());
+    else await derived.addBackfilledBlocks([], blocks.reverse());
     return true;
   }
 
@@ -104,10 +108,10 @@ export class StoredHistory {
 
 /** The first block that can be indexed; undefined if no block is missing. */
 export function findFirstIndexed(chain: ChainReader): IndexedFrom | undefined {
-  const { firstHeight: height = 1 } = chain.meta();
+  const { firstHeight: height = 1 } = chain.readMeta();
   if (height === 1) return undefined;
   try {
-    return { height, time: timeOf(chain, height) };
+    return { height, time: readBlockTime(chain, height) };
   } catch (error) {
     if (error instanceof StorageError) return { height, time: undefined }; // reading the damaged block reports it
     throw error;
@@ -115,8 +119,8 @@ export function findFirstIndexed(chain: ChainReader): IndexedFrom | undefined {
 }
 
 /** Bounds of the blocks that are indexed together. */
-const INDEXED = { blocks: 100, bytes: 1024 * 1024 } as const;
+const INDEX_BATCH_LIMITS = { blocks: 100, bytes: 1024 * 1024 } as const;
 
-function sliceBelow(entries: OpenedPage["entries"], height: number): OpenedPage["entries"] {
+function sliceBelow(entries: VerifiedHistoryPage["entries"], height: number): VerifiedHistoryPage["entries"] {
   return entries.filter(({ block }) => block.header.height < height);
 }

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { accounts, approvedBy, keepRequests } from "../../../src/accounts/v2/index.ts";
 import { collection, fail } from "../../../src/application/index.ts";
-import { requestStepsOf, waitingIn } from "../../../src/application/requestSteps.ts";
+import { requestStepsOf, readWaitingRequests } from "../../../src/application/requestSteps.ts";
 import { newEncryptionKey, seal, unseal } from "../../../src/client/sealed/index.ts";
 import { keyOf, testChain } from "../../../tools/sim/testing.ts";
 import { defineOffice } from "./office.ts";
@@ -114,7 +114,9 @@ test("Beside another operation, a failed approval fails the transaction", () => 
 test("Equal calls of one organisation meet in one request, in which each account counts once", () => {
   const chain = begin();
   const { request } = chain.as("ann").accept({ id: "a", count: 2 }).result;
-  expect(waitingIn(chain.as("ann").accept({ id: "a", count: 2 })).waiting).toMatchObject([{ request, missing: 1 }]);
+  expect(readWaitingRequests(chain.as("ann").accept({ id: "a", count: 2 })).waiting).toMatchObject([
+    { request, missing: 1 },
+  ]);
   expect(chain.as("bob").accept({ id: "a", note: "other" }).result.status).toBe("waiting");
   expect(chain.as("bob").accept({ count: 2, id: "a" }).result).toMatchObject({
     request,

@@ -2,7 +2,7 @@
 import { expect, test, vi } from "vitest";
 import type { Application } from "../../../chain/execution/application.ts";
 import { CallMemo } from "../../../src/application/isolation/callMemo.ts";
-import { isolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
+import { loadIsolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
 import { Machine } from "../../../src/application/isolation/machine.ts";
 import { encodePayload } from "../../../src/application/json.ts";
 import { BLOCK, newState, outcomeOf, packSource, sourceOfBodies } from "./guests.ts";
@@ -18,7 +18,7 @@ const packed = await packSource(sourceOfBodies(BODIES));
 /** Lists all that the host sees of many calls. The state throws at times, as it does beyond a budget. */
 function traceCalls(memo: CallMemo | undefined): unknown[] {
   const [trace, state] = [[] as unknown[], newState()];
-  const application = isolatedApplication(packed, { memo, print: (line) => trace.push(line) });
+  const application = loadIsolatedApplication(packed, { memo, print: (line) => trace.push(line) });
   const [get, put] = [state.get.bind(state), state.put.bind(state)];
   let reads = 0;
   state.put = (key, value) => (trace.push(key, String(value)), put(key, value));
@@ -47,7 +47,7 @@ test("Calls with a memo have the results, steps, reads, writes and output of cal
 });
 
 test("A call that is repeated on an equal state does not enter the runtime", () => {
-  const application: Application = isolatedApplication(packed, { memo: new CallMemo() });
+  const application: Application = loadIsolatedApplication(packed, { memo: new CallMemo() });
   const call = vi.spyOn(Machine.prototype, "call");
   expect(outcomeOf(application, { run: 0 })).toBe(outcomeOf(application, { run: 0 }));
   expect(call).toHaveBeenCalledOnce();

@@ -6,7 +6,7 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import { utf8 } from "../../../base/bytes.ts";
 import type { Application } from "../../../chain/execution/application.ts";
-import { isolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
+import { loadIsolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { BLOCK, HEAD, newState, outcomeOf, packSource, QUERY, sourceOfBodies } from "./guests.ts";
 
@@ -18,7 +18,7 @@ let files = 0;
 async function both(source: string): Promise<readonly [Application, Application]> {
   const file = join(dir, `${++files}.mjs`);
   writeFileSync(file, HEAD.replace("cairn-ledger/application", LIBRARY) + source);
-  const isolated = isolatedApplication(await packSource(source));
+  const isolated = loadIsolatedApplication(await packSource(source));
   expect(isolated.unfit).toBeUndefined();
   return [isolated, (await import(pathToFileURL(file).href)).default];
 }

@@ -2,9 +2,9 @@
 import { err } from "../../../base/result.ts";
 import type { Application, ExecutionContext, StateAccess } from "../../../chain/execution/application.ts";
 import { RULES_VERSION } from "../../../chain/versions.ts";
-import { isolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
+import { loadIsolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
 import { encodePayload } from "../../../src/application/json.ts";
-import { isolate } from "../../../src/application/packing/guestLibrary.ts";
+import { buildIsolatedContent } from "../../../src/application/packing/guestLibrary.ts";
 import { encodePacked, type Packed, type PackedContent } from "../../../src/application/loading/packedFile.ts";
 import { MemoryState } from "../../fixtures/memoryLedger.ts";
 import { contextOf } from "../../fixtures/naiveChain.ts";
@@ -33,8 +33,8 @@ export function packSource(source: string, version = 1): Promise<Packed> {
   return packModules(contentOf(HEAD + source, version));
 }
 
-export async function packModules(content: Parameters<typeof isolate>[0]): Promise<Packed> {
-  return packed(await isolate(content, "default"));
+export async function packModules(content: Parameters<typeof buildIsolatedContent>[0]): Promise<Packed> {
+  return packed(await buildIsolatedContent(content, "default"));
 }
 
 /** Source of an application whose operation and query `run` execute the body that their input numbers. */
@@ -54,7 +54,7 @@ globalThis.cairnGuest = (kind, input) => kind === "outline" ? ${outline} : kind 
 }
 
 export function fromScript(source: string, version = 1): Application {
-  return isolatedApplication(packed({ ...contentOf(source, version), changesProducers: true }));
+  return loadIsolatedApplication(packed({ ...contentOf(source, version), changesProducers: true }));
 }
 
 export function newState(): MemoryState & StateAccess {

@@ -3,9 +3,9 @@ import { describe, expect, it } from "vitest";
 import type { Scheduler } from "../../../chain/execution/application.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { NodeFault } from "../../../chain/nodeFault.ts";
-import { placedText } from "../../../src/application/faultMessages.ts";
-import { isolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
-import { machineOf } from "../../../src/application/isolation/loadMachine.ts";
+import { formatErrorWithLocation } from "../../../src/application/faultMessages.ts";
+import { loadIsolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
+import { getMachine } from "../../../src/application/isolation/loadMachine.ts";
 import { encodePayload } from "../../../src/application/json.ts";
 import { BLOCK, fromScript, hostile, newState, outcomeOf, packSource, QUERY, sourceOfBodies } from "./guests.ts";
 
@@ -48,13 +48,13 @@ const ENDING: readonly (readonly [body: string, result: unknown])[] = [
 ];
 const BODIES = [...[...STOPPED, ...ENDING].map(([body]) => body), "const nothing: any = null; return nothing.x"];
 const packed = await packSource(`const { random } = Math; ${sourceOfBodies(BODIES)}`);
-const application = isolatedApplication(packed, { tracesStops: true });
+const application = loadIsolatedApplication(packed, { tracesStops: true });
 
 function twice(body: string): string {
   const [first, second] = [1, 2].map(() => {
     const before = application.usedSteps?.() ?? 0;
     const outcome = outcomeOf(application, { run: BODIES.indexOf(body) });
-    expect(machineOf(packed).isReset).toBe(true);
+    expect(getMachine(packed).isReset).toBe(true);
     return { outcome, steps: (application.usedSteps?.() ?? 0) - before };
   });
   expect(second).toEqual(first);
@@ -67,7 +67,7 @@ it("A set of numbers takes about as many steps as a set of texts", async () => {
   const bodies = keys.map((key) => `new Set(Array.from({ length: 2000 }, (_, at) => ${key}))`);
   const sets = await packSource(sourceOfBodies(bodies));
   const [texts = 0, ...numbers] = keys.map((_, run) => {
-    const each = isolatedApplication(sets);
+    const each = loadIsolatedApplication(sets);
     expect(outcomeOf(each, { run })).toBe('{"ok":true}');
     return each.usedSteps?.() ?? 0;
   });
@@ -89,7 +89,7 @@ describe("a transaction of isolated code", () => {
   ])("The error of %s names the line of the source", (_, index) => {
     const line = new RegExp(`main\\.ts:${index + 5}:`);
     expect(() => application.execute(encodePayload({ run: index }), newState(), BLOCK)).toThrow(
-      expect.toSatisfy((error) => line.test(placedText(error))),
+      expect.toSatisfy((error) => line.test(formatErrorWithLocation(error))),
     );
   });
 });
@@ -131,7 +131,7 @@ describe("the other calls of isolated code", () => {
   });
 
   it("A schema, `admit` or a guard that never ends refuses the transaction, and the application still loads", async () => {
-    const looping = isolatedApplication(
+    const looping = loadIsolatedApplication(
       await packSource(`export default application("odd", {})
         .operation("bySchema", { "~standard": { version: 1, vendor: "none", validate: ${LOOP} } }, () => 1)
         .operation("byGuard", any, { admit: ${LOOP}, run: ${LOOP} }, () => 1)
@@ -147,7 +147,7 @@ describe("the other calls of isolated code", () => {
     const source = `let newest = application("odd", { rows: collection().versioned() }).operation("add", any, () => 1);
       for (let version = 2; version <= 1000; version++) newest = newest.nextVersion();
       export default newest;`;
-    const aged = isolatedApplication(await packSource(source, 1_000));
+    const aged = loadIsolatedApplication(await packSource(source, 1_000));
     const state = newState();
     aged.initialize(null, state, 1_000);
     expect(aged.describe?.()).toMatchObject({ operations: { add: {} }, versioned: ["rows"] });
@@ -159,7 +159,7 @@ describe("the other calls of isolated code", () => {
     const source = `let moved = 0;
       export default application("odd", { rows: collection() }).query("moved", any, () => moved)
         .nextVersion({}, function* ({ rows }) { while (moved < 2) { rows.set(++moved, true); yield; } for (;;); });`;
-    const next = isolatedApplication(await packSource(source, 2));
+    const next = loadIsolatedApplication(await packSource(source, 2));
     const state = newState();
     const steps = next.prepare?.(state, 2, 6);
     for (const rows of [1, 2]) {
@@ -195,7 +195,7 @@ export default application("odd", {}).operation("run", any, guard, (count, _, { 
   for (let i = 0; i < count; i++);
   schedule("key", 9, "run", 1, { steps: 200_000 });
 });`;
-    const isolated = isolatedApplication(await packSource(source));
+    const isolated = loadIsolatedApplication(await packSource(source));
     const noted: unknown[] = [];
     const run = (stepsMax: number) =>
       isolated.execute(encodePayload({ run: 1e5 }), newState(), { ...BLOCK, scheduler: scheduler(noted), stepsMax });

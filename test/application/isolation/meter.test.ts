@@ -3,29 +3,47 @@ import { sha256Hex } from "../../../base/hash.ts";
 import { RUNTIME_HASH } from "../../../chain/execution/isolation.ts";
 import { buildRuntime } from "../../../src/application/isolation/runtime.ts";
 import {
-  CHAIN_ROOM,
-  imageStart,
-  LIMIT,
+  CHAIN_RESOURCES,
+  computeImageStart,
+  EXCEEDED_LIMIT,
   MEMORY_BYTES,
-  meter,
+  addMetering,
   type MeterExports,
 } from "../../../src/application/isolation/meter.ts";
-import { bytesOf, type Code, OP, SECTION, signed, sized, TYPE } from "../../../src/application/isolation/wasmFormat.ts";
+import {
+  encodeCode,
+  type Code,
+  OP,
+  SECTION,
+  encodeSignedLeb,
+  prefixWithSize,
+  TYPE,
+} from "../../../src/application/isolation/wasmFormat.ts";
 import { Instance, type Memory, Module, RuntimeError } from "../../../src/application/isolation/webAssembly.ts";
 
-const int = (value: number): Code => [OP.i32Const, signed(value)];
+const int = (value: number): Code => [OP.i32Const, encodeSignedLeb(value)];
 
 /** Meters a module that exports its memory and one function with this body. */
 function metered(...body: Code[]) {
-  const name = (text: string): Code => sized(Buffer.from(text));
-  const binary = bytesOf([
+  const name = (text: string): Code => prefixWithSize(Buffer.from(text));
+  const binary = encodeCode([
     [0, 0x61, 0x73, 0x6d, 1, 0, 0, 0],
-    [SECTION.type, sized([1, TYPE.function, 0, 0]), SECTION.import, sized(0), SECTION.function, sized([1, 0])],
-    [SECTION.memory, sized([1, 0, 1]), SECTION.global, sized(0)],
-    [SECTION.export, sized([2, name("run"), 0, 0, name("memory"), 2, 0])],
-    [SECTION.code, sized([1, sized([0, body, OP.end])])],
+    [
+      SECTION.type,
+      prefixWithSize([1, TYPE.function, 0, 0]),
+      SECTION.import,
+      prefixWithSize(0),
+      SECTION.function,
+      prefixWithSize([1, 0]),
+    ],
+    [SECTION.memory, prefixWithSize([1, 0, 1]), SECTION.global, prefixWithSize(0)],
+    [SECTION.export, prefixWithSize([2, name("run"), 0, 0, name("memory"), 2, 0])],
+    [SECTION.code, prefixWithSize([1, prefixWithSize([0, body, OP.end])])],
   ]);
-  const exports = new Instance(new Module(meter(binary)), {}).exports as MeterExports & { run(): void; memory: Memory };
+  const exports = new Instance(new Module(addMetering(binary)), {}).exports as MeterExports & {
+    run(): void;
+    memory: Memory;
+  };
   [exports.steps.value, exports.stack.value] = [1_000, 100];
   return exports;
 }
@@ -43,7 +61,7 @@ it.each([
 ] as const)("A function traps at the limit of %s (%#)", (limit, body) => {
   const exports = metered(body);
   expect(() => exports.run()).toThrow(RuntimeError);
-  expect(exports.limit.value).toBe(LIMIT[limit]);
+  expect(exports.limit.value).toBe(EXCEEDED_LIMIT[limit]);
 });
 
 it("A function that returns from within blocks gives its frame back", () => {
@@ -53,14 +71,14 @@ it("A function that returns from within blocks gives its frame back", () => {
 });
 
 it.each([
-  ["a store that crosses the end of a card", [int(250), OP.i64Const, signed(-1), 0x37, 0, 3]],
+  ["a store that crosses the end of a card", [int(250), OP.i64Const, encodeSignedLeb(-1), 0x37, 0, 3]],
   ["a store into the last card", [int(MEMORY_BYTES - 1), int(1), OP.store8, 0, 0]],
   ["a filled range", [int(255), int(1), int(5_000), OP.miscellaneous, 11, 0]],
 ])("A reset undoes %s", (_, body) => {
   const exports = metered(body);
   const [memory, image] = [
     Buffer.from(exports.memory.buffer),
-    Buffer.from(exports.shadow.buffer, imageStart(CHAIN_ROOM)),
+    Buffer.from(exports.shadow.buffer, computeImageStart(CHAIN_RESOURCES)),
   ];
   exports.run();
   expect(memory.equals(image)).toBe(false);

@@ -4,8 +4,8 @@ import { dirname, join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { Packer } from "../../../src/application/packing/packer.ts";
 import { packIsolated, type PackResult } from "../../../src/application/packing/packIsolated.ts";
-import { keepParsedPackages, loadWithParsedPackages } from "../../../src/application/packing/parsedPackages.ts";
-import { Installation } from "../../../src/application/packing/reuse.ts";
+import { enableParsedPackageCache, loadWithParsedPackages } from "../../../src/application/packing/parsedPackages.ts";
+import { PackageChangeDetector } from "../../../src/application/packing/packCache.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { HEAD } from "./guests.ts";
 
@@ -43,7 +43,7 @@ test("Parsed packages run anew for each program, in the order of its imports", (
   const packages = ["a", "b"].map((name) =>
     makeModule(`node_modules/${name}.js`, `(globalThis.ran ??= []).push("${name}");`),
   );
-  keepParsedPackages();
+  enableParsedPackageCache();
   const orders = ['import "b"; import "a";', 'import "a";'].map((imports) => {
     const modules = [...packages, makeModule("main", `${imports} globalThis.cairnGuest = () => ran.join();`)];
     return loadWithParsedPackages({ entry: "main", modules })?.call(["", "", ""], 1e6, () => undefined);
@@ -60,7 +60,7 @@ test.for([
   ["node_modules/@a/two/package.json", true],
   ["src/node_modules/one/package.json", true],
 ] as const)("A write of %s counts as a change of the installation: %s", ([path, counts]) => {
-  const [root, installation] = [join(scratch, path.replaceAll("/", "-")), new Installation()];
+  const [root, installation] = [join(scratch, path.replaceAll("/", "-")), new PackageChangeDetector()];
   const files = [write(root, "src/a.ts"), write(root, "node_modules/@a/one/index.js")];
   installation.add(files, (file) => file === files[0], Date.now());
   write(root, path, "{ }");
@@ -68,7 +68,7 @@ test.for([
 });
 
 test("A link that leads to another file counts as a change of the installation", () => {
-  const [root, installation] = [join(scratch, "links"), new Installation()];
+  const [root, installation] = [join(scratch, "links"), new PackageChangeDetector()];
   const [first, second, link] = [write(root, "a.ts"), write(root, "b.ts"), join(root, "link.ts")];
   symlinkSync(first, link);
   installation.add([first], () => true, Date.now());

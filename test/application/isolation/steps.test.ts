@@ -3,10 +3,10 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { sha256 } from "../../../src/application/index.ts";
-import { isolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
+import { loadIsolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
 import { decodeJson, encodePayload } from "../../../src/application/json.ts";
 import { packIsolated } from "../../../src/application/packing/packIsolated.ts";
-import { orderOf, ORDERS } from "../../../tools/bench/orders.ts";
+import { makeOrder, ORDERS } from "../../../tools/bench/orders.ts";
 import { BLOCK, newState, packModules, packSource, QUERY } from "./guests.ts";
 
 const EXAMPLES = join(import.meta.dirname, "../../../examples");
@@ -26,8 +26,8 @@ const organisations = {
 };
 
 /** Starts an application, and notes the steps of each call as a line. A call that fails throws. */
-function start(packed: Parameters<typeof isolatedApplication>[0], lines: string[]) {
-  const [application, state] = [isolatedApplication(packed), newState()];
+function start(packed: Parameters<typeof loadIsolatedApplication>[0], lines: string[]) {
+  const [application, state] = [loadIsolatedApplication(packed), newState()];
   const { version } = application;
   application.initialize({ organisations }, state, version);
   const count = <T>(what: string, call: () => T): T => {
@@ -118,7 +118,7 @@ it("The examples take their pinned steps; npm run generate steps writes them", a
   runTrade(start(trade.value.packed, lines));
   runSupply(start(await pack("supply", 2), lines));
   runRegistry(start(await pack("registry", 2), lines));
-  start(await pack("orders", 1, { "application.ts": ORDERS }), lines).submit("ann", orderOf(1, sha256("bob")));
+  start(await pack("orders", 1, { "application.ts": ORDERS }), lines).submit("ann", makeOrder(1, sha256("bob")));
   await expect(`${lines.join("\n")}\n`).toMatchFileSnapshot("steps.txt");
 });
 

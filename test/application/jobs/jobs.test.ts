@@ -6,7 +6,7 @@ import { State } from "../../../chain/state/state.ts";
 import { checkWaitingCall, listJobs } from "../../../src/application/jobs/progress.ts";
 import { TestChain } from "../../../tools/sim/testChain.ts";
 import { simulate, testChain } from "../../../tools/sim/testing.ts";
-import { Dice } from "../../../tools/sim/world/dice.ts";
+import { SeededRandom } from "../../../tools/sim/world/seededRandom.ts";
 import { done, type Item, ledger, range, visit } from "./ledger.ts";
 
 const open = (count: number, trusted = true) => testChain(ledger, { initialState: count, trusted });
@@ -247,7 +247,7 @@ describe("testChain with a migration in the background", () => {
 it.each(Array.from({ length: 15 }, (_, seed) => seed))(
   "Among random writes, failures and upgrades, a job repeats no entry and skips none that stays in its range: seed %i",
   (seed) => {
-    const dice = new Dice(seed);
+    const dice = new SeededRandom(seed);
     const job = (["byKey", "byRank", "even"] as const)[seed % 3] ?? "byKey";
     let [application, chain] = [ledger, open(0)];
     const draw = (): Item => ({ rank: dice.below(90), reads: dice.pick([0, 0, 50, 400]), isBad: dice.chance(0.05) });

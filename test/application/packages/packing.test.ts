@@ -2,10 +2,10 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { findIsolate, isolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
+import { findIsolate, loadIsolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
 import { packIsolated } from "../../../src/application/packing/packIsolated.ts";
-import { newGenesis } from "../../../src/directory/newGenesis.ts";
-import { draftOf } from "../../../src/governance/draft.ts";
+import { createGenesisFile } from "../../../src/directory/newGenesis.ts";
+import { draftProposal } from "../../../src/governance/draft.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { HEAD, outcomeOf, sourceOfBodies } from "../isolation/guests.ts";
 import { write } from "../sandbox/written.ts";
@@ -44,7 +44,7 @@ it("Modules run in the order of their imports and in their own mode, and may rea
     "return [digits, year, ...found]",
   );
   const result = [2, 2020, 8, "object", "undefined", 2, "undefined\n$&"];
-  expect(outcomeOf(isolatedApplication(packed), { run: 0 })).toBe(JSON.stringify({ ok: true, result }));
+  expect(outcomeOf(loadIsolatedApplication(packed), { run: 0 })).toBe(JSON.stringify({ ok: true, result }));
   expect(packed.loadsDeeply).toBeUndefined();
 });
 
@@ -55,16 +55,16 @@ it("Only a file of format 3 has the deeper stack, only while it loads, and only 
     "return walk(300)",
   );
   expect(Buffer.from(packed.bytes).toString("utf8", 0, 19)).toBe("//// cairn packed 3");
-  const application = isolatedApplication(packed);
-  for (const each of [application, isolatedApplication(packed, { isFounding: true })])
+  const application = loadIsolatedApplication(packed);
+  for (const each of [application, loadIsolatedApplication(packed, { isFounding: true })])
     expect(outcomeOf(each, { run: 0 })).toBe('{"ok":true,"result":2300}');
   expect(outcomeOf(application, { run: 1 })).toMatch(/^TOO_DEEP/);
   expect(findIsolate(application)?.code.loadsDeeply).toBe(true);
-  expect(isolatedApplication({ ...packed, code: "other", loadsDeeply: undefined }).unfit).toContain("too many");
+  expect(loadIsolatedApplication({ ...packed, code: "other", loadsDeeply: undefined }).unfit).toContain("too many");
 
   const file = join(dir, "deep.cairn");
   writeFileSync(file, packed.bytes);
-  expect(newGenesis({ application: { module: file, packed }, rules: 6 } as never)).toMatchObject({
+  expect(createGenesisFile({ application: { module: file, packed }, rules: 6 } as never)).toMatchObject({
     error: { path: "rules", message: expect.stringContaining("needs version 7") },
   });
   const propose = (rules: number) => {
@@ -73,7 +73,7 @@ it("Only a file of format 3 has the deeper stack, only while it loads, and only 
       producers: [{ key: "a".repeat(64), name: "a", address: "127.0.0.1:1" }],
       versions: { rules, application: 1 },
     };
-    return draftOf({ now } as never, { application: file }, 0);
+    return draftProposal({ now } as never, { application: file }, 0);
   };
   expect(() => propose(6)).toThrow("from version 7 on");
   expect(propose(7).code).toBe(packed.code);

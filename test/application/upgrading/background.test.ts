@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
-import { seededRandom } from "../../../base/random.ts";
+import { createSeededRandom } from "../../../base/random.ts";
 import { collection, fail } from "../../../src/application/index.ts";
 import { decodeKey, encodeKey } from "../../../src/application/key.ts";
 import { awaitsRewrite, isUnfinished } from "../../../src/application/upgrading/progress.ts";
-import { asOnNode } from "../../../tools/sim/world/asOnNode.ts";
+import { toSandboxed } from "../../../tools/sim/world/sandboxedApplication.ts";
 import { hostile } from "../isolation/guests.ts";
 import { ENTRIES, first, HEAVY, LOOPS, makeKey, RARE, second, secondParts, third, THROWS } from "./stock.ts";
 import { TwinChains } from "./twinChains.ts";
@@ -49,11 +49,11 @@ describe("a migration in the background", () => {
   it.each([...seeds, { seed: 5, isIsolated: true }])(
     "gives the answers and the state of one step, with seed $seed, isolated: $isIsolated",
     ({ seed, isIsolated }) => {
-      const random = seededRandom(seed);
+      const random = createSeededRandom(seed);
       const below = (bound: number) => random.below(bound);
       const chains = new TwinChains(first);
       const seen = new Set<string>();
-      chains.upgrade(second, isIsolated ? { tested: asOnNode(second, {}) } : {});
+      chains.upgrade(second, isIsolated ? { tested: toSandboxed(second, {}) } : {});
       let piecesBeforeThird = isIsolated ? Infinity : below(16);
       while (chains.migration !== undefined) {
         const { phase, cursor, sweeps } = chains.migration;
@@ -169,11 +169,11 @@ describe("a conversion that fails", () => {
     const chains = new TwinChains(first);
     write(chains, 0, HEAVY);
     write(chains, 1, LOOPS);
-    chains.upgrade(second, { tested: asOnNode(second, {}) });
+    chains.upgrade(second, { tested: toSandboxed(second, {}) });
     expect(runToFailure(chains)).toMatch(/^TOO_MANY_STEPS.*entry \["a",1\] of items/);
     write(chains, 0, LOOPS);
     for (const place of [0, 1]) write(chains, place, 1);
-    chains.upgrade(second, { tested: { ...asOnNode(second, {}), code: "ab".repeat(32) } });
+    chains.upgrade(second, { tested: { ...toSandboxed(second, {}), code: "ab".repeat(32) } });
     expect([chains.migration?.failure, chains.runPiece()]).toEqual([undefined, true]);
   }, 120_000);
 

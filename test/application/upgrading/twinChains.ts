@@ -2,14 +2,14 @@
 import { expect } from "vitest";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
-import { encodeTransaction, transactionId } from "../../../chain/block/transaction.ts";
+import { encodeTransaction, computeTransactionId } from "../../../chain/block/transaction.ts";
 import { NONCE_BYTES } from "../../../chain/constants.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import { DuplicateWindow } from "../../../chain/execution/duplicateWindow.ts";
 import { BlockExecution } from "../../../chain/execution/execution.ts";
 import { SCHEDULE_PREFIX } from "../../../chain/execution/schedule.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
-import { type ProducerSets, singleSet } from "../../../chain/producers/producerSets.ts";
+import { type ProducerSets, makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { State } from "../../../chain/state/state.ts";
 import { RULES_VERSION } from "../../../chain/versions.ts";
 import { encodePayload } from "../../../src/application/json.ts";
@@ -44,7 +44,7 @@ class Chain {
     const producers = (hasCalls ? ["one"] : ["one", "two"]).map(hashText);
     const terms = hasCalls ? { code: application.code ?? hashText(`code ${this.#named.indexOf(application)}`) } : {};
     this.#application = application;
-    this.#sets = singleSet(makeConfiguration(producers, { rules, application: version }, undefined, terms));
+    this.#sets = makeSingleSet(makeConfiguration(producers, { rules, application: version }, undefined, terms));
   }
 
   get #context() {
@@ -72,7 +72,7 @@ class Chain {
     );
     this.#setsBefore = this.#sets;
     const bytes = pick?.(block);
-    const receipt = bytes && block.apply(bytes, transactionId(bytes), 0);
+    const receipt = bytes && block.apply(bytes, computeTransactionId(bytes), 0);
     block.finish(hashText(""));
     if (receipt?.ok === false) throw new Error(receipt.error.code);
     return receipt && Buffer.from(receipt.value).toString();
@@ -141,7 +141,7 @@ export class TwinChains {
 
   /** @returns whether a piece was due */
   runPiece(): boolean {
-    const receipt = this.tested.addBlock((block) => block.nextCall()?.bytes);
+    const receipt = this.tested.addBlock((block) => block.findNextCall()?.bytes);
     this.#follow();
     return receipt !== undefined;
   }

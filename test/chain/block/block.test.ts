@@ -2,20 +2,20 @@ import { describe, expect, it } from "vitest";
 import {
   assembleBlock,
   type Block,
-  blockBytes,
-  blockClaim,
+  estimateBlockBytes,
+  toBlockClaim,
   decodeBlock,
   encodeBlockParts,
   encodeBody,
-  hashOf,
-  transactionBytes,
+  hashAttachment,
+  countTransactionBytes,
 } from "../../../chain/block/block.ts";
-import { elementAt, encodeList } from "../../../chain/block/byteList.ts";
+import { getElement, encodeList } from "../../../chain/block/byteList.ts";
 import { ATTACHMENTS_MAX_BYTES, HARD_LIMITS } from "../../../chain/constants.ts";
 import { compareRefs, headerMessage } from "../../../chain/block/header.ts";
-import { leafHash } from "../../../chain/history/merkle.ts";
-import { signingDigest } from "../../../chain/block/signing.ts";
-import { concatBytes, equalBytes, hexBytes, toHex, utf8 } from "../../../base/bytes.ts";
+import { hashLeaf } from "../../../chain/history/merkle.ts";
+import { computeSigningDigest } from "../../../chain/block/signing.ts";
+import { concatBytes, equalBytes, fromTrustedHex, toHex, utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import {
   CHAIN_ID,
@@ -57,14 +57,14 @@ describe("block encoding", () => {
     const again = decoded(encoded(block));
     expect(again).toEqual(block);
     expect(again.id).toBe(sha256Hex(block.headerBytes));
-    expect(blockBytes(block)).toBeGreaterThanOrEqual(encoded(block).length - 8);
+    expect(estimateBlockBytes(block)).toBeGreaterThanOrEqual(encoded(block).length - 8);
   });
 
   it("Transactions are views of the body, and their ids are the leaves of the transactionRoot", () => {
     const { transactions: list, transactionIds } = decoded(encoded(full));
     transactions.forEach((each, i) => {
-      expect(elementAt(list, i)).toEqual(each);
-      expect(transactionIds.slice(32 * i, 32 * i + 32)).toEqual(leafHash(each));
+      expect(getElement(list, i)).toEqual(each);
+      expect(transactionIds.slice(32 * i, 32 * i + 32)).toEqual(hashLeaf(each));
     });
   });
 
@@ -136,13 +136,13 @@ describe("block encoding", () => {
 
   it("The header contains the hashes of the engine's data, which counts for no limit of the transactions", () => {
     const [entry, proof] = [utf8("why it may open its view"), utf8("what is irreversible")];
-    const hashes = { entryHash: hashOf(entry) as string, proofHash: hashOf(proof) as string };
+    const hashes = { entryHash: hashAttachment(entry) as string, proofHash: hashAttachment(proof) as string };
     const headerBytes = headerMessage.encode({ ...full.header, ...hashes });
     const body = encodeBody(full.body, { entry, proof });
     const block = assembleBlock(headerBytes, full.signature, body);
     if (!block.ok) throw new Error(block.error.code);
     expect([block.value.entry, block.value.proof]).toEqual([entry, proof]);
-    expect(transactionBytes(block.value)).toBe(full.body.length);
+    expect(countTransactionBytes(block.value)).toBe(full.body.length);
     for (const [other, field] of [
       [encodeBody(full.body, { entry: utf8("another"), proof }), "entryHash"],
       [encodeBody(full.body, { proof }), "entryHash"],
@@ -182,13 +182,13 @@ describe("block headers", () => {
   });
 
   it("The producer signs the id for this kind and this chain [S8]", () => {
-    const claim = blockClaim(CHAIN_ID, full);
+    const claim = toBlockClaim(CHAIN_ID, full);
     expect(claim).toEqual({
       key: full.header.producer,
-      digest: signingDigest("block", CHAIN_ID, hexBytes(full.id)),
+      digest: computeSigningDigest("block", CHAIN_ID, fromTrustedHex(full.id)),
       signature: full.signature,
     });
-    expect(toHex(claim.digest)).not.toBe(toHex(signingDigest("ack", CHAIN_ID, hexBytes(full.id))));
+    expect(toHex(claim.digest)).not.toBe(toHex(computeSigningDigest("ack", CHAIN_ID, fromTrustedHex(full.id))));
     expect(claim.signature).toEqual(fakeSignature(full.id));
   });
 

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { decodeList, elementAt, encodeList, scanList } from "../../../chain/block/byteList.ts";
+import { decodeList, getElement, encodeList, scanList } from "../../../chain/block/byteList.ts";
 import { concatBytes } from "../../../base/bytes.ts";
 import { bytes, message, repeated } from "../../../base/codec.ts";
 
@@ -19,7 +19,7 @@ describe("lists of byte strings (docs/design/protocol.md, section 1)", () => {
         if (!decoded.ok) throw new Error(decoded.error.detail);
         expect(decoded.value.count).toBe(list.length);
         expect(decoded.value.offsets).toEqual(encoded.offsets);
-        expect(list.map((_, i) => elementAt(decoded.value, i))).toEqual(list);
+        expect(list.map((_, i) => getElement(decoded.value, i))).toEqual(list);
       }),
       { numRuns: 50 },
     );
@@ -49,7 +49,7 @@ describe("lists of byte strings (docs/design/protocol.md, section 1)", () => {
     const scanned = scanList(concatBytes(Uint8Array.of(1, 2), buffer, Uint8Array.of(0x12, 0)), 2, BOUNDS);
     if (!scanned.ok) throw new Error(scanned.error.detail);
     expect(scanned.value.end).toBe(2 + buffer.length);
-    expect(elementAt(scanned.value.list, 1)).toEqual(Uint8Array.of(8, 9));
+    expect(getElement(scanned.value.list, 1)).toEqual(Uint8Array.of(8, 9));
     expect(decodeList(concatBytes(buffer, Uint8Array.of(0x12, 0)), BOUNDS).ok).toBe(false);
   });
 });

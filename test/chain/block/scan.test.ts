@@ -2,10 +2,10 @@ import fc from "fast-check";
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
 import { describe, expect, it } from "vitest";
 import {
-  lengthDelimitedBytes,
+  countDelimitedBytes,
   scanLengthDelimited,
   scanVarint,
-  varintBytes,
+  countVarintBytes,
   writeLengthPrefix,
   writeVarint,
 } from "../../../chain/block/scan.ts";
@@ -23,7 +23,7 @@ describe("varints in a buffer (docs/design/protocol.md, section 1)", () => {
         const buffer = new Uint8Array(at + 10);
         const end = writeVarint(buffer, at, value);
         expect(buffer.slice(at, end)).toEqual(new BinaryWriter().uint64(value).finish());
-        expect(end - at).toBe(varintBytes(value));
+        expect(end - at).toBe(countVarintBytes(value));
         expect(scanVarint(buffer, at)).toEqual({ value, end });
       }),
     );
@@ -63,7 +63,7 @@ describe("length-delimited fields in a buffer", () => {
   it("A field is found at its offset, and never reaches past the end of the buffer", () => {
     fc.assert(
       fc.property(fc.nat(400), fc.nat(3), (length, at) => {
-        const buffer = new Uint8Array(at + lengthDelimitedBytes(length));
+        const buffer = new Uint8Array(at + countDelimitedBytes(length));
         const start = writeLengthPrefix(buffer, at, 0x0a, length);
         expect(start + length).toBe(buffer.length);
         expect(scanLengthDelimited(buffer, at, 0x0a)).toEqual({ start, end: buffer.length });

@@ -1,16 +1,16 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { bytes, fixedBytes, message, optional, uint } from "../../../base/codec.ts";
-import { concatBytes, hexBytes, toHex, utf8 } from "../../../base/bytes.ts";
+import { concatBytes, fromTrustedHex, toHex, utf8 } from "../../../base/bytes.ts";
 import { sha256 } from "../../../base/hash.ts";
-import { signingDigest } from "../../../chain/block/signing.ts";
+import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import {
   decodeTransaction,
   encodeTransaction,
-  looksSigned,
+  hasSignatureField,
   type Transaction,
-  transactionClaim,
-  transactionId,
+  toTransactionClaim,
+  computeTransactionId,
 } from "../../../chain/block/transaction.ts";
 import { CHAIN_ID, fakeSignature, KEYS } from "../../fixtures/naiveChain.ts";
 
@@ -48,7 +48,7 @@ describe("transaction encoding", () => {
     fc.assert(
       fc.property(transaction, (value) => {
         const encoded = encodeTransaction(value);
-        const author = value.author === undefined ? {} : { author: hexBytes(value.author) };
+        const author = value.author === undefined ? {} : { author: fromTrustedHex(value.author) };
         expect(encoded).toEqual(reference.encode({ ...value, ...author } as never));
         expect(decodeTransaction(encoded)).toEqual({ ok: true, value });
       }),
@@ -60,14 +60,14 @@ describe("transaction encoding", () => {
     ["signed", signed],
   ])("A %s transaction with a changed byte is refused or has another id", (_, value) => {
     const encoded = encodeTransaction(value);
-    const id = toHex(transactionId(encoded));
+    const id = toHex(computeTransactionId(encoded));
     for (let at = 0; at < encoded.length; at++) {
       for (let flip = 1; flip < 256; flip++) {
         const mutated = encoded.slice();
         mutated[at] = (mutated[at] as number) ^ flip;
         const decoded = decodeTransaction(mutated);
         if (!decoded.ok) continue;
-        expect(toHex(transactionId(mutated))).not.toBe(id);
+        expect(toHex(computeTransactionId(mutated))).not.toBe(id);
         if (flip % 64 === 1) expect(encodeTransaction(decoded.value)).toEqual(mutated);
       }
     }
@@ -147,24 +147,24 @@ describe("transaction encoding", () => {
 describe("transaction id and signature", () => {
   it("The id is the RFC 9162 leaf hash of all bytes, including the signature", () => {
     const encoded = encodeTransaction(signed);
-    expect(transactionId(encoded)).toEqual(sha256(concatBytes(Uint8Array.of(0), encoded)));
+    expect(computeTransactionId(encoded)).toEqual(sha256(concatBytes(Uint8Array.of(0), encoded)));
   });
 
   it("The author signs everything except the signature field, for this kind and this chain [S8]", () => {
     const encoded = encodeTransaction(signed);
-    const claim = transactionClaim(CHAIN_ID, encoded, signed);
+    const claim = toTransactionClaim(CHAIN_ID, encoded, signed);
     const content = encoded.subarray(0, encoded.length - 66);
     expect(claim).toEqual({
       key: signed.author,
-      digest: signingDigest("transaction", CHAIN_ID, content),
+      digest: computeSigningDigest("transaction", CHAIN_ID, content),
       signature: signed.signature,
     });
     const others = [
-      signingDigest("block", CHAIN_ID, content),
-      signingDigest("transaction", KEYS[2] as string, content),
+      computeSigningDigest("block", CHAIN_ID, content),
+      computeSigningDigest("transaction", KEYS[2] as string, content),
     ];
     for (const other of others) expect(claim?.digest).not.toEqual(other);
-    expect(transactionClaim(CHAIN_ID, encodeTransaction(unsigned), unsigned)).toBeUndefined();
+    expect(toTransactionClaim(CHAIN_ID, encodeTransaction(unsigned), unsigned)).toBeUndefined();
   });
 
   it("Signed transactions are recognized anywhere in a buffer", () => {
@@ -172,9 +172,10 @@ describe("transaction id and signature", () => {
       fc.property(transaction, fc.nat(5), (value, before) => {
         const encoded = encodeTransaction(value);
         const buffer = concatBytes(new Uint8Array(before), encoded, new Uint8Array(3));
-        if (value.signature !== undefined) expect(looksSigned(buffer, before, before + encoded.length)).toBe(true);
+        if (value.signature !== undefined)
+          expect(hasSignatureField(buffer, before, before + encoded.length)).toBe(true);
       }),
     );
-    expect(looksSigned(encodeTransaction(unsigned), 0, encodeTransaction(unsigned).length)).toBe(false);
+    expect(hasSignatureField(encodeTransaction(unsigned), 0, encodeTransaction(unsigned).length)).toBe(false);
   });
 });

@@ -2,14 +2,14 @@
 import { expect, it } from "vitest";
 import { toHex, utf8 } from "../../../base/bytes.ts";
 import { BILL_VOUCHERS_MAX, NO_VOUCHER, readBill } from "../../../chain/block/bill.ts";
-import { transactionId } from "../../../chain/block/transaction.ts";
-import { countFee } from "../../../chain/execution/cost.ts";
+import { computeTransactionId } from "../../../chain/block/transaction.ts";
+import { computeFee } from "../../../chain/execution/cost.ts";
 import { BlockExecution } from "../../../chain/execution/execution.ts";
-import { nextCallTime } from "../../../chain/execution/calls/nextCalls.ts";
+import { findNextCallTime } from "../../../chain/execution/calls/nextCalls.ts";
 import { decodeCap } from "../../../chain/producers/caps.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
-import { judgeProposal } from "../../../chain/producers/producerChange.ts";
-import { singleSet } from "../../../chain/producers/producerSets.ts";
+import { validateProposal } from "../../../chain/producers/producerChange.ts";
+import { makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { proposeCaps } from "../../../src/governance/proposedCaps.ts";
 import { makeSetting } from "../../fixtures/memoryLedger.ts";
 import { makeTransaction, START_TIME, testGenesis } from "../../fixtures/naiveChain.ts";
@@ -21,7 +21,7 @@ const STEPS = 100_000;
 const DAY_MS = 86_400_000;
 
 const makeSets = (cap: string) =>
-  singleSet(makeConfiguration(PRODUCERS, {}, undefined, { clauses: `cap/${CAPPED}=0,${cap}\n` }));
+  makeSingleSet(makeConfiguration(PRODUCERS, {}, undefined, { clauses: `cap/${CAPPED}=0,${cap}\n` }));
 
 function openChain(cap: string, { execute, code = CODE } = {}) {
   const { setting: plain } = makeSetting(testGenesis({ executionOperations: 1_000, executionBytes: 100_000 }));
@@ -37,10 +37,10 @@ function openChain(cap: string, { execute, code = CODE } = {}) {
     const header = { height: parent.header.height + 1, time: parent.header.time + afterMs };
     const place = { ...header, parentTime: parent.header.time, view: 1, sets, setsBefore };
     const execution = new BlockExecution(setting, { ...place, billing: { producer, parent, block } });
-    for (let call; (call = execution.nextCall());) execution.apply(call.bytes, transactionId(call.bytes), 0);
+    for (let call; (call = execution.findNextCall());) execution.apply(call.bytes, computeTransactionId(call.bytes), 0);
     const transactions = signers.map(() => makeTransaction(payload, ++nonce, header.time));
     const codes = transactions.map((bytes, index) => {
-      const [id, signer] = [transactionId(bytes), signers[index]];
+      const [id, signer] = [computeTransactionId(bytes), signers[index]];
       const voucher = typeof signer === "string" ? { signer, ids: [toHex(id)], signature: new Uint8Array(64) } : signer;
       const applied = execution.apply(bytes, id, 0, undefined, voucher);
       return applied.ok ? "ok" : applied.error.code;
@@ -57,7 +57,7 @@ it.each([
 ])("A member's transactions in %s begin only while its cap has room", (_, producer, signer) => {
   const { codes, uses, transactions } = openChain("150000,").makeBlock(producer, [signer, signer, signer, OTHER]);
   expect(codes).toEqual(["ok", "ok", "CAP_REACHED", "ok"]);
-  expect(uses).toEqual([{ account: 0, steps: 2 * (STEPS + countFee(transactions[0])), bytes: 0 }]);
+  expect(uses).toEqual([{ account: 0, steps: 2 * (STEPS + computeFee(transactions[0])), bytes: 0 }]);
 });
 
 it("A member waits until time has paid for what its last transaction took beyond the cap", () => {
@@ -104,7 +104,7 @@ it("A call that repeats itself is charged to its member, and slows down to the c
   const { makeBlock, state } = openChain("10000,", { execute });
   let { time } = makeBlock(FREE, [CAPPED]).header;
   for (let calls = 0; calls < 40; calls++)
-    ({ time } = makeBlock(FREE, [], { afterMs: nextCallTime(state) - time }).header);
+    ({ time } = makeBlock(FREE, [], { afterMs: findNextCallTime(state) - time }).header);
   // The cap pays for one call in 10 s.
   expect(time - START_TIME).toBeGreaterThan(37 * 10_000);
   expect(time - START_TIME).toBeLessThan(45 * 10_000);
@@ -119,8 +119,8 @@ it.each(["flexible", "background"])("A backlog of %s calls runs no faster than i
   };
   const { makeBlock, state } = openChain("10000,", { execute });
   let { time } = makeBlock(FREE, [CAPPED]).header;
-  while (nextCallTime(state) < Infinity)
-    ({ time } = makeBlock(FREE, [], { afterMs: Math.max(1, nextCallTime(state) - time) }).header);
+  while (findNextCallTime(state) < Infinity)
+    ({ time } = makeBlock(FREE, [], { afterMs: Math.max(1, findNextCallTime(state) - time) }).header);
   expect(runs).toBe(60);
   // The cap pays for one call in 10 s, and the calls of one block can overdraw it.
   expect(time - START_TIME).toBeGreaterThan((60 - 33) * 10_000);
@@ -137,8 +137,8 @@ it("A call repeats itself once a day under a cap of zero, and goes on when that 
   const { makeBlock, state } = openChain("10000000,", { execute });
   let { time } = makeBlock(FREE, [CAPPED]).header;
   const findPauseMs = (newCap: string): number => {
-    ({ time } = makeBlock(FREE, [], { afterMs: nextCallTime(state) - time, newCap }).header);
-    return nextCallTime(state) - time;
+    ({ time } = makeBlock(FREE, [], { afterMs: findNextCallTime(state) - time, newCap }).header);
+    return findNextCallTime(state) - time;
   };
   expect(["0,", "0,", "10000000,"].map(findPauseMs)).toEqual([DAY_MS, DAY_MS, 1_000]);
 });
@@ -173,5 +173,5 @@ it.each([
     private: isPrivate,
     clauses: capped.map((key) => `cap/${key}=0,5,\n`).join(""),
   };
-  expect(judgeProposal(proposal, base)).toMatchObject(isValid ? { ok: true } : { error: "CLAUSE_INVALID" });
+  expect(validateProposal(proposal, base)).toMatchObject(isValid ? { ok: true } : { error: "CLAUSE_INVALID" });
 });

@@ -1,26 +1,26 @@
 /** The bounds of scheduled calls in one block, and the keys and payloads that stay the chain's own. */
 import { expect, it } from "vitest";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
-import { scheduledNonce } from "../../../chain/block/scheduledCall.ts";
-import { transactionId } from "../../../chain/block/transaction.ts";
+import { encodeScheduledNonce } from "../../../chain/block/scheduledCall.ts";
+import { computeTransactionId } from "../../../chain/block/transaction.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import { SCHEDULE_LIMITS } from "../../../chain/execution/calls/limits.ts";
-import { agreesOnCalls } from "../../../chain/execution/code.ts";
+import { canAgreeOnCalls } from "../../../chain/execution/codeSelection.ts";
 import { BlockExecution } from "../../../chain/execution/execution.ts";
 import { decodeFailure } from "../../../chain/execution/failure.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { addCall, SCHEDULE_PREFIX } from "../../../chain/execution/schedule.ts";
-import { spendRoom, takeRoom } from "../../../chain/execution/calls/scheduleRoom.ts";
+import { consumeCapacity, reserveCapacity } from "../../../chain/execution/calls/scheduleCapacity.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import type { ChainLimits } from "../../../chain/genesis.ts";
-import { singleSet } from "../../../chain/producers/producerSets.ts";
+import { makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { RULES_VERSION } from "../../../chain/versions.ts";
 import { makeSetting } from "../../fixtures/memoryLedger.ts";
 import { makeTransaction, START_TIME, testGenesis } from "../../fixtures/naiveChain.ts";
 import { metered } from "../../fixtures/toyApplication.ts";
 
 const CODE = "a".repeat(64);
-const sets = singleSet(testGenesis().configuration);
+const sets = makeSingleSet(testGenesis().configuration);
 
 interface Given {
   /** Credits of the calls that are due. */
@@ -41,7 +41,7 @@ function open({ credits = [], steps = 1, payload = "{}", limits = {}, applicatio
   const { state } = setting;
   state.beginBlock(1);
   for (const [ordinal, credit] of credits.entries()) {
-    const nonce = scheduledNonce(START_TIME, { height: 1, index: 0, ordinal });
+    const nonce = encodeScheduledNonce(START_TIME, { height: 1, index: 0, ordinal });
     addCall(state, { key: `${ordinal}`, payload, credit, nonce, steps, booked: steps, party: "" });
   }
   if (isFull) state.put(`${SCHEDULE_PREFIX}w`, utf8(`${SCHEDULE_LIMITS.creditlessCalls}`));
@@ -66,13 +66,17 @@ function open({ credits = [], steps = 1, payload = "{}", limits = {}, applicatio
     { height: 2, time: START_TIME + 10, view: 1, sets, setsBefore: sets },
   );
   const apply = (bytes: Uint8Array): string => {
-    const applied = block.apply(bytes, transactionId(bytes), 0);
+    const applied = block.apply(bytes, computeTransactionId(bytes), 0);
     return applied.ok ? (decodeFailure(applied.value)?.message ?? fromUtf8(applied.value) ?? "") : applied.error.code;
   };
   return {
     /** Runs all calls that the block takes. @returns their number */
     runCalls: (): number => {
-      for (let call = block.nextCall(); call !== undefined && apply(call.bytes) === "done"; call = block.nextCall());
+      for (
+        let call = block.findNextCall();
+        call !== undefined && apply(call.bytes) === "done";
+        call = block.findNextCall()
+      );
       return block.count;
     },
     placesTaken: () => Number(fromUtf8(state.get(`${SCHEDULE_PREFIX}w`) ?? utf8("0"))),
@@ -149,7 +153,7 @@ it.each([
   expect(open({ application: { execute }, limits: { ...large, ...given } }).submit()).toBe(`${count}`);
 });
 
-const TWO = singleSet(makeConfiguration(["1".repeat(64), "2".repeat(64)]));
+const TWO = makeSingleSet(makeConfiguration(["1".repeat(64), "2".repeat(64)]));
 
 it.each([
   ["the named code, if it is isolated", CODE, () => 0, CODE, true],
@@ -159,17 +163,17 @@ it.each([
 ])("Whether several producers run calls follows from the chain: %s", (_, code, usedSteps, named, agrees) => {
   const { application, versions } = makeSetting(testGenesis()).setting;
   const first = { versions, terms: named === undefined ? undefined : { code: named } };
-  expect(agreesOnCalls({ ...application, code, usedSteps }, TWO, first)).toBe(agrees);
+  expect(canAgreeOnCalls({ ...application, code, usedSteps }, TWO, first)).toBe(agrees);
 });
 
 it("The records of a second's room are deleted when that second is over", () => {
   const { state } = makeSetting(testGenesis()).setting;
-  const nonce = scheduledNonce(5_000, { height: 1, index: 0, ordinal: 0 });
+  const nonce = encodeScheduledNonce(5_000, { height: 1, index: 0, ordinal: 0 });
   const call = { key: "a", payload: "{}", credit: 1, nonce, steps: 1, booked: 1, party: "ann" };
   const records = () => state.range(SCHEDULE_PREFIX, `${SCHEDULE_PREFIX}\xff`, 9).length;
   state.beginBlock(1);
-  takeRoom(state, call);
-  expect([5_999, 6_000].map((time) => (spendRoom(state, call, time), records()))).toEqual([2, 0]);
+  reserveCapacity(state, call);
+  expect([5_999, 6_000].map((time) => (consumeCapacity(state, call, time), records()))).toEqual([2, 0]);
 });
 
 it("An application cannot write the keys of the schedule, unless it has all keys and no schedule", () => {

@@ -1,21 +1,21 @@
 /** Deadlines, flexible and background calls under rules 7: their room, their order, and their failures. */
 import { expect, it, onTestFinished } from "vitest";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
-import { transactionId } from "../../../chain/block/transaction.ts";
+import { computeTransactionId } from "../../../chain/block/transaction.ts";
 import { GENESIS_DEFAULTS } from "../../../chain/constants.ts";
 import { type Scheduler, TransactionFailed } from "../../../chain/execution/application.ts";
 import { SCHEDULE_LIMITS } from "../../../chain/execution/calls/limits.ts";
-import { nextCallTime } from "../../../chain/execution/calls/nextCalls.ts";
+import { findNextCallTime } from "../../../chain/execution/calls/nextCalls.ts";
 import { BlockExecution } from "../../../chain/execution/execution.ts";
 import { countFailedCalls, listFailedCalls } from "../../../chain/execution/failedCalls.ts";
-import { callWithKey, CHAIN_PARTY, hasPriority, SCHEDULE_PREFIX } from "../../../chain/execution/schedule.ts";
-import { singleSet } from "../../../chain/producers/producerSets.ts";
+import { findCallByKey, CHAIN_PARTY, hasPriority, SCHEDULE_PREFIX } from "../../../chain/execution/schedule.ts";
+import { makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { makeSetting } from "../../fixtures/memoryLedger.ts";
 import { makeTransaction, START_TIME, testGenesis } from "../../fixtures/naiveChain.ts";
 
 const DAY_MS = 86_400_000;
 const MIDNIGHT = Math.ceil(START_TIME / DAY_MS + 1) * DAY_MS;
-const sets = singleSet(testGenesis().configuration);
+const sets = makeSingleSet(testGenesis().configuration);
 
 /** @param onCall does the work of a call, and can return its steps */
 function openChain(onCall: (key: string, scheduler: Scheduler, context) => unknown = () => 0, prepare?) {
@@ -53,17 +53,17 @@ function openChain(onCall: (key: string, scheduler: Scheduler, context) => unkno
       makeBlock(at, (block) => {
         submitted = use;
         const bytes = makeTransaction("{}", height, time);
-        const applied = block.apply(bytes, transactionId(bytes), 0);
+        const applied = block.apply(bytes, computeTransactionId(bytes), 0);
         return applied.ok ? JSON.parse(fromUtf8(applied.value)) : applied.error.code;
       }),
     /** Makes a block with due calls. */
     run: (at = 0, count = Infinity) =>
       makeBlock(at, (block) => {
-        for (let call; block.count < count && (call = block.nextCall());)
-          if (!block.apply(call.bytes, transactionId(call.bytes), 0).ok) return;
+        for (let call; block.count < count && (call = block.findNextCall());)
+          if (!block.apply(call.bytes, computeTransactionId(call.bytes), 0).ok) return;
       }),
     runUntil(end: number): void {
-      while (nextCallTime(state) <= end) chain.run(nextCallTime(state));
+      while (findNextCallTime(state) <= end) chain.run(findNextCallTime(state));
     },
     /** @returns the number of calls that the chain accepts */
     addAll: (keys: string[], kind, at = MIDNIGHT) =>
@@ -176,7 +176,7 @@ it.each(["deadline", "flexible", "background", undefined])(
       for (const each of [`a${length}`, `a/${length}`, key]) add(scheduler, each, kind, MIDNIGHT + length * DAY_MS);
     });
     chain.addAll(["a"], kind);
-    while (chain.ran.length < 100) chain.run(nextCallTime(chain.state));
+    while (chain.ran.length < 100) chain.run(findNextCallTime(chain.state));
     expect(chain.state.range(`${SCHEDULE_PREFIX}k`, `${SCHEDULE_PREFIX}l`, 999).length).toBeLessThanOrEqual(21);
     expect(chain.addAll(["b"], "flexible")).toBe(1);
   },
@@ -199,7 +199,7 @@ it("A party's jobs rest after a piece with the steps of a whole transaction, als
   chain.run(MIDNIGHT);
   chain.addAll(["a1", "b"], "background");
   chain.run();
-  expect([chain.ran, nextCallTime(chain.state)]).toEqual([["a0", "b"], MIDNIGHT + 40_000]);
+  expect([chain.ran, findNextCallTime(chain.state)]).toEqual([["a0", "b"], MIDNIGHT + 40_000]);
 });
 
 it("A single entry of a party's job has fewer steps than one of a migration", () => {
@@ -220,7 +220,7 @@ it.each([
   const chain = openChain();
   chain.addAll(["a", "b"], "background");
   chain.run(MIDNIGHT, 1);
-  expect(chain.makeBlock(MIDNIGHT + 1_000, (block) => block.nextCall({ uncommitted }) !== undefined)).toBe(runs);
+  expect(chain.makeBlock(MIDNIGHT + 1_000, (block) => block.findNextCall({ uncommitted }) !== undefined)).toBe(runs);
 });
 
 it("Calls of rules 6 keep their priority under rules 7, and those without it still run", () => {
@@ -232,7 +232,7 @@ it("Calls of rules 6 keep their priority under rules 7, and those without it sti
   chain.run(MIDNIGHT);
   chain.rules = 7;
   chain.addAll(["b"], "background", MIDNIGHT + DAY_MS);
-  expect(["a6", "a7"].map((key) => hasPriority(callWithKey(chain.state, key)))).toEqual([true, false]);
+  expect(["a6", "a7"].map((key) => hasPriority(findCallByKey(chain.state, key)))).toEqual([true, false]);
   expect(chain.submit(() => "ok", MIDNIGHT + DAY_MS)).toBe("CALL_LEFT_OUT");
   chain.run();
   expect(chain.ran).toEqual(["a", ...listKeys("a", 9), "b"]);
@@ -296,6 +296,6 @@ it.each([
   chain.addAll(["a0", "a1"], "background");
   if (isBusy) chain.submit(() => "ok", MIDNIGHT - 1);
   chain.run(MIDNIGHT, 1);
-  const isChosen = (ms: number) => chain.makeBlock(MIDNIGHT + ms, (block) => block.nextCall({}) !== undefined);
+  const isChosen = (ms: number) => chain.makeBlock(MIDNIGHT + ms, (block) => block.findNextCall({}) !== undefined);
   expect([isChosen(afterMs), isChosen(afterMs + 1_000)]).toEqual([runs, true]);
 });

@@ -2,15 +2,15 @@ import { describe, expect, it, vi } from "vitest";
 import { decodeFailure, type TransactionFailure } from "../../../chain/execution/failure.ts";
 import { TransactionFailed } from "../../../chain/execution/application.ts";
 import { encodeChangeReceipt } from "../../../chain/producers/producerChange.ts";
-import { BlockExecution, type ExecutionSetting } from "../../../chain/execution/execution.ts";
+import { BlockExecution, type ExecutionEnvironment } from "../../../chain/execution/execution.ts";
 import { BLOCK_STEPS_MAX } from "../../../chain/execution/isolation.ts";
-import { encodeTransaction, transactionId } from "../../../chain/block/transaction.ts";
-import { elementAt } from "../../../chain/block/byteList.ts";
+import { encodeTransaction, computeTransactionId } from "../../../chain/block/transaction.ts";
+import { getElement } from "../../../chain/block/byteList.ts";
 import type { ChainLimits } from "../../../chain/genesis.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
-import { singleSet } from "../../../chain/producers/producerSets.ts";
+import { makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { State } from "../../../chain/state/state.ts";
-import { StateReadError } from "../../../chain/state/tree/stateLeaves.ts";
+import { StateReadError } from "../../../chain/state/tree/leafCache.ts";
 import { TREE_RULES } from "../../../chain/state/stateRoot.ts";
 import { fromUtf8, toHex, utf8 } from "../../../base/bytes.ts";
 import { RULES_VERSION, SHARE_RULES } from "../../../chain/versions.ts";
@@ -31,14 +31,14 @@ import { metered, toyApplication } from "../../fixtures/toyApplication.ts";
 const throwing = (error: Error) => (): never => {
   throw error;
 };
-const SETS = singleSet(testGenesis().configuration);
+const SETS = makeSingleSet(testGenesis().configuration);
 const TIME = START_TIME + 10;
 const AHEAD = 60_000;
 
 function open(
   limits: Partial<ChainLimits> = {},
   rules = RULES_VERSION,
-): { execution: BlockExecution; setting: ExecutionSetting } {
+): { execution: BlockExecution; setting: ExecutionEnvironment } {
   const genesis = testGenesis({ expiryAheadMs: AHEAD, ...limits });
   const { setting } = makeSetting({ ...genesis, versions: { rules, application: 1 } });
   return {
@@ -48,13 +48,13 @@ function open(
 }
 /** Failure in the receipt of a transaction that the block contains. */
 function failureOf(execution: BlockExecution, bytes: Uint8Array): TransactionFailure | undefined {
-  const applied = execution.apply(bytes, transactionId(bytes), 0);
+  const applied = execution.apply(bytes, computeTransactionId(bytes), 0);
   if (!applied.ok) throw new Error(applied.error.code);
   return decodeFailure(applied.value);
 }
 /** Code with which a transaction is refused or fails, or "ok". */
 function codeOf(execution: BlockExecution, bytes: Uint8Array): string {
-  const applied = execution.apply(bytes, transactionId(bytes), 0);
+  const applied = execution.apply(bytes, computeTransactionId(bytes), 0);
   if (!applied.ok) return applied.error.code;
   return decodeFailure(applied.value)?.code ?? "ok";
 }
@@ -95,7 +95,7 @@ describe("a transaction in a block", () => {
     const place = { height: 7, time: TIME, view: 1, sets: SETS, setsBefore: SETS };
     const execution = new BlockExecution({ ...setting, applicationHeight: 100 }, place);
     const bytes = makeTransaction("put k 1", 1);
-    const applied = execution.apply(bytes, transactionId(bytes), 0);
+    const applied = execution.apply(bytes, computeTransactionId(bytes), 0);
     expect(applied.ok && fromUtf8(applied.value)).toBe("put k 1 at 107");
   });
 
@@ -182,7 +182,9 @@ describe("the limit of steps in a block", () => {
       const application = metered(setting.application, (payload) => payload.length);
       const place = { height: 1, time: TIME, view: 1, sets: SETS, setsBefore: SETS };
       const execution = new BlockExecution({ ...setting, application }, place);
-      const codes = transactions.map((each) => execution.apply(each, transactionId(each), 0, stepsMax).error?.code);
+      const codes = transactions.map(
+        (each) => execution.apply(each, computeTransactionId(each), 0, stepsMax).error?.code,
+      );
       return { codes, outcome: execution.finish(KEYS[0]), ids: setting.duplicates.size };
     };
     const codes = ["stopped", undefined, "DUPLICATE"];
@@ -194,7 +196,7 @@ describe("the limit of steps in a block", () => {
       const { setting } = makeSetting(testGenesis());
       const prepare = vi.fn();
       const application = { ...metered(setting.application, () => 0), prepare };
-      const setsWith = (version: number) => singleSet(makeConfiguration(KEYS, { application: version }));
+      const setsWith = (version: number) => makeSingleSet(makeConfiguration(KEYS, { application: version }));
       const place = { height, time: TIME, view: 1, sets: setsWith(2), setsBefore: setsWith(before) };
       new BlockExecution({ ...setting, application }, place).finish(KEYS[0]);
       return prepare.mock.calls.length > 0;
@@ -283,8 +285,8 @@ describe("a failed transaction", () => {
     const expected = naiveChild(genesis, root, { time: TIME, transactions: [good, failing] }).block.header;
     const outcome = execution.finish(root.block.header.stateHash);
     expect([outcome.stateHash, outcome.receiptRoot]).toEqual([expected.stateHash, expected.receiptRoot]);
-    expect(fromUtf8(elementAt(outcome.receipts, 0))).toBe("put k kept at 1");
-    expect(elementAt(outcome.receipts, 1)).toEqual(
+    expect(fromUtf8(getElement(outcome.receipts, 0))).toBe("put k kept at 1");
+    expect(getElement(outcome.receipts, 1)).toEqual(
       failureReceipt("TRANSACTION_FAILED", "ODD: the transaction asked for it"),
     );
   });
@@ -357,7 +359,7 @@ describe("a failed transaction", () => {
       { height: 1, time: TIME, view: 1, sets: SETS, setsBefore: SETS },
     );
     const bytes = makeTransaction("put k 1", 1);
-    expect(() => execution.apply(bytes, transactionId(bytes), 0)).toThrow(StateReadError);
+    expect(() => execution.apply(bytes, computeTransactionId(bytes), 0)).toThrow(StateReadError);
   });
 });
 
@@ -370,6 +372,6 @@ describe("an abandoned block", () => {
     expect(setting.state.overlayKeys).toBe(0);
     expect(fromUtf8(setting.state.get("a") as Uint8Array)).toBe("first");
     expect([setting.duplicates.size, setting.duplicates.blockCount]).toEqual([0, 0]);
-    expect(toHex(transactionId(bytes))).toBe(idOf(bytes));
+    expect(toHex(computeTransactionId(bytes))).toBe(idOf(bytes));
   });
 });

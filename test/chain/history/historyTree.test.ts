@@ -1,25 +1,30 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { CHUNK_LEAVES, deletedWith, HistoryTree, NONE_DELETED } from "../../../chain/history/historyTree.ts";
 import {
-  append,
+  CHUNK_LEAVES,
+  extendPrunedSummary,
+  HistoryTree,
+  EMPTY_PRUNED_SUMMARY,
+} from "../../../chain/history/historyTree.ts";
+import {
+  appendLeaf,
   EMPTY_FRONTIER,
   type Frontier,
-  frontierRoot,
-  inclusionProof,
-  leafHash,
+  computeFrontierRoot,
+  buildInclusionProof,
+  hashLeaf,
   verifyInclusion,
 } from "../../../chain/history/merkle.ts";
-import { hexBytes, utf8 } from "../../../base/bytes.ts";
+import { fromTrustedHex, utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import { cases } from "../../fixtures/cases.ts";
 
 const COUNT = 9 * CHUNK_LEAVES + 77;
 const ids = Array.from({ length: COUNT }, (_, height) => sha256Hex(utf8(`block ${height}`)));
 const leaves = new Uint8Array(32 * COUNT);
-ids.forEach((id, height) => leaves.set(leafHash(hexBytes(id)), 32 * height));
+ids.forEach((id, height) => leaves.set(hashLeaf(fromTrustedHex(id)), 32 * height));
 const frontiers: Frontier[] = [EMPTY_FRONTIER];
-for (const id of ids) frontiers.push(append(frontiers.at(-1) as Frontier, leafHash(hexBytes(id))));
+for (const id of ids) frontiers.push(appendLeaf(frontiers.at(-1) as Frontier, hashLeaf(fromTrustedHex(id))));
 const idsFrom = (height: number, count: number): string[] => ids.slice(height, height + count);
 
 const sizes = fc.oneof(
@@ -35,10 +40,10 @@ describe("proofs of the history tree", () => {
     shared.extend(COUNT, Infinity);
     fc.assert(
       fc.property(place, ([height, size]) => {
-        const expected = inclusionProof(leaves.subarray(0, 32 * size), height);
-        expect(shared.proof(height, size)).toEqual(expected);
-        expect(new HistoryTree(idsFrom).proof(height, size)).toEqual(expected);
-        const root = frontierRoot(frontiers[size] as Frontier);
+        const expected = buildInclusionProof(leaves.subarray(0, 32 * size), height);
+        expect(shared.proveInclusion(height, size)).toEqual(expected);
+        expect(new HistoryTree(idsFrom).proveInclusion(height, size)).toEqual(expected);
+        const root = computeFrontierRoot(frontiers[size] as Frontier);
         const leaf = leaves.subarray(32 * height, 32 * height + 32);
         expect(verifyInclusion(leaf, height, size, expected, root)).toBe(true);
       }),
@@ -60,7 +65,7 @@ describe("proofs of the history tree", () => {
       [0, 1],
     ] as const) {
       reads = 0;
-      expect(tree.proof(height, size)).toBeDefined();
+      expect(tree.proveInclusion(height, size)).toBeDefined();
       expect(reads).toBeLessThanOrEqual(2 * CHUNK_LEAVES);
     }
   });
@@ -76,7 +81,7 @@ describe("proofs of the history tree", () => {
     read.length = 0;
     for (let height = 0; height < COUNT - 1; height += Math.ceil(COUNT / cases(COUNT / 10))) {
       for (const size of [COUNT - 1, COUNT]) {
-        expect(tree.proof(height, size)).toEqual(new HistoryTree(idsFrom).proof(height, size));
+        expect(tree.proveInclusion(height, size)).toEqual(new HistoryTree(idsFrom).proveInclusion(height, size));
       }
     }
     expect(new Set(read).size).toBe(read.length);
@@ -86,19 +91,19 @@ describe("proofs of the history tree", () => {
     const tree = new HistoryTree((height, count) =>
       idsFrom(height, height > 300 ? count : Math.min(count, 300 - height)),
     );
-    expect(tree.proof(5, 5)).toBeUndefined();
-    expect(tree.proof(-1, 5)).toBeUndefined();
-    expect(tree.proof(3, 256)).toBeDefined();
-    expect(tree.proof(3, 400)).toBeUndefined();
-    expect(tree.proof(3, 600)).toBeUndefined();
-    expect(tree.proof(300, 700)).toBeUndefined();
+    expect(tree.proveInclusion(5, 5)).toBeUndefined();
+    expect(tree.proveInclusion(-1, 5)).toBeUndefined();
+    expect(tree.proveInclusion(3, 256)).toBeDefined();
+    expect(tree.proveInclusion(3, 400)).toBeUndefined();
+    expect(tree.proveInclusion(3, 600)).toBeUndefined();
+    expect(tree.proveInclusion(300, 700)).toBeUndefined();
   });
 });
 
 describe("the history tree of a node that deletes old blocks", () => {
-  const all = ids.map(hexBytes);
-  const deleted = [NONE_DELETED];
-  for (const id of all) deleted.push(deletedWith(deleted.at(-1)!, [id]));
+  const all = ids.map(fromTrustedHex);
+  const deleted = [EMPTY_PRUNED_SUMMARY];
+  for (const id of all) deleted.push(extendPrunedSummary(deleted.at(-1)!, [id]));
 
   /** History tree that holds the ids from height `first()` on, and the summary of the deleted ones below. */
   const deletedBelow = (first: () => number) =>
@@ -108,7 +113,7 @@ describe("the history tree of a node that deletes old blocks", () => {
     );
 
   it("The summary is the same whether blocks are deleted one by one or together", () => {
-    expect(deletedWith(NONE_DELETED, all.slice(0, 1_000))).toEqual(deleted[1_000]);
+    expect(extendPrunedSummary(EMPTY_PRUNED_SUMMARY, all.slice(0, 1_000))).toEqual(deleted[1_000]);
     expect(deleted[1_000]!.frontier).toEqual(frontiers[1_000]);
   });
 
@@ -124,34 +129,34 @@ describe("the history tree of a node that deletes old blocks", () => {
       fc.property(places, ([first, height, size]) => {
         const tree = deletedBelow(() => first);
         const expected = new HistoryTree(idsFrom);
-        expect(tree.proof(height, size)).toEqual(expected.proof(height, size));
-        expect(tree.consistency(height, size)).toEqual(expected.consistency(height, size));
-        expect(tree.frontier(size)).toEqual(frontiers[size]);
+        expect(tree.proveInclusion(height, size)).toEqual(expected.proveInclusion(height, size));
+        expect(tree.proveConsistency(height, size)).toEqual(expected.proveConsistency(height, size));
+        expect(tree.computeFrontier(size)).toEqual(frontiers[size]);
         // Nodes that know only the genesis ask for a proof of block 0.
-        expect(tree.proof(0, size)).toEqual(expected.proof(0, size));
+        expect(tree.proveInclusion(0, size)).toEqual(expected.proveInclusion(0, size));
         if (first < moving) return;
         moving = first;
-        expect(shared.proof(height, size)).toEqual(expected.proof(height, size));
+        expect(shared.proveInclusion(height, size)).toEqual(expected.proveInclusion(height, size));
       }),
       { numRuns: cases(300) },
     );
     let first = 0;
     const goingOn = deletedBelow(() => first);
     for (; first < COUNT - 1; first += 37)
-      expect(goingOn.proof(first, COUNT)).toEqual(new HistoryTree(idsFrom).proof(first, COUNT));
+      expect(goingOn.proveInclusion(first, COUNT)).toEqual(new HistoryTree(idsFrom).proveInclusion(first, COUNT));
   });
 
   it("The tree continues after blocks were deleted that it had read in part", () => {
     let first = 0;
     const tree = deletedBelow(() => first);
-    tree.proof(300, 310);
+    tree.proveInclusion(300, 310);
     first = 320;
-    expect(tree.proof(330, 400)).toEqual(new HistoryTree(idsFrom).proof(330, 400));
+    expect(tree.proveInclusion(330, 400)).toEqual(new HistoryTree(idsFrom).proveInclusion(330, 400));
   });
 
   it("Deleted blocks cannot be proven, and nothing can if their summary is missing", () => {
     const tree = deletedBelow(() => 700);
-    expect([tree.proof(699, COUNT), tree.consistency(699, COUNT), tree.frontier(699)]).toEqual([
+    expect([tree.proveInclusion(699, COUNT), tree.proveConsistency(699, COUNT), tree.computeFrontier(699)]).toEqual([
       undefined,
       undefined,
       undefined,
@@ -160,7 +165,7 @@ describe("the history tree of a node that deletes old blocks", () => {
       (height, count) => (height < 700 ? [] : idsFrom(height, count)),
       () => undefined,
     );
-    expect(unknown.proof(800, COUNT)).toBeUndefined();
+    expect(unknown.proveInclusion(800, COUNT)).toBeUndefined();
   });
 });
 
@@ -175,7 +180,7 @@ describe("the history tree", () => {
 
   it("Its frontier equals that of an append-only tree of the same ids", () => {
     for (const size of [0, 1, 2, 255, 256, 257, 511, 512, 768, 1000, COUNT]) {
-      expect(new HistoryTree(idsFrom).frontier(size)).toEqual(frontiers[size]);
+      expect(new HistoryTree(idsFrom).computeFrontier(size)).toEqual(frontiers[size]);
     }
   });
 });

@@ -1,24 +1,24 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
-  append,
-  consistencyProof,
+  appendLeaf,
+  buildConsistencyProof,
   decodeFrontier,
   EMPTY_FRONTIER,
   EMPTY_ROOT,
   encodeFrontier,
   type Frontier,
   frontierMessage,
-  frontierRoot,
-  inclusionProof,
-  leafHash,
-  leafHashesOf,
-  rootOfEqualLeaves,
-  rootOfLeafHashes,
+  computeFrontierRoot,
+  buildInclusionProof,
+  hashLeaf,
+  hashLeaves,
+  computeUniformRoot,
+  computeMerkleRoot,
   verifyConsistency,
   verifyInclusion,
 } from "../../../chain/history/merkle.ts";
-import { concatBytes, hexBytes, toHex } from "../../../base/bytes.ts";
+import { concatBytes, fromTrustedHex, toHex } from "../../../base/bytes.ts";
 import { sha256 } from "../../../base/hash.ts";
 
 // Test tree of Certificate Transparency implementations (transparency-dev/merkle, proof/verify_test.go).
@@ -62,7 +62,7 @@ const CONSISTENCY_PROOFS: readonly { first: number; second: number; proof: reado
 
 /** Leaf hashes of the first `size` leaves of the test tree. */
 function knownTree(size: number): Uint8Array {
-  return concatBytes(...LEAVES.slice(0, size).map((leaf) => leafHash(hexBytes(leaf))));
+  return concatBytes(...LEAVES.slice(0, size).map((leaf) => hashLeaf(fromTrustedHex(leaf))));
 }
 
 // Section 2.1 of the RFC, word by word, over a list of leaf hashes. It shares only SHA-256 with the code under test.
@@ -95,11 +95,11 @@ function referenceSubproof(m: number, d: readonly Uint8Array[], complete: boolea
 
 /** Distinct leaf hashes, as a list and as one buffer. */
 function someTree(size: number): { readonly list: Uint8Array[]; readonly hashes: Uint8Array } {
-  const list = Array.from({ length: size }, (_, i) => leafHash(Uint8Array.of(i & 255, i >> 8)));
+  const list = Array.from({ length: size }, (_, i) => hashLeaf(Uint8Array.of(i & 255, i >> 8)));
   return { list, hashes: concatBytes(...list) };
 }
 const hexes = (hashes: readonly Uint8Array[]) => hashes.map(toHex);
-const bytesOf = (hashes: readonly string[]) => hashes.map(hexBytes);
+const bytesOf = (hashes: readonly string[]) => hashes.map(fromTrustedHex);
 const sizes = fc.integer({ min: 1, max: 70 });
 
 /** All copies of `hashes` that differ from it in one bit. */
@@ -127,7 +127,7 @@ function* misshapen(proof: readonly Uint8Array[], stray: Uint8Array): Generator<
 
 describe("Merkle tree hashes (RFC 9162, section 2.1.1)", () => {
   it.each(ROOTS.map((root, size) => ({ root, size })))("The root of $size known leaves is $root", ({ root, size }) => {
-    expect(toHex(rootOfLeafHashes(knownTree(size)))).toBe(root);
+    expect(toHex(computeMerkleRoot(knownTree(size)))).toBe(root);
   });
 
   it("The root of an empty tree is the hash of the empty string", () => {
@@ -138,30 +138,30 @@ describe("Merkle tree hashes (RFC 9162, section 2.1.1)", () => {
     for (let size = 0; size <= 130; size++) {
       const { list, hashes } = someTree(size);
       const before = toHex(hashes);
-      expect(toHex(rootOfLeafHashes(hashes))).toBe(toHex(referenceRoot(list)));
+      expect(toHex(computeMerkleRoot(hashes))).toBe(toHex(referenceRoot(list)));
       expect(toHex(hashes)).toBe(before);
     }
   });
 
   it("A Buffer as input is unchanged, although its slice is a view", () => {
     const hashes = Buffer.from(knownTree(7));
-    expect(toHex(rootOfLeafHashes(hashes))).toBe(ROOTS[7]);
-    inclusionProof(hashes, 2);
-    consistencyProof(hashes, 3);
+    expect(toHex(computeMerkleRoot(hashes))).toBe(ROOTS[7]);
+    buildInclusionProof(hashes, 2);
+    buildConsistencyProof(hashes, 3);
     expect(toHex(hashes)).toBe(toHex(knownTree(7)));
   });
 
   it("Results do not depend on earlier calls, and later calls do not overwrite them", () => {
-    const first = rootOfLeafHashes(knownTree(8));
-    const empty = rootOfLeafHashes(new Uint8Array(0));
-    rootOfLeafHashes(knownTree(5));
+    const first = computeMerkleRoot(knownTree(8));
+    const empty = computeMerkleRoot(new Uint8Array(0));
+    computeMerkleRoot(knownTree(5));
     empty.fill(0);
     expect(toHex(first)).toBe(ROOTS[8]);
-    expect(toHex(rootOfLeafHashes(new Uint8Array(0)))).toBe(ROOTS[0]);
+    expect(toHex(computeMerkleRoot(new Uint8Array(0)))).toBe(ROOTS[0]);
   });
 
   it("A buffer that is not a list of hashes is refused", () => {
-    expect(() => rootOfLeafHashes(new Uint8Array(33))).toThrow(RangeError);
+    expect(() => computeMerkleRoot(new Uint8Array(33))).toThrow(RangeError);
   });
 
   it("The leaf hashes of ranges are SHA-256(0x00 || leaf), in their order", () => {
@@ -173,9 +173,9 @@ describe("Merkle tree hashes (RFC 9162, section 2.1.1)", () => {
     for (const leaf of leaves) ranges.push(at, (at += leaf.length));
     const backwards = ranges.map((_, i) => ranges[ranges.length - 2 - i + 2 * (i % 2)] as number);
     const expected = leaves.map((leaf) => toHex(sha256(concatBytes(Uint8Array.of(0), leaf))));
-    expect(toHex(leafHashesOf(buffer, Uint32Array.from(ranges)))).toBe(expected.join(""));
-    expect(toHex(leafHashesOf(buffer, Uint32Array.from(backwards)))).toBe(expected.toReversed().join(""));
-    expect(leaves.map((leaf) => toHex(leafHash(leaf)))).toEqual(expected);
+    expect(toHex(hashLeaves(buffer, Uint32Array.from(ranges)))).toBe(expected.join(""));
+    expect(toHex(hashLeaves(buffer, Uint32Array.from(backwards)))).toBe(expected.toReversed().join(""));
+    expect(leaves.map((leaf) => toHex(hashLeaf(leaf)))).toEqual(expected);
   });
 
   it.each([
@@ -183,24 +183,24 @@ describe("Merkle tree hashes (RFC 9162, section 2.1.1)", () => {
     [0, 11],
     [11, 11],
   ])("The range %i to %i of 10 bytes is refused", (start, end) => {
-    expect(() => leafHashesOf(new Uint8Array(10), Uint32Array.of(start, end))).toThrow(RangeError);
+    expect(() => hashLeaves(new Uint8Array(10), Uint32Array.of(start, end))).toThrow(RangeError);
   });
 });
 
 describe("inclusion proofs (RFC 9162, section 2.1.3)", () => {
   it.each(INCLUSION_PROOFS)("Leaf $index of $size known leaves has the published proof", ({ index, size, proof }) => {
     const hashes = knownTree(size);
-    expect(hexes(inclusionProof(hashes, index))).toEqual(proof);
-    const leaf = leafHash(hexBytes(LEAVES[index] as string));
-    expect(verifyInclusion(leaf, index, size, bytesOf(proof), hexBytes(ROOTS[size] as string))).toBe(true);
+    expect(hexes(buildInclusionProof(hashes, index))).toEqual(proof);
+    const leaf = hashLeaf(fromTrustedHex(LEAVES[index] as string));
+    expect(verifyInclusion(leaf, index, size, bytesOf(proof), fromTrustedHex(ROOTS[size] as string))).toBe(true);
   });
 
   it("Every leaf has the proof of the recursive definition, which is valid only at its index, for all sizes up to 40", () => {
     for (let size = 1; size <= 40; size++) {
       const { list, hashes } = someTree(size);
-      const root = rootOfLeafHashes(hashes);
+      const root = computeMerkleRoot(hashes);
       for (let index = 0; index < size; index++) {
-        const proof = inclusionProof(hashes, index);
+        const proof = buildInclusionProof(hashes, index);
         expect(hexes(proof)).toEqual(hexes(referencePath(index, list)));
         for (let at = -1; at <= size; at++) {
           expect(verifyInclusion(list[index] as Uint8Array, at, size, proof, root)).toBe(at === index);
@@ -220,8 +220,8 @@ describe("inclusion proofs (RFC 9162, section 2.1.3)", () => {
     ] as const) {
       const { list, hashes } = someTree(size);
       const leaf = list[index] as Uint8Array;
-      const root = rootOfLeafHashes(hashes);
-      const proof = inclusionProof(hashes, index);
+      const root = computeMerkleRoot(hashes);
+      const proof = buildInclusionProof(hashes, index);
       expect(verifyInclusion(leaf, index, size, proof, root)).toBe(true);
       for (const changed of flippedBits([leaf, root, ...proof])) {
         const [changedLeaf, changedRoot, ...changedProof] = changed as [Uint8Array, Uint8Array, ...Uint8Array[]];
@@ -236,8 +236,8 @@ describe("inclusion proofs (RFC 9162, section 2.1.3)", () => {
         const index = pick % size;
         const { list, hashes } = someTree(size);
         const leaf = list[index] as Uint8Array;
-        const root = rootOfLeafHashes(hashes);
-        const proof = inclusionProof(hashes, index);
+        const root = computeMerkleRoot(hashes);
+        const proof = buildInclusionProof(hashes, index);
         for (const wrong of misshapen(proof, root)) {
           expect(verifyInclusion(leaf, index, size, wrong, root)).toBe(false);
         }
@@ -263,15 +263,15 @@ describe("inclusion proofs (RFC 9162, section 2.1.3)", () => {
 
   it("A request for the proof of a missing leaf throws", () => {
     const { hashes } = someTree(3);
-    expect(() => inclusionProof(hashes, 3)).toThrow(RangeError);
-    expect(() => inclusionProof(hashes, -1)).toThrow(RangeError);
-    expect(() => inclusionProof(new Uint8Array(0), 0)).toThrow(RangeError);
+    expect(() => buildInclusionProof(hashes, 3)).toThrow(RangeError);
+    expect(() => buildInclusionProof(hashes, -1)).toThrow(RangeError);
+    expect(() => buildInclusionProof(new Uint8Array(0), 0)).toThrow(RangeError);
   });
 
   it("A tree of more than 2^32 leaves is verified with the whole index", () => {
     // The tree has one leaf in front of 2^33 equal ones. The verifier must not cut the index to 32 bits.
-    const leaf = leafHash(Uint8Array.of(1));
-    const level = [leafHash(Uint8Array.of(0))];
+    const leaf = hashLeaf(Uint8Array.of(1));
+    const level = [hashLeaf(Uint8Array.of(0))];
     for (let i = 0; i < 33; i++) level.push(referenceNode(level[i] as Uint8Array, level[i] as Uint8Array));
     let root = leaf;
     const proof: Uint8Array[] = [];
@@ -290,8 +290,8 @@ describe("consistency proofs (RFC 9162, section 2.1.4)", () => {
   it.each(CONSISTENCY_PROOFS)(
     "The sizes $first and $second of known leaves have the published proof",
     ({ first, second, proof }) => {
-      expect(hexes(consistencyProof(knownTree(second), first))).toEqual(proof);
-      const roots = [hexBytes(ROOTS[first] as string), hexBytes(ROOTS[second] as string)] as const;
+      expect(hexes(buildConsistencyProof(knownTree(second), first))).toEqual(proof);
+      const roots = [fromTrustedHex(ROOTS[first] as string), fromTrustedHex(ROOTS[second] as string)] as const;
       expect(verifyConsistency(first, second, ...roots, bytesOf(proof))).toBe(true);
     },
   );
@@ -299,10 +299,10 @@ describe("consistency proofs (RFC 9162, section 2.1.4)", () => {
   it("Every pair of sizes up to 33 has the proof of the recursive definition, which is valid only for these sizes", () => {
     for (let second = 1; second <= 33; second++) {
       const { list, hashes } = someTree(second);
-      const secondRoot = rootOfLeafHashes(hashes);
+      const secondRoot = computeMerkleRoot(hashes);
       for (let first = 1; first <= second; first++) {
-        const firstRoot = rootOfLeafHashes(hashes.slice(0, 32 * first));
-        const proof = consistencyProof(hashes, first);
+        const firstRoot = computeMerkleRoot(hashes.slice(0, 32 * first));
+        const proof = buildConsistencyProof(hashes, first);
         expect(hexes(proof)).toEqual(hexes(referenceSubproof(first, list, true)));
         for (let size = 0; size <= second; size++) {
           expect(verifyConsistency(size, second, firstRoot, secondRoot, proof)).toBe(size === first);
@@ -322,8 +322,8 @@ describe("consistency proofs (RFC 9162, section 2.1.4)", () => {
       [1, 1],
     ] as const) {
       const { hashes } = someTree(second);
-      const roots = [rootOfLeafHashes(hashes.slice(0, 32 * first)), rootOfLeafHashes(hashes)] as const;
-      const proof = consistencyProof(hashes, first);
+      const roots = [computeMerkleRoot(hashes.slice(0, 32 * first)), computeMerkleRoot(hashes)] as const;
+      const proof = buildConsistencyProof(hashes, first);
       expect(verifyConsistency(first, second, ...roots, proof)).toBe(true);
       for (const changed of flippedBits([...roots, ...proof])) {
         const [firstRoot, secondRoot, ...changedProof] = changed as [Uint8Array, Uint8Array, ...Uint8Array[]];
@@ -338,9 +338,9 @@ describe("consistency proofs (RFC 9162, section 2.1.4)", () => {
         const second = size + 1;
         const first = 1 + (pick % size);
         const { hashes } = someTree(second);
-        const firstRoot = rootOfLeafHashes(hashes.slice(0, 32 * first));
-        const secondRoot = rootOfLeafHashes(hashes);
-        const proof = consistencyProof(hashes, first);
+        const firstRoot = computeMerkleRoot(hashes.slice(0, 32 * first));
+        const secondRoot = computeMerkleRoot(hashes);
+        const proof = buildConsistencyProof(hashes, first);
         for (const wrong of [...misshapen(proof, firstRoot), ...misshapen(proof, secondRoot), []]) {
           expect(verifyConsistency(first, second, firstRoot, secondRoot, wrong)).toBe(false);
         }
@@ -353,8 +353,8 @@ describe("consistency proofs (RFC 9162, section 2.1.4)", () => {
   });
 
   it("An empty tree is the beginning of every tree, with an empty proof and its own root only", () => {
-    const root = rootOfLeafHashes(knownTree(3));
-    expect(consistencyProof(knownTree(3), 0)).toEqual([]);
+    const root = computeMerkleRoot(knownTree(3));
+    expect(buildConsistencyProof(knownTree(3), 0)).toEqual([]);
     expect(verifyConsistency(0, 3, EMPTY_ROOT, root, [])).toBe(true);
     expect(verifyConsistency(0, 0, EMPTY_ROOT, EMPTY_ROOT, [])).toBe(true);
     expect(verifyConsistency(0, 3, root, root, [])).toBe(false);
@@ -364,30 +364,30 @@ describe("consistency proofs (RFC 9162, section 2.1.4)", () => {
   });
 
   it("A request for the proof of a larger tree throws", () => {
-    expect(() => consistencyProof(knownTree(3), 4)).toThrow(RangeError);
-    expect(() => consistencyProof(knownTree(3), -1)).toThrow(RangeError);
+    expect(() => buildConsistencyProof(knownTree(3), 4)).toThrow(RangeError);
+    expect(() => buildConsistencyProof(knownTree(3), -1)).toThrow(RangeError);
   });
 });
 
 describe("the frontier of an append-only tree", () => {
-  const grow = (list: readonly Uint8Array[], from: Frontier = EMPTY_FRONTIER) => list.reduce(append, from);
+  const grow = (list: readonly Uint8Array[], from: Frontier = EMPTY_FRONTIER) => list.reduce(appendLeaf, from);
 
   it("The frontier has the root of the whole tree after each leaf, and is immutable", () => {
     const { list, hashes } = someTree(130);
     const frontiers = [EMPTY_FRONTIER];
-    for (const leaf of list) frontiers.push(append(frontiers.at(-1) as Frontier, leaf));
+    for (const leaf of list) frontiers.push(appendLeaf(frontiers.at(-1) as Frontier, leaf));
     for (const [size, frontier] of frontiers.entries()) {
       expect(frontier.size).toBe(size);
-      expect(toHex(frontierRoot(frontier))).toBe(toHex(rootOfLeafHashes(hashes.slice(0, 32 * size))));
+      expect(toHex(computeFrontierRoot(frontier))).toBe(toHex(computeMerkleRoot(hashes.slice(0, 32 * size))));
     }
-    const fork = append(frontiers[5] as Frontier, list[100] as Uint8Array);
-    expect(toHex(frontierRoot(fork))).toBe(toHex(referenceRoot([...list.slice(0, 5), list[100] as Uint8Array])));
-    expect(toHex(frontierRoot(frontiers[6] as Frontier))).toBe(toHex(referenceRoot(list.slice(0, 6))));
+    const fork = appendLeaf(frontiers[5] as Frontier, list[100] as Uint8Array);
+    expect(toHex(computeFrontierRoot(fork))).toBe(toHex(referenceRoot([...list.slice(0, 5), list[100] as Uint8Array])));
+    expect(toHex(computeFrontierRoot(frontiers[6] as Frontier))).toBe(toHex(referenceRoot(list.slice(0, 6))));
   });
 
   it("A frontier shares peaks with the one before", () => {
     const before = grow(someTree(12).list);
-    const after = append(before, leafHash(Uint8Array.of(7)));
+    const after = appendLeaf(before, hashLeaf(Uint8Array.of(7)));
     expect(after.peaks[0]).toBe(before.peaks[0]);
     expect(after.peaks[1]).toBe(before.peaks[1]);
   });
@@ -401,7 +401,7 @@ describe("the frontier of an append-only tree", () => {
         if (!decoded.ok) throw new Error(decoded.error.detail);
         expect(decoded.value.size).toBe(size);
         expect(hexes(decoded.value.peaks)).toEqual(hexes(frontier.peaks));
-        const root = frontierRoot(append(decoded.value, list[size] as Uint8Array));
+        const root = computeFrontierRoot(appendLeaf(decoded.value, list[size] as Uint8Array));
         expect(toHex(root)).toBe(toHex(referenceRoot(list)));
       }),
     );
@@ -436,11 +436,11 @@ describe("the frontier of an append-only tree", () => {
 
 describe("the root of equal leaves", () => {
   it("The root equals that of a list of these leaves, for every number of them", () => {
-    const leaf = leafHash(Uint8Array.of(7));
+    const leaf = hashLeaf(Uint8Array.of(7));
     for (let count = 1; count <= 300; count++) {
       const all = concatBytes(...Array.from({ length: count }, () => leaf));
-      expect(toHex(rootOfEqualLeaves(leaf, count))).toBe(toHex(rootOfLeafHashes(all)));
+      expect(toHex(computeUniformRoot(leaf, count))).toBe(toHex(computeMerkleRoot(all)));
     }
-    expect(() => rootOfEqualLeaves(leaf, 0)).toThrow(RangeError);
+    expect(() => computeUniformRoot(leaf, 0)).toThrow(RangeError);
   });
 });

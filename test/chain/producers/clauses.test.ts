@@ -1,9 +1,9 @@
 /** Proposals change limits, governance keys and barred nodes through clauses. */
 import { describe, expect, it } from "vitest";
-import { clausesText, keptLongerMs, limitsUnder } from "../../../chain/producers/clauses.ts";
+import { formatClauses, getWindowExtensionMs, limitsUnder } from "../../../chain/producers/clauses.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
-import { encodeProducerChange, judgeProducerChange } from "../../../chain/producers/producerChange.ts";
-import { differenceLines, proposedDifference } from "../../../chain/producers/producerDifference.ts";
+import { encodeProducerChange, validateProducerChange } from "../../../chain/producers/producerChange.ts";
+import { formatDifferenceLines, diffProposal } from "../../../chain/producers/producerDifference.ts";
 import { CLAUSE_RULES } from "../../../chain/versions.ts";
 import { DEFAULT_LIMITS } from "../../../src/directory/genesisFile.ts";
 import { fakeSignature } from "../../fixtures/naiveChain.ts";
@@ -11,7 +11,7 @@ import { fakeSignature } from "../../fixtures/naiveChain.ts";
 const key = (n) => n.toString(16).padStart(64, "0");
 const PRODUCERS = [1, 2, 3].map(key);
 const ENTRIES = PRODUCERS.map((each, index) => ({ key: each, name: `node${index}`, address: "" }));
-const text = (clauses) => clausesText(Object.entries(clauses));
+const text = (clauses) => formatClauses(Object.entries(clauses));
 const GOVERNED = { [`governanceKey/${key(1)}`]: key(11), [`governanceKey/${key(2)}`]: key(12) };
 
 /** Judges a proposal of clauses. @returns the next configuration, or the code of the refusal */
@@ -24,7 +24,7 @@ function judged(clauses, { signers = PRODUCERS, rules = CLAUSE_RULES, ...base } 
     clauses: typeof clauses === "string" ? clauses : text(clauses),
   };
   const approvals = signers.map((producer) => ({ producer, signature: fakeSignature(producer) }));
-  const result = judgeProducerChange(encodeProducerChange({ proposal, approvals }), {
+  const result = validateProducerChange(encodeProducerChange({ proposal, approvals }), {
     engine: "raft",
     limits: DEFAULT_LIMITS,
     versions: { rules, application: 1 },
@@ -87,7 +87,7 @@ describe("clauses", () => {
   it("The duplicate window grows with the expiry, and no proposal shortens it", () => {
     const longer = judged({ "limit/expiryAheadMs": "100000" });
     const shorter = judged({ keptLongerMs: "0", "limit/expiryAheadMs": "50000" }, { configuration: longer });
-    expect([longer, shorter].map(keptLongerMs)).toEqual([40_000, 40_000]);
+    expect([longer, shorter].map(getWindowExtensionMs)).toEqual([40_000, 40_000]);
     expect(limitsUnder(shorter, { limits: DEFAULT_LIMITS })).toEqual({ ...DEFAULT_LIMITS, expiryAheadMs: 50_000 });
   });
 
@@ -101,8 +101,8 @@ describe("clauses", () => {
       "limit/signaturesRequired": "true",
     });
     const producers = [{ ...ENTRIES[0], key: key(4) }, ...ENTRIES.slice(1)];
-    const difference = proposedDifference({ ...before, limits: DEFAULT_LIMITS }, { producers, clauses });
-    expect(differenceLines(difference).slice(1, -1)).toEqual([
+    const difference = diffProposal({ ...before, limits: DEFAULT_LIMITS }, { producers, clauses });
+    expect(formatDifferenceLines(difference).slice(1, -1)).toEqual([
       ["governance key", `node0 (000000000000): ${key(11)} -> none, so its node key decides`],
       ["limit", "blockTransactions: 5 -> as in the genesis"],
       ["limit", "expiryAheadMs: 60000 -> 90000"],

@@ -5,12 +5,12 @@ import {
   encodeConfiguration,
   makeConfiguration,
 } from "../../../chain/producers/configuration.ts";
-import { missingVersion, missingVersionText, VERSION_MAX } from "../../../chain/versions.ts";
-import { concatBytes, hexBytes } from "../../../base/bytes.ts";
+import { findMissingVersion, describeMissingVersion, VERSION_MAX } from "../../../chain/versions.ts";
+import { concatBytes, fromTrustedHex } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 
 const KEYS = ["1", "2", "3"].map((digit) => digit.repeat(64));
-const plain = concatBytes(...KEYS.map((key) => concatBytes(Uint8Array.of(0x0a, 0x20), hexBytes(key))));
+const plain = concatBytes(...KEYS.map((key) => concatBytes(Uint8Array.of(0x0a, 0x20), fromTrustedHex(key))));
 
 test("A configuration without versions has the same hash as before versions existed", () => {
   expect(makeConfiguration(KEYS).hash).toBe(sha256Hex(plain));
@@ -36,8 +36,8 @@ test("An impossible version is refused", () => {
 
 test("A node can judge blocks by its own version and all earlier ones, and is told which later one it lacks", () => {
   const lacking = (rules, application) => {
-    const missing = missingVersion({ rules: 2, application: 3 }, { rules, application });
-    return missing && missingVersionText("this node", missing);
+    const missing = findMissingVersion({ rules: 2, application: 3 }, { rules, application });
+    return missing && describeMissingVersion("this node", missing);
   };
   expect(lacking(1, 3)).toBeUndefined();
   expect(lacking(3, 1)).toBe(

@@ -2,10 +2,10 @@
 import { expect, test } from "vitest";
 import { PRODUCERS_MAX } from "../../../chain/constants.ts";
 import { CLAUSES_MAX_BYTES, encodeConfiguration, makeConfiguration } from "../../../chain/producers/configuration.ts";
-import { encodeProducerSets, jointSets } from "../../../chain/producers/producerSets.ts";
+import { encodeProducerSets, makeJointSets } from "../../../chain/producers/producerSets.ts";
 import { SETS_MAX_BYTES } from "../../../chain/snapshot.ts";
 import { VERSION_MAX } from "../../../chain/versions.ts";
-import { proofStepMessage } from "../../../consensus/sync/missingProof.ts";
+import { proofStepMessage } from "../../../consensus/sync/catchUpProof.ts";
 
 const keys = Array.from({ length: PRODUCERS_MAX }, (_, index) => index.toString(16).padStart(64, "0"));
 const versions = { rules: VERSION_MAX, application: VERSION_MAX };
@@ -21,6 +21,6 @@ test("A step of a proof has room for the largest set with its engine and terms",
 });
 
 test("A snapshot has room for a change between the largest sets", () => {
-  const encoded = encodeProducerSets(jointSets(LARGEST, LARGEST, Number.MAX_SAFE_INTEGER));
+  const encoded = encodeProducerSets(makeJointSets(LARGEST, LARGEST, Number.MAX_SAFE_INTEGER));
   expect(encoded.length).toBeLessThanOrEqual(SETS_MAX_BYTES);
 });

@@ -1,21 +1,21 @@
 import { describe, expect, it } from "vitest";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import {
-  approvalClaims,
-  approvalDigest,
-  approvalsNeeded,
-  type ChangeBase,
+  listApprovalClaims,
+  computeApprovalDigest,
+  countRequiredApprovals,
+  type ChangeValidationState,
   decodeChangeReceipt,
   decodeProducerChange,
   encodeChangeReceipt,
   encodeProducerChange,
   isProducerChange,
-  judgeProducerChange,
+  validateProducerChange,
   type ProducerEntry,
   type ProducerProposal,
 } from "../../../chain/producers/producerChange.ts";
 import { encodeTransaction } from "../../../chain/block/transaction.ts";
-import { bearsSignatures, transactionClaims } from "../../../chain/producers/transactionClaims.ts";
+import { mayHaveSignatures, listTransactionClaims } from "../../../chain/producers/transactionClaims.ts";
 import { ENGINE_NAMES } from "../../../chain/producers/engineName.ts";
 import { ENGINE_RULES, VERSION_MAX } from "../../../chain/versions.ts";
 import { concatBytes, toHex, utf8 } from "../../../base/bytes.ts";
@@ -26,7 +26,7 @@ import { DEFAULT_LIMITS } from "../../../src/directory/genesisFile.ts";
 const entry = (key: string): ProducerEntry => ({ key, name: "", address: "" });
 const key = (n: number): string => n.toString(16).padStart(64, "0");
 const SET = makeConfiguration([key(1), key(2), key(3), key(4)]);
-const BASE: ChangeBase = {
+const BASE: ChangeValidationState = {
   engine: "raft",
   limits: DEFAULT_LIMITS,
   versions: { rules: 1, application: 2 },
@@ -48,8 +48,8 @@ function payloadOf(approvers: readonly string[], proposal: ProducerProposal = PR
   });
 }
 
-function codeOf(payload: Uint8Array, base: Partial<ChangeBase> = {}): string {
-  const judged = judgeProducerChange(payload, { ...BASE, ...base });
+function codeOf(payload: Uint8Array, base: Partial<ChangeValidationState> = {}): string {
+  const judged = validateProducerChange(payload, { ...BASE, ...base });
   return judged.ok ? judged.value.next.hash : judged.error;
 }
 
@@ -64,9 +64,9 @@ describe("a change of the producers", () => {
       "TOO_FEW_APPROVALS",
     );
     expect(codeOf(payloadOf([key(4)]), { limits: { ...DEFAULT_LIMITS, producerApproval: "anyProducer" } })).toBe(NEXT);
-    const needed = (n: number, engine: ChangeBase["engine"]): number => {
+    const needed = (n: number, engine: ChangeValidationState["engine"]): number => {
       const configuration = makeConfiguration(Array.from({ length: n }, (_, i) => key(i + 1)));
-      return approvalsNeeded({ engine, limits: DEFAULT_LIMITS, configuration });
+      return countRequiredApprovals({ engine, limits: DEFAULT_LIMITS, configuration });
     };
     expect([1, 2, 3, 4, 5, 7].map((n) => needed(n, "raft"))).toEqual([1, 2, 2, 3, 3, 4]);
     expect([1, 2, 3, 4, 5, 7].map((n) => needed(n, "vsr"))).toEqual([1, 2, 2, 3, 3, 4]);
@@ -138,16 +138,16 @@ describe("a change of the producers", () => {
 describe("approvals", () => {
   it("An approval is valid for one chain, one current set, one number of changes and one new set", () => {
     const digests = [
-      approvalDigest(CHAIN_ID, PROPOSAL),
-      approvalDigest(key(9), PROPOSAL),
-      approvalDigest(CHAIN_ID, { ...PROPOSAL, base: key(9) }),
-      approvalDigest(CHAIN_ID, { ...PROPOSAL, changesBefore: 4 }),
-      approvalDigest(CHAIN_ID, { ...PROPOSAL, producers: PROPOSAL.producers.slice(1) }),
-      approvalDigest(CHAIN_ID, { ...PROPOSAL, producers: PROPOSAL.producers.toReversed() }),
-      approvalDigest(CHAIN_ID, { ...PROPOSAL, rulesVersion: 2 }),
-      approvalDigest(CHAIN_ID, { ...PROPOSAL, force: true }),
-      approvalDigest(CHAIN_ID, { ...PROPOSAL, expiresAt: 1 }),
-      approvalDigest(CHAIN_ID, { ...PROPOSAL, applicationVersion: 2 }),
+      computeApprovalDigest(CHAIN_ID, PROPOSAL),
+      computeApprovalDigest(key(9), PROPOSAL),
+      computeApprovalDigest(CHAIN_ID, { ...PROPOSAL, base: key(9) }),
+      computeApprovalDigest(CHAIN_ID, { ...PROPOSAL, changesBefore: 4 }),
+      computeApprovalDigest(CHAIN_ID, { ...PROPOSAL, producers: PROPOSAL.producers.slice(1) }),
+      computeApprovalDigest(CHAIN_ID, { ...PROPOSAL, producers: PROPOSAL.producers.toReversed() }),
+      computeApprovalDigest(CHAIN_ID, { ...PROPOSAL, rulesVersion: 2 }),
+      computeApprovalDigest(CHAIN_ID, { ...PROPOSAL, force: true }),
+      computeApprovalDigest(CHAIN_ID, { ...PROPOSAL, expiresAt: 1 }),
+      computeApprovalDigest(CHAIN_ID, { ...PROPOSAL, applicationVersion: 2 }),
     ];
     expect(new Set(digests.map(toHex)).size).toBe(digests.length);
   });
@@ -156,21 +156,21 @@ describe("approvals", () => {
     const payload = payloadOf(THREE);
     const nonce = new Uint8Array(16);
     const plain = encodeTransaction({ payload, nonce, expiresAt: 1 });
-    const digest = approvalDigest(CHAIN_ID, PROPOSAL);
+    const digest = computeApprovalDigest(CHAIN_ID, PROPOSAL);
     const claims = THREE.map((producer) => ({ key: producer, digest, signature: fakeSignature(producer) }));
-    expect(approvalClaims(CHAIN_ID, payload, 1)).toEqual(claims);
-    expect(approvalClaims(CHAIN_ID, payloadOf([...THREE, ...THREE]), 1)).toEqual(claims);
-    expect(transactionClaims(CHAIN_ID, plain)).toEqual(claims);
+    expect(listApprovalClaims(CHAIN_ID, payload, 1)).toEqual(claims);
+    expect(listApprovalClaims(CHAIN_ID, payloadOf([...THREE, ...THREE]), 1)).toEqual(claims);
+    expect(listTransactionClaims(CHAIN_ID, plain)).toEqual(claims);
     const author = KEYS[0] as string;
     const signed = encodeTransaction({ payload, nonce, expiresAt: 1, author, signature: fakeSignature("a") });
-    expect(transactionClaims(CHAIN_ID, signed).map((claim) => claim.key)).toEqual([author, ...THREE]);
+    expect(listTransactionClaims(CHAIN_ID, signed).map((claim) => claim.key)).toEqual([author, ...THREE]);
     for (const bytes of [plain, signed]) {
       const buffer = concatBytes(new Uint8Array(7), bytes);
-      expect(bearsSignatures(buffer, 7, buffer.length)).toBe(true);
+      expect(mayHaveSignatures(buffer, 7, buffer.length)).toBe(true);
     }
     const other = encodeTransaction({ payload: utf8("no change"), nonce, expiresAt: 1 });
-    expect(bearsSignatures(other, 0, other.length)).toBe(false);
-    expect(transactionClaims(CHAIN_ID, other)).toEqual([]);
+    expect(mayHaveSignatures(other, 0, other.length)).toBe(false);
+    expect(listTransactionClaims(CHAIN_ID, other)).toEqual([]);
   });
 });
 
@@ -203,7 +203,7 @@ describe("the terms of a chain", () => {
   it("A change of the producers keeps the terms that were decided", () => {
     const configuration = withTerms({ private: false, code: key(9) });
     const payload = payloadOf(THREE, { ...PROPOSAL, base: configuration.hash });
-    const judged = judgeProducerChange(payload, { ...BASE, ...RULES_5, terms: { private: true }, configuration });
+    const judged = validateProducerChange(payload, { ...BASE, ...RULES_5, terms: { private: true }, configuration });
     expect(judged.value.next).toMatchObject({ private: false, code: key(9) });
   });
 });

@@ -6,7 +6,7 @@ import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
 import {
   decodeChangeReceipt,
-  CONFIRMATION_COUNTS_MS,
+  CONFIRMATION_TTL_MS,
   decodeProducerChange,
   encodeConfirmation,
   encodeProducerChange,
@@ -14,7 +14,7 @@ import {
   type ProducerEntry,
   readProducerSetRecord,
 } from "../../../chain/producers/producerChange.ts";
-import { encodeTransaction, transactionId } from "../../../chain/block/transaction.ts";
+import { encodeTransaction, computeTransactionId } from "../../../chain/block/transaction.ts";
 import { NEWCOMER_RULES, RULES_VERSION } from "../../../chain/versions.ts";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { makeLedger, settle } from "../../fixtures/memoryLedger.ts";
@@ -58,7 +58,7 @@ function produce(
       expiresAt: START_TIME + laterMs + 1_000,
       ...(author !== undefined && { author, signature: fakeSignature(author) }),
     });
-    const pushed = ledger.blockBuilder?.pushTransaction(bytes, transactionId(bytes));
+    const pushed = ledger.blockBuilder?.pushTransaction(bytes, computeTransactionId(bytes));
     if (pushed?.ok !== true) throw new Error("not taken into the block");
     return pushed.value;
   });
@@ -71,7 +71,7 @@ function produce(
   });
 }
 
-const blockAt = (ledger: Ledger, height: number): Block => (ledger.onHeadBranch(height) as BlockNode).block;
+const blockAt = (ledger: Ledger, height: number): Block => (ledger.getOnHeadBranch(height) as BlockNode).block;
 const recordOf = (ledger: Ledger) => readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "head"));
 const namesOf = (ledger: Ledger): string[] => recordOf(ledger).producers.map(({ name }) => name);
 
@@ -228,7 +228,7 @@ describe("versions that producers decide on", () => {
       expect(produce(ledger, [upgrade(ledger, version)], irreversible - 1)).toEqual(["made"]);
       produce(ledger, [], irreversible);
       produce(ledger, [utf8("x")], irreversible);
-      return [ledger.versionsAt("head").application, ledger.nextVersions.application];
+      return [ledger.getVersionsAt("head").application, ledger.nextVersions.application];
     };
     expect(versionsAfter(2)).toEqual([1, 1]);
     expect(stateOf(ledger)).toEqual(["1", "-", "first"]);
@@ -334,7 +334,7 @@ describe("versions that producers decide on", () => {
     const old = ledgerWith(1);
     for (let height = 1; height <= 4; height++) old.add(blockAt(ledger, height));
     settle(old);
-    expect([old.head.height, old.lackingAbove(old.head)]).toEqual([
+    expect([old.head.height, old.findMissingForChildren(old.head)]).toEqual([
       2,
       { code: "VERSION_MISSING", of: "application", version: 2 },
     ]);
@@ -391,7 +391,7 @@ describe("a change with newcomers [N1]", () => {
   it("A newcomer has to confirm again if the last confirmation comes much later than its own", () => {
     const ledger = begin();
     const confirmLater = (author: string): string[] =>
-      produce(ledger, [confirmation(ledger)], 0, author, CONFIRMATION_COUNTS_MS);
+      produce(ledger, [confirmation(ledger)], 0, author, CONFIRMATION_TTL_MS);
     propose(ledger, [A, B, C, D, E]);
     confirm(ledger, D);
     expect([confirmLater(E), begun(ledger), recordOf(ledger).waiting?.awaited]).toEqual([["made"], undefined, [D]]);

@@ -10,12 +10,12 @@ import {
   encodeProducerSets,
   hasMajority,
   isMember,
-  jointSets,
-  majorityValue,
+  makeJointSets,
+  computeMajorityValue,
   type ProducerSets,
-  singleSet,
+  makeSingleSet,
 } from "../../../chain/producers/producerSets.ts";
-import { transactionId } from "../../../chain/block/transaction.ts";
+import { computeTransactionId } from "../../../chain/block/transaction.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import { NEWCOMER_RULES } from "../../../chain/versions.ts";
 import { makeLedger, settle } from "../../fixtures/memoryLedger.ts";
@@ -41,7 +41,7 @@ function produce(ledger: Ledger, { irreversibleHeight = 0, closing = false, tran
   ledger.startBlock({ view: head.height + 1, time, producer: A, irreversibleHeight, closing });
   const codes = transactions.map((payload) => {
     const bytes = makeTransaction(payload, nonce++);
-    const pushed = ledger.blockBuilder?.pushTransaction(bytes, transactionId(bytes));
+    const pushed = ledger.blockBuilder?.pushTransaction(bytes, computeTransactionId(bytes));
     return (pushed?.ok && decodeFailure(pushed.value)?.message.split(":")[0]) || "ok";
   });
   const node = ledger.finishBlock(fakeSignature);
@@ -75,7 +75,7 @@ describe("producer sets along a chain (docs/design/protocol.md, section 4)", () 
     // The block that ends the change is the last one of its view.
     expect([joint, ending, after].map(({ block }) => block.header.closing)).toEqual([false, true, false]);
     const hashes = [proposing, joint, ending, after].map(({ block }) => block.header.configuration);
-    expect(hashes).toEqual([old.hash, jointSets(old, NEW, 0).hash, jointSets(old, NEW, 0).hash, NEW.hash]);
+    expect(hashes).toEqual([old.hash, makeJointSets(old, NEW, 0).hash, makeJointSets(old, NEW, 0).hash, NEW.hash]);
     expect(proposing.sets).toBe(before.sets);
     expect(ending.sets).toBe(joint.sets);
   });
@@ -146,7 +146,7 @@ describe("producer sets along a chain (docs/design/protocol.md, section 4)", () 
     const { ledger } = makeLedger(genesis);
     const old = genesis.configuration;
     const proposing = produce(ledger, { transactions: [PROPOSE] }).node;
-    const both = jointSets(old, NEW, 1);
+    const both = makeJointSets(old, NEW, 1);
     expect(ledger.findProducerSets(both.hash, 9)).toBe(proposing.setsAfter);
     expect(ledger.findProducerSets(NEW.hash, 9)).toBeUndefined();
     expect(ledger.isProducer(E)).toBe(true);
@@ -162,7 +162,7 @@ describe("producer sets along a chain (docs/design/protocol.md, section 4)", () 
     }
     expect(ledger.isFormerSet(NEW.hash)).toBe(false);
     settle(ledger);
-    ledger.release(after);
+    ledger.pruneBelow(after);
     expect(ledger.findProducerSets(NEW.hash, 9)).toBe(after.sets);
     expect(ledger.findProducerSets(both.hash, ending.height)).toBe(ending.sets);
     expect(ledger.findProducerSets(both.hash, ending.height + 1)).toBeUndefined();
@@ -174,7 +174,7 @@ describe("producer sets along a chain (docs/design/protocol.md, section 4)", () 
 
 describe("counting votes", () => {
   it("During a change a majority of each set is needed, and other keys do not count [S10] [S11]", () => {
-    const sets = jointSets(makeConfiguration([A, B, C]), makeConfiguration([C, D]), 1);
+    const sets = makeJointSets(makeConfiguration([A, B, C]), makeConfiguration([C, D]), 1);
     const majority = (...keys: string[]): boolean => hasMajority(sets, (key) => keys.includes(key));
     expect([majority(A, B), majority(C, D), majority(A, C, D), majority(A, B, D), majority(A, B, E)]).toEqual([
       false,
@@ -183,7 +183,7 @@ describe("counting votes", () => {
       false,
       false,
     ]);
-    expect(majorityValue(sets, (key) => ({ [A]: 5, [B]: 4, [C]: 3, [D]: 9 })[key] ?? 0)).toBe(3);
+    expect(computeMajorityValue(sets, (key) => ({ [A]: 5, [B]: 4, [C]: 3, [D]: 9 })[key] ?? 0)).toBe(3);
     expect(sets.members).toEqual([A, B, C, D]);
     expect(isMember(sets, E)).toBe(false);
   });
@@ -192,7 +192,7 @@ describe("counting votes", () => {
     const set = fc.uniqueArray(fc.constantFrom(...KEYS), { minLength: 1, maxLength: 5 }).map(makeConfiguration);
     fc.assert(
       fc.property(set, fc.option(set), fc.nat(), (current, next, height) => {
-        const sets = next === null ? singleSet(current) : jointSets(current, next, height);
+        const sets = next === null ? makeSingleSet(current) : makeJointSets(current, next, height);
         expect(decodeProducerSets(encodeProducerSets(sets))).toEqual(sets);
       }),
       { numRuns: 50 },

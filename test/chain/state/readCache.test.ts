@@ -17,8 +17,8 @@ function makeState() {
       state.commitTransaction();
       return state.endBlock();
     });
-    base.apply(state.netChanges(undos, [], height));
-    state.flushed(height, undos);
+    base.apply(state.computeNetChanges(undos, [], height));
+    state.onFlushed(height, undos);
   };
   const { mock } = vi.spyOn(base, "get");
   return { state, write, countReads: (key: string) => mock.calls.filter(([each]) => each === key).length };
@@ -26,7 +26,7 @@ function makeState() {
 
 it.each(["account", "absent"])("The key %s is read from the database once, however often it changes", (key) => {
   const { state, write, countReads } = makeState();
-  expect(state.get(key)).toEqual(state.getBelow(key, []));
+  expect(state.get(key)).toEqual(state.getPastValue(key, []));
   for (const value of ["second", null, "third"]) {
     write(key, "earlier", value);
     expect(state.get(key)).toEqual(value === null ? undefined : utf8(value));

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
-import { type BlockUndo, nextStateHash, State, type StateChange } from "../../../chain/state/state.ts";
-import { concatBytes, hexBytes, toHex, utf8 } from "../../../base/bytes.ts";
+import { type BlockUndo, computeNextStateHash, State, type StateChange } from "../../../chain/state/state.ts";
+import { concatBytes, fromTrustedHex, toHex, utf8 } from "../../../base/bytes.ts";
 import { sha256, sha256Hex } from "../../../base/hash.ts";
 import { MemoryState } from "../../fixtures/memoryLedger.ts";
 import { rangeOf } from "../../fixtures/naiveChain.ts";
@@ -120,7 +120,7 @@ class Comparison {
         const blocks = this.unflushed;
         this.unflushed = [];
         const { height } = blocks.at(-1) as ModelBlock;
-        const changes = state.netChanges(undosOf(blocks), undosOf(this.above), height);
+        const changes = state.computeNetChanges(undosOf(blocks), undosOf(this.above), height);
         this.flushing = { blocks, changes, written: false };
         return;
       }
@@ -136,7 +136,7 @@ class Comparison {
       }
       case "flushed":
         if (!this.flushing?.written) return;
-        state.flushed((this.flushing.blocks.at(-1) as ModelBlock).height, undosOf(this.flushing.blocks));
+        state.onFlushed((this.flushing.blocks.at(-1) as ModelBlock).height, undosOf(this.flushing.blocks));
         this.flushing = undefined;
     }
   }
@@ -148,9 +148,9 @@ class Comparison {
     for (let from = 0; from <= above.length; from++) {
       const values = from === 0 ? this.bottom : (above[from - 1] as ModelBlock).values;
       const undos = undosOf(above.slice(from));
-      for (const key of KEYS) expect(state.getBelow(key, undos)).toEqual(values.get(key));
+      for (const key of KEYS) expect(state.getPastValue(key, undos)).toEqual(values.get(key));
       for (const reverse of [false, true])
-        expect(state.rangeBelow(start, end, limit, undos, reverse)).toEqual(
+        expect(state.readPastRange(start, end, limit, undos, reverse)).toEqual(
           rangeOf(values, start, end, limit, reverse),
         );
     }
@@ -253,7 +253,7 @@ describe("state", () => {
           const start = keyOf(first + 1);
           expect(state.range(start, undefined, limit)).toEqual(rangeOf(values, start, undefined, limit));
           for (const reverse of [false, true])
-            expect(state.rangeBelow(start, "02500", limit, [undo], reverse)).toEqual(
+            expect(state.readPastRange(start, "02500", limit, [undo], reverse)).toEqual(
               rangeOf(before, start, "02500", limit, reverse),
             );
           if (fate === "undo") {
@@ -261,8 +261,8 @@ describe("state", () => {
             values = before;
           } else unflushed.push(undo);
           if (fate === "flush") {
-            base.apply(state.netChanges(unflushed, [], index + 1));
-            state.flushed(index + 1, unflushed);
+            base.apply(state.computeNetChanges(unflushed, [], index + 1));
+            state.onFlushed(index + 1, unflushed);
             unflushed = [];
           }
           for (const reverse of [false, true])
@@ -290,7 +290,7 @@ describe("state", () => {
       override get = looked;
       treeBefore = state.tree;
     })();
-    expect(state.rangeBelow("key 2", undefined, 16, [undo])).toHaveLength(16);
+    expect(state.readPastRange("key 2", undefined, 16, [undo])).toHaveLength(16);
     expect(rows.mock.results.flatMap(({ value }) => value as unknown[]).length).toBeLessThanOrEqual(16);
     expect(looked.mock.calls.length).toBeLessThanOrEqual(16);
   });
@@ -331,7 +331,7 @@ describe("state", () => {
       const read = () =>
         at === "at the tip"
           ? state.range("k", undefined, 200, reverse)
-          : state.rangeBelow("k", undefined, 200, [], reverse);
+          : state.readPastRange("k", undefined, 200, [], reverse);
       const expected = reverse ? kept.toReversed() : kept;
       expect(read().map(({ key }) => key)).toEqual(expected);
       const rows = vi.spyOn(base, "range");
@@ -395,9 +395,9 @@ describe("state", () => {
       return state.endBlock();
     });
     expect(state.overlayKeys).toBe(3);
-    state.flushed(1, undos.slice(0, 1));
+    state.onFlushed(1, undos.slice(0, 1));
     expect(state.overlayKeys).toBe(2);
-    state.flushed(2, undos.slice(1));
+    state.onFlushed(2, undos.slice(1));
     expect(state.overlayKeys).toBe(0);
   });
 
@@ -410,8 +410,8 @@ describe("state", () => {
       state.commitTransaction();
       return state.endBlock();
     });
-    base.apply(state.netChanges(undos.slice(0, 1), undos.slice(1), 1));
-    state.flushed(1, undos.slice(0, 1));
+    base.apply(state.computeNetChanges(undos.slice(0, 1), undos.slice(1), 1));
+    state.onFlushed(1, undos.slice(0, 1));
     state.undoBlock(undos[1] as BlockUndo);
     expect([state.get("key"), state.overlayKeys]).toEqual([utf8("1"), 0]);
   });
@@ -423,10 +423,10 @@ describe("state", () => {
     state.put("key", utf8("1"));
     state.commitTransaction();
     const undos = [state.endBlock()];
-    base.apply(state.netChanges(undos, [], 1));
+    base.apply(state.computeNetChanges(undos, [], 1));
     state.beginBlock(2);
     state.put("key", utf8("2"));
-    state.flushed(1, undos);
+    state.onFlushed(1, undos);
     state.abortBlock();
     expect([state.get("key"), state.overlayKeys]).toEqual([utf8("1"), 0]);
   });
@@ -442,6 +442,6 @@ describe("state", () => {
   it("The stateHash is SHA-256 of the parent's stateHash and the digest of the changes", () => {
     const parent = sha256Hex(utf8("parent"));
     const digest = sha256(utf8("changes"));
-    expect(nextStateHash(parent, digest)).toBe(sha256Hex(concatBytes(hexBytes(parent), digest)));
+    expect(computeNextStateHash(parent, digest)).toBe(sha256Hex(concatBytes(fromTrustedHex(parent), digest)));
   });
 });

@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { utf8 } from "../../../base/bytes.ts";
-import { type BlockUndo, nextStateHash, State } from "../../../chain/state/state.ts";
-import { Leaves } from "../../../chain/state/tree/stateLeaves.ts";
+import { type BlockUndo, computeNextStateHash, State } from "../../../chain/state/state.ts";
+import { LeafCache } from "../../../chain/state/tree/leafCache.ts";
 import { growTree, StateRoot, TREE_RULES } from "../../../chain/state/stateRoot.ts";
 import { MemoryState } from "../../fixtures/memoryLedger.ts";
 import { cases } from "../../fixtures/cases.ts";
@@ -55,7 +55,7 @@ describe("the state hash from version 3 of the rules on", () => {
     digest.beginBlock(1);
     digest.put("a", utf8("b"));
     digest.commitTransaction();
-    expect(stateHash).toBe(nextStateHash(PARENT, digest.blockDigest));
+    expect(stateHash).toBe(computeNextStateHash(PARENT, digest.blockDigest));
     expect(state.tree.size).toBe(1);
   });
 
@@ -85,7 +85,7 @@ describe("the state hash from version 3 of the rules on", () => {
     const undos: BlockUndo[] = [execute(state, 1, { a: "1" }).undo];
     const before = state.tree.stateHash;
     undos.push(execute(state, 2, { a: "2", k1: null }).undo);
-    expect(state.treeBelow(undos.slice(1)).stateHash).toBe(before);
+    expect(state.getPastTree(undos.slice(1)).stateHash).toBe(before);
     state.undoBlock(undos.pop() as BlockUndo);
     expect([state.tree.stateHash, hashOf(state)]).toEqual([before, before]);
     expect(execute(state, 2, { a: "3" }).stateHash).toBe(hashOf(state));
@@ -124,7 +124,7 @@ describe("the state hash from version 3 of the rules on", () => {
   it("A block is undone completely, even if leaves were dropped while it was executed", () => {
     const base = new MemoryState();
     base.apply(Array.from({ length: 200 }, (_, i) => ({ key: `k${i}`, value: utf8(`${i}`) })));
-    const leaves = new Leaves(200_000);
+    const leaves = new LeafCache(200_000);
     const state = new State(base, 0, undefined, leaves);
     while (!growTree(state));
     state.beginBlock(1);
@@ -163,7 +163,7 @@ describe("the state hash from version 3 of the rules on", () => {
     fc.assert(
       fc.property(fc.array(block, { minLength: 3, maxLength: 6 }), (blocks) => {
         const base = new MemoryState();
-        const state = new State(base, 0, undefined, new Leaves(bytes));
+        const state = new State(base, 0, undefined, new LeafCache(bytes));
         let values = new Map<string, Uint8Array>();
         const unflushed: BlockUndo[] = [];
         for (const [index, { writes, fate, asked }] of blocks.entries()) {
@@ -196,8 +196,8 @@ describe("the state hash from version 3 of the rules on", () => {
             values = before;
           } else unflushed.push(undo);
           if (fate === "flush") {
-            base.apply(state.netChanges(unflushed, [], index + 1));
-            state.flushed(index + 1, unflushed.splice(0));
+            base.apply(state.computeNetChanges(unflushed, [], index + 1));
+            state.onFlushed(index + 1, unflushed.splice(0));
           }
           compare();
         }
@@ -214,7 +214,7 @@ describe("the state hash from version 3 of the rules on", () => {
       reads++;
       return base.range(...bounds);
     };
-    const state = new State({ get: (key) => base.get(key), range }, 0, undefined, new Leaves(0));
+    const state = new State({ get: (key) => base.get(key), range }, 0, undefined, new LeafCache(0));
     while (!growTree(state));
     reads = 0;
     state.beginBlock(1);
@@ -249,7 +249,7 @@ describe("the state hash from version 3 of the rules on", () => {
           const base = new MemoryState();
           const models = [new Map(Array.from({ length: 40 }, (_, i) => [`k${i}`, utf8("first")]))];
           base.apply([...models[0]].map(([key, value]) => ({ key, value })));
-          const start = (): State => new State(base, flushed, undefined, new Leaves(bytes));
+          const start = (): State => new State(base, flushed, undefined, new LeafCache(bytes));
           let flushed = 0;
           let state = start();
           let undos: BlockUndo[] = [];
@@ -262,8 +262,8 @@ describe("the state hash from version 3 of the rules on", () => {
             } else if (event === "flush") {
               // The newest blocks may still be undone.
               const done = undos.slice(0, -2);
-              base.apply(state.netChanges(done, undos.slice(done.length), flushed + done.length));
-              state.flushed((flushed += done.length), done);
+              base.apply(state.computeNetChanges(done, undos.slice(done.length), flushed + done.length));
+              state.onFlushed((flushed += done.length), done);
               undos = undos.slice(done.length);
             } else if (event === "restart") {
               models.length -= undos.length;
@@ -288,7 +288,7 @@ describe("the state hash from version 3 of the rules on", () => {
             expect(new Map(entries.map(({ key, value }) => [key, value]))).toEqual(models.at(-1));
             for (const [key, value] of models.at(-1)) expect(state.get(key)).toEqual(value);
             undos.forEach((_, index) =>
-              expect(state.treeBelow(undos.slice(index)).stateHash).toBe(hashes.at(index - undos.length - 1)),
+              expect(state.getPastTree(undos.slice(index)).stateHash).toBe(hashes.at(index - undos.length - 1)),
             );
           }
         }),

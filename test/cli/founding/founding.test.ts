@@ -23,7 +23,7 @@ async function founded(flags = "") {
   const record = (dir: string): string => {
     const directory = ChainDirectory.open(path(dir));
     try {
-      return directory.voteRecord().verdict;
+      return directory.readVoteRecord().verdict;
     } finally {
       directory.close();
     }

@@ -6,11 +6,11 @@ import { expect, test, vi } from "vitest";
 import { sha256Hex } from "../../../base/hash.ts";
 import { ok } from "../../../base/result.ts";
 import { newEncryptionKey } from "../../../src/client/sealed/index.ts";
-import { generateNodeKey, nodeKeyFromSeed, nodeKeyPem, readNodeKey } from "../../../src/directory/keys.ts";
-import { newPassphrase } from "../../../src/directory/signing/passphrase.ts";
+import { generateNodeKey, nodeKeyFromSeed, encodeNodeKeyPem, readNodeKey } from "../../../src/directory/keys.ts";
+import { readNewPassphrase } from "../../../src/directory/signing/passphrase.ts";
 import { isPublicKey } from "../../../src/directory/signing/publicKey.ts";
 import { openSigner } from "../../../src/directory/signing/signer.ts";
-import { sshKeyBlob } from "../../../src/directory/signing/sshAgent.ts";
+import { encodeSshKeyBlob } from "../../../src/directory/signing/sshAgent.ts";
 import { readEntry } from "../../../src/governance/proposedSet.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
@@ -79,7 +79,7 @@ test("A mistyped key in a member file founds no chain", async () => {
 });
 
 test("A secret key in place of a name or a public key is refused and not repeated", async () => {
-  const pem = nodeKeyPem(key);
+  const pem = encodeNodeKeyPem(key);
   const secrets = [
     identity,
     `0x${otherSeed}`,
@@ -87,7 +87,7 @@ test("A secret key in place of a name or a public key is refused and not repeate
     Buffer.from(key.seed).toString("base64"),
     pem,
     // The middle line of this key's file has only letters and digits, like the name of a key.
-    nodeKeyPem(nodeKeyFromSeed(new Uint8Array(32).fill(1))).split("\n")[1]!,
+    encodeNodeKeyPem(nodeKeyFromSeed(new Uint8Array(32).fill(1))).split("\n")[1]!,
   ];
   for (const secret of secrets)
     for (const flag of ["--admin=", "--admin=a=", "--governance-key=", "--encryption-key=", "--unknown="])
@@ -108,9 +108,9 @@ test("Errors about settings, URLs and JSON files repeat no token or passphrase",
 test.each(SAVED_FORMS)("Key files of every kind are read when they are saved as %s", async (_, save) => {
   const files = {
     "ann.pub": `${key.publicKey}\n`,
-    "ssh.txt": `ssh-ed25519 ${sshKeyBlob(key.publicKey).toString("base64")} ann\n`,
-    "spki.pem": createPublicKey(nodeKeyPem(key)).export({ format: "pem", type: "spki" }).toString(),
-    "own.key": nodeKeyPem(key),
+    "ssh.txt": `ssh-ed25519 ${encodeSshKeyBlob(key.publicKey).toString("base64")} ann\n`,
+    "spki.pem": createPublicKey(encodeNodeKeyPem(key)).export({ format: "pem", type: "spki" }).toString(),
+    "own.key": encodeNodeKeyPem(key),
   };
   for (const [name, text] of Object.entries(files))
     expect(await cairn("keys show", write(name, save(text)))).toMatchObject({ out: `${key.publicKey}\n` });
@@ -120,13 +120,15 @@ test.each(SAVED_FORMS)("Key files of every kind are read when they are saved as 
 const WORDS = "grüne Wiese 上";
 
 test.each(SAVED_FORMS)("A passphrase file that is saved as %s gives the typed words", (form, save) => {
-  const read = (name: string, text: string) => newPassphrase("a.key", write(`${name}-${form}`, save(text)));
+  const read = (name: string, text: string) => readNewPassphrase("a.key", write(`${name}-${form}`, save(text)));
   expect(read("words", `${WORDS}\nmore\n`)).toEqual(ok(new TextEncoder().encode(WORDS)));
   expect(read("blank", "\n")).toMatchObject({ error: expect.stringContaining("is empty") });
 });
 
 test("A passphrase that is not text counts by its bytes", () => {
-  expect(newPassphrase("a.key", write("random", Buffer.of(200, 1, 13, 10, 7)))).toEqual(ok(Uint8Array.of(200, 1, 13)));
+  expect(readNewPassphrase("a.key", write("random", Buffer.of(200, 1, 13, 10, 7)))).toEqual(
+    ok(Uint8Array.of(200, 1, 13)),
+  );
 });
 
 /** Release 0.4.0 has made these keys by `keys generate --encrypt`, each with its passphrase file, which is in base64. */

@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 import { afterAll, describe, expect, onTestFinished, test } from "vitest";
 import { ok } from "../../../base/result.ts";
 import { readNodeKey } from "../../../src/directory/keys.ts";
-import { makeNextKey, readOtherKey } from "../../../src/directory/otherKey.ts";
+import { makeNextKey, readRotationKey } from "../../../src/directory/rotationKey.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { startSoleNode } from "../../fixtures/soleNode.ts";
@@ -116,7 +116,7 @@ describe.skipIf(!has("openssl"))("With OpenSSL", () => {
     const own = readNodeKey(join(root, "node/node.key"), () => ok(Buffer.from("pass wörd")));
     if (!own.ok) throw new Error(own.error.message);
     expect(makeNextKey(join(root, "node"), own.value).ok).toBe(true);
-    expect(readOtherKey(join(root, "node"), own.value)).toMatchObject({ value: { role: "next" } });
+    expect(readRotationKey(join(root, "node"), own.value)).toMatchObject({ value: { role: "next" } });
     expect(sh("grep -l ENCRYPTED node/*.key")).toBe("node/next.key\nnode/node.key\n");
     await cairn(["keys", "encrypt", "node", "--new-passphrase-file", "second.txt"], first);
     expect(() => sh("openssl pkey -in node/next.key -passin file:second.txt")).not.toThrow();

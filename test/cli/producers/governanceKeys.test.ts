@@ -4,13 +4,17 @@ import { createServer } from "node:http";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { encodeProducerChange } from "../../../chain/producers/producerChange.ts";
-import { opened, proposalIn, withWithdrawal } from "../../../consensus/replica/gossip/signedProposal.ts";
+import {
+  createSignedProposal,
+  decodeProposedChange,
+  withWithdrawal,
+} from "../../../consensus/replica/gossip/signedProposal.ts";
 import { EXIT } from "../../../src/cli/error.ts";
 import { CairnClient } from "../../../src/client/index.ts";
 import { LightClient } from "../../../src/client/light/index.ts";
 import { readNodeDirectory } from "../../../src/directory/directory.ts";
-import { approved } from "../../../src/governance/proposalFile.ts";
-import { keyIn } from "../../../src/governance/signer.ts";
+import { addApproval } from "../../../src/governance/proposalFile.ts";
+import { readDirectoryKey } from "../../../src/governance/signer.ts";
 import { SILENT, startHttp, startNode } from "../../../src/index.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
@@ -153,7 +157,7 @@ test("A rotation needs no governance key on the server", async () => {
 });
 
 test("A thief of a node key can neither propose, approve nor withdraw, and the member replaces the key", async () => {
-  const stolen = keyIn(join(root, "west"));
+  const stolen = readDirectoryKey(join(root, "west"));
   const { api, url } = nodes.north;
   const { chainId } = api.genesis;
   const refused = { status: EXIT.no, err: expect.stringContaining("decides by its governance key") };
@@ -167,11 +171,18 @@ test("A thief of a node key can neither propose, approve nor withdraw, and the m
   const { proposal: id } = await json(`producers propose ${as("west")} --replace ${replace}`);
   const { signed } = await vi.waitUntil(() => api.proposals().find((each) => each.id === id), PATIENCE);
 
-  const proposal = proposalIn(signed);
+  const proposal = decodeProposedChange(signed);
   const times = { openedAt: signed.openedAt, expiresAt: signed.expiresAt };
-  for (const forged of [withWithdrawal(chainId, signed, stolen), opened(chainId, proposal, times, stolen)])
+  for (const forged of [
+    withWithdrawal(chainId, signed, stolen),
+    createSignedProposal(chainId, proposal, times, stolen),
+  ])
     expect(api.publishProposal(forged)).toMatchObject({ error: expect.stringContaining("governance key decides") });
-  const { approvals } = [stolen, keyIn(join(root, "north"))].reduce(approved, { chainId, proposal, approvals: [] });
+  const { approvals } = [stolen, readDirectoryKey(join(root, "north"))].reduce(addApproval, {
+    chainId,
+    proposal,
+    approvals: [],
+  });
   const client = new CairnClient([url]);
   const outcome = await client.submit(await client.preparePayload(encodeProducerChange({ proposal, approvals })));
   expect(outcome).toMatchObject({ code: "TOO_FEW_APPROVALS" });

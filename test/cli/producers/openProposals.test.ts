@@ -10,8 +10,8 @@ import { generateNodeKey } from "../../../src/directory/keys.ts";
 import { createNetwork } from "../../../src/directory/network.ts";
 import { readProposal } from "../../../src/governance/proposalFile.ts";
 import { SILENT, startHttp, startNode } from "../../../src/index.ts";
-import { idOf, opened } from "../../../consensus/replica/gossip/signedProposal.ts";
-import { writeWhole } from "../../../src/system/wholeFile.ts";
+import { computeProposalId, createSignedProposal } from "../../../consensus/replica/gossip/signedProposal.ts";
+import { writeAtomically } from "../../../src/system/atomicFile.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 
@@ -76,7 +76,7 @@ test("propose --approve FILE succeeds if the nodes have already made the change 
 
 test("approve runs the safety checks, and points out that a new key takes an existing producer's name", async () => {
   const { publicKey: key } = generateNodeKey();
-  writeWhole(join(root, "new.member.json"), JSON.stringify({ name: "node2", key, address: "127.0.0.1:1" }));
+  writeAtomically(join(root, "new.member.json"), JSON.stringify({ name: "node2", key, address: "127.0.0.1:1" }));
   const { proposal: id } = await json("producers propose net/node0 --replace node2=new.member.json --force");
   const { status, out, err } = await cairn(`producers approve ${id} net/node1`);
   expect(out).toMatch(new RegExp(`new key +node2 .* another key takes its name: ${key}[^]*forced`));
@@ -100,9 +100,9 @@ test("An approver is told when the signature stays valid for longer than the pro
   const { chainId, proposal } = readProposal(join(root, "proposal.json"));
   const producers = [{ key: generateNodeKey().publicKey, name: "absent", address: "" }];
   const times = { openedAt: Date.now(), expiresAt: Date.now() + 3_600_000 };
-  const signed = opened(chainId, { ...proposal, producers, expiresAt: undefined }, times, read.value.key);
+  const signed = createSignedProposal(chainId, { ...proposal, producers, expiresAt: undefined }, times, read.value.key);
   expect(nodes[1]?.api.publishProposal(signed).ok).toBe(true);
-  const { out } = await cairn(`producers approve ${idOf(chainId, signed)} net/node1`);
+  const { out } = await cairn(`producers approve ${computeProposalId(chainId, signed)} net/node1`);
   expect(out).toMatch(/expires +\S+, but an approval stays valid until the producers change/);
 });
 
@@ -136,7 +136,7 @@ test("An offline key signs a file, whose approval adds to those of the nodes; th
   for (const file of ["genesis.json", "node.key"])
     copyFileSync(join(root, "net/node1", file), join(root, "safe", file));
   const file = JSON.parse(readFileSync(join(root, "proposal.json"), "utf8"));
-  writeWhole(join(root, "offline.json"), JSON.stringify({ ...file, approvals: [] }));
+  writeAtomically(join(root, "offline.json"), JSON.stringify({ ...file, approvals: [] }));
   const signed = await cairn("producers approve offline.json safe");
   expect([signed.status, signed.err]).toEqual([EXIT.ok, expect.stringContaining("the difference is unknown")]);
   const handedIn = await cairn(`producers propose --approve offline.json ${asked(1)}`);

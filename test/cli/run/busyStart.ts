@@ -1,10 +1,10 @@
 /** A start whose main thread never gets to its event loop again. The arguments are its directory and the port of HTTP. */
-import { watchStart } from "../../../src/cli/run/startWatch.ts";
+import { monitorStartup } from "../../../src/cli/run/startWatch.ts";
 import type { Config } from "../../../src/directory/config.ts";
 
 const http = { host: "127.0.0.1", port: Number(process.argv[3]), tls: undefined } as Config["http"];
 process.on("SIGTERM", () => process.exit(0));
-const watch = await watchStart(process.argv[2] as string, { http, log: { level: "info", format: "text" } }, 100);
+const watch = await monitorStartup(process.argv[2] as string, { http, log: { level: "info", format: "text" } }, 100);
 watch.progress("does work that nobody has thought of");
 Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 30_000);
 process.exit(1);

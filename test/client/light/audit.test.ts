@@ -9,8 +9,8 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { STATE_PROOF_BYTES } from "../../../src/client/request/answerLimits.ts";
-import type { Proofs } from "../../../src/node/reads/proofs.ts";
+import { STATE_PROOF_BYTES } from "../../../src/client/request/responseLimits.ts";
+import type { ProofBuilder } from "../../../src/node/reads/proofBuilder.ts";
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../../fixtures/makeChain.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { type Forgery, ServedChain } from "../../fixtures/byzantineServer.ts";
@@ -24,7 +24,7 @@ const servers: Server[] = [];
 const chains: ServedChain[] = [];
 const urls: Record<string, string> = {};
 /** Blocks that the growing node shows. */
-let shown: Proofs | undefined;
+let shown: ProofBuilder | undefined;
 
 beforeAll(async () => {
   for (const [name, transactionsPerBlock] of [
@@ -57,7 +57,7 @@ afterAll(() => {
 async function listen(
   chain: ServedChain,
   forgery?: Forgery,
-  proofs?: () => Proofs | undefined,
+  proofs?: () => ProofBuilder | undefined,
   token = "",
 ): Promise<string> {
   const server = createServer((request, response) => {

@@ -9,15 +9,15 @@ import Database from "better-sqlite3";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { toHex } from "../../../base/bytes.ts";
 import type { Application } from "../../../chain/execution/application.ts";
-import { refOf } from "../../../chain/block/header.ts";
-import { firstRecord } from "../../../consensus/engineChange.ts";
+import { toBlockRef } from "../../../chain/block/header.ts";
+import { buildFirstRecord } from "../../../consensus/engineChange.ts";
 import { checkEvidence, LightClient } from "../../../src/client/light/index.ts";
 import { ChainDirectory } from "../../../src/inspect/chainDirectory.ts";
-import { blockOfJson } from "../../../src/inspect/exportChain.ts";
+import { parseBlockJson } from "../../../src/inspect/exportChain.ts";
 import { verifyDirectory } from "../../../src/inspect/verifyDirectory.ts";
 import { createKvApplication } from "../../../src/kv/kv.ts";
 import type { BlockView } from "../../../src/node/api.ts";
-import { recordChecksum } from "../../../src/storage/chain/chainChecksum.ts";
+import { hashVoteRecord } from "../../../src/storage/chain/chainChecksum.ts";
 import { chainGenesis, type ChainShape, makeChain } from "../../fixtures/makeChain.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { listen, ServedChain } from "../../fixtures/byzantineServer.ts";
@@ -125,7 +125,7 @@ describe.each([
   it("`cairn inspect` names the engine in force and that of each block", async () => {
     const dir = join(root, from, "changed");
     const directory = ChainDirectory.open(dir);
-    const engines = [...directory.blocks(LAST - 1, 4)].map(({ engine }) => engine);
+    const engines = [...directory.listBlocks(LAST - 1, 4)].map(({ engine }) => engine);
     directory.close();
     expect(engines).toEqual([from, from, to, to]);
     const { out } = await answerOf(["inspect", dir, "--json"], root);
@@ -164,7 +164,7 @@ describe.each([
   it("A block's JSON has every field that its id covers, including the next engine", async () => {
     for (const height of [3, 9, LAST, LAST + 1]) {
       const { body } = await real().answer(`/v1/blocks/${height}`);
-      const read = blockOfJson(body);
+      const read = parseBlockJson(body);
       expect(read.ok && read.value.block.id, `block ${height}`).toBe(real().viewAt(height)?.block.id);
     }
     expect((await real().answer("/v1/blocks/9")).body).toMatchObject({
@@ -179,10 +179,10 @@ describe.each([
     const dir = join(root, from, "follower");
     cpSync(join(root, from, "changed"), dir, { recursive: true });
     const { block } = real().viewAt(LAST) as BlockView;
-    const last = refOf({ ...block.header, id: block.id });
-    const record = Buffer.from(firstRecord({ engine: to, root: last }, { view: 1, ackedHead: last }));
+    const last = toBlockRef({ ...block.header, id: block.id });
+    const record = Buffer.from(buildFirstRecord({ engine: to, root: last }, { view: 1, ackedHead: last }));
     const database = new Database(join(dir, "chain.db"));
-    database.prepare("UPDATE record SET bytes = ?, sha256 = ?").run(record, recordChecksum(record));
+    database.prepare("UPDATE record SET bytes = ?, sha256 = ?").run(record, hashVoteRecord(record));
     database.close();
     const verified = await verifyDirectory(dir, chainGenesis(from), createKvApplication(), () => undefined);
     expect(verified.fault).toBeUndefined();

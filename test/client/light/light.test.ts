@@ -1,8 +1,8 @@
 /** The light client with honest nodes, and with every forgery that docs/proofs.md mentions. */
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { provenSets } from "../../../consensus/proofs/provenSets.ts";
-import type { Proofs } from "../../../src/node/reads/proofs.ts";
+import { createProvenSetLookup } from "../../../consensus/proofs/provenSets.ts";
+import type { ProofBuilder } from "../../../src/node/reads/proofBuilder.ts";
 import {
   checkEvidence,
   LightClient,
@@ -115,7 +115,7 @@ describe("a node behind the others", () => {
 
   it("A node that withholds a block which it has shown before is reported", async () => {
     const { raft } = chains;
-    let proofs: Proofs = raft.proofsUpTo(20);
+    let proofs: ProofBuilder = raft.proofsUpTo(20);
     const wavering: Nodes[string] = (url) => raft.fetch(undefined, proofs)(url);
     const light = await open({ [BYZANTINE]: wavering, [HONEST]: raft.fetch() });
     await light.sync();
@@ -335,7 +335,7 @@ describe.each(["raft", "bft"] as const)("a chain whose producers change, %s", (e
     const light = await from();
     await light.sync();
     const { configuration, changes = [] } = light.genesis;
-    const named = provenSets(configuration, changes);
+    const named = createProvenSetLookup(configuration, changes);
     expect([3, 4, 16].map((height) => named(configuration.hash, height) !== undefined)).toEqual([true, false, false]);
     const next = changes[0]?.next.hash ?? "";
     expect([3, 4, 5, 9, 10].map((height) => named(next, height) !== undefined)).toEqual([

@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import type { Proofs } from "../../../src/node/reads/proofs.ts";
+import type { ProofBuilder } from "../../../src/node/reads/proofBuilder.ts";
 import { checkEvidence, type ForkEvidence, LightClient } from "../../../src/client/light/index.ts";
 import { chainGenesis, type ChainShape, makeChain, type SetChange } from "../../fixtures/makeChain.ts";
 import { errorOf, type Forgery, refused, ServedChain } from "../../fixtures/byzantineServer.ts";
@@ -157,7 +157,7 @@ describe("single histories", () => {
   const chain = (name: Name): ServedChain => chains[`raft ${name}`];
   /** A node whose newest block the test can set. */
   const showing = (served: ServedChain, newest: number) => {
-    let proofs: Proofs = served.proofsUpTo(newest);
+    let proofs: ProofBuilder = served.proofsUpTo(newest);
     return {
       fetch: ((url) => served.fetch(undefined, proofs)(url)) as Fetch,
       newest: (height: number): void => void (proofs = served.proofsUpTo(height)),

@@ -3,13 +3,13 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { sha256Hex } from "../../../base/hash.ts";
 import { headerMessage } from "../../../chain/block/header.ts";
-import { signingDigest } from "../../../chain/block/signing.ts";
+import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { certificateMessage } from "../../../consensus/certificate.ts";
 import { ackMessage } from "../../../consensus/leading/messages.ts";
 import { makeProducersProof } from "../../../consensus/proofs/producersProof.ts";
 import { makeHeadProof } from "../../../consensus/proofs/proofs.ts";
-import { LightNode } from "../../../src/client/light/node.ts";
+import { LightNode } from "../../../src/client/light/lightNode.ts";
 import { Trust } from "../../../src/client/light/trust.ts";
 import { trustedGenesis } from "../../../src/client/light/trustedGenesis.ts";
 import { generateNodeKey } from "../../../src/directory/keys.ts";
@@ -51,7 +51,7 @@ function shownToNodes(dir: string, engine: "raft" | "bft") {
   const log = makeBlockLog(reader, genesis, (error) => {
     throw error;
   });
-  const shown = Array.from({ length: 4 * CHANGES }, (_, height) => log.changeProving(height));
+  const shown = Array.from({ length: 4 * CHANGES }, (_, height) => log.findChangeProof(height));
   reader.close();
   return shown;
 }
@@ -158,7 +158,9 @@ function serveChanges(count, changesAPage, onPage = () => undefined) {
     const named = { height, view: 1, configuration: setAfter(i).hash, nextConfiguration: next.hash };
     const headerBytes = headerMessage.encode({ ...first, ...named });
     const ack = ackMessage.encode({ view: 1, height, id: sha256Hex(headerBytes) });
-    const acks = [{ signer: key.publicKey, position: 0, signature: key.sign(signingDigest("ack", chainId, ack)) }];
+    const acks = [
+      { signer: key.publicKey, position: 0, signature: key.sign(computeSigningDigest("ack", chainId, ack)) },
+    ];
     const certificate = certificateMessage.encode({ view: 1, path: [headerBytes], acks });
     return { chainId, height, headerBytes, next, historyPath: [], certificate };
   };
@@ -172,7 +174,7 @@ function serveChanges(count, changesAPage, onPage = () => undefined) {
     return Response.json(makeProducersProof(chainId, above, page));
   };
   const ask = (now) =>
-    new LightNode(URL_OF_IT, { platform: { fetch, now } }, 10_000).block(
+    new LightNode(URL_OF_IT, { platform: { fetch, now } }, 10_000).fetchBlock(
       last.height,
       new Trust(trustedGenesis(file.value)),
     );

@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { toBase64Url } from "../../../base/base64url.ts";
 import { utf8 } from "../../../base/bytes.ts";
 import { checkSaved, LightClient, LightError } from "../../../src/client/light/index.ts";
-import { rangeOfEntries, rangeOfEntry } from "../../../src/client/light/state.ts";
+import { toEntriesRange, toEntryRange } from "../../../src/client/light/state.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { SHOP } from "../../fixtures/shop.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
@@ -48,7 +48,7 @@ function statePath(start: Uint8Array, end: Uint8Array, limit: number): string {
   return `/v1/proofs/state?start=${toBase64Url(start)}&end=${toBase64Url(end)}&limit=${limit}`;
 }
 
-const ENTRY_PATHS = COLLECTIONS.flatMap((name) => KEYS.map((key) => rangeOfEntry(name, key))).map(({ start, end }) =>
+const ENTRY_PATHS = COLLECTIONS.flatMap((name) => KEYS.map((key) => toEntryRange(name, key))).map(({ start, end }) =>
   statePath(start, end, 1),
 );
 
@@ -110,8 +110,8 @@ const pages = fc.record(
 const bounds = fc
   .tuple(
     fc.oneof(
-      fc.tuple(collections, keys).map((entry) => rangeOfEntry(...entry)),
-      fc.tuple(collections, pages).map((page) => rangeOfEntries(...page)),
+      fc.tuple(collections, keys).map((entry) => toEntryRange(...entry)),
+      fc.tuple(collections, pages).map((page) => toEntriesRange(...page)),
     ),
     fc.constantFrom("start", "end" as const),
   )

@@ -8,7 +8,7 @@ import {
   checkBlockProof,
   checkHeadProof,
   checkTransactionProof,
-  trustedWith,
+  buildTrustAnchor,
   type TrustedGenesis,
 } from "../../../consensus/proofs/proofs.ts";
 import { checkStateProof } from "../../../consensus/proofs/stateProof.ts";
@@ -16,8 +16,8 @@ import { checkProducersProof } from "../../../consensus/proofs/producersProof.ts
 import { isUsableKey } from "../../../chain/block/ed25519.ts";
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
 import type { Result } from "../../../base/result.ts";
-import { hexBytes } from "../../../base/bytes.ts";
-import { seededRandom } from "../../../base/random.ts";
+import { fromTrustedHex } from "../../../base/bytes.ts";
+import { createSeededRandom } from "../../../base/random.ts";
 import {
   checkEvidence,
   checkProducerEvidence,
@@ -25,8 +25,8 @@ import {
   PRODUCER_EVIDENCE_FORMAT,
   trustedGenesis,
 } from "../../../src/client/light/index.ts";
-import { isSignatureOf } from "../../../src/client/light/ed25519.ts";
-import { areSigned } from "../../../src/client/light/signatures.ts";
+import { isValidSignature } from "../../../src/client/light/ed25519.ts";
+import { areSignaturesValid } from "../../../src/client/light/signatures.ts";
 import { verifySignature } from "../../../src/system/signatures.ts";
 import { makeVectors, readVectors, type Vector, VECTORS_FILE } from "../../vectors/make.ts";
 
@@ -71,7 +71,7 @@ async function shown(
   for (const each of producers) {
     const known = checkProducersProof(each, trusted);
     if (!known.ok) throw new Error(known.error.detail);
-    trusted = trustedWith(trusted, known.value.changes);
+    trusted = buildTrustAnchor(trusted, known.value.changes);
   }
   const checked = check?.(proof, trusted);
   return checked?.ok === true && checked.value.claims.every(verifySignature) ? checked.value : undefined;
@@ -91,7 +91,7 @@ describe("proof vectors", () => {
   });
 
   it("A proof with any flipped bit is refused", async () => {
-    const random = seededRandom(9162);
+    const random = createSeededRandom(9162);
     for (const vector of cases.filter(({ valid }) => valid)) {
       const text = JSON.stringify(vector.proof);
       for (let i = 0; i < FLIPS; i++) {
@@ -117,13 +117,13 @@ describe("proof vectors", () => {
 
 describe("signature vectors", () => {
   it.each(signatures)("$name", async ({ key, message, signature, fault }) => {
-    const claim = { key, digest: hexBytes(message), signature: hexBytes(signature) };
+    const claim = { key, digest: fromTrustedHex(message), signature: fromTrustedHex(signature) };
     expect(verifySignature(claim)).toBe(fault === undefined);
-    expect(await areSigned([claim])).toBe(fault === undefined);
+    expect(await areSignaturesValid([claim])).toBe(fault === undefined);
     // A web page that came over plain http has no Web Cryptography.
     vi.stubGlobal("crypto", {});
     try {
-      expect(await areSigned([claim])).toBe(fault === undefined);
+      expect(await areSignaturesValid([claim])).toBe(fault === undefined);
     } finally {
       vi.unstubAllGlobals();
     }
@@ -131,14 +131,14 @@ describe("signature vectors", () => {
 
   it("A signature with any flipped bit is refused without Web Cryptography, too", () => {
     const { key, message, signature } = signatures.find(({ fault }) => fault === undefined) as (typeof signatures)[0];
-    const parts = [key, message, signature].map(hexBytes) as [Uint8Array, Uint8Array, Uint8Array];
-    expect(isSignatureOf(...parts)).toBe(true);
-    const random = seededRandom(8032);
+    const parts = [key, message, signature].map(fromTrustedHex) as [Uint8Array, Uint8Array, Uint8Array];
+    expect(isValidSignature(...parts)).toBe(true);
+    const random = createSeededRandom(8032);
     for (const part of parts) {
       for (let i = 0; i < 8; i++) {
         const [at, bit] = [Math.floor(random.next() * part.length), 1 << Math.floor(random.next() * 8)];
         part[at] = (part[at] as number) ^ bit;
-        expect(isSignatureOf(...parts)).toBe(false);
+        expect(isValidSignature(...parts)).toBe(false);
         part[at] = (part[at] as number) ^ bit;
       }
     }

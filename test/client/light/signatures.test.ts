@@ -3,11 +3,11 @@ import { createHash } from "node:crypto";
 import { ed25519, ED25519_TORSION_SUBGROUP } from "@noble/curves/ed25519.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
 import { afterEach, expect, it, vi } from "vitest";
-import { concatBytes, hexBytes, toHex, utf8 } from "../../../base/bytes.ts";
+import { concatBytes, fromTrustedHex, toHex, utf8 } from "../../../base/bytes.ts";
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
 import { sha256 } from "../../../base/hash.ts";
-import { areSigned } from "../../../src/client/light/signatures.ts";
-import { bestLibrary, NODE_CRYPTO } from "../../../src/system/ed25519Libraries.ts";
+import { areSignaturesValid } from "../../../src/client/light/signatures.ts";
+import { loadBestLibrary, NODE_CRYPTO } from "../../../src/system/ed25519Libraries.ts";
 import { verifyWith } from "../../../src/system/signatureCheck.ts";
 import { verifySignature, verifySignatures } from "../../../src/system/signatures.ts";
 import { signatureVectors } from "../../vectors/signatures.ts";
@@ -24,9 +24,9 @@ async function agreedVerdicts(claims: readonly SignatureClaim[]): Promise<boolea
   const ofNode = claims.map(verifySignature);
   expect(claims.map((claim) => verifyWith(NODE_CRYPTO, claim))).toEqual(ofNode);
   expect(await verifySignatures([...claims, ...claims, ...claims])).toEqual([...ofNode, ...ofNode, ...ofNode]);
-  expect(await Promise.all(claims.map((claim) => areSigned([claim])))).toEqual(ofNode);
+  expect(await Promise.all(claims.map((claim) => areSignaturesValid([claim])))).toEqual(ofNode);
   vi.stubGlobal("crypto", {});
-  expect(await Promise.all(claims.map((claim) => areSigned([claim])))).toEqual(ofNode);
+  expect(await Promise.all(claims.map((claim) => areSignaturesValid([claim])))).toEqual(ofNode);
   return ofNode;
 }
 
@@ -55,15 +55,15 @@ it("Signatures with points of mixed order are checked by the equation without th
   expect(verdicts.filter((isValid) => isValid).length).toBeGreaterThan(1);
   // The equation with the cofactor accepts what a node refuses.
   const { key, digest, signature } = claims[verdicts.indexOf(false)] as SignatureClaim;
-  expect(ed25519.verify(signature, digest, hexBytes(key), { zip215: false })).toBe(true);
+  expect(ed25519.verify(signature, digest, fromTrustedHex(key), { zip215: false })).toBe(true);
 });
 
 it("All signature verifiers agree on points of small order and on non-canonical encodings", async () => {
   const vectors = signatureVectors();
   const claims = vectors.map(({ key, message, signature }) => ({
     key,
-    digest: hexBytes(message),
-    signature: hexBytes(signature),
+    digest: fromTrustedHex(message),
+    signature: fromTrustedHex(signature),
   }));
   expect(await agreedVerdicts(claims)).toEqual(vectors.map(({ fault }) => fault === undefined));
 });
@@ -81,15 +81,15 @@ it("libsodium is used where it loads, and node:crypto elsewhere", () => {
   const withoutBinary = (): never => {
     throw new Error("no binary for this platform");
   };
-  expect(bestLibrary().name).toBe("libsodium");
-  expect(bestLibrary(withoutBinary)).toBe(NODE_CRYPTO);
+  expect(loadBestLibrary().name).toBe("libsodium");
+  expect(loadBestLibrary(withoutBinary)).toBe(NODE_CRYPTO);
 });
 
 it("libsodium and node:crypto make the same signature, and refuse it with any bit changed", () => {
   const [seed, digest] = [bytesOf("seed"), bytesOf("digest")];
   const key = toHex(ed25519.getPublicKey(seed));
-  for (const library of [bestLibrary(), NODE_CRYPTO]) {
-    const signature = Uint8Array.from(library.signerOf(seed)(digest));
+  for (const library of [loadBestLibrary(), NODE_CRYPTO]) {
+    const signature = Uint8Array.from(library.createSigner(seed)(digest));
     expect(signature).toEqual(ed25519.sign(digest, seed));
     expect(verifyWith(library, { key, digest, signature })).toBe(true);
     for (let bit = 0; bit < 512; bit++) {

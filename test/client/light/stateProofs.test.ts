@@ -10,11 +10,11 @@ import { StateTree } from "../../../chain/state/tree/stateTree.ts";
 import { type ProvenState, STATE_PROOF_FORMAT, type StateProof } from "../../../consensus/proofs/stateProof.ts";
 import { LightClient, type LightError } from "../../../src/client/light/index.ts";
 import { StoredCollection } from "../../../src/application/collection.ts";
-import { rangeText, readableKey, writtenIn } from "../../../src/client/light/readableState.ts";
+import { describeKeyRange, toReadableKey, describeWriteHeight } from "../../../src/client/light/readableState.ts";
 import { checkSaved } from "../../../src/client/light/savedProof.ts";
-import { provenEntries, rangeOfEntries } from "../../../src/client/light/state.ts";
+import { toProvenEntries, toEntriesRange } from "../../../src/client/light/state.ts";
 import { verifyValue } from "../../../src/explorer/verify.ts";
-import { provenRange } from "../../../src/node/reads/provenRange.ts";
+import { readProvenRange } from "../../../src/node/reads/provenRange.ts";
 import { StateReader } from "../../../src/storage/derived/stateDatabase.ts";
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../../fixtures/makeChain.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
@@ -210,19 +210,19 @@ describe("proofs of the state", () => {
   });
 
   it("A state key that is not in the format of a collection is shown as base64url", () => {
-    const keyOf = (text: string) => readableKey(Buffer.from(text, "latin1"), "tickets");
+    const keyOf = (text: string) => toReadableKey(Buffer.from(text, "latin1"), "tickets");
     expect(keyOf("tickets\0\x02ann\0\x27")).toEqual({ collection: "tickets", key: ["ann", true] });
     for (const text of ["tickets", "tickets\0", "tickets\0\x02ann", "tickets\0\x21ab", "tickets\0?"])
       expect(keyOf(text)).toEqual({ key: { base64url: Buffer.from(text, "latin1").toString("base64url") } });
   });
 
   it("An entry's version is shown as a block of this chain, an earlier chain, or the genesis", () => {
-    expect([writtenIn(8, 6), writtenIn(6, 6), writtenIn(3), writtenIn(0)]).toEqual([
-      "block 2",
-      "an earlier chain",
-      "block 3",
-      "the genesis",
-    ]);
+    expect([
+      describeWriteHeight(8, 6),
+      describeWriteHeight(6, 6),
+      describeWriteHeight(3),
+      describeWriteHeight(0),
+    ]).toEqual(["block 2", "an earlier chain", "block 3", "the genesis"]);
   });
 
   it.each([
@@ -240,7 +240,7 @@ describe("proofs of the state", () => {
   ])("In %s, the range from %j to %j is called '%s'", (application, start, end, text) => {
     const bytes = (key: string) => Buffer.from(key, "latin1");
     expect(
-      rangeText({ start: bytes(start), end: end === undefined ? end : bytes(end), entries: [] }, application),
+      describeKeyRange({ start: bytes(start), end: end === undefined ? end : bytes(end), entries: [] }, application),
     ).toBe(text);
   });
 
@@ -261,12 +261,12 @@ describe("proofs of the state", () => {
       const collection = new StoredCollection<{ title: string }, string>(name, access);
       for (const each of keys) collection.set(each, { title: `of ${each}` });
     }
-    const tree = StateTree.seed().grown(100, range);
+    const tree = StateTree.createIncomplete().extendCoverage(100, range);
     const pageAfter = (after?: string) => {
-      const { start, end } = rangeOfEntries("tickets", after === undefined ? {} : { after });
-      const proven = provenRange({ tree, ...access }, start, end, { entries: 2, bytes: 1_000_000 });
+      const { start, end } = toEntriesRange("tickets", after === undefined ? {} : { after });
+      const proven = readProvenRange({ tree, ...access }, start, end, { entries: 2, bytes: 1_000_000 });
       const state = { ...proven.range, height: 7, header: { time: 1 } } as unknown as ProvenState;
-      return provenEntries<{ title: string }>("tickets", {}, state);
+      return toProvenEntries<{ title: string }>("tickets", {}, state);
     };
     const first = pageAfter();
     expect(first).toMatchObject({

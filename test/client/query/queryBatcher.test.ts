@@ -8,8 +8,8 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { err, ok } from "../../../base/result.ts";
 import { CairnClient, type ClientError } from "../../../src/client/index.ts";
 import { QueryBatcher } from "../../../src/client/query/queryBatcher.ts";
-import type { Answer, NoAnswer } from "../../../src/client/request/httpRequest.ts";
-import { WEB } from "../../../src/client/request/platform.ts";
+import type { NodeResponse, NoResponse } from "../../../src/client/request/httpRequest.ts";
+import { WEB_PLATFORM } from "../../../src/client/request/platform.ts";
 import { appOf, FakeNode, testGenesis } from "../../http/fakeNode.ts";
 
 /** @param answerBatch takes the place of the first node's route for batches */
@@ -118,14 +118,14 @@ test("Queries pass a proxy that has no backend for batches", async () => {
   expect(asked).toEqual(["queries", ...Array(4).fill("echo")]);
 });
 
-test.each<[string, number, Partial<Answer | NoAnswer>]>([
+test.each<[string, number, Partial<NodeResponse | NoResponse>]>([
   ["a quorum", 0, { kind: "answer", status: 503, text: '{"error":{"code":"NO_QUORUM"}}' }],
   ["a connection", 0, { kind: "lost", why: "unreachable", wasNotSent: true }],
   ["room in the node", 4, { kind: "answer", status: 503, text: '{"error":{"code":"BUSY"}}' }],
   ["room for its client", 4, { kind: "answer", status: 429, text: '{"error":{"code":"CLIENT_LIMIT"}}' }],
 ])("A batch that lacks %s leads to %i single queries, and batches go on", async (_, singles, failure) => {
   const exchange = vi.fn(async () => failure);
-  const batcher = new QueryBatcher({ platform: WEB, exchange } as never);
+  const batcher = new QueryBatcher({ platform: WEB_PLATFORM, exchange } as never);
   const [node, request] = [{ url: "" } as never, { path: "", timeoutMs: 30_000, maxBytes: 100 }];
   for (let i = 0; i < 2; i++) await Promise.all(NUMBERS.map(() => batcher.exchange(node, request, "", "")));
   expect(exchange).toHaveBeenCalledTimes(2 * (1 + singles));

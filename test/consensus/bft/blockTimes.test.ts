@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
-import { timeoutEntry } from "../../../consensus/bft/certificates.ts";
+import { encodeTimeoutEntry } from "../../../consensus/bft/certificates.ts";
 import { EMPTY_BLOCKS_MAX } from "../../../consensus/bft/guarantees.ts";
 import type { MisbehaviourDetector } from "../../../consensus/bft/misbehaviour.ts";
 import type { BftHost } from "../../../consensus/bft/host.ts";
-import { type BftRecord, initialBftRecord } from "../../../consensus/bft/record.ts";
+import { type BftRecord, createBftRecord } from "../../../consensus/bft/record.ts";
 import { Voting } from "../../../consensus/bft/voting.ts";
 import type { VoteRecord } from "../../../consensus/record/voteRecord.ts";
 import { CONSENSUS_DEFAULTS } from "../../../consensus/constants.ts";
@@ -22,7 +22,7 @@ function makeVoter(view: number, certified = root) {
   const world = {
     now: START_TIME,
     toldMs: 0,
-    content: { ...initialBftRecord(refOf(root)), view, highQc: refOf(certified) },
+    content: { ...createBftRecord(refOf(root)), view, highQc: refOf(certified) },
   };
   const note = (changed: Partial<BftRecord>): void => void (world.content = { ...world.content, ...changed });
   const record = {
@@ -32,18 +32,18 @@ function makeVoter(view: number, certified = root) {
     get content() {
       return world.content;
     },
-    note,
-    change: note,
+    updateInMemory: note,
+    updateAndPersist: note,
   } as unknown as VoteRecord<BftRecord>;
   const prepared: number[] = [];
   const engine = {
     self: KEYS[0],
     ledger,
     now: () => world.now,
-    earlyByMs: ({ block }) => Math.max(0, block.header.time - world.now - world.toldMs),
-    lateByMs: ({ block }) => Math.max(0, world.now + world.toldMs - block.header.time),
+    computeEarlyMs: ({ block }) => Math.max(0, block.header.time - world.now - world.toldMs),
+    computeLateMs: ({ block }) => Math.max(0, world.now + world.toldMs - block.header.time),
     settings: CONSENSUS_DEFAULTS,
-    irreversibleIdAt: () => undefined,
+    getIrreversibleId: () => undefined,
     signVote: (_, { height }) => {
       prepared.push(height);
       return new Uint8Array(64);
@@ -53,7 +53,7 @@ function makeVoter(view: number, certified = root) {
     engine,
     record,
     { mayVote: true },
-    { entered: () => undefined, isLeading: false, usualTimeoutMs: TIMEOUT_MS },
+    { onViewEntered: () => undefined, isLeading: false, usualTimeoutMs: TIMEOUT_MS },
     {} as MisbehaviourDetector,
     refOf(root),
     () => undefined,
@@ -156,7 +156,7 @@ it.each([
   const opener = naiveChild(genesis, old, { view: 2, time: START_TIME + HOUR_MS });
   take(old, opener);
   const report = { signer: 0, highQc: refOf(isReported ? old : root), signature: new Uint8Array(64) };
-  Object.assign(ledger.head.block, { entry: timeoutEntry(2, [report], new Uint8Array(0)) });
+  Object.assign(ledger.head.block, { entry: encodeTimeoutEntry(2, [report], new Uint8Array(0)) });
   world.now = START_TIME + HOUR_MS;
   voting.tick();
   expect(prepared).toEqual(isReported ? [2] : []);

@@ -3,19 +3,19 @@ import { describe, expect, it } from "vitest";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { type BlockRef, headerMessage } from "../../../chain/block/header.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
-import { lookupOf } from "../../../chain/producers/producerSets.ts";
-import { signingDigest } from "../../../chain/block/signing.ts";
+import { createStaticLookup } from "../../../chain/producers/producerSets.ts";
+import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import { MisbehaviourDetector } from "../../../consensus/bft/misbehaviour.ts";
 import {
   decodeEvidence,
   evidenceMessage,
-  evidenceOfBlocks,
-  evidenceOfReport,
-  evidenceOfVotes,
+  encodeBlockEvidence,
+  encodeReportEvidence,
+  encodeVoteEvidence,
   type SignedHeader,
 } from "../../../consensus/bft/evidence.ts";
-import { type SignedVote, viewChangeDigest, voteDigest } from "../../../consensus/bft/messages.ts";
-import { hexBytes, utf8 } from "../../../base/bytes.ts";
+import { type SignedVote, hashViewChange, hashVote } from "../../../consensus/bft/messages.ts";
+import { fromTrustedHex, utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import { FakeSignatures } from "../../../tools/sim/world/fakeSignatures.ts";
 import { CHAIN_ID, KEYS, naiveChild, naiveGenesis, testGenesis } from "../../fixtures/naiveChain.ts";
@@ -34,19 +34,19 @@ const threeB = naiveChild(genesis, twoB, { view: 1 });
 
 function vote({ view, height, id }: BlockRef, commit = false): SignedVote {
   const ref = { view, height, id };
-  return { commit, vote: ref, signature: keys.sign(BYZANTINE, voteDigest(CHAIN_ID, commit, ref)) };
+  return { commit, vote: ref, signature: keys.sign(BYZANTINE, hashVote(CHAIN_ID, commit, ref)) };
 }
 function report(view: number, { view: v, height, id }: BlockRef) {
   const content = { view, highQc: { view: v, height, id } };
-  return { ...content, signature: keys.sign(BYZANTINE, viewChangeDigest(CHAIN_ID, content)) };
+  return { ...content, signature: keys.sign(BYZANTINE, hashViewChange(CHAIN_ID, content)) };
 }
 /** Header that the Byzantine producer signed. */
 function header(fields: { readonly height: number; readonly view: number; readonly time: number }): SignedHeader {
   const headerBytes = headerMessage.encode({ ...twoA.block.header, ...fields, producer: BYZANTINE });
-  const digest = signingDigest("block", CHAIN_ID, hexBytes(sha256Hex(headerBytes)));
+  const digest = computeSigningDigest("block", CHAIN_ID, fromTrustedHex(sha256Hex(headerBytes)));
   return { headerBytes, signature: keys.sign(BYZANTINE, digest) };
 }
-const open = (bytes: Uint8Array) => decodeEvidence(bytes, CHAIN_ID, lookupOf(configuration));
+const open = (bytes: Uint8Array) => decodeEvidence(bytes, CHAIN_ID, createStaticLookup(configuration));
 const headerOf = ({ block }: Pick<BlockNode, "block">): Uint8Array => block.headerBytes;
 
 /** Producer against which the bytes are valid evidence, if all signatures are valid. */
@@ -61,18 +61,18 @@ describe("evidence from two blocks", () => {
   const first = header({ height: 2, view: 1, time: 5 });
 
   it("Two blocks with the same producer, view and height are evidence", () => {
-    expect(proves(evidenceOfBlocks(first, header({ height: 2, view: 1, time: 6 })))).toBe(BYZANTINE);
+    expect(proves(encodeBlockEvidence(first, header({ height: 2, view: 1, time: 6 })))).toBe(BYZANTINE);
   });
 
   it.each([
     ["one block twice", first],
     ["of two heights", header({ height: 3, view: 1, time: 6 })],
     ["of two views", header({ height: 2, view: 2, time: 6 })],
-  ])("Two blocks are not evidence: %s", (_, second) => expect(open(evidenceOfBlocks(first, second)).ok).toBe(false));
+  ])("Two blocks are not evidence: %s", (_, second) => expect(open(encodeBlockEvidence(first, second)).ok).toBe(false));
 
   it("Two blocks are not evidence if one signature is false", () => {
     const forged = { ...header({ height: 2, view: 1, time: 6 }), signature: new Uint8Array(64) };
-    expect(proves(evidenceOfBlocks(first, forged))).toBeUndefined();
+    expect(proves(encodeBlockEvidence(first, forged))).toBeUndefined();
   });
 });
 
@@ -82,7 +82,7 @@ describe("evidence from two votes", () => {
     ["of commits at one place", vote(twoA, true), vote(twoB, true), []],
     ["on two branches of a view, with the headers between them", vote(twoB), vote(threeA), [threeA, twoA]],
   ])("Two votes are evidence: %s", (_, first, second, path) => {
-    expect(proves(evidenceOfVotes(BYZANTINE, first, second, path.map(headerOf)))).toBe(BYZANTINE);
+    expect(proves(encodeVoteEvidence(BYZANTINE, first, second, path.map(headerOf)))).toBe(BYZANTINE);
   });
 
   it.each([
@@ -95,18 +95,18 @@ describe("evidence from two votes", () => {
     ["a path with a gap", vote(twoB), vote(threeA), [threeA, twoB]],
     ["of two views", vote({ ...twoB, view: 2 }), vote(twoA), []],
   ])("Two votes are not evidence: %s", (_, first, second, path) => {
-    expect(open(evidenceOfVotes(BYZANTINE, first, second, path.map(headerOf))).ok).toBe(false);
+    expect(open(encodeVoteEvidence(BYZANTINE, first, second, path.map(headerOf))).ok).toBe(false);
   });
 
   it("Two votes are not evidence against a producer that did not sign them", () => {
-    expect(proves(evidenceOfVotes(KEYS[1] as string, vote(twoA), vote(twoB), []))).toBeUndefined();
-    expect(open(evidenceOfVotes(sha256Hex(utf8("no producer")), vote(twoA), vote(twoB), [])).ok).toBe(false);
+    expect(proves(encodeVoteEvidence(KEYS[1] as string, vote(twoA), vote(twoB), []))).toBeUndefined();
+    expect(open(encodeVoteEvidence(sha256Hex(utf8("no producer")), vote(twoA), vote(twoB), [])).ok).toBe(false);
   });
 });
 
 describe("evidence from a view change", () => {
   it("A view change that reports less than its signer has committed is evidence", () => {
-    expect(proves(evidenceOfReport(BYZANTINE, vote(twoA, true), report(2, one)))).toBe(BYZANTINE);
+    expect(proves(encodeReportEvidence(BYZANTINE, vote(twoA, true), report(2, one)))).toBe(BYZANTINE);
   });
 
   it.each([
@@ -115,15 +115,15 @@ describe("evidence from a view change", () => {
     ["less than was prepared only", vote(twoA), report(2, one)],
     ["less, for the view of the commit itself", vote(twoA, true), report(1, one)],
   ])("A view change that reports %s is not evidence", (_, commit, asked) =>
-    expect(open(evidenceOfReport(BYZANTINE, commit, asked)).ok).toBe(false),
+    expect(open(encodeReportEvidence(BYZANTINE, commit, asked)).ok).toBe(false),
   );
 });
 
 describe("the encoding of evidence", () => {
   it("A piece of evidence contains exactly one kind", () => {
     expect(open(new Uint8Array(0)).ok).toBe(false);
-    const both = evidenceMessage.decode(evidenceOfVotes(BYZANTINE, vote(twoA), vote(twoB), []));
-    const more = evidenceMessage.decode(evidenceOfReport(BYZANTINE, vote(twoA, true), report(2, one)));
+    const both = evidenceMessage.decode(encodeVoteEvidence(BYZANTINE, vote(twoA), vote(twoB), []));
+    const more = evidenceMessage.decode(encodeReportEvidence(BYZANTINE, vote(twoA, true), report(2, one)));
     if (!both.ok || !more.ok) throw new Error("not even evidence");
     expect(open(evidenceMessage.encode({ ...both.value, ...more.value, twoVotes: both.value.twoVotes! })).ok).toBe(
       false,
@@ -151,26 +151,26 @@ describe("the detector of misbehaviour", () => {
     ["the higher one first", [threeA, twoB]],
   ])("The detector reports votes on two branches once, %s", (_, blocks) => {
     const { found, misbehaviour } = detector();
-    misbehaviour.vote(BYZANTINE, vote(one));
-    for (const block of blocks) misbehaviour.vote(BYZANTINE, vote(block));
-    misbehaviour.vote(BYZANTINE, vote(threeB));
+    misbehaviour.onVote(BYZANTINE, vote(one));
+    for (const block of blocks) misbehaviour.onVote(BYZANTINE, vote(block));
+    misbehaviour.onVote(BYZANTINE, vote(threeB));
     expect(found).toEqual(["twoVotes"]);
   });
 
   it("A surplus prepare with a false signature hides no earlier vote from the detector", () => {
     const { found, misbehaviour } = detector();
-    misbehaviour.vote(BYZANTINE, vote(twoA));
-    misbehaviour.vote(BYZANTINE, { ...vote(threeA), signature: new Uint8Array(64) }, true);
-    misbehaviour.vote(BYZANTINE, vote(threeB));
+    misbehaviour.onVote(BYZANTINE, vote(twoA));
+    misbehaviour.onVote(BYZANTINE, { ...vote(threeA), signature: new Uint8Array(64) }, true);
+    misbehaviour.onVote(BYZANTINE, vote(threeB));
     expect(found).toEqual(["twoVotes"]);
   });
 
   it("The detector reports a view change below a commit, whichever came first", () => {
     for (const order of [0, 1]) {
       const { found, misbehaviour } = detector();
-      if (order === 0) misbehaviour.vote(BYZANTINE, vote(twoA, true));
-      misbehaviour.viewChange(BYZANTINE, report(3, one));
-      if (order === 1) misbehaviour.vote(BYZANTINE, vote(twoA, true));
+      if (order === 0) misbehaviour.onVote(BYZANTINE, vote(twoA, true));
+      misbehaviour.onViewChange(BYZANTINE, report(3, one));
+      if (order === 1) misbehaviour.onVote(BYZANTINE, vote(twoA, true));
       expect(found).toEqual(["lessReported"]);
     }
   });
@@ -178,26 +178,26 @@ describe("the detector of misbehaviour", () => {
   it("The detector accepts votes on one branch in any order, and true view changes", () => {
     const { found, misbehaviour } = detector();
     for (const commit of [false, true])
-      for (const block of [twoA, one, threeA, twoA]) misbehaviour.vote(BYZANTINE, vote(block, commit));
-    misbehaviour.viewChange(BYZANTINE, report(2, threeA));
+      for (const block of [twoA, one, threeA, twoA]) misbehaviour.onVote(BYZANTINE, vote(block, commit));
+    misbehaviour.onViewChange(BYZANTINE, report(2, threeA));
     expect(found).toEqual([]);
   });
 
   it("The detector ignores votes whose view or height differs from those of their block", () => {
     const { found, misbehaviour } = detector();
     for (const commit of [false, true]) {
-      misbehaviour.vote(BYZANTINE, vote({ view: 1, height: threeA.height, id: twoA.id }, commit));
-      misbehaviour.vote(BYZANTINE, vote({ view: 1, height: threeA.height + 5, id: threeA.id }, commit));
-      misbehaviour.vote(BYZANTINE, vote({ view: 7, height: twoA.height, id: twoB.id }, commit));
+      misbehaviour.onVote(BYZANTINE, vote({ view: 1, height: threeA.height, id: twoA.id }, commit));
+      misbehaviour.onVote(BYZANTINE, vote({ view: 1, height: threeA.height + 5, id: threeA.id }, commit));
+      misbehaviour.onVote(BYZANTINE, vote({ view: 7, height: twoA.height, id: twoB.id }, commit));
     }
-    misbehaviour.vote(BYZANTINE, vote(twoA));
+    misbehaviour.onVote(BYZANTINE, vote(twoA));
     expect(found).toEqual([]);
   });
 
   it("The detector lets go of an earlier view's blocks, however high they are", () => {
     const { misbehaviour } = detector();
-    for (const node of [twoA, threeA]) misbehaviour.block(node as unknown as BlockNode);
-    misbehaviour.forgetUpTo({ view: threeA.view + 1, height: 1 });
+    for (const node of [twoA, threeA]) misbehaviour.onBlock(node as unknown as BlockNode);
+    misbehaviour.pruneUpTo({ view: threeA.view + 1, height: 1 });
     expect(misbehaviour.size).toBe(0);
   });
 
@@ -206,7 +206,7 @@ describe("the detector of misbehaviour", () => {
     const [theirs, ours] = [KEYS[2], KEYS[3]].map((producer) =>
       naiveChild(genesis, one, { view: 2, producer: producer as string }),
     ) as [typeof one, typeof one];
-    for (const node of [theirs, ours]) misbehaviour.block(node as unknown as BlockNode);
+    for (const node of [theirs, ours]) misbehaviour.onBlock(node as unknown as BlockNode);
     expect(found).toEqual([]);
   });
 });

@@ -3,19 +3,19 @@ import { describe, expect, it } from "vitest";
 import type { Block } from "../../../chain/block/block.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { BlockRef } from "../../../chain/block/header.ts";
-import { lookupOf, singleSet } from "../../../chain/producers/producerSets.ts";
-import { encodeQuorumCertificate, timeoutEntry } from "../../../consensus/bft/certificates.ts";
-import { bftHeaderRule } from "../../../consensus/bft/headerRule.ts";
-import { certificateDecoder } from "../../../consensus/engines.ts";
+import { createStaticLookup, makeSingleSet } from "../../../chain/producers/producerSets.ts";
+import { encodeQuorumCertificate, encodeTimeoutEntry } from "../../../consensus/bft/certificates.ts";
+import { createBftHeaderRule } from "../../../consensus/bft/headerRule.ts";
+import { createCertificateDecoder } from "../../../consensus/engines.ts";
 import { CHAIN_ID, fakeSignature, KEYS, naiveChild, naiveGenesis, testGenesis } from "../../fixtures/naiveChain.ts";
 
 const genesis = testGenesis({}, KEYS.slice(0, 4));
 const zero = naiveGenesis(genesis);
 const reported = naiveChild(genesis, zero, { view: 1 });
-const { findProducerSets } = lookupOf(genesis.configuration);
-const rule = bftHeaderRule(
+const { findProducerSets } = createStaticLookup(genesis.configuration);
+const rule = createBftHeaderRule(
   { chainId: CHAIN_ID, findProducerSets, genesis: { view: 0, height: 0, id: zero.id } },
-  certificateDecoder(genesis),
+  createCertificateDecoder(genesis),
 );
 
 const sign = (signer: number) => ({ signer, signature: fakeSignature(`${signer}`) });
@@ -27,15 +27,16 @@ const reports = [0, 1, 2].map((signer) => ({ ...sign(signer), highQc: { view, he
 const block = {
   id: "b".repeat(64),
   header: { height: 41, view: 5, producer: KEYS[5 % 4], irreversibleHeight: 30 },
-  entry: timeoutEntry(5, reports, highest),
+  entry: encodeTimeoutEntry(5, reports, highest),
 } as unknown as Block;
 const parent = {
   block: { id: "a".repeat(64), header: { height: 40, view: 4, closing: false, irreversibleHeight: 30 } },
-  setsAfter: singleSet(genesis.configuration),
+  setsAfter: makeSingleSet(genesis.configuration),
 } as unknown as BlockNode;
 
 describe("a report about a block below those in memory", () => {
-  const judge = (idAt: (height: number) => string | undefined) => rule(block, parent, { idAt, findProducerSets })?.code;
+  const judge = (idAt: (height: number) => string | undefined) =>
+    rule(block, parent, { getAncestorId: idAt, findProducerSets })?.code;
 
   it("The reported block counts as an ancestor if the block at its height is unknown", () => {
     expect(judge((at) => (at < 30 ? undefined : "a".repeat(64)))).toBeUndefined();

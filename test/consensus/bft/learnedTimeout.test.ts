@@ -17,9 +17,9 @@ class Chain {
   commit(tookMs: number, blocks = 1): number {
     for (let i = 0; i < blocks; i++) {
       this.block = { ...this.block, height: this.block.height + 1 };
-      this.timeout.arrived(this.block, this.now);
+      this.timeout.onBlockArrived(this.block, this.now);
       this.now += tookMs;
-      this.timeout.committed(this.block, this.leader, this.now);
+      this.timeout.onCommit(this.block, this.leader, this.now);
     }
     return Math.round(this.timeout.ms);
   }
@@ -62,10 +62,10 @@ it("The timeout is at most eight times the setting, and comes down with fast com
 it("The time that a block waits for a view change teaches nothing", () => {
   const chain = new Chain();
   for (let turn = 0; turn < 7; turn++) {
-    chain.timeout.arrived({ ...chain.block, height: chain.block.height + 1 }, chain.now);
+    chain.timeout.onBlockArrived({ ...chain.block, height: chain.block.height + 1 }, chain.now);
     chain.handOver();
     chain.now += 1_200;
-    chain.timeout.committed({ ...chain.block, height: chain.block.height + 1 }, chain.leader, chain.now);
+    chain.timeout.onCommit({ ...chain.block, height: chain.block.height + 1 }, chain.leader, chain.now);
   }
   expect(chain.timeout.ms).toBe(1_000);
 });

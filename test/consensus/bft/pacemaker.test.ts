@@ -3,7 +3,7 @@ import { Pacemaker } from "../../../consensus/bft/pacemaker.ts";
 
 it("The next leader gets a whole timeout, however late the closing block of the view before commits", () => {
   let now = 0;
-  const host = { settings: { viewTimeoutMs: 1_000 }, now: () => now, random: () => 0, diskMs: () => 0 };
+  const host = { settings: { viewTimeoutMs: 1_000 }, now: () => now, random: () => 0, getDiskMs: () => 0 };
   const pacemaker = new Pacemaker(host, () => ({ current: { producers: ["a", "b", "c", "d"] } }));
   pacemaker.update(true, 7, undefined);
   now = 999;

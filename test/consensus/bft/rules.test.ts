@@ -3,30 +3,36 @@ import { describe, expect, it } from "vitest";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import type { BlockRef } from "../../../chain/block/header.ts";
 import {
-  afterCommit,
-  afterEntering,
-  afterPrepare,
-  afterViewChange,
-  faultsOf,
-  isReport,
-  leaderOf,
-  mayCommit,
-  mayPrepare,
-  openingFault,
-  type Precedes,
-  type Promises,
-  proofFault,
-  quorumOf,
-  reportOf,
-  viewToJoin,
+  applyCommit,
+  applyViewEntry,
+  applyPrepare,
+  applyViewChange,
+  getMaxFaults,
+  isValidReport,
+  getViewLeader,
+  canCommit,
+  canPrepare,
+  findOpeningFault,
+  type AncestorPredicate,
+  type VotingState,
+  findProofFault,
+  getQuorumSize,
+  getBlockToReport,
+  findViewToJoin,
 } from "../../../consensus/bft/rules.ts";
 import { KEYS } from "../../fixtures/naiveChain.ts";
 
 /** Block whose id spells its ancestry: "ab" is a child of "a". */
 const block = (view: number, id: string): BlockRef => ({ view, height: id.length, id });
-const precedes: Precedes = (ancestor, of) => of.id.startsWith(ancestor.id);
+const precedes: AncestorPredicate = (ancestor, of) => of.id.startsWith(ancestor.id);
 const zero = block(0, "");
-const fresh: Promises = { view: 1, viewChangeSent: 0, lastPrepared: undefined, lastCommitted: undefined, highQc: zero };
+const fresh: VotingState = {
+  view: 1,
+  viewChangeSent: 0,
+  lastPrepared: undefined,
+  lastCommitted: undefined,
+  highQc: zero,
+};
 
 describe("quorums, of which any two share an honest producer", () => {
   it.each([
@@ -39,7 +45,7 @@ describe("quorums, of which any two share an honest producer", () => {
     [100, 67, 33],
   ])("A set of %i producers has quorums of %i, with up to %i Byzantine producers", (n, quorum, faults) => {
     const set = makeConfiguration(Array.from({ length: n }, (_, i) => `${i}`.padStart(64, "0")));
-    expect([quorumOf(set), faultsOf(set)]).toEqual([quorum, faults]);
+    expect([getQuorumSize(set), getMaxFaults(set)]).toEqual([quorum, faults]);
     expect(2 * quorum - n).toBeGreaterThan(faults);
     // The honest producers alone form a quorum.
     expect(n - faults).toBeGreaterThanOrEqual(quorum);
@@ -47,60 +53,60 @@ describe("quorums, of which any two share an honest producer", () => {
 
   it("The producers take turns as leader", () => {
     const set = makeConfiguration(KEYS.slice(0, 4));
-    expect([0, 1, 5].map((view) => leaderOf({ current: set }, view))).toEqual([KEYS[0], KEYS[1], KEYS[1]]);
+    expect([0, 1, 5].map((view) => getViewLeader({ current: set }, view))).toEqual([KEYS[0], KEYS[1], KEYS[1]]);
   });
 });
 
 describe("prepares", () => {
   it("All prepared blocks of a view are on one chain [B4]", () => {
-    const promises = afterPrepare(fresh, block(1, "ab"));
-    expect(mayPrepare(promises, block(1, "abc"), precedes)).toBe(true);
-    expect(mayPrepare(promises, block(1, "ab"), precedes)).toBe(true);
-    expect(mayPrepare(promises, block(1, "ac"), precedes)).toBe(false);
-    expect(mayPrepare(afterEntering(promises, 2), block(2, "ac"), precedes)).toBe(true);
+    const promises = applyPrepare(fresh, block(1, "ab"));
+    expect(canPrepare(promises, block(1, "abc"), precedes)).toBe(true);
+    expect(canPrepare(promises, block(1, "ab"), precedes)).toBe(true);
+    expect(canPrepare(promises, block(1, "ac"), precedes)).toBe(false);
+    expect(canPrepare(applyViewEntry(promises, 2), block(2, "ac"), precedes)).toBe(true);
   });
 
   it("A block is prepared only in its own view, and not after a view change for a later one", () => {
-    expect(mayPrepare(fresh, block(2, "a"), precedes)).toBe(false);
-    expect(mayPrepare(afterViewChange(fresh, 2), block(1, "a"), precedes)).toBe(false);
-    expect(mayPrepare(afterViewChange(fresh, 2), block(2, "a"), precedes)).toBe(true);
+    expect(canPrepare(fresh, block(2, "a"), precedes)).toBe(false);
+    expect(canPrepare(applyViewChange(fresh, 2), block(1, "a"), precedes)).toBe(false);
+    expect(canPrepare(applyViewChange(fresh, 2), block(2, "a"), precedes)).toBe(true);
   });
 });
 
 describe("commits and view changes", () => {
   it("A block is not committed after a view change for a later view [B6]", () => {
-    expect(mayCommit(fresh, block(1, "a"), precedes)).toBe(true);
-    expect(mayCommit(afterViewChange(fresh, 2), block(1, "a"), precedes)).toBe(false);
-    expect(mayCommit(afterEntering(fresh, 2), block(1, "a"), precedes)).toBe(true);
+    expect(canCommit(fresh, block(1, "a"), precedes)).toBe(true);
+    expect(canCommit(applyViewChange(fresh, 2), block(1, "a"), precedes)).toBe(false);
+    expect(canCommit(applyViewEntry(fresh, 2), block(1, "a"), precedes)).toBe(true);
   });
 
   it("A commit extends the last one of its view, and never returns to an earlier view", () => {
-    const promises = afterCommit(fresh, block(2, "ab"));
+    const promises = applyCommit(fresh, block(2, "ab"));
     expect(promises.view).toBe(2);
-    expect(mayCommit(promises, block(2, "abc"), precedes)).toBe(true);
-    expect(mayCommit(promises, block(2, "ac"), precedes)).toBe(false);
-    expect(mayCommit(promises, block(1, "a"), precedes)).toBe(false);
-    expect(mayCommit(promises, block(3, "ac"), precedes)).toBe(true);
+    expect(canCommit(promises, block(2, "abc"), precedes)).toBe(true);
+    expect(canCommit(promises, block(2, "ac"), precedes)).toBe(false);
+    expect(canCommit(promises, block(1, "a"), precedes)).toBe(false);
+    expect(canCommit(promises, block(3, "ac"), precedes)).toBe(true);
   });
 
   it("A view change reports the highest certified block, which is not below the last commit [B7]", () => {
-    const promises = afterCommit(afterCommit(fresh, block(1, "a")), block(1, "ab"));
-    expect(reportOf(afterViewChange(promises, 5))).toEqual(block(1, "ab"));
+    const promises = applyCommit(applyCommit(fresh, block(1, "a")), block(1, "ab"));
+    expect(getBlockToReport(applyViewChange(promises, 5))).toEqual(block(1, "ab"));
   });
 
   it("A report counts only with the certificate of its block, which is of an earlier view [B8]", () => {
     const report = { view: 2, highQc: block(1, "a") };
-    expect(isReport(report, block(1, "a"))).toBe(true);
-    expect(isReport(report, block(1, "b"))).toBe(false);
-    expect(isReport(report, undefined)).toBe(false);
-    expect(isReport({ ...report, view: 1 }, block(1, "a"))).toBe(false);
+    expect(isValidReport(report, block(1, "a"))).toBe(true);
+    expect(isValidReport(report, block(1, "b"))).toBe(false);
+    expect(isValidReport(report, undefined)).toBe(false);
+    expect(isValidReport({ ...report, view: 1 }, block(1, "a"))).toBe(false);
   });
 
   it("A producer joins a later view when f + 1 others ask for it", () => {
-    expect(viewToJoin([5], 1, 1)).toBeUndefined();
-    expect(viewToJoin([5, 3], 1, 1)).toBe(3);
-    expect(viewToJoin([5, 1], 1, 1)).toBeUndefined();
-    expect(viewToJoin([9, 5, 3], 4, 1)).toBe(5);
+    expect(findViewToJoin([5], 1, 1)).toBeUndefined();
+    expect(findViewToJoin([5, 3], 1, 1)).toBe(3);
+    expect(findViewToJoin([5, 1], 1, 1)).toBeUndefined();
+    expect(findViewToJoin([9, 5, 3], 4, 1)).toBe(5);
   });
 });
 
@@ -108,36 +114,36 @@ describe("headers", () => {
   const parent = (view: number, id: string, closing = false) => ({ ...block(view, id), closing });
 
   it("No block follows a closing one in its view, and only the first block of a view has an entry [B1]", () => {
-    expect(openingFault(1, parent(1, "a"), undefined, precedes)).toBeUndefined();
-    expect(openingFault(1, parent(1, "a", true), undefined, precedes)).toBe("FOLLOWS_CLOSING");
+    expect(findOpeningFault(1, parent(1, "a"), undefined, precedes)).toBeUndefined();
+    expect(findOpeningFault(1, parent(1, "a", true), undefined, precedes)).toBe("FOLLOWS_CLOSING");
     const handoff = { kind: "handoff", certified: block(1, "a") } as const;
-    expect(openingFault(1, parent(1, "a"), handoff, precedes)).toBe("ENTRY_WITHIN_VIEW");
+    expect(findOpeningFault(1, parent(1, "a"), handoff, precedes)).toBe("ENTRY_WITHIN_VIEW");
   });
 
   it("The first block of a view descends from the greatest report of its timeout certificate [B2]", () => {
     const timeout = { kind: "timeout", view: 3, highest: block(1, "ab") } as const;
-    expect(openingFault(3, parent(1, "ab"), timeout, precedes)).toBeUndefined();
-    expect(openingFault(3, parent(2, "abc"), timeout, precedes)).toBeUndefined();
-    expect(openingFault(3, parent(2, "acc"), timeout, precedes)).toBe("NOT_FROM_HIGHEST");
-    expect(openingFault(4, parent(1, "ab"), timeout, precedes)).toBe("ENTRY_OF_ANOTHER_VIEW");
-    expect(openingFault(3, parent(1, "ab"), undefined, precedes)).toBe("ENTRY_MISSING");
+    expect(findOpeningFault(3, parent(1, "ab"), timeout, precedes)).toBeUndefined();
+    expect(findOpeningFault(3, parent(2, "abc"), timeout, precedes)).toBeUndefined();
+    expect(findOpeningFault(3, parent(2, "acc"), timeout, precedes)).toBe("NOT_FROM_HIGHEST");
+    expect(findOpeningFault(4, parent(1, "ab"), timeout, precedes)).toBe("ENTRY_OF_ANOTHER_VIEW");
+    expect(findOpeningFault(3, parent(1, "ab"), undefined, precedes)).toBe("ENTRY_MISSING");
   });
 
   it("The first block of a view may also follow a certified, closing block of the view before [B3]", () => {
     const handoff = { kind: "handoff", certified: block(1, "a") } as const;
-    expect(openingFault(2, parent(1, "a", true), handoff, precedes)).toBeUndefined();
-    expect(openingFault(2, parent(1, "a"), handoff, precedes)).toBe("PARENT_NOT_CLOSING");
-    expect(openingFault(3, parent(1, "a", true), handoff, precedes)).toBe("ENTRY_OF_ANOTHER_VIEW");
-    expect(openingFault(2, parent(1, "b", true), handoff, precedes)).toBe("PARENT_NOT_CERTIFIED");
+    expect(findOpeningFault(2, parent(1, "a", true), handoff, precedes)).toBeUndefined();
+    expect(findOpeningFault(2, parent(1, "a"), handoff, precedes)).toBe("PARENT_NOT_CLOSING");
+    expect(findOpeningFault(3, parent(1, "a", true), handoff, precedes)).toBe("ENTRY_OF_ANOTHER_VIEW");
+    expect(findOpeningFault(2, parent(1, "b", true), handoff, precedes)).toBe("PARENT_NOT_CERTIFIED");
   });
 
   it("The irreversibleHeight of a header is proven by a certificate of exactly this ancestor [S9]", () => {
     const ancestorAt = (height: number) => "abcd".slice(0, height);
-    expect(proofFault(1, 1, undefined, ancestorAt)).toBeUndefined();
-    expect(proofFault(1, 1, block(1, "a"), ancestorAt)).toBe("PROOF_WITHOUT_NEED");
-    expect(proofFault(2, 1, undefined, ancestorAt)).toBe("PROOF_MISSING");
-    expect(proofFault(2, 1, block(1, "ab"), ancestorAt)).toBeUndefined();
-    expect(proofFault(2, 1, block(1, "ac"), ancestorAt)).toBe("PROOF_OF_ANOTHER_BLOCK");
-    expect(proofFault(2, 1, block(1, "a"), ancestorAt)).toBe("PROOF_OF_ANOTHER_BLOCK");
+    expect(findProofFault(1, 1, undefined, ancestorAt)).toBeUndefined();
+    expect(findProofFault(1, 1, block(1, "a"), ancestorAt)).toBe("PROOF_WITHOUT_NEED");
+    expect(findProofFault(2, 1, undefined, ancestorAt)).toBe("PROOF_MISSING");
+    expect(findProofFault(2, 1, block(1, "ab"), ancestorAt)).toBeUndefined();
+    expect(findProofFault(2, 1, block(1, "ac"), ancestorAt)).toBe("PROOF_OF_ANOTHER_BLOCK");
+    expect(findProofFault(2, 1, block(1, "a"), ancestorAt)).toBe("PROOF_OF_ANOTHER_BLOCK");
   });
 });

@@ -1,7 +1,7 @@
 /** The turn of a BFT leader, as the leader and a voter measure it. */
 import { expect, it } from "vitest";
 import { EMPTY_BLOCKS_MAX, RATE_SHARE_MIN } from "../../../consensus/bft/guarantees.ts";
-import { REMIND_AFTER, Turn } from "../../../consensus/bft/turn.ts";
+import { REBROADCAST_DELAY_SHARE, Turn } from "../../../consensus/bft/turn.ts";
 
 const TURN_MS = 1_000;
 
@@ -11,13 +11,13 @@ function begun(isOwn: boolean, settings = {}, isIdleFree = false) {
     () => isIdleFree,
   );
   let now = 5_000;
-  turn.count(1, isOwn, now);
+  turn.addElapsed(1, isOwn, now);
   const pass = (ms: number, hasWork: boolean, view = 1): boolean => {
-    turn.works(hasWork);
-    turn.count(view, isOwn, (now += ms));
+    turn.setHasWork(hasWork);
+    turn.addElapsed(view, isOwn, (now += ms));
     return turn.isOver(TURN_MS);
   };
-  const block = (count: number): void => turn.blockArrived({ header: { view: 1 }, transactions: { count } });
+  const block = (count: number): void => turn.onBlockArrived({ header: { view: 1 }, transactions: { count } });
   return { turn, pass, block };
 }
 
@@ -26,14 +26,14 @@ it.each([
   ["a voter", false, 1_500],
 ])("For %s (%s) a turn is over after %i ms of work", (_, isOwn, ms) => {
   const { turn, pass } = begun(isOwn);
-  expect(turn.endsAt(TURN_MS)).toBe(5_000 + ms);
-  expect([pass(ms - 1, true), pass(1, true), turn.endsAt(TURN_MS)]).toEqual([false, true, Infinity]);
+  expect(turn.computeEndTime(TURN_MS)).toBe(5_000 + ms);
+  expect([pass(ms - 1, true), pass(1, true), turn.computeEndTime(TURN_MS)]).toEqual([false, true, Infinity]);
 });
 
 it("Only the start of a pause counts as work, however often it is measured", () => {
   const { turn, pass } = begun(true);
   for (let i = 0; i < 1_000; i++) pass(100, false);
-  expect([turn.isResting, turn.endsAt(TURN_MS)]).toEqual([true, Infinity]);
+  expect([turn.isResting, turn.computeEndTime(TURN_MS)]).toEqual([true, Infinity]);
   expect([pass(749, true), pass(1, true)]).toEqual([false, true]);
 });
 
@@ -76,17 +76,17 @@ it("Each view has a turn of its own", () => {
 it("Work that vanishes without a block does not use up the turn of a leader that never heard of it", () => {
   const turn = new Turn({ tenureBlocks: 1_000, tenureMs: 60_000, viewTimeoutMs: 1_000 });
   for (let now = 0; now < 60_000; now += 300) {
-    turn.count(1, false, now);
-    turn.works(true);
-    turn.count(1, false, now + 40);
-    turn.works(false);
+    turn.addElapsed(1, false, now);
+    turn.setHasWork(true);
+    turn.addElapsed(1, false, now + 40);
+    turn.setHasWork(false);
   }
   expect(turn.isOver(1_000)).toBe(false);
 });
 
 it.each([0, 70, 120, 240])("A leader that delays each write leaves a client with pauses of %i ms its share", (ms) => {
   const { pass, block } = begun(false, {}, true);
-  const [remindMs, commitMs, honestMs] = [REMIND_AFTER * TURN_MS, 5, 3 * TURN_MS];
+  const [remindMs, commitMs, honestMs] = [REBROADCAST_DELAY_SHARE * TURN_MS, 5, 3 * TURN_MS];
   let writes = 0;
   // The voter hears of a write by the reminder, and the leader waits as long again.
   for (; !pass(ms + remindMs, false) && !pass(remindMs, true); writes++) {

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { equalBytes } from "../../../base/bytes.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
-import { lookupOf } from "../../../chain/producers/producerSets.ts";
+import { createStaticLookup } from "../../../chain/producers/producerSets.ts";
 import { decodeCertificate } from "../../../consensus/certificate.ts";
 import { type AckSignatures, AckTable } from "../../../consensus/leading/ackTable.ts";
 import { makeLedger } from "../../fixtures/memoryLedger.ts";
@@ -59,11 +59,11 @@ describe("a leader's acks (docs/design/protocol.md, sections 4 and 5)", () => {
         }
         const holders = (height: number): number => [...best.values()].filter((node) => node.height >= height).length;
         const committed = nodes.filter((node) => holders(node.height) >= MAJORITY).at(-1);
-        expect(table.committed(nodes.at(-1) as BlockNode, 0)?.id).toBe(committed?.id);
+        expect(table.findCommitted(nodes.at(-1) as BlockNode, 0)?.id).toBe(committed?.id);
         if (committed === undefined) return;
 
-        const bytes = table.certificate(committed, SIGNATURES) as Uint8Array;
-        const certificate = decodeCertificate(bytes, CHAIN_ID, lookupOf(genesis.configuration));
+        const bytes = table.buildCertificate(committed, SIGNATURES) as Uint8Array;
+        const certificate = decodeCertificate(bytes, CHAIN_ID, createStaticLookup(genesis.configuration));
         if (!certificate.ok) throw new Error(certificate.error.detail);
         expect([certificate.value.id, certificate.value.claims.length]).toEqual([committed.id, MAJORITY]);
         for (const { key, signature } of certificate.value.claims) {
@@ -80,8 +80,8 @@ describe("a leader's acks (docs/design/protocol.md, sections 4 and 5)", () => {
     [9, 3, 2, 8].forEach((height, i) =>
       table.record(KEYS[i + 1] as string, ack(KEYS[i + 1] as string, nodes[height] as BlockNode)),
     );
-    const bytes = table.certificate(nodes[2] as BlockNode, SIGNATURES) as Uint8Array;
-    const certificate = decodeCertificate(bytes, CHAIN_ID, lookupOf(genesis.configuration));
+    const bytes = table.buildCertificate(nodes[2] as BlockNode, SIGNATURES) as Uint8Array;
+    const certificate = decodeCertificate(bytes, CHAIN_ID, createStaticLookup(genesis.configuration));
     expect(certificate.ok && certificate.value.claims.map((claim) => claim.key)).toEqual([KEYS[3], KEYS[2], KEYS[4]]);
   });
 
@@ -90,13 +90,13 @@ describe("a leader's acks (docs/design/protocol.md, sections 4 and 5)", () => {
     const [committed, above] = [nodes[2] as BlockNode, nodes[5] as BlockNode];
     table.record(KEYS[1] as string, { node: committed, signature: fakeSignature("garbled") });
     for (const key of [KEYS[2], KEYS[3]]) table.record(key as string, ack(key as string, committed));
-    expect(table.committed(committed, 0)?.id).toBe(committed.id);
-    expect(table.certificate(committed, SIGNATURES)).toBeUndefined();
+    expect(table.findCommitted(committed, 0)?.id).toBe(committed.id);
+    expect(table.buildCertificate(committed, SIGNATURES)).toBeUndefined();
     table.record(KEYS[4] as string, ack(KEYS[4] as string, above));
     const certificate = decodeCertificate(
-      table.certificate(committed, SIGNATURES) as Uint8Array,
+      table.buildCertificate(committed, SIGNATURES) as Uint8Array,
       CHAIN_ID,
-      lookupOf(genesis.configuration),
+      createStaticLookup(genesis.configuration),
     );
     expect(certificate.ok && certificate.value.claims.map((claim) => claim.key)).toEqual([KEYS[2], KEYS[3], KEYS[4]]);
   });
@@ -108,9 +108,9 @@ describe("a leader's acks (docs/design/protocol.md, sections 4 and 5)", () => {
     table.record(first, { node: committed, signature: fakeSignature("garbled") });
     expect(table.record(first, ack(first, committed))).toBe(false);
     for (const key of [second, third]) table.record(key, ack(key, committed));
-    expect(table.certificate(committed, SIGNATURES)).toBeUndefined();
+    expect(table.buildCertificate(committed, SIGNATURES)).toBeUndefined();
     expect(table.record(second, ack(second, committed))).toBe(false);
     expect(table.record(first, ack(first, committed))).toBe(true);
-    expect(table.certificate(committed, SIGNATURES)).toBeDefined();
+    expect(table.buildCertificate(committed, SIGNATURES)).toBeDefined();
   });
 });

@@ -1,16 +1,21 @@
 import { expect, it } from "vitest";
-import { CONSENSUS_DEFAULTS, IDLE_EXPECTED_AFTER_MS, idleMsOf } from "../../../consensus/constants.ts";
+import { CONSENSUS_DEFAULTS, IDLE_EXPECTED_AFTER_MS, computeIdleExtensionMs } from "../../../consensus/constants.ts";
 import { ElectionTimer } from "../../../consensus/leading/electionTimer.ts";
 
 const { electionTimeoutMs: timeout, heartbeatMs } = CONSENSUS_DEFAULTS;
 
 function makeTimer(): { readonly timer: ElectionTimer; readonly hear: (...gaps: readonly number[]) => void } {
   let now = 0;
-  const timer = new ElectionTimer({ settings: CONSENSUS_DEFAULTS, now: () => now, random: () => 0, diskMs: () => 0 });
+  const timer = new ElectionTimer({
+    settings: CONSENSUS_DEFAULTS,
+    now: () => now,
+    random: () => 0,
+    getDiskMs: () => 0,
+  });
   const hear = (...gaps: readonly number[]): void => {
     for (const gap of gaps) {
       now += gap;
-      timer.leaderHeard();
+      timer.onLeaderContact();
       timer.reset();
     }
   };
@@ -22,11 +27,11 @@ function makeTimer(): { readonly timer: ElectionTimer; readonly hear: (...gaps: 
 function heardEvery(...gaps: readonly number[]): number {
   const { timer, hear } = makeTimer();
   for (const gap of gaps) {
-    timer.leaderUsed();
+    timer.onLeaderActivity();
     hear(gap);
   }
-  timer.leaderUsed();
-  return timer.patienceMs;
+  timer.onLeaderActivity();
+  return timer.maxSilenceMs;
 }
 
 it("The election timeout grows up to a limit while heartbeats are late, and shrinks again afterwards", () => {
@@ -39,16 +44,16 @@ it("The election timeout grows up to a limit while heartbeats are late, and shri
 
 it("An idle leader may be silent for longer, until it is asked for something [S15]", () => {
   const { timer, hear } = makeTimer();
-  const idleMs = idleMsOf(CONSENSUS_DEFAULTS);
-  timer.leaderUsed();
+  const idleMs = computeIdleExtensionMs(CONSENSUS_DEFAULTS);
+  timer.onLeaderActivity();
   hear(heartbeatMs);
-  expect(timer.patienceMs).toBe(timeout);
+  expect(timer.maxSilenceMs).toBe(timeout);
   hear(IDLE_EXPECTED_AFTER_MS);
   hear(...Array.from({ length: 200 }, () => heartbeatMs + idleMs));
-  expect(timer.patienceMs).toBe(timeout + idleMs);
+  expect(timer.maxSilenceMs).toBe(timeout + idleMs);
   const { at } = timer;
-  timer.leaderUsed();
-  expect([timer.patienceMs, at - timer.at]).toEqual([timeout, idleMs]);
+  timer.onLeaderActivity();
+  expect([timer.maxSilenceMs, at - timer.at]).toEqual([timeout, idleMs]);
   hear(heartbeatMs + idleMs, heartbeatMs);
-  expect(timer.patienceMs).toBe(timeout);
+  expect(timer.maxSilenceMs).toBe(timeout);
 });

@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { isMember } from "../../../chain/producers/producerSets.ts";
-import { transactionId } from "../../../chain/block/transaction.ts";
+import { computeTransactionId } from "../../../chain/block/transaction.ts";
 import { CONSENSUS_DEFAULTS, LEADER_STALL_TIMEOUTS } from "../../../consensus/constants.ts";
 import type { EngineHost } from "../../../consensus/engine.ts";
 import { AdaptiveTimeout } from "../../../consensus/leading/adaptiveTimeout.ts";
@@ -23,7 +23,7 @@ function chainOfOneLeft() {
   return chainOf([0, 0, 1]);
 }
 
-const OWN = { self: SELF, isSelf: (key) => key === SELF, twin: () => undefined };
+const OWN = { self: SELF, isSelf: (key) => key === SELF, getSecondKey: () => undefined };
 
 /** Chain whose first block proposes SELF as the only producer. */
 function chainOf(irreversibleHeights) {
@@ -32,7 +32,7 @@ function chainOf(irreversibleHeights) {
     const time = START_TIME + 10 + ledger.head.height;
     ledger.startBlock({ view: 1, time, producer: SELF, irreversibleHeight, closing: false, proof: undefined });
     const proposal = makeTransaction(`propose ${makeConfiguration([SELF]).producers.join(",")}`, 1);
-    if (ledger.head.height === 0) ledger.blockBuilder?.pushTransaction(proposal, transactionId(proposal));
+    if (ledger.head.height === 0) ledger.blockBuilder?.pushTransaction(proposal, computeTransactionId(proposal));
     ledger.finishBlock(fakeSignature);
     settle(ledger);
   }
@@ -50,7 +50,7 @@ it("Until a leader has opened its view, it steps down only if those that elected
       view: 2,
       sendHeartbeat: () => undefined,
       isElectedBy: (sets) => isMember(sets, SELF),
-      askToLead: () => undefined,
+      requestTakeover: () => undefined,
     },
     patience(),
   );
@@ -69,22 +69,22 @@ it("A leader continues when everything is committed, however long chain.db takes
       view: 1,
       sendHeartbeat: () => undefined,
       isElectedBy: () => true,
-      askToLead: () => undefined,
+      requestTakeover: () => undefined,
     },
     patience(),
   );
   const { head } = ledger;
   const pass = (): string | undefined => {
     now += 2 * LEADER_STALL_TIMEOUTS * CONSENSUS_DEFAULTS.electionTimeoutMs;
-    for (const producer of KEYS) term.replied(producer, term.sendHeartbeat());
+    for (const producer of KEYS) term.onHeartbeatReply(producer, term.sendHeartbeat());
     return term.tick();
   };
-  term.produced(head);
+  term.onBlockProduced(head);
   expect(pass()).toBe("own blocks do not become irreversible");
   expect(ledger.commit(head).ok).toBe(true);
-  ledger.work(1);
-  ledger.reportIrreversible(head);
-  term.irreversibleMoved(head);
+  ledger.executeBlocks(1);
+  ledger.markIrreversible(head);
+  term.onIrreversible(head);
   expect(pass()).toBeUndefined();
   expect(ledger.oldest.height).toBe(0);
 });

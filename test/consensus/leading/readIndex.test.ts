@@ -1,14 +1,14 @@
 /** Linearizable reads by read index on the leader [R2], and the heartbeat rounds behind them. */
 import { describe, expect, it } from "vitest";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
-import { singleSet } from "../../../chain/producers/producerSets.ts";
-import { READ_ROUND_EVERY_MS } from "../../../consensus/constants.ts";
+import { makeSingleSet } from "../../../chain/producers/producerSets.ts";
+import { READ_ROUND_INTERVAL_MS } from "../../../consensus/constants.ts";
 import { HeartbeatRounds, ReadIndex } from "../../../consensus/leading/readIndex.ts";
 import { KEYS } from "../../fixtures/naiveChain.ts";
 
 const [SELF, B, C, STRANGER] = KEYS as [string, string, string, string];
 
-const SETS = singleSet(makeConfiguration([SELF, B, C]));
+const SETS = makeSingleSet(makeConfiguration([SELF, B, C]));
 
 class Leader {
   now = 1_000;
@@ -19,21 +19,21 @@ class Leader {
   readonly reads = new ReadIndex(
     {
       now: () => this.now,
-      readAnswered: (reads, height) => void this.answers.push({ reads, height }),
+      onReadIndex: (reads, height) => void this.answers.push({ reads, height }),
     },
     {
-      committedHeight: () => this.committed,
+      getCommittedHeight: () => this.committed,
       beginRound: () => {
         const round = this.rounds.begin();
         this.begun.push(round);
         return round;
       },
-      confirmed: () => this.rounds.confirmed(SETS),
+      getConfirmedRound: () => this.rounds.getConfirmedRound(SETS),
     },
   );
   reply(from: string, round: number): void {
-    this.rounds.answered(from, round, this.now);
-    this.reads.proceed();
+    this.rounds.onReply(from, round, this.now);
+    this.reads.advance();
   }
 }
 
@@ -58,9 +58,9 @@ describe("linearizable reads [R2]", () => {
     leader.reply(B, 1);
     expect(leader.answers).toEqual([{ reads: [1], height: 7 }]);
     expect(leader.begun).toEqual([1]);
-    expect(leader.reads.deadline).toBe(1_000 + READ_ROUND_EVERY_MS);
-    leader.now += READ_ROUND_EVERY_MS;
-    leader.reads.proceed();
+    expect(leader.reads.deadline).toBe(1_000 + READ_ROUND_INTERVAL_MS);
+    leader.now += READ_ROUND_INTERVAL_MS;
+    leader.reads.advance();
     leader.reply(C, 2);
     expect(leader.answers[1]).toEqual({ reads: [2, 3], height: 9 });
   });
@@ -74,7 +74,7 @@ describe("linearizable reads [R2]", () => {
     leader.reply(C, 1);
     expect([leader.begun, leader.answers, leader.reads.deadline]).toEqual([[], [], Number.POSITIVE_INFINITY]);
     leader.committed = 8;
-    leader.reads.proceed();
+    leader.reads.advance();
     leader.reply(B, 2);
     expect(leader.answers).toEqual([{ reads: [1], height: 8 }]);
   });
@@ -83,7 +83,7 @@ describe("linearizable reads [R2]", () => {
     const leader = new Leader();
     leader.reads.add(1);
     leader.reads.add(2);
-    leader.reads.drop();
+    leader.reads.rejectAll();
     leader.reply(B, 1);
     expect(leader.answers).toEqual([{ reads: [1, 2], height: undefined }]);
   });
@@ -93,20 +93,20 @@ describe("heartbeat rounds", () => {
   it("Only producers and rounds that were started count, and the leader counts itself", () => {
     const { rounds } = new Leader();
     rounds.begin();
-    rounds.answered(STRANGER, 1, 1_000);
-    expect(rounds.confirmed(SETS)).toBe(0);
-    rounds.answered(B, 9, 1_000);
-    expect(rounds.confirmed(SETS)).toBe(0);
-    rounds.answered(B, 1, 1_000);
-    expect(rounds.confirmed(SETS)).toBe(1);
+    rounds.onReply(STRANGER, 1, 1_000);
+    expect(rounds.getConfirmedRound(SETS)).toBe(0);
+    rounds.onReply(B, 9, 1_000);
+    expect(rounds.getConfirmedRound(SETS)).toBe(0);
+    rounds.onReply(B, 1, 1_000);
+    expect(rounds.getConfirmedRound(SETS)).toBe(1);
   });
 
   it("A late answer to an older round has no effect", () => {
     const { rounds } = new Leader();
     rounds.begin();
     rounds.begin();
-    rounds.answered(B, 2, 1_000);
-    rounds.answered(B, 1, 1_001);
-    expect(rounds.confirmed(SETS)).toBe(2);
+    rounds.onReply(B, 2, 1_000);
+    rounds.onReply(B, 1, 1_001);
+    expect(rounds.getConfirmedRound(SETS)).toBe(2);
   });
 });

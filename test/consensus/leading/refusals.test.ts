@@ -3,8 +3,8 @@ import { describe, expect, it } from "vitest";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { EXECUTION_DIFFERS, GIVEN_UP, type Ledger } from "../../../chain/ledger.ts";
 import type { EngineHost } from "../../../consensus/engine.ts";
-import { refuse, Refusals } from "../../../consensus/leading/refusals.ts";
-import type { Promised, VoteRecord } from "../../../consensus/record/voteRecord.ts";
+import { sendRefusal, Refusals } from "../../../consensus/leading/refusals.ts";
+import type { BaseVoteRecord, VoteRecord } from "../../../consensus/record/voteRecord.ts";
 import { makeLedger, settle } from "../../fixtures/memoryLedger.ts";
 import { fakeSignature, KEYS, START_TIME, testGenesis } from "../../fixtures/naiveChain.ts";
 
@@ -26,8 +26,8 @@ function uncommitted(...views: readonly number[]): Ledger {
 /** Height of the block that the leader of view 2 abandons. */
 function givenUp(ledger: Ledger, refused: Record<string, number>, mayAck: readonly string[] = []): number | undefined {
   const refusals = new Refusals();
-  for (const [key, height] of Object.entries(refused)) expect(refusals.answered(key, FROM + height)).toBe(true);
-  return refusals.uncommittable({ ledger, self: SELF }, 2, (key) => mayAck.includes(key))?.height;
+  for (const [key, height] of Object.entries(refused)) expect(refusals.onReply(key, FROM + height)).toBe(true);
+  return refusals.findUncommittable({ ledger, self: SELF }, 2, (key) => mayAck.includes(key))?.height;
 }
 
 describe("a leader whose blocks are refused", () => {
@@ -58,11 +58,11 @@ describe("a follower that computes another result", () => {
     let round: number | undefined;
     const host = {
       self: SELF,
-      ledger: { nodes: () => nodes, get: (id: string) => nodes.find((each) => each.id === id) },
+      ledger: { listNodes: () => nodes, get: (id: string) => nodes.find((each) => each.id === id) },
       unicast: (_: string, { content }: { content: { round: number } }) => (round = content.round - FROM),
     };
     const known = { isKnown: true, isRecovering: false, view: 2, content: { ackedHead: { id: acked } }, ...record };
-    refuse(host as unknown as EngineHost, known as unknown as VoteRecord<Promised>, B);
+    sendRefusal(host as unknown as EngineHost, known as unknown as VoteRecord<BaseVoteRecord>, B);
     return round;
   };
 

@@ -7,7 +7,7 @@ it("Two leaders that alternate their invalid blocks get no more transactions dis
   const disputes = new Disputes();
   for (const [n, view] of [1, 2, 1, 2, 1].entries()) {
     const transactions = [makeTransaction("put k v", n, START_TIME + 5)];
-    disputes.differs(naiveChild(genesis, naiveGenesis(genesis), { view, transactions }).block);
+    disputes.onResultMismatch(naiveChild(genesis, naiveGenesis(genesis), { view, transactions }).block);
   }
   expect(disputes.size).toBe(2);
 });

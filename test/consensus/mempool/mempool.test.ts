@@ -2,8 +2,8 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { encodeList } from "../../../chain/block/byteList.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
-import { transactionId } from "../../../chain/block/transaction.ts";
-import { type LocalOutcome, Mempool, type PoolEntry, roomForOne } from "../../../consensus/mempool/mempool.ts";
+import { computeTransactionId } from "../../../chain/block/transaction.ts";
+import { type LocalOutcome, Mempool, type PoolEntry, computeMinPoolBytes } from "../../../consensus/mempool/mempool.ts";
 import { toHex } from "../../../base/bytes.ts";
 import { makeLedger, settle } from "../../fixtures/memoryLedger.ts";
 import {
@@ -24,7 +24,7 @@ const TRANSACTIONS = Array.from({ length: 16 }, (_, n) =>
 );
 
 function entryOf(bytes: Uint8Array, expiresAt: number, source?: string): PoolEntry {
-  const idBytes = transactionId(bytes);
+  const idBytes = computeTransactionId(bytes);
   return {
     id: toHex(idBytes),
     idBytes,
@@ -86,7 +86,7 @@ class Comparison {
         const share = kind === "forward" ? 0.75 : 1;
         const { maxCount, maxBytes } = LIMITS;
         const fits = this.model.size < share * maxCount && this.#bytes() + made.bytes.length <= share * maxBytes;
-        expect(pool.hasRoomFor(made.bytes.length, kind === "forward" ? "forwarded" : "local")).toBe(fits);
+        expect(pool.hasCapacity(made.bytes.length, kind === "forward" ? "forwarded" : "local")).toBe(fits);
         if (!fits || pool.get(made.id) !== undefined) return;
         pool.add(made, this.time);
         this.model.set(made, { order: this.arrivals++, state: "pending" });
@@ -94,7 +94,7 @@ class Comparison {
       }
       case "take": {
         const expected = this.#pending()[0];
-        expect(pool.take()).toBe(expected);
+        expect(pool.reserveForBlock()).toBe(expected);
         if (expected !== undefined) this.taken.push(this.#to(expected, "taken"));
         return;
       }
@@ -102,16 +102,16 @@ class Comparison {
         const last = this.taken.at(-1);
         if (last === undefined || this.model.get(last)?.state !== "taken") return;
         this.taken.pop();
-        pool.putBack(this.#to(last, "pending"), this.time);
+        pool.requeue(this.#to(last, "pending"), this.time);
         return;
       }
       case "giveUp":
         for (const each of this.taken) if (this.model.get(each)?.state === "taken") this.#to(each, "pending");
         this.taken = [];
-        return pool.putAllBack(this.time);
+        return pool.requeueAll(this.time);
       case "finish": {
         const held = this.taken.filter((each) => this.model.get(each)?.state === "taken");
-        pool.taken(this.time);
+        pool.onBlockBuilt(this.time);
         this.taken = [];
         return this.#applyBlock(held);
       }
@@ -123,7 +123,7 @@ class Comparison {
         const due = [...this.model].filter(([each, { state }]) => state === "early" && each.expiresAt <= latest);
         if (isCorrected) for (const each of this.#pending()) if (each.expiresAt > latest) this.#to(each, "early");
         for (const [each] of due) this.#to(each, "pending");
-        expect(pool.allowExpiry(latest, this.time)).toBe(due.length > 0);
+        expect(pool.setLatestExpiry(latest, this.time)).toBe(due.length > 0);
         return;
       }
       case "postpone":
@@ -131,7 +131,7 @@ class Comparison {
       case "doom": {
         const last = this.taken.at(-1);
         if (last === undefined || this.model.get(last)?.state !== "taken") return;
-        if (kind === "doom") pool.doom(this.#to(last, "doomed"));
+        if (kind === "doom") pool.markExpiring(this.#to(last, "doomed"));
         else if (kind === "postpone") {
           this.taken.pop();
           pool.postpone(this.#to(last, "early"));
@@ -154,7 +154,7 @@ class Comparison {
         if (node === undefined) return;
         this.naive.pop();
         for (const [each] of this.#inBlock(node)) this.#to(each, "pending");
-        pool.blockUndone(node, this.time);
+        pool.onBlockUndone(node, this.time);
         return this.apply({ kind: "giveUp", n, m });
       }
       case "commit": {
@@ -182,9 +182,9 @@ class Comparison {
   /** Checks that all remaining transactions are taken in order of arrival. */
   drain(): void {
     this.apply({ kind: "giveUp", n: 0, m: 0 });
-    expect([...this.pool.localPending()]).toEqual(this.#pending().filter((each) => each.source === undefined));
-    for (const each of this.#pending()) expect(this.pool.take()).toBe(each);
-    expect(this.pool.take()).toBeUndefined();
+    expect([...this.pool.listLocalPending()]).toEqual(this.#pending().filter((each) => each.source === undefined));
+    for (const each of this.#pending()) expect(this.pool.reserveForBlock()).toBe(each);
+    expect(this.pool.reserveForBlock()).toBeUndefined();
   }
 
   #applyBlock(held: readonly PoolEntry[]): void {
@@ -203,7 +203,7 @@ class Comparison {
     const local = held.filter((each) => this.model.has(each) && each.source === undefined);
     for (const each of held) if (this.model.has(each)) this.#to(each, "included");
     expectOutcomes(
-      this.pool.blockApplied(node),
+      this.pool.onBlockApplied(node),
       local.map((each) => ["included", each]),
     );
     held.forEach((each, index) => this.model.has(each) && expect(each.place).toEqual({ height: node.height, index }));
@@ -226,7 +226,7 @@ class Comparison {
       ...expired.map((each) => ["expired", each] as const),
     ];
     expectOutcomes(
-      this.pool.irreversible(node),
+      this.pool.onIrreversible(node),
       told.filter(([, each]) => each.source === undefined),
     );
     for (const each of done) expect(each.place?.height).toBe(node.height);
@@ -287,8 +287,8 @@ describe("the mempool", () => {
     ledger.add(naiveChild(genesis, naiveGenesis(genesis), { transactions: [mine.bytes] }).block);
     settle(ledger);
     const receipt = new TextEncoder().encode("put k x at 1");
-    expect(pool.blockApplied(ledger.head)).toMatchObject([{ status: "included", receipt }]);
-    expect(pool.irreversible(ledger.head)).toMatchObject([{ status: "irreversible", receipt }]);
+    expect(pool.onBlockApplied(ledger.head)).toMatchObject([{ status: "included", receipt }]);
+    expect(pool.onIrreversible(ledger.head)).toMatchObject([{ status: "irreversible", receipt }]);
   });
 
   it("A transaction is reported as expired when an irreversible block is later than its expiry", () => {
@@ -299,14 +299,14 @@ describe("the mempool", () => {
     const at = naiveChild(genesis, naiveGenesis(genesis), { time: mine.expiresAt });
     const after = naiveChild(genesis, at, { time: mine.expiresAt + 1 });
     for (const each of [at, after]) ledger.add(each.block);
-    expect(pool.irreversible(ledger.get(at.id) as BlockNode)).toEqual([]);
-    expect(pool.irreversible(ledger.get(after.id) as BlockNode)).toMatchObject([{ status: "expired", entry: mine }]);
+    expect(pool.onIrreversible(ledger.get(at.id) as BlockNode)).toEqual([]);
+    expect(pool.onIrreversible(ledger.get(after.id) as BlockNode)).toMatchObject([{ status: "expired", entry: mine }]);
     expect([pool.count, pool.bytes]).toEqual([0, 0]);
   });
 
   it("A pool of the minimum size accepts any transaction, including forwarded ones", () => {
-    const pool = new Mempool({ maxBytes: roomForOne(1_000), maxCount: 10 });
-    expect([pool.hasRoomFor(1_000, "forwarded"), pool.hasRoomFor(1_001, "forwarded")]).toEqual([true, false]);
+    const pool = new Mempool({ maxBytes: computeMinPoolBytes(1_000), maxCount: 10 });
+    expect([pool.hasCapacity(1_000, "forwarded"), pool.hasCapacity(1_001, "forwarded")]).toEqual([true, false]);
   });
 
   it("The waiting time starts when the pool was last empty or a block was produced", () => {
@@ -314,8 +314,8 @@ describe("the mempool", () => {
     pool.add(entry(1), 10);
     pool.add(entry(2), 20);
     expect(pool.pendingSince).toBe(10);
-    pool.take();
-    pool.taken(30);
+    pool.reserveForBlock();
+    pool.onBlockBuilt(30);
     expect(pool.pendingSince).toBe(30);
   });
 });

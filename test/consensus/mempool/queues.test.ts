@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { QUANTUM_MS } from "../../../consensus/mempool/memberQueue.ts";
 import { Mempool } from "../../../consensus/mempool/mempool.ts";
-import { BURST_MS, RESPITE_MS, UNPROVEN } from "../../../consensus/mempool/shares.ts";
+import { BURST_MS, SLOW_COOLDOWN_MS, ANONYMOUS_PAYER } from "../../../consensus/mempool/fairScheduler.ts";
 
 /** Reads `MEMBER` or `MEMBER/FLOW`. The member `own` submits locally. */
 function readOrigin(sender: string) {
@@ -14,14 +14,14 @@ function open(maxCount = 40) {
   const pool = new Mempool({ maxBytes: 1_000_000, maxCount });
   const add = (sender: string, n: number, { size = 10, ms = 1, ...more } = {}): boolean => {
     const origin = readOrigin(sender);
-    if (!(origin.source ? pool.makeRoomFor(size, origin) : pool.hasRoomForAuthor(size, origin))) return false;
+    if (!(origin.source ? pool.evictToFit(size, origin) : pool.hasAuthorCapacity(size, origin))) return false;
     const bytes = new Uint8Array(size);
     pool.add({ id: sender + n, sender, bytes, ms, expiresAt: 9, ...origin, state: "pending", ...more }, 0);
     return true;
   };
   const take = (count: number): string[] =>
     Array.from({ length: count }, () => {
-      const entry = pool.take();
+      const entry = pool.reserveForBlock();
       pool.shares.charge(entry, { ms: entry.ms, kind: "quick" }, 1);
       return entry.id;
     });
@@ -40,7 +40,7 @@ describe("Order", () => {
     const { pool, add, take } = open();
     const order = ["a/x", "a/x", "a/y", "a/x", "a/z", "a/y"].map((sender, n) => (add(sender, n), sender + n));
     expect(take(4)).toEqual(order.slice(0, 4));
-    pool.putAllBack(0);
+    pool.requeueAll(0);
     expect(take(6)).toEqual(order);
   });
 
@@ -64,8 +64,8 @@ describe("Order", () => {
   it("A refused transaction is pending again when a block is undone, because that block's state may have refused it", () => {
     const { pool, add, take } = open();
     add("own", 1);
-    pool.refuse(pool.get("own1"));
-    pool.blockUndone({ block: { transactionIds: [] } }, 0);
+    pool.markRefused(pool.get("own1"));
+    pool.onBlockUndone({ block: { transactionIds: [] } }, 0);
     expect([take(1), [...pool.refused]]).toEqual([["own1"], []]);
   });
 });
@@ -84,8 +84,8 @@ describe("A leader's time", () => {
     for (const [sender, ms] of Object.entries(floods)) add(sender, 0, { ms });
     prepare?.(shares);
     for (let now = 0; now < forMs;) {
-      shares.passTime(now, true);
-      const { entry, mayBeSlow } = pool.grantTurn() ?? {};
+      shares.repayDebts(now, true);
+      const { entry, mayBeSlow } = pool.selectNext() ?? {};
       const kind = entry?.ms < SLOW_MS ? "quick" : mayBeSlow ? "slow" : "stopped";
       const ms = entry === undefined ? 1 : kind === "stopped" ? SLOW_MS : entry.ms;
       now += ms;
@@ -110,7 +110,7 @@ describe("A leader's time", () => {
     });
 
     it("A member cannot free its flood by a second one that it does not answer for", () => {
-      expect(lead({ a: ms, [UNPROVEN]: ms }, ["b", "c", "d"]).every((each) => each <= 19)).toBe(true);
+      expect(lead({ a: ms, [ANONYMOUS_PAYER]: ms }, ["b", "c", "d"]).every((each) => each <= 19)).toBe(true);
     });
   });
 
@@ -123,8 +123,8 @@ describe("A leader's time", () => {
     const used = { a: 0, b: 0, c: 0, d: 0 };
     for (const sender of Object.keys(used)) add(sender, 0, { ms: sender === "a" ? 100 : 2 });
     for (let now = 0; now < 100_000; now += 30) {
-      pool.shares.passTime(now, true);
-      const { entry } = pool.grantTurn();
+      pool.shares.repayDebts(now, true);
+      const { entry } = pool.selectNext();
       pool.shares.charge(entry, { ms: entry.ms, kind: "quick" }, 1);
       used[entry.sender] += entry.ms;
       now += entry.ms;
@@ -137,13 +137,13 @@ describe("A leader's time", () => {
   });
 
   it("The debt for one author's slow transactions does not stop the member's other authors", () => {
-    const owe = (shares) => shares.noteSlow(readOrigin("a/import"), 100_000, 4);
+    const owe = (shares) => shares.chargeSlow(readOrigin("a/import"), 100_000, 4);
     expect(lead({ "a/import": 1_000, "a/clerk": 2 }, ["b"], 10_000, owe)).toEqual([0, ...near(27)]);
   });
 
   it("No slow transaction begins at the start of a turn, and after a stall only those of the leader's member do", () => {
     const stall = (own) => (shares) => shares.onStall(2_000, 0, own);
-    expect(lead({ a: 1_000 }, ["b"], RESPITE_MS)).toEqual([0]);
+    expect(lead({ a: 1_000 }, ["b"], SLOW_COOLDOWN_MS)).toEqual([0]);
     expect(lead({ a: 1_000 }, ["b"], 2_000, stall("b"))).toEqual([0]);
     expect(lead({ a: 1_000 }, ["b"], 1_250, stall("a"))).toEqual([80]);
   });
@@ -173,7 +173,7 @@ describe("Room", () => {
   it("Local transactions are never evicted, and leave another member only a little room", () => {
     const { pool, add } = open();
     for (let n = 0; n < 35; n++) add("own", n);
-    expect([add("a", 1), add("a", 2), add("a", 3), pool.local().length]).toEqual([true, true, false, 35]);
+    expect([add("a", 1), add("a", 2), add("a", 3), pool.listLocal().length]).toEqual([true, true, false, 35]);
   });
 
   it("A leader's submitters cannot keep its pool full while another member needs room", () => {
@@ -195,8 +195,8 @@ describe("A transaction that comes again", () => {
   it.each(["honest", "own"])("passes a flood in the queue of %s", (sender) => {
     const { pool, add, take } = open();
     for (let n = 0; n < 20; n++) add("flood", n);
-    pool.cameAgain(pool.get("flood19"), readOrigin(sender));
-    pool.cameAgain(pool.get("flood19"), readOrigin("flood"));
+    pool.onDuplicate(pool.get("flood19"), readOrigin(sender));
+    pool.onDuplicate(pool.get("flood19"), readOrigin("flood"));
     expect(take(2)).toEqual(["flood0", "flood19"]);
   });
 
@@ -206,17 +206,17 @@ describe("A transaction that comes again", () => {
     take(1);
     add("flood", 1);
     const entry = pool.get("flood1");
-    pool.cameAgain(entry, { source: "flood", payer: UNPROVEN, flow: "relay" });
-    expect(pool.grantTurn().entry.payer).toBe("flood");
-    pool.cameAgain(entry, { source: "flood", payer: "second admitter", flow: "" });
-    expect(pool.grantTurn().entry.payer).toBe("second admitter");
+    pool.onDuplicate(entry, { source: "flood", payer: ANONYMOUS_PAYER, flow: "relay" });
+    expect(pool.selectNext().entry.payer).toBe("flood");
+    pool.onDuplicate(entry, { source: "flood", payer: "second admitter", flow: "" });
+    expect(pool.selectNext().entry.payer).toBe("second admitter");
   });
 
   it("keeps its place when another member sends it too, and then runs into debt", () => {
     const { pool, add, take } = open();
     for (let n = 0; n < 9; n++) add("honest", n);
     add("thief", 0, { ms: 10_000 });
-    pool.cameAgain(pool.get("honest1"), readOrigin("thief"));
+    pool.onDuplicate(pool.get("honest1"), readOrigin("thief"));
     expect(take(4)).toEqual(["honest0", "thief0", "honest1", "honest2"]);
     expect(pool.shares.findQueue("thief").count).toBe(0);
   });
@@ -227,7 +227,7 @@ describe("A transaction that comes again", () => {
   ])("is not evicted with a flood if it came from %s and then from %s", (first, second) => {
     const { pool, add } = open();
     add(first, 0);
-    pool.cameAgain(pool.get(`${first}0`), readOrigin(second));
+    pool.onDuplicate(pool.get(`${first}0`), readOrigin(second));
     for (let n = 1; add("flood", n);) n++;
     expect([add("third", 0), pool.get(`${first}0`)?.payer]).toEqual([true, "honest"]);
   });

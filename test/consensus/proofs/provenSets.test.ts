@@ -3,15 +3,24 @@ import { describe, expect, it } from "vitest";
 import { type Configuration, makeConfiguration } from "../../../chain/producers/configuration.ts";
 import type { EngineName } from "../../../chain/producers/engineName.ts";
 import { type Header, headerMessage } from "../../../chain/block/header.ts";
-import { inclusionProof, leafHash, rootOfLeafHashes } from "../../../chain/history/merkle.ts";
-import { jointSets } from "../../../chain/producers/producerSets.ts";
+import { buildInclusionProof, hashLeaf, computeMerkleRoot } from "../../../chain/history/merkle.ts";
+import { makeJointSets } from "../../../chain/producers/producerSets.ts";
 import { certificateMessage } from "../../../consensus/certificate.ts";
 import { encodeQuorumCertificate } from "../../../consensus/bft/certificates.ts";
 import { type ChangeProof, checkProducersProof, makeProducersProof } from "../../../consensus/proofs/producersProof.ts";
-import { checkBlockProof, makeBlockProof, type TrustedGenesis, trustedWith } from "../../../consensus/proofs/proofs.ts";
-import { provenSets, replacedAt, setsProving } from "../../../consensus/proofs/provenSets.ts";
-import { conditionOf, committedText } from "../../../src/client/light/condition.ts";
-import { concatBytes, hexBytes, toHex } from "../../../base/bytes.ts";
+import {
+  checkBlockProof,
+  makeBlockProof,
+  type TrustedGenesis,
+  buildTrustAnchor,
+} from "../../../consensus/proofs/proofs.ts";
+import {
+  createProvenSetLookup,
+  findReplacementHeight,
+  createChangeSetLookup,
+} from "../../../consensus/proofs/provenSets.ts";
+import { describeTrustAssumption, describeCommitment } from "../../../src/client/light/trustAssumption.ts";
+import { concatBytes, fromTrustedHex, toHex } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import { CHAIN_ID, fakeSignature, KEYS, naiveGenesis, testGenesis } from "../../fixtures/naiveChain.ts";
 
@@ -22,10 +31,10 @@ const THIRD = makeConfiguration(KEYS.slice(2, 5));
 
 describe("proven producer sets by height", () => {
   const change = { height: 5, next: SECOND };
-  const joint = jointSets(FIRST, SECOND, 5);
+  const joint = makeJointSets(FIRST, SECOND, 5);
 
   it("The old set commits up to the block that begins the change, then both, and then the new set", () => {
-    const named = provenSets(FIRST, [change]);
+    const named = createProvenSetLookup(FIRST, [change]);
     const heights = (hash: string): number[] =>
       [1, 4, 5, 6, 7, 100].filter((height) => named(hash, height) !== undefined);
     expect(heights(FIRST.hash)).toEqual([1, 4, 5]);
@@ -34,13 +43,13 @@ describe("proven producer sets by height", () => {
   });
 
   it("The two sets of a change commit only up to the next change", () => {
-    const named = provenSets(FIRST, [change, { height: 9, next: THIRD }]);
+    const named = createProvenSetLookup(FIRST, [change, { height: 9, next: THIRD }]);
     expect([9, 10].map((height) => named(joint.hash, height) !== undefined)).toEqual([true, false]);
     expect([9, 10].map((height) => named(SECOND.hash, height) !== undefined)).toEqual([true, false]);
   });
 
   it("For an unproven change both sets together count above its block, and never the new set alone", () => {
-    const named = setsProving(FIRST, [], change);
+    const named = createChangeSetLookup(FIRST, [], change);
     expect([5, 6].map((height) => named(joint.hash, height) !== undefined)).toEqual([false, true]);
     expect(named(SECOND.hash, 50)).toBeUndefined();
   });
@@ -56,7 +65,7 @@ const block0 = naiveGenesis(genesis).block;
 const ZERO: Made = { header: block0.header, bytes: block0.headerBytes, ids: [block0.id] };
 
 function child(parent: Made, named: Partial<Header>): Made {
-  const historyRoot = toHex(rootOfLeafHashes(leavesOf(parent.ids)));
+  const historyRoot = toHex(computeMerkleRoot(leavesOf(parent.ids)));
   const height = parent.header.height + 1;
   const header = { ...parent.header, height, view: 1, parent: parent.ids.at(-1) as string, historyRoot, ...named };
   const bytes = headerMessage.encode(header);
@@ -72,10 +81,10 @@ function acksOf({ bytes }: Made, signers: readonly string[]): Uint8Array {
 /** Makes a block that proposes a set, and a block above it with a certificate of both sets. */
 function changeOn(parent: Made, current: Configuration, next: Configuration) {
   const begins = child(parent, { configuration: current.hash, nextConfiguration: next.hash });
-  const joint = jointSets(current, next, begins.header.height);
+  const joint = makeJointSets(current, next, begins.header.height);
   const above = child(begins, { configuration: joint.hash, nextConfiguration: undefined });
   const certificate = acksOf(above, joint.members);
-  const historyPath = inclusionProof(leavesOf(begins.ids), begins.header.height);
+  const historyPath = buildInclusionProof(leavesOf(begins.ids), begins.header.height);
   return { begins, above, joint, material: { headerBytes: begins.bytes, next, certificate, historyPath } };
 }
 
@@ -106,13 +115,13 @@ describe("a chain of Raft that goes on with BFT", () => {
   function known(shown: unknown = proof): TrustedGenesis {
     const checked = checkProducersProof(shown, genesis);
     if (!checked.ok) throw new Error(`${checked.error.field} ${checked.error.detail}`);
-    return trustedWith(genesis, checked.value.changes);
+    return buildTrustAnchor(genesis, checked.value.changes);
   }
 
   /** Checks the proof of a block by the certificate of a later one, or of its own. */
   function check(block: Made, top: Made, certificate: Uint8Array, trusted = known()) {
     const { height } = block.header;
-    const historyPath = block === top ? [] : inclusionProof(leavesOf(top.ids.slice(0, -1)), height);
+    const historyPath = block === top ? [] : buildInclusionProof(leavesOf(top.ids.slice(0, -1)), height);
     const material = { chainId: CHAIN_ID, height, headerBytes: block.bytes, historyPath, certificate };
     const checked = checkBlockProof(makeBlockProof(material), trusted);
     return checked.ok ? checked.value : checked.error;
@@ -177,7 +186,10 @@ describe("a chain of Raft that goes on with BFT", () => {
       const next = makeConfiguration(FIRST.producers, { rules: 4 }, to);
       const upgraded = makeConfiguration(FIRST.producers, { rules: 4 });
       const changes = [upgraded, next].map((set, i) => ({ height: 5 + 4 * i, id: "", next: set }));
-      return replacedAt({ engine: from, configuration: FIRST, changes }, { configuration: FIRST.hash, height: 3 });
+      return findReplacementHeight(
+        { engine: from, configuration: FIRST, changes },
+        { configuration: FIRST.hash, height: 3 },
+      );
     };
     expect([changedTo("raft", "bft"), changedTo("vsr", "bft")]).toEqual([9, 9]);
     expect([changedTo("bft", "raft"), changedTo("raft", "vsr")]).toEqual([undefined, undefined]);
@@ -185,17 +197,19 @@ describe("a chain of Raft that goes on with BFT", () => {
 
   it("The words for a proof say whom one has to trust", () => {
     const later = { engine: "raft", certifiedEngine: "bft", certifiedHeight: 3 } as const;
-    expect(committedText(later, known())).toBe(
+    expect(describeCommitment(later, known())).toBe(
       "by raft, and confirmed by bft in block 3. The proof is " +
         "reliable if fewer than a third of the producers are Byzantine, and none was Byzantine before the change to bft in block 1",
     );
-    expect(committedText({ ...later, certifiedEngine: "raft" }, genesis)).toBe(
+    expect(describeCommitment({ ...later, certifiedEngine: "raft" }, genesis)).toBe(
       "by raft. The proof is reliable if no producer is Byzantine (crashes do no harm)",
     );
-    expect(conditionOf("bft", { ...genesis, engine: "bft" })).toBe("fewer than a third of the producers are Byzantine");
+    expect(describeTrustAssumption("bft", { ...genesis, engine: "bft" })).toBe(
+      "fewer than a third of the producers are Byzantine",
+    );
   });
 });
 
 function leavesOf(ids: readonly string[]): Uint8Array {
-  return concatBytes(...ids.map((id) => leafHash(hexBytes(id))));
+  return concatBytes(...ids.map((id) => hashLeaf(fromTrustedHex(id))));
 }

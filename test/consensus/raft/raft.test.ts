@@ -2,14 +2,14 @@ import { describe, expect, it } from "vitest";
 import { decodeBlock, encodeBlockParts } from "../../../chain/block/block.ts";
 import { VIEW_MAX } from "../../../chain/constants.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
-import { lookupOf } from "../../../chain/producers/producerSets.ts";
+import { createStaticLookup } from "../../../chain/producers/producerSets.ts";
 import {
   CONSENSUS_DEFAULTS,
   LEADER_SILENCE_TIMEOUTS,
   LEADER_STALL_TIMEOUTS,
   WINDOW_BLOCKS,
 } from "../../../consensus/constants.ts";
-import { START_TIMEOUTS } from "../../../consensus/leading/electionTimer.ts";
+import { STARTUP_TIMEOUT_FACTOR } from "../../../consensus/leading/electionTimer.ts";
 import { decodeCertificate } from "../../../consensus/certificate.ts";
 import type { DurableAction } from "../../../consensus/engine.ts";
 import { headerMessage } from "../../../chain/block/header.ts";
@@ -32,7 +32,7 @@ const genesis = testGenesis();
 const [SELF, B, C, STRANGER] = KEYS as [string, string, string, string];
 const TIMEOUT = CONSENSUS_DEFAULTS.electionTimeoutMs;
 /** Election timeout of a node that has heard no leader since its start. */
-const FIRST_TIMEOUT = START_TIMEOUTS * TIMEOUT;
+const FIRST_TIMEOUT = STARTUP_TIMEOUT_FACTOR * TIMEOUT;
 const GENESIS_REF = { view: 0, height: 0, id: naiveGenesis(genesis).id };
 const FRESH: RaftRecord = { view: 0, ackedHead: GENESIS_REF };
 
@@ -64,19 +64,19 @@ class Replica {
       {
         self,
         isSelf: (key) => key === self,
-        twin: () => undefined,
+        getSecondKey: () => undefined,
         settings: CONSENSUS_DEFAULTS,
         ledger: this.ledger,
         now: () => this.now,
         random: () => 0,
-        diskMs: () => this.diskMs,
+        getDiskMs: () => this.diskMs,
         unicast: (to, content, { durable }) => void this.sent.push({ to, content, durable }),
         multicast: (content, { durable }) => void this.sent.push({ to: undefined, content, durable }),
         returnMessage: (message) => void this.givenBack.push(message),
         sign: () => fakeSignature("self"),
-        finalityProof: () => undefined,
-        reaches: (producer) => !this.unreachable.has(producer),
-        readAnswered: (reads, height) => void this.answered.push({ reads, height }),
+        getFinalityProof: () => undefined,
+        canReach: (producer) => !this.unreachable.has(producer),
+        onReadIndex: (reads, height) => void this.answered.push({ reads, height }),
         persistRecord: () => void this.persists++,
         whenDurable: (action) => void this.waiting.push(action),
         hasSigned: (signer, _, signature) => equalBytes(signature, fakeSignature(signer)),
@@ -85,8 +85,8 @@ class Replica {
           if (certificate !== undefined) this.certified.push({ id: node.id, certificate });
           this.ledger.commit(node);
           for (const event of settle(this.ledger))
-            if (event.kind === "executed") this.ledger.release(event.nodes.at(-1) as BlockNode);
-          this.raft.irreversibleMoved(node);
+            if (event.kind === "executed") this.ledger.pruneBelow(event.nodes.at(-1) as BlockNode);
+          this.raft.onIrreversible(node);
         },
         log: () => undefined,
       },
@@ -102,11 +102,11 @@ class Replica {
     return decoded.value;
   }
   receive(signer: string, content: SignedContent, signature = fakeSignature(signer)): void {
-    this.raft.receive({ ...content, signer, signature } as ConsensusMessage);
+    this.raft.onMessage({ ...content, signer, signature } as ConsensusMessage);
   }
   /** Reports everything as written to the disk. */
   flush(): void {
-    for (const action of this.waiting.splice(0)) this.raft.durable(action);
+    for (const action of this.waiting.splice(0)) this.raft.onDurable(action);
   }
   pass(ms: number): void {
     this.now += ms;
@@ -120,16 +120,16 @@ class Replica {
   /** Takes and executes a block of another producer. */
   accept(block: NaiveBlock): BlockNode {
     const node = this.#add(block);
-    this.raft.headerSeen(node.block.header, node);
-    this.raft.headMoved(node);
+    this.raft.onHeader(node.block.header, node);
+    this.raft.onHeadMoved(node);
     return node;
   }
   /** Produces a block as leader. */
   produce(): BlockNode {
     const node = this.#add(naiveChild(genesis, this.head, { view: this.record.view, producer: SELF }));
-    this.raft.headerSeen(node.block.header, node);
-    this.raft.lead.produced(node);
-    this.raft.headMoved(node);
+    this.raft.onHeader(node.block.header, node);
+    this.raft.lead.onBlockProduced(node);
+    this.raft.onHeadMoved(node);
     return node;
   }
   /** Wins pre-vote and vote, and so becomes leader of the next view. */
@@ -266,11 +266,11 @@ describe("elections (docs/design/protocol.md, section 5)", () => {
 
   it("A broken link to the leader starts the pre-vote early, and one to another node does not", () => {
     const replica = new Replica();
-    replica.raft.leaderAsked();
+    replica.raft.onLeaderRequest();
     replica.receive(B, heartbeat(1, 1));
-    replica.raft.linkBroke(C);
+    replica.raft.onLinkDown(C);
     expect(replica.raft.deadline).toBe(replica.now + TIMEOUT);
-    replica.raft.linkBroke(B);
+    replica.raft.onLinkDown(B);
     expect(replica.raft.deadline).toBe(replica.now);
   });
 
@@ -321,7 +321,7 @@ describe("committing blocks", () => {
     replica.flush();
     expect(replica.certified.map((each) => each.id)).toEqual([node.id]);
     const { certificate } = replica.certified[0] as (typeof replica.certified)[0];
-    const decoded = decodeCertificate(certificate, CHAIN_ID, lookupOf(genesis.configuration));
+    const decoded = decodeCertificate(certificate, CHAIN_ID, createStaticLookup(genesis.configuration));
     expect(decoded.ok && [decoded.value.id, decoded.value.claims.map((claim) => claim.key).sort()]).toEqual([
       node.id,
       [SELF, B].sort(),
@@ -402,27 +402,27 @@ describe("an early ack", () => {
 describe("leading", () => {
   it("A leader opens its view with a block at once, and has at most W uncommitted blocks [S2]", () => {
     const replica = new Replica();
-    expect(replica.raft.lead.nextBlock()).toBeUndefined();
+    expect(replica.raft.lead.planNextBlock()).toBeUndefined();
     replica.lead();
-    expect(replica.raft.lead.nextBlock()).toEqual({ view: 1, opening: true });
+    expect(replica.raft.lead.planNextBlock()).toEqual({ view: 1, opening: true });
     for (let i = 0; i < WINDOW_BLOCKS; i++) {
       replica.produce();
-      if (i < WINDOW_BLOCKS - 1) expect(replica.raft.lead.nextBlock()).toEqual({ view: 1, opening: false });
+      if (i < WINDOW_BLOCKS - 1) expect(replica.raft.lead.planNextBlock()).toEqual({ view: 1, opening: false });
     }
-    expect(replica.raft.lead.nextBlock()).toBeUndefined();
+    expect(replica.raft.lead.planNextBlock()).toBeUndefined();
   });
 
   it("A new leader opens its view although W blocks of earlier leaders are uncommitted", () => {
     const held = chainOf(...Array.from({ length: WINDOW_BLOCKS }, () => 1));
     const replica = new Replica({ view: 1, ackedHead: GENESIS_REF }, held);
     replica.lead();
-    expect(replica.raft.lead.nextBlock()).toEqual({ view: 2, opening: true });
+    expect(replica.raft.lead.planNextBlock()).toEqual({ view: 2, opening: true });
     const node = replica.produce();
-    expect([node.height, replica.raft.lead.nextBlock()]).toEqual([WINDOW_BLOCKS + 1, undefined]);
+    expect([node.height, replica.raft.lead.planNextBlock()]).toEqual([WINDOW_BLOCKS + 1, undefined]);
     replica.receive(B, ackOf(node));
     replica.flush();
     expect(replica.certified.map(({ id }) => id)).toEqual([node.id]);
-    expect(replica.raft.lead.nextBlock()).toEqual({ view: 2, opening: false });
+    expect(replica.raft.lead.planNextBlock()).toEqual({ view: 2, opening: false });
   });
 
   it("Heartbeats have growing round numbers, and a leader without a quorum of answers steps down", () => {
@@ -438,7 +438,7 @@ describe("leading", () => {
     expect(replica.raft.state.status).toBe("leader");
     replica.pass(1);
     expect(replica.raft.state).toEqual({ view: 1, leader: undefined, status: "follower" });
-    expect(replica.raft.lead.nextBlock()).toBeUndefined();
+    expect(replica.raft.lead.planNextBlock()).toBeUndefined();
   });
 
   it("A leader whose followers answered late waits longer the next time", () => {
@@ -572,7 +572,7 @@ describe("after a restart", () => {
   it("A leader that restarts in its own view is silent there and asks for the next view [S7]", () => {
     const own = naiveChild(genesis, naiveGenesis(genesis), { view: 4, producer: SELF });
     const replica = new Replica({ view: 4, votedFor: SELF, ackedHead: { view: 4, height: 1, id: own.id } }, [own]);
-    expect([replica.raft.state.status, replica.raft.lead.nextBlock()]).toEqual(["follower", undefined]);
+    expect([replica.raft.state.status, replica.raft.lead.planNextBlock()]).toEqual(["follower", undefined]);
     replica.pass(FIRST_TIMEOUT);
     expect(replica.sent.map(({ content }) => content)).toMatchObject([{ kind: "requestVote", content: { view: 5 } }]);
   });
@@ -631,7 +631,7 @@ describe("leadership transfer", () => {
   it("The leader stops producing, and asks a producer that has its head", () => {
     const replica = leading();
     replica.raft.lead.transferLeadership();
-    expect([replica.raft.lead.nextBlock(), asked(replica)]).toEqual([undefined, [B]]);
+    expect([replica.raft.lead.planNextBlock(), asked(replica)]).toEqual([undefined, [B]]);
     replica.receive(C, ackOf(replica.ledger.head));
     expect(asked(replica)).toEqual([]);
     replica.passAnswered(TIMEOUT / 2);
@@ -646,7 +646,7 @@ describe("leadership transfer", () => {
     replica.passAnswered(TIMEOUT / 2);
     expect(replica.raft.deadline).toBeGreaterThan(replica.now);
     replica.passAnswered(2 * TIMEOUT);
-    expect([replica.raft.lead.isTransferring, replica.raft.lead.nextBlock()]).toEqual([
+    expect([replica.raft.lead.isTransferring, replica.raft.lead.planNextBlock()]).toEqual([
       false,
       { view: 1, opening: false },
     ]);
@@ -656,9 +656,9 @@ describe("leadership transfer", () => {
     const replica = new Replica();
     replica.lead();
     replica.raft.lead.transferLeadership();
-    expect(replica.raft.lead.nextBlock()).toEqual({ view: 1, opening: true });
+    expect(replica.raft.lead.planNextBlock()).toEqual({ view: 1, opening: true });
     replica.receive(B, ackOf(replica.produce()));
-    expect([asked(replica), replica.raft.lead.nextBlock()]).toEqual([[B], undefined]);
+    expect([asked(replica), replica.raft.lead.planNextBlock()]).toEqual([[B], undefined]);
   });
 
   it("The old leader votes for its successor, and waits until that one has committed a block", () => {
@@ -801,7 +801,7 @@ describe("a record restored from an old backup (docs/design/protocol.md, section
     replica.lead();
     replica.receive(SELF, vote(5, C));
     expect(replica.raft.state).toMatchObject({ leader: undefined, status: "recovering" });
-    expect(replica.raft.lead.nextBlock()).toBeUndefined();
+    expect(replica.raft.lead.planNextBlock()).toBeUndefined();
   });
 
   it("The newest promises of each kind are returned to their signer unchanged", () => {
@@ -812,9 +812,9 @@ describe("a record restored from an old backup (docs/design/protocol.md, section
     replica.receive(B, vote(9, SELF, { granted: false }));
     replica.receive(B, requestVote(9, GENESIS_REF, { preVote: true }));
     replica.receive(STRANGER, vote(4, SELF));
-    for (const peer of [STRANGER, C]) replica.raft.linkUp(peer);
+    for (const peer of [STRANGER, C]) replica.raft.onLinkUp(peer);
     expect(replica.givenBack).toEqual([]);
-    replica.raft.linkUp(B);
+    replica.raft.onLinkUp(B);
     expect(replica.givenBack).toEqual(
       [vote(4, SELF), ack(2, 5), requestVote(2)].map((each) => ({ ...each, signer: B, signature: fakeSignature(B) })),
     );

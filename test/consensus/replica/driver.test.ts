@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { invariant } from "../../../base/invariant.ts";
-import { ReplicaDriver, type Shell, type TellEffect } from "../../../consensus/replica/driver.ts";
+import { ReplicaDriver, type Shell, type PassThroughEffect } from "../../../consensus/replica/driver.ts";
 import type { Effect, Input } from "../../../consensus/replica/types.ts";
 import { KEYS, START_TIME, testGenesis } from "../../fixtures/naiveChain.ts";
 import { makeReplica } from "../../fixtures/replica.ts";
@@ -24,25 +24,25 @@ function makeDriver(answer: (input: Input) => Iterable<Effect> = () => []) {
   const errors: unknown[] = [];
   const world = {
     now: 1_000,
-    tell: (_effect: TellEffect): void => undefined,
+    tell: (_effect: PassThroughEffect): void => undefined,
     /** Callbacks that the shell owes, and those for signatures that are being checked. */
     soon: [] as (() => void)[],
     checks: [] as ((valid: readonly boolean[]) => void)[],
   };
   const shell: Shell = {
     now: () => world.now,
-    clock: () => world.now,
+    getWallTime: () => world.now,
     wakeAt: (at) => void done.push(`wake at ${at}`),
-    soon: (run) => void world.soon.push(run),
+    defer: (run) => void world.soon.push(run),
     checkSignatures: (_claims, told) => void world.checks.push(told),
     persist: ({ token }) => void done.push(`persist ${token}`),
     flush: ({ flush }) => void done.push(`flush ${flush.height}`),
     send: (to) => void done.push(`send ${to}`),
-    tell: (effect) => {
+    emit: (effect) => {
       done.push(effect.kind);
       world.tell(effect);
     },
-    failed: (error) => void errors.push(error),
+    onFatalError: (error) => void errors.push(error),
   };
   const step = (input: Input): Iterable<Effect> => {
     inputs.push(input);
@@ -58,9 +58,9 @@ describe("Messages that wait for the disk [S5]", () => {
     );
     driver.step(tick);
     expect(done).toEqual(["persist 2", "send plain"]);
-    driver.persisted(1);
+    driver.onPersisted(1);
     expect(done).toEqual(["persist 2", "send plain"]);
-    driver.persisted(2);
+    driver.onPersisted(2);
     expect(done).toEqual(["persist 2", "send plain", "send durable"]);
   });
 
@@ -68,15 +68,15 @@ describe("Messages that wait for the disk [S5]", () => {
     const given = [send("a", 1), send("b", 2), send("c", 2), send("d", 3)];
     const { driver, done } = makeDriver((input) => (input.kind === "tick" ? given : []));
     driver.step(tick);
-    driver.persisted(2);
+    driver.onPersisted(2);
     expect(done).toEqual(["send a", "send b", "send c"]);
-    driver.persisted(3);
+    driver.onPersisted(3);
     expect(done.at(-1)).toBe("send d");
   });
 
   it("A message whose token is on disk already leaves at once", () => {
     const { driver, done } = makeDriver((input) => (input.kind === "tick" ? [send("a", 5)] : []));
-    driver.persisted(5);
+    driver.onPersisted(5);
     driver.step(tick);
     expect(done).toEqual(["send a"]);
   });
@@ -84,7 +84,7 @@ describe("Messages that wait for the disk [S5]", () => {
   it("Held messages leave before the replica hears of their token", () => {
     const { driver, done } = makeDriver((input) => (input.kind === "tick" ? [send("held", 1)] : [send("next")]));
     driver.step(tick);
-    driver.persisted(1);
+    driver.onPersisted(1);
     expect(done).toEqual(["send held", "send next"]);
   });
 
@@ -92,7 +92,7 @@ describe("Messages that wait for the disk [S5]", () => {
     const many = Array.from({ length: 16_386 }, (_, number) => send(`${number}`, 1));
     const { driver, done } = makeDriver((input) => (input.kind === "tick" ? many : []));
     driver.step(tick);
-    driver.persisted(1);
+    driver.onPersisted(1);
     expect([done.length, done[0], done.at(-1)]).toEqual([16_384, "send 2", "send 16385"]);
   });
 });
@@ -142,11 +142,11 @@ describe("The timer of the driver", () => {
     );
     driver.step(peerUp);
     world.now = 1_100;
-    driver.wake();
+    driver.onTimer();
     expect(done).toEqual(["wake at 1100.5", "wake at 1100.5"]);
     world.now = 1_101;
-    driver.wake();
-    driver.wake();
+    driver.onTimer();
+    driver.onTimer();
     expect(kinds(inputs)).toEqual(["peerUp", "tick"]);
   });
 });
@@ -161,7 +161,7 @@ describe("The end of the driver", () => {
     driver.step(tick);
     driver.step(peerUp);
     driver.step(tick);
-    driver.persisted(1);
+    driver.onPersisted(1);
     expect(errors).toEqual([bug]);
     expect(kinds(inputs)).toEqual(["tick", "peerUp"]);
     expect(done).toEqual(["wake at Infinity"]);
@@ -171,7 +171,7 @@ describe("The end of the driver", () => {
     const { driver, done, world } = makeDriver(() => [log, send("x"), { kind: "setTimer", at: 2_000 }]);
     world.tell = () => driver.stop();
     driver.step(tick);
-    driver.wake();
+    driver.onTimer();
     expect(done).toEqual(["log", "wake at Infinity", "wake at Infinity"]);
   });
 });
@@ -181,7 +181,7 @@ describe("A violated invariant", () => {
   function running() {
     const replica = makeReplica(testGenesis(), KEYS[0], START_TIME);
     const made = makeDriver((input) => replica.step(input, START_TIME));
-    const told: TellEffect[] = [];
+    const told: PassThroughEffect[] = [];
     made.world.tell = (effect) => void told.push(effect);
     made.driver.step(tick);
     return { ...made, replica, told };
@@ -189,12 +189,12 @@ describe("A violated invariant", () => {
 
   it("A violation in the core halts the replica with the rule, its values and the stack", () => {
     const { driver, replica, told, errors, done } = running();
-    driver.persisted(99);
+    driver.onPersisted(99);
     const reason = {
       code: "INVARIANT_VIOLATED",
       invariant: expect.stringMatching(/the disk confirms only writes that it was given \(token 99, last \d+\)/),
     };
-    expect(replica.status().halted).toEqual(reason);
+    expect(replica.getStatus().halted).toEqual(reason);
     expect(told.at(-1)).toMatchObject({ kind: "halt", reason });
     expect(told).toContainEqual(
       expect.objectContaining({ fields: { input: "persisted", stack: expect.stringContaining("stepEffects") } }),

@@ -3,8 +3,8 @@ import { expect, it, vi } from "vitest";
 import { fromUtf8 } from "../../../base/bytes.ts";
 import { Ledger } from "../../../chain/ledger.ts";
 import { NodeFault } from "../../../chain/nodeFault.ts";
-import { firstSets } from "../../../chain/producers/producerSets.ts";
-import { StateReadError } from "../../../chain/state/tree/stateLeaves.ts";
+import { makeInitialSetsHistory } from "../../../chain/producers/producerSets.ts";
+import { StateReadError } from "../../../chain/state/tree/leafCache.ts";
 import { makeSetting, settle } from "../../fixtures/memoryLedger.ts";
 import { KEYS, makeTransaction, naiveChild, naiveGenesis, START_TIME, testGenesis } from "../../fixtures/naiveChain.ts";
 import { makeLoneProducer, makeReplica } from "../../fixtures/replica.ts";
@@ -31,7 +31,7 @@ function makePoisonable(error?: Error, chain = genesis) {
 }
 
 function openLedger(setting, headerRule = () => undefined) {
-  return new Ledger(setting, { ...root, producerSets: firstSets(genesis.configuration) }, headerRule);
+  return new Ledger(setting, { ...root, producerSets: makeInitialSetsHistory(genesis.configuration) }, headerRule);
 }
 
 it.each([

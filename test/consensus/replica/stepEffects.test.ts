@@ -3,13 +3,13 @@ import { describe, expect, it } from "vitest";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import {
   AWAITED_RECORD_DELAY_MS,
-  DISK_KNOWN_MS,
+  DISK_LATENCY_WINDOW_MS,
   IRREVERSIBLE_DELAY_MS,
   OUTSTANDING_BYTES_MAX,
   OUTSTANDING_PERSISTS_MAX,
 } from "../../../consensus/replica/constants.ts";
 import { type AfterPersist, StepEffects } from "../../../consensus/replica/stepEffects.ts";
-import type { StoredBlock } from "../../../chain/stored.ts";
+import type { StoredBlock } from "../../../chain/storedRecords.ts";
 import type { Effect } from "../../../consensus/replica/types.ts";
 
 const RECORD = Uint8Array.of(1);
@@ -72,14 +72,14 @@ describe("Effects of a step", () => {
     step.persistRecord();
     finish(step);
     expect(step.isDiskBehind).toBe(true);
-    step.persisted(OUTSTANDING_PERSISTS_MAX);
+    step.onPersisted(OUTSTANDING_PERSISTS_MAX);
     expect(step.isDiskBehind).toBe(false);
     step.persistBlock({ ...block(1), body: new Uint8Array(OUTSTANDING_BYTES_MAX) });
     finish(step);
     expect(step.isDiskBehind).toBe(true);
-    step.persisted(OUTSTANDING_PERSISTS_MAX + 1);
+    step.onPersisted(OUTSTANDING_PERSISTS_MAX + 1);
     expect(step.isDiskBehind).toBe(true);
-    step.persisted(OUTSTANDING_PERSISTS_MAX + 2);
+    step.onPersisted(OUTSTANDING_PERSISTS_MAX + 2);
     expect(step.isDiskBehind).toBe(false);
   });
 
@@ -100,7 +100,7 @@ describe("Effects of a step", () => {
     finish(step);
     step.send("a", "urgent", [], true);
     expect(sendsOf(finish(step))).toMatchObject([{ after: 1 }]);
-    step.persisted(1);
+    step.onPersisted(1);
     step.send("a", "urgent", [], true);
     expect(sendsOf(finish(step))[0]).not.toHaveProperty("after");
   });
@@ -118,8 +118,8 @@ describe("Reports of irreversible blocks", () => {
     expect(step.holdUntilPersisted([nodeOf(2)])).toBe(true);
     finish(step);
     expect(step.holdUntilPersisted([nodeOf(3)])).toBe(true);
-    expect(step.persisted(1).irreversible).toEqual([]);
-    expect(step.persisted(2).irreversible).toEqual([nodeOf(2), nodeOf(3)]);
+    expect(step.onPersisted(1).irreversible).toEqual([]);
+    expect(step.onPersisted(2).irreversible).toEqual([nodeOf(2), nodeOf(3)]);
     expect(step.holdUntilPersisted([nodeOf(3)])).toBe(false);
   });
 });
@@ -130,19 +130,19 @@ describe("The record that a block is irreversible", () => {
   it("The record goes with the next write, and the block is released when that is on disk", () => {
     const step = new StepEffects(() => 0);
     step.persistIrreversible(NODE, IRREVERSIBLE);
-    expect([persistOf(finish(step)), step.takeImmediate()]).toEqual([undefined, []]);
+    expect([persistOf(finish(step)), step.drainReadyActions()]).toEqual([undefined, []]);
     step.persistBlock(block(2));
     expect(persistOf(finish(step))).toMatchObject({ token: 1, irreversible: IRREVERSIBLE });
-    expect([step.persisted(1).after, step.deadline]).toEqual([[release], Number.POSITIVE_INFINITY]);
+    expect([step.onPersisted(1).after, step.deadline]).toEqual([[release], Number.POSITIVE_INFINITY]);
   });
 
   it.each([
     ["The record is written alone after a moment without another write", (): number => IRREVERSIBLE_DELAY_MS],
     [
       "The record is written soon if the engine waits for it",
-      (step: StepEffects): number => (step.recordSoon(), AWAITED_RECORD_DELAY_MS),
+      (step: StepEffects): number => (step.expediteIrreversible(), AWAITED_RECORD_DELAY_MS),
     ],
-    ["The record is written at once when the node stops", (step: StepEffects): number => (step.stopping(), 0)],
+    ["The record is written at once when the node stops", (step: StepEffects): number => (step.onStopping(), 0)],
   ])("%s", (_, happens) => {
     let now = 0;
     const step = new StepEffects(() => now);
@@ -150,7 +150,7 @@ describe("The record that a block is irreversible", () => {
     expect([persistOf(finish(step)), step.deadline]).toEqual([undefined, IRREVERSIBLE_DELAY_MS]);
     now = happens(step);
     expect(persistOf(finish(step))).toMatchObject({ token: 1, blocks: [], irreversible: IRREVERSIBLE });
-    expect(step.persisted(1).after).toEqual([release]);
+    expect(step.onPersisted(1).after).toEqual([release]);
   });
 });
 
@@ -174,7 +174,7 @@ describe("Actions that wait for the disk [S5]", () => {
             step.whenDurable(action(next));
             open.push(next++);
           } else if (kind === "finish") {
-            const immediate = step.takeImmediate();
+            const immediate = step.drainReadyActions();
             expect(immediate).toEqual(dirty || token > durable ? [] : open.map(action));
             if (immediate.length > 0) open = [];
             const persist = persistOf(finish(step));
@@ -185,7 +185,7 @@ describe("Actions that wait for the disk [S5]", () => {
           } else {
             durable = Math.min(token, durable + n);
             const ready = given.filter((each) => each.token <= durable);
-            expect(step.persisted(durable).after).toEqual(ready.map((each) => action(each.height)));
+            expect(step.onPersisted(durable).after).toEqual(ready.map((each) => action(each.height)));
             given.splice(0, ready.length);
           }
           expect(step.outstanding).toBe(token - durable);
@@ -196,7 +196,7 @@ describe("Actions that wait for the disk [S5]", () => {
   });
 
   it("A token that was never given out throws", () => {
-    expect(() => new StepEffects(() => 0).persisted(1)).toThrow();
+    expect(() => new StepEffects(() => 0).onPersisted(1)).toThrow();
   });
 
   it("The time that the disk takes is that of the slowest recent write, not that until the replica hears of it", () => {
@@ -205,9 +205,9 @@ describe("Actions that wait for the disk [S5]", () => {
     step.persistRecord();
     finish(step);
     now += 1_000;
-    step.persisted(1);
+    step.onPersisted(1);
     expect(step.diskMs).toBe(0);
-    step.stored(1, 4);
+    step.onStored(1, 4);
     expect(step.diskMs).toBe(4);
   });
 
@@ -220,17 +220,17 @@ describe("Actions that wait for the disk [S5]", () => {
       finish(step);
       now += ms;
       const underWay = step.diskMs;
-      step.persisted(++token);
-      step.stored(token, ms);
+      step.onPersisted(++token);
+      step.onStored(token, ms);
       return underWay;
     };
     expect([step.diskMs, write(50), step.diskMs]).toEqual([0, 50, 50]);
     expect([write(20), step.diskMs, write(80)]).toEqual([50, 50, 80]);
-    now = DISK_KNOWN_MS;
+    now = DISK_LATENCY_WINDOW_MS;
     expect([write(7), step.diskMs]).toEqual([80, 80]);
-    now = 2 * DISK_KNOWN_MS + 7;
+    now = 2 * DISK_LATENCY_WINDOW_MS + 7;
     expect([write(3), step.diskMs]).toEqual([80, 7]);
-    now += 2 * DISK_KNOWN_MS;
+    now += 2 * DISK_LATENCY_WINDOW_MS;
     expect(step.diskMs).toBe(0);
   });
 });

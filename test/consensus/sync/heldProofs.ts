@@ -2,10 +2,10 @@
 import { type Header, headerMessage } from "../../../chain/block/header.ts";
 import type { EngineName } from "../../../chain/genesis.ts";
 import type { Configuration } from "../../../chain/producers/configuration.ts";
-import { jointSets, type ProducerSets, singleSet } from "../../../chain/producers/producerSets.ts";
+import { makeJointSets, type ProducerSets, makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { encodeQuorumCertificate } from "../../../consensus/bft/certificates.ts";
 import { certificateMessage } from "../../../consensus/certificate.ts";
-import type { HeldProof } from "../../../consensus/sync/missingProof.ts";
+import type { StoredProof } from "../../../consensus/sync/catchUpProof.ts";
 import { fakeSignature, naiveGenesis, testGenesis } from "../../fixtures/naiveChain.ts";
 
 const FIRST_HEADER = naiveGenesis(testGenesis()).block.header;
@@ -37,13 +37,13 @@ export function change(
   from: Configuration,
   to: Configuration,
   signs?: Signers,
-): HeldProof {
-  const joint = jointSets(from, to, height - 1);
+): StoredProof {
+  const joint = makeJointSets(from, to, height - 1);
   const certificate = certificateOf(engine, { height, configuration: joint.hash }, joint, signs);
   return { height, certificate, producers: to };
 }
 
-export function plain(engine: EngineName, height: number, set: Configuration, signs?: Signers): HeldProof {
-  const certificate = certificateOf(engine, { height, configuration: set.hash }, singleSet(set), signs);
+export function plain(engine: EngineName, height: number, set: Configuration, signs?: Signers): StoredProof {
+  const certificate = certificateOf(engine, { height, configuration: set.hash }, makeSingleSet(set), signs);
   return { height, certificate, producers: undefined };
 }

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { ASKED_MAX } from "../../../consensus/sync/constants.ts";
+import { REQUEST_HISTORY_MAX } from "../../../consensus/sync/constants.ts";
 import { RequestTable } from "../../../consensus/sync/requests.ts";
 
 function makeTable(policy = {}) {
@@ -38,7 +38,7 @@ test("A request to all neighbours ends after one timeout", () => {
 test("A late answer is allowed until its link ends or newer requests displace it", () => {
   const { table, run } = makeTable();
   run();
-  table.peerDown("a");
-  for (let index = 0; index < ASKED_MAX; index++) table.askOnce(String(index), "subject", "b");
-  expect(["a", "b", "c"].map((peer) => table.wasAsked("key", peer))).toEqual([false, false, true]);
+  table.onPeerDown("a");
+  for (let index = 0; index < REQUEST_HISTORY_MAX; index++) table.requestOnce(String(index), "subject", "b");
+  expect(["a", "b", "c"].map((peer) => table.wasRequested("key", peer))).toEqual([false, false, true]);
 });

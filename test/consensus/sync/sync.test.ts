@@ -2,15 +2,15 @@ import { beforeEach, describe, expect, it } from "vitest";
 import type { Hello, SyncMessage } from "../../../consensus/messages.ts";
 import { BestChain, type BlockLog, type RawBlock } from "../../../consensus/sync/bestChain.ts";
 import {
-  ANNOUNCED_MAX,
-  ASKED_MAX,
+  ANNOUNCED_BLOCKS_MAX,
+  REQUEST_HISTORY_MAX,
   GRAFT_AFTER_MS,
   PUSH_BLOCKS_MAX,
-  REQUEST_AGAIN_MS,
+  REQUEST_RETRY_MS,
   REQUESTS_PER_PEER,
   SEARCH_STALL_MS,
   SEND_BUDGET_BYTES,
-  WANTED_MAX,
+  ENGINE_REQUESTS_MAX,
 } from "../../../consensus/sync/constants.ts";
 import { Sync } from "../../../consensus/sync/sync.ts";
 import { makeLedger, settle } from "../../fixtures/memoryLedger.ts";
@@ -44,9 +44,9 @@ class Node {
     chain: new BestChain(this.ledger, this.#log()),
     links: {
       isActive: (peer) => !this.backups.has(peer),
-      arrived: (id, from) => {
+      onBlockArrived: (id, from) => {
         this.arrivals.push([from, id]);
-        if (this.activates && this.backups.delete(from)) this.sync.linkChanged(from);
+        if (this.activates && this.backups.delete(from)) this.sync.onLinkChanged(from);
       },
       graft: (peer) => void this.grafts.push(peer),
     },
@@ -58,18 +58,18 @@ class Node {
     },
     sendBlockRequest: (to, id) => void this.requests.push([to, id]),
     sendBlockAnnouncement: (to, { id }) => void this.announcements.push([to, id]),
-    adopt: () => undefined,
+    applyCertificate: () => undefined,
     acceptBlock: (_from, block) => {
       const outcome = this.ledger.add(block);
       settle(this.ledger);
       return outcome;
     },
     isKnown: (id) => this.ledger.get(id) !== undefined || this.ledger.isOrphan(id),
-    votesWith: (peer) => this.voters.includes(peer),
-    lowestMissing: (id) => this.ledger.lowestMissing(id),
-    newestCertificate: () => undefined,
-    fault: (_, what) => void this.faults.push(what),
-    finalityConflict: () => undefined,
+    isFellowVoter: (peer) => this.voters.includes(peer),
+    findLowestMissing: (id) => this.ledger.findMissingAncestor(id),
+    getNewestCertificate: () => undefined,
+    reportFault: (_, what) => void this.faults.push(what),
+    onFinalityConflict: () => undefined,
   });
 
   #log(): BlockLog {
@@ -78,11 +78,11 @@ class Node {
       return id === STORED.id ? STORED : undefined;
     };
     return {
-      idAt: () => undefined,
-      heightOf: () => undefined,
-      blockAt: () => undefined,
-      changeProving: () => undefined,
-      byId,
+      getIdAt: () => undefined,
+      getHeight: () => undefined,
+      getBlockAt: () => undefined,
+      findChangeProof: () => undefined,
+      getById: byId,
     };
   }
   hold(blocks: readonly NaiveBlock[]): void {
@@ -94,16 +94,16 @@ class Node {
     const locator = [{ height, id }, ...(height > 0 ? [{ height: 0, id: root.id }] : [])];
     const described = { head: { view, height, id }, certified: rootRef, locator };
     const hello: Hello = { seq: 1, echo: 1, ...described };
-    this.sync.receive(from, { kind: "hello", hello });
+    this.sync.onMessage(from, { kind: "hello", hello });
   }
   block(from: string, { block }: NaiveBlock): void {
-    this.sync.receive(from, { kind: "block", block });
+    this.sync.onMessage(from, { kind: "block", block });
   }
   announce(from: string, { view, height, id }: NaiveBlock): void {
-    this.sync.receive(from, { kind: "blockAnnouncement", announced: { view, height, id } });
+    this.sync.onMessage(from, { kind: "blockAnnouncement", announced: { view, height, id } });
   }
   respond(from: string, { block }: NaiveBlock): void {
-    this.sync.receive(from, { kind: "blockResponse", block });
+    this.sync.onMessage(from, { kind: "blockResponse", block });
   }
   pass(ms: number): void {
     this.now += ms;
@@ -120,41 +120,41 @@ function grow(length: number, view = 1): NaiveBlock[] {
 let node: Node;
 beforeEach(() => {
   node = new Node();
-  for (const peer of [A, B, C]) node.sync.peerUp(peer);
+  for (const peer of [A, B, C]) node.sync.onPeerUp(peer);
 });
 
 describe("a request for a single block (docs/design/protocol.md, section 3)", () => {
   it("A request without budget causes no read from the disk, and is answered when the link has room", () => {
     const request: SyncMessage = { kind: "blockRequest", id: STORED.id };
     node.bytesABlock = SEND_BUDGET_BYTES;
-    for (let i = 0; i < 3; i++) node.sync.receive(A, request);
+    for (let i = 0; i < 3; i++) node.sync.onMessage(A, request);
     expect([node.blocks, node.diskReads]).toEqual([[{ to: A, id: STORED.id, requested: true }], 1]);
-    node.sync.receive(B, request);
+    node.sync.onMessage(B, request);
     expect(node.blocks.map(({ to }) => to)).toEqual([A, B]);
-    for (let i = 0; i < 2; i++) node.sync.drained(A, SEND_BUDGET_BYTES);
+    for (let i = 0; i < 2; i++) node.sync.onDrained(A, SEND_BUDGET_BYTES);
     expect(node.blocks.map(({ to }) => to)).toEqual([A, B, A]);
   });
 
   it("Only so many requests wait for the budget, and later ones do not displace them", () => {
     node.bytesABlock = SEND_BUDGET_BYTES;
-    const ids = [STORED.id, STORED.id, ...Array.from({ length: 2 * ANNOUNCED_MAX }, (_, index) => `${index}`)];
-    for (const id of ids) node.sync.receive(A, { kind: "blockRequest", id });
-    for (let i = 0; i < 2; i++) node.sync.drained(A, SEND_BUDGET_BYTES);
-    expect([node.blocks.length, node.diskReads]).toEqual([2, 1 + ANNOUNCED_MAX]);
+    const ids = [STORED.id, STORED.id, ...Array.from({ length: 2 * ANNOUNCED_BLOCKS_MAX }, (_, index) => `${index}`)];
+    for (const id of ids) node.sync.onMessage(A, { kind: "blockRequest", id });
+    for (let i = 0; i < 2; i++) node.sync.onDrained(A, SEND_BUDGET_BYTES);
+    expect([node.blocks.length, node.diskReads]).toEqual([2, 1 + ANNOUNCED_BLOCKS_MAX]);
   });
 
   it("A request for an unknown block gets no answer", () => {
-    node.sync.receive(A, { kind: "blockRequest", id: root.id.replace(/./g, "0") });
+    node.sync.onMessage(A, { kind: "blockRequest", id: root.id.replace(/./g, "0") });
     expect(node.blocks).toEqual([]);
   });
 });
 
 it("A block that all others wait for is asked for again when the only peer did not give it", () => {
-  for (const peer of [B, C]) node.sync.peerDown(peer);
+  for (const peer of [B, C]) node.sync.onPeerDown(peer);
   const [, second, third] = grow(3) as [NaiveBlock, NaiveBlock, NaiveBlock];
   node.hello(A, third);
   node.block(A, third);
-  node.pass(REQUEST_AGAIN_MS);
+  node.pass(REQUEST_RETRY_MS);
   expect(node.requests).toEqual([[A, second.id]]);
   node.pass(SEARCH_STALL_MS);
   expect(node.requests).toEqual([
@@ -167,7 +167,7 @@ describe("backup links (docs/design/network.md, Broadcast)", () => {
   const line = grow(3);
   const [first, second, third] = line as [NaiveBlock, NaiveBlock, NaiveBlock];
   const announce = (from: string, { view, height, id }: NaiveBlock): void =>
-    node.sync.receive(from, { kind: "blockAnnouncement", announced: { view, height, id } });
+    node.sync.onMessage(from, { kind: "blockAnnouncement", announced: { view, height, id } });
   beforeEach(() => {
     for (const peer of [A, B, C]) node.hello(peer, root);
     for (const peer of [B, C]) node.backups.add(peer);
@@ -175,8 +175,8 @@ describe("backup links (docs/design/network.md, Broadcast)", () => {
 
   it("A new block is announced once over a backup link, and streamed over an active one", () => {
     node.hold([first, second]);
-    node.sync.headMoved();
-    node.sync.headMoved();
+    node.sync.onHeadMoved();
+    node.sync.onHeadMoved();
     expect(node.blocks.map(({ to, id }) => [to, id])).toEqual([
       [A, first.id],
       [A, second.id],
@@ -189,10 +189,10 @@ describe("backup links (docs/design/network.md, Broadcast)", () => {
 
   it("Announced blocks count as not sent, so a graft brings all of them [H3]", () => {
     node.hold([first, second]);
-    node.sync.headMoved();
+    node.sync.onHeadMoved();
     node.backups.delete(B);
     node.blocks.length = 0;
-    node.sync.linkChanged(B);
+    node.sync.onLinkChanged(B);
     expect(node.blocks.map(({ to, id }) => [to, id])).toEqual([
       [B, first.id],
       [B, second.id],
@@ -202,20 +202,20 @@ describe("backup links (docs/design/network.md, Broadcast)", () => {
   it("A peer that announces a block gets neither this block nor its ancestors", () => {
     announce(B, second);
     node.hold([first, second]);
-    node.sync.headMoved();
+    node.sync.onHeadMoved();
     expect(node.announcements).toEqual([[C, second.id]]);
     node.hold([third]);
     node.backups.delete(B);
-    node.sync.headMoved();
+    node.sync.onHeadMoved();
     expect(node.blocks.filter(({ to }) => to === B).map(({ id }) => id)).toEqual([third.id]);
   });
 
   it("A peer that sends a block, and so makes the link active, does not get its ancestors", () => {
     node.activates = true;
     for (const each of [first, second]) node.block(A, each);
-    node.sync.headMoved();
+    node.sync.onHeadMoved();
     node.block(B, third);
-    node.sync.headMoved();
+    node.sync.onHeadMoved();
     expect(node.backups).toEqual(new Set([C]));
     expect(node.blocks.filter(({ to }) => to === B)).toEqual([]);
   });
@@ -269,11 +269,11 @@ describe("orphans", () => {
     for (const each of [fourth, fifth, sixth]) node.block(A, each);
     node.block(B, fifth);
     expect(node.requests).toEqual([A, B].map((peer) => [peer, third.id]));
-    expect([node.sync.requests, node.sync.pending().has(third.id), node.sync.pending().has(fourth.id)]).toEqual([
-      1,
-      true,
-      false,
-    ]);
+    expect([
+      node.sync.requests,
+      node.sync.getOpenRequests().has(third.id),
+      node.sync.getOpenRequests().has(fourth.id),
+    ]).toEqual([1, true, false]);
   });
 
   it("Missing ancestors are requested one after the other until all are here", () => {
@@ -288,19 +288,19 @@ describe("orphans", () => {
 
   it("Each other peer is asked once if the block does not arrive", () => {
     node.block(A, fourth);
-    node.pass(REQUEST_AGAIN_MS - 1);
+    node.pass(REQUEST_RETRY_MS - 1);
     expect(node.requests).toHaveLength(1);
     node.pass(1);
-    node.pass(REQUEST_AGAIN_MS);
+    node.pass(REQUEST_RETRY_MS);
     expect(node.requests).toEqual([A, B, C].map((peer) => [peer, third.id]));
-    node.pass(REQUEST_AGAIN_MS);
+    node.pass(REQUEST_RETRY_MS);
     expect([node.requests.length, node.sync.requests]).toEqual([3, 0]);
   });
 
   it("A block that arrived in another way is not requested again", () => {
     node.block(A, fourth);
     node.hold(line.slice(0, 3));
-    node.pass(REQUEST_AGAIN_MS);
+    node.pass(REQUEST_RETRY_MS);
     expect([node.requests.length, node.sync.requests]).toEqual([1, 0]);
   });
 
@@ -313,7 +313,7 @@ describe("orphans", () => {
     for (let i = 0; i <= REQUESTS_PER_PEER; i++) node.block(A, lone(i));
     expect([node.requests.length, node.sync.requests]).toEqual([REQUESTS_PER_PEER + 2, REQUESTS_PER_PEER + 1]);
     const asked = [third.id, lone(0).block.header.parent, lone(1).block.header.parent].map((id) =>
-      node.sync.pending().has(id),
+      node.sync.getOpenRequests().has(id),
     );
     expect(asked).toEqual([true, false, true]);
   });
@@ -322,15 +322,15 @@ describe("orphans", () => {
     node.block(A, fourth);
     node.block(B, fifth);
     for (let i = 0; i <= REQUESTS_PER_PEER; i++) node.block(A, lone(i));
-    expect(node.sync.pending().has(third.id)).toBe(true);
+    expect(node.sync.getOpenRequests().has(third.id)).toBe(true);
     for (let i = 0; i <= REQUESTS_PER_PEER; i++) node.block(B, lone(i + 100));
-    expect(node.sync.pending().has(third.id)).toBe(false);
+    expect(node.sync.getOpenRequests().has(third.id)).toBe(false);
   });
 
   it("Each time that the engine wants a block, one more producer is asked, whoever was asked before", () => {
     node.voters = [B, C];
     node.block(A, fourth);
-    for (let i = 0; i < 3; i++) node.sync.want(fourth.id);
+    for (let i = 0; i < 3; i++) node.sync.requestBlock(fourth.id);
     expect(node.requests).toEqual([A, B, C].map((peer) => [peer, third.id]));
   });
 
@@ -338,7 +338,7 @@ describe("orphans", () => {
     node.voters = [B];
     node.hold(line.slice(0, 4));
     node.announcements.length = 0;
-    for (const { id } of [third, third, fourth]) node.sync.executing(node.ledger.get(id), 1);
+    for (const { id } of [third, third, fourth]) node.sync.announceExecuting(node.ledger.get(id), 1);
     expect(node.announcements).toEqual(line.slice(1, 4).map(({ id }) => [B, id]));
   });
 
@@ -351,23 +351,23 @@ describe("orphans", () => {
     expect(passing(GRAFT_AFTER_MS - 1)).toEqual([]);
     expect(passing(1)).toEqual(of(A, B));
     expect(passing(GRAFT_AFTER_MS)).toEqual(of(C));
-    expect(passing(REQUEST_AGAIN_MS)).toEqual([]);
+    expect(passing(REQUEST_RETRY_MS)).toEqual([]);
   });
 
   it("Announced blocks that never come do not keep the same announcer from being asked for others", () => {
     node.voters = [B];
-    for (const block of grow(ANNOUNCED_MAX, 2)) node.announce(B, block);
+    for (const block of grow(ANNOUNCED_BLOCKS_MAX, 2)) node.announce(B, block);
     node.pass(GRAFT_AFTER_MS);
     node.announce(B, third);
     node.pass(GRAFT_AFTER_MS);
-    expect(node.requests.slice(ANNOUNCED_MAX)).toEqual([[B, third.id]]);
+    expect(node.requests.slice(ANNOUNCED_BLOCKS_MAX)).toEqual([[B, third.id]]);
   });
 
   it("Only the newest announcements of a producer are remembered, and none of a follower or of a peer that has left", () => {
     node.voters = [A, B];
-    const blocks = grow(ANNOUNCED_MAX + 1, 2);
+    const blocks = grow(ANNOUNCED_BLOCKS_MAX + 1, 2);
     for (const peer of [A, B, C]) for (const block of blocks) node.announce(peer, block);
-    node.sync.peerDown(A);
+    node.sync.onPeerDown(A);
     node.pass(GRAFT_AFTER_MS);
     expect(node.requests).toEqual(blocks.slice(1).map(({ id }) => [B, id]));
   });
@@ -384,8 +384,8 @@ describe("orphans", () => {
     node.voters = [B];
     node.announce(B, third);
     node.pass(GRAFT_AFTER_MS);
-    for (let i = 0; i <= ASKED_MAX + REQUESTS_PER_PEER; i++) node.block(B, lone(i));
-    expect(node.sync.asked(third.id)).toBe(true);
+    for (let i = 0; i <= REQUEST_HISTORY_MAX + REQUESTS_PER_PEER; i++) node.block(B, lone(i));
+    expect(node.sync.wasRequested(third.id)).toBe(true);
   });
 
   it("An announced block is requested when it is overdue, although the first and the last one have arrived", () => {
@@ -393,7 +393,7 @@ describe("orphans", () => {
     for (const block of line.slice(0, 4)) node.announce(B, block);
     node.pass(GRAFT_AFTER_MS - 1);
     for (const block of [fourth, ...line.slice(0, 1)]) node.block(A, block);
-    node.sync.headMoved();
+    node.sync.onHeadMoved();
     expect(node.sync.deadline).toBe(GRAFT_AFTER_MS);
     node.pass(1);
     expect(node.requests.filter(([to]) => to === B)).toEqual(line.slice(1, 4).map(({ id }) => [B, id]));
@@ -420,43 +420,43 @@ describe("orphans", () => {
   it("A late answer is no fault, however many requests another peer has caused since", () => {
     for (const peer of [A, B]) node.block(peer, fourth);
     node.respond(A, third);
-    for (let i = 0; i <= ASKED_MAX + REQUESTS_PER_PEER; i++) node.block(A, lone(i));
-    expect(node.sync.asked(third.id)).toBe(true);
+    for (let i = 0; i <= REQUEST_HISTORY_MAX + REQUESTS_PER_PEER; i++) node.block(A, lone(i));
+    expect(node.sync.wasRequested(third.id)).toBe(true);
   });
 
   it("Requests of the engine have an allowance of their own", () => {
     for (const peer of [A, B, C]) for (let i = 0; i < REQUESTS_PER_PEER; i++) node.block(peer, lone(i));
-    node.sync.want(third.id);
+    node.sync.requestBlock(third.id);
     for (let i = 0; i <= REQUESTS_PER_PEER; i++) node.block(A, lone(i + 100));
-    expect(node.sync.pending().has(third.id)).toBe(true);
-    for (let i = 0; i < WANTED_MAX; i++) node.sync.want(`wanted ${i}`);
+    expect(node.sync.getOpenRequests().has(third.id)).toBe(true);
+    for (let i = 0; i < ENGINE_REQUESTS_MAX; i++) node.sync.requestBlock(`wanted ${i}`);
     // The last one has to wait until others have arrived.
-    const last = `wanted ${WANTED_MAX - 1}`;
-    expect([third.id, "wanted 0", last].map((id) => node.sync.pending().has(id))).toEqual([true, true, false]);
-    expect(node.requests.at(-1)).toEqual([A, `wanted ${WANTED_MAX - 2}`]);
+    const last = `wanted ${ENGINE_REQUESTS_MAX - 1}`;
+    expect([third.id, "wanted 0", last].map((id) => node.sync.getOpenRequests().has(id))).toEqual([true, true, false]);
+    expect(node.requests.at(-1)).toEqual([A, `wanted ${ENGINE_REQUESTS_MAX - 2}`]);
   });
 
   it("The answer to a request that was given up is still taken, and those of other peers may follow", () => {
     node.block(A, fourth);
-    for (let i = 0; i < 3; i++) node.pass(REQUEST_AGAIN_MS);
-    expect([node.sync.requests, node.sync.asked(third.id)]).toEqual([0, true]);
+    for (let i = 0; i < 3; i++) node.pass(REQUEST_RETRY_MS);
+    expect([node.sync.requests, node.sync.wasRequested(third.id)]).toEqual([0, true]);
     node.hold(line.slice(0, 2));
     node.respond(C, third);
-    expect([node.ledger.head.id, node.sync.asked(third.id)]).toEqual([fourth.id, true]);
+    expect([node.ledger.head.id, node.sync.wasRequested(third.id)]).toEqual([fourth.id, true]);
   });
 
   it("Requests of disconnected peers continue, with one common allowance", () => {
     node.block(A, fourth);
-    node.sync.peerDown(A);
-    node.pass(REQUEST_AGAIN_MS);
+    node.sync.onPeerDown(A);
+    node.pass(REQUEST_RETRY_MS);
     expect(node.requests.slice(1)).toEqual([[B, third.id]]);
     for (let life = 0; life < 3; life++) {
       const fresh = `fresh key ${life}`;
-      node.sync.peerUp(fresh);
+      node.sync.onPeerUp(fresh);
       for (let i = 0; i < REQUESTS_PER_PEER; i++) node.block(fresh, lone(life * 100 + i));
-      node.sync.peerDown(fresh);
+      node.sync.onPeerDown(fresh);
     }
-    expect([node.sync.requests, node.sync.pending().has(third.id)]).toEqual([REQUESTS_PER_PEER, false]);
+    expect([node.sync.requests, node.sync.getOpenRequests().has(third.id)]).toEqual([REQUESTS_PER_PEER, false]);
   });
 
   it("A response that nobody requested is ignored", () => {
@@ -471,10 +471,10 @@ describe("waiting for a peer's better chain", () => {
 
   it("After a timeout the peer is asked for its head, although other blocks arrived", () => {
     node.hello(A, head);
-    expect(node.sync.connections().get(A)?.phase).toBe("initLow");
+    expect(node.sync.getConnections().get(A)?.phase).toBe("initLow");
     node.now = SEARCH_STALL_MS - 1;
     node.hold(grow(1));
-    node.sync.headMoved();
+    node.sync.onHeadMoved();
     node.sync.tick();
     expect(node.requests).toEqual([]);
     node.pass(1);
@@ -499,7 +499,7 @@ describe("waiting for a peer's better chain", () => {
 function nodeWith(length: number): Node {
   const made = new Node();
   made.hold(grow(length));
-  for (const peer of [A, B, C]) made.sync.peerUp(peer);
+  for (const peer of [A, B, C]) made.sync.onPeerUp(peer);
   return made;
 }
 
@@ -510,16 +510,20 @@ it("Interrupted pushes continue for every peer, as long as the budget allows", (
   expect(sentTo()).toEqual([PUSH_BLOCKS_MAX, PUSH_BLOCKS_MAX, 0]);
   // The budgets have room for one more block to A and none to B, after the requested block.
   node.bytesABlock = SEND_BUDGET_BYTES;
-  node.sync.receive(B, { kind: "blockRequest", id: STORED.id });
-  expect([node.sync.pushOn(), sentTo()]).toEqual([false, [PUSH_BLOCKS_MAX + 1, PUSH_BLOCKS_MAX + 1, 0]]);
+  node.sync.onMessage(B, { kind: "blockRequest", id: STORED.id });
+  expect([node.sync.continuePushes(), sentTo()]).toEqual([false, [PUSH_BLOCKS_MAX + 1, PUSH_BLOCKS_MAX + 1, 0]]);
   node.bytesABlock = 1;
-  node.sync.drained(A, SEND_BUDGET_BYTES);
-  expect([node.sync.pushOn(), sentTo()]).toEqual([false, [2 * PUSH_BLOCKS_MAX + 1, PUSH_BLOCKS_MAX + 1, 0]]);
+  node.sync.onDrained(A, SEND_BUDGET_BYTES);
+  expect([node.sync.continuePushes(), sentTo()]).toEqual([false, [2 * PUSH_BLOCKS_MAX + 1, PUSH_BLOCKS_MAX + 1, 0]]);
 });
 
 it("More work is reported while a peer lacks blocks and has budget", () => {
   node = nodeWith(2 * PUSH_BLOCKS_MAX + 1);
   node.hello(A, root);
-  expect([node.sync.pushOn(), node.sync.pushOn(), node.sync.pushOn()]).toEqual([true, false, false]);
+  expect([node.sync.continuePushes(), node.sync.continuePushes(), node.sync.continuePushes()]).toEqual([
+    true,
+    false,
+    false,
+  ]);
   expect(node.blocks).toHaveLength(2 * PUSH_BLOCKS_MAX + 1);
 });

@@ -3,18 +3,18 @@ import { describe, expect, it } from "vitest";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import type { BlockRef } from "../../../chain/block/header.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
-import { jointSets, singleSet } from "../../../chain/producers/producerSets.ts";
+import { makeJointSets, makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { Incarnations } from "../../../consensus/vsr/incarnations.ts";
 import type { Incarnation, RecoveryResponse } from "../../../consensus/vsr/messages.ts";
 import { Recovery, RecoveryExchange } from "../../../consensus/vsr/recovery.ts";
-import { primaryOf } from "../../../consensus/leading/headerRules.ts";
+import { getPrimary } from "../../../consensus/leading/headerRules.ts";
 import { StartViewChanges, DoViewChanges } from "../../../consensus/vsr/viewChange.ts";
 import { KEYS, testGenesis } from "../../fixtures/naiveChain.ts";
 
 const { configuration } = testGenesis();
 const [A, B, C] = configuration.producers as [string, string, string];
 const [D, E] = KEYS.slice(3) as [string, string];
-const SETS = singleSet(configuration);
+const SETS = makeSingleSet(configuration);
 const ref = (view: number, height: number) => ({ view, height, id: "00".repeat(32) });
 /** Ledger that knows every block, with one producer set. */
 const LEDGER = {
@@ -28,14 +28,14 @@ describe("requests for another view (StartViewChange)", () => {
   it("The agreed view is the highest one that a majority has recently requested", () => {
     const requests = new StartViewChanges();
     requests.record(A, 5, 100);
-    expect(requests.agreed(SETS, 0)).toBe(-1);
+    expect(requests.findAgreedView(SETS, 0)).toBe(-1);
     requests.record(B, 7, 200);
-    expect(requests.agreed(SETS, 0)).toBe(5);
-    expect(requests.agreed(SETS, 150)).toBe(-1);
+    expect(requests.findAgreedView(SETS, 0)).toBe(5);
+    expect(requests.findAgreedView(SETS, 150)).toBe(-1);
     requests.record(C, 6, 210);
-    expect(requests.agreed(SETS, 150)).toBe(6);
+    expect(requests.findAgreedView(SETS, 150)).toBe(6);
     requests.withdraw(C);
-    expect(requests.agreed(SETS, 150)).toBe(-1);
+    expect(requests.findAgreedView(SETS, 150)).toBe(-1);
   });
 
   it("A request for a lower view replaces one for a higher view", () => {
@@ -43,7 +43,7 @@ describe("requests for another view (StartViewChange)", () => {
     requests.record(A, 9, 100);
     requests.record(A, 5, 200);
     requests.record(B, 5, 200);
-    expect(requests.agreed(SETS, 150)).toBe(5);
+    expect(requests.findAgreedView(SETS, 150)).toBe(5);
   });
 });
 
@@ -59,15 +59,15 @@ describe("messages of a view change (DoViewChange) [V1] [V2]", () => {
     const messages = new DoViewChanges();
     messages.record(B, doViewChange(ref(2, 9)));
     messages.record(C, doViewChange(ref(3, 4)));
-    expect(messages.best(A, SETS)).toBeUndefined();
+    expect(messages.findBestHead(A, SETS)).toBeUndefined();
     messages.record(A, doViewChange(ref(1, 20)));
     // A majority knows the committed blocks, whatever the third replica holds.
-    expect(messages.best(A, SETS)).toMatchObject(ref(2, 9));
+    expect(messages.findBestHead(A, SETS)).toMatchObject(ref(2, 9));
   });
 
   it("Majorities of all voting sets are needed", () => {
-    const five = singleSet(makeConfiguration([A, B, C, D, E]));
-    const joint = jointSets(configuration, makeConfiguration([D, E]), 1);
+    const five = makeSingleSet(makeConfiguration([A, B, C, D, E]));
+    const joint = makeJointSets(configuration, makeConfiguration([D, E]), 1);
     for (const [sets, best] of [
       [five, 3],
       [joint, undefined],
@@ -76,35 +76,35 @@ describe("messages of a view change (DoViewChange) [V1] [V2]", () => {
       messages.record(A, doViewChange(ref(1, 20), NEVER, sets));
       messages.record(B, doViewChange(ref(2, 9), NEVER, sets));
       messages.record(C, doViewChange(ref(3, 4), NEVER, sets));
-      expect(messages.best(A, sets)?.view).toBe(best);
+      expect(messages.findBestHead(A, sets)?.view).toBe(best);
     }
   });
 
   it("A message from other producer sets counts when its sender's head has reached the same sets", () => {
-    const joint = jointSets(configuration, makeConfiguration([A, B, C, D]), 1);
+    const joint = makeJointSets(configuration, makeConfiguration([A, B, C, D]), 1);
     const messages = new DoViewChanges();
     messages.record(A, doViewChange(ref(1, 5)));
     messages.record(B, doViewChange(ref(1, 5)));
     messages.record(C, doViewChange(ref(1, 7), NEVER, joint));
-    expect(messages.best(A, SETS)).toMatchObject(ref(1, 5));
-    expect(messages.best(A, joint)).toBeUndefined();
+    expect(messages.findBestHead(A, SETS)).toMatchObject(ref(1, 5));
+    expect(messages.findBestHead(A, joint)).toBeUndefined();
     messages.record(B, doViewChange(ref(1, 6), NEVER, joint));
-    expect(messages.best(A, joint)).toMatchObject(ref(1, 7));
+    expect(messages.findBestHead(A, joint)).toMatchObject(ref(1, 7));
   });
 
   it("A message does not count if its sender has lost its record since, and somebody knows it", () => {
     const messages = new DoViewChanges();
     messages.record(A, doViewChange(ref(1, 1)));
     messages.record(B, doViewChange(ref(1, 1)));
-    expect(messages.best(A, SETS)).toBeDefined();
+    expect(messages.findBestHead(A, SETS)).toBeDefined();
     // A has answered a recovery of B.
     messages.record(A, doViewChange(ref(1, 1), AGAIN));
-    expect(messages.best(A, SETS)).toBeUndefined();
+    expect(messages.findBestHead(A, SETS)).toBeUndefined();
     messages.record(B, doViewChange(ref(1, 8), AGAIN));
-    expect(messages.best(A, SETS)).toMatchObject(ref(1, 8));
+    expect(messages.findBestHead(A, SETS)).toMatchObject(ref(1, 8));
     // An old message of B arrives late.
     messages.record(B, doViewChange(ref(1, 9)));
-    expect(messages.best(A, SETS)).toMatchObject(ref(1, 8));
+    expect(messages.findBestHead(A, SETS)).toMatchObject(ref(1, 8));
   });
 });
 
@@ -117,63 +117,63 @@ describe("recovery of a replica [V2]", () => {
     incarnations,
   });
   // First view from 3 on in which a replica is the primary.
-  const viewOf = (key: string): number => [3, 4, 5].find((view) => primaryOf(SETS, view) === key) as number;
+  const viewOf = (key: string): number => [3, 4, 5].find((view) => getPrimary(SETS, view) === key) as number;
 
   /** Recovery of A that has heard of no earlier nonce, and asks with 5. */
   function recovery(withOthers = false): RecoveryExchange {
     const exchange = new RecoveryExchange(LEDGER, A, 5, withOthers);
-    exchange.answered(C, answer(viewOf(B), undefined, 0));
-    exchange.answered(B, answer(viewOf(B), 9, 0));
+    exchange.onResponse(C, answer(viewOf(B), undefined, 0));
+    exchange.onResponse(B, answer(viewOf(B), 9, 0));
     return exchange;
   }
 
   it("The recovery needs a majority of the others, including the primary of the highest view", () => {
     const exchange = recovery();
-    expect(exchange.answered(C, answer(viewOf(B)))).toBeUndefined();
-    expect(exchange.answered(B, answer(viewOf(B), 9))).toEqual({ view: viewOf(B), head: ref(viewOf(B), 9) });
+    expect(exchange.onResponse(C, answer(viewOf(B)))).toBeUndefined();
+    expect(exchange.onResponse(B, answer(viewOf(B), 9))).toEqual({ view: viewOf(B), head: ref(viewOf(B), 9) });
   });
 
   it("The primary of an earlier view is not enough", () => {
     const exchange = recovery();
-    expect(exchange.answered(C, answer(viewOf(B) + 3))).toBeUndefined();
-    expect(exchange.answered(B, answer(viewOf(B), 9))).toBeUndefined();
-    expect(exchange.answered(B, answer(viewOf(B) + 3, 12))).toMatchObject({ view: viewOf(B) + 3 });
+    expect(exchange.onResponse(C, answer(viewOf(B) + 3))).toBeUndefined();
+    expect(exchange.onResponse(B, answer(viewOf(B), 9))).toBeUndefined();
+    expect(exchange.onResponse(B, answer(viewOf(B) + 3, 12))).toMatchObject({ view: viewOf(B) + 3 });
   });
 
   it("Own answers, and answers for other replicas or earlier nonces, do not count", () => {
     const exchange = recovery();
-    expect(exchange.answered(A, answer(viewOf(A), 9))).toBeUndefined();
-    expect(exchange.answered(B, answer(viewOf(B), 9, 4))).toBeUndefined();
-    expect(exchange.answered(B, answer(viewOf(B), 9, 5, C))).toBeUndefined();
-    expect(exchange.answered(C, answer(viewOf(B)))).toBeUndefined();
+    expect(exchange.onResponse(A, answer(viewOf(A), 9))).toBeUndefined();
+    expect(exchange.onResponse(B, answer(viewOf(B), 9, 4))).toBeUndefined();
+    expect(exchange.onResponse(B, answer(viewOf(B), 9, 5, C))).toBeUndefined();
+    expect(exchange.onResponse(C, answer(viewOf(B)))).toBeUndefined();
   });
 
   it("If others have lost their records too, all remaining replicas must answer", () => {
     const alone = recovery();
-    alone.asked(C);
-    expect(alone.answered(B, answer(viewOf(C)))).toBeUndefined();
+    alone.onPeerRecovering(C);
+    expect(alone.onResponse(B, answer(viewOf(C)))).toBeUndefined();
     const confirmed = recovery(true);
-    expect(confirmed.answered(B, answer(viewOf(C)))).toBeUndefined();
-    confirmed.asked(C);
-    expect(confirmed.answered(B, answer(viewOf(C)))).toEqual({ view: viewOf(C), head: ref(2, 7) });
-    expect(confirmed.answered(B, answer(viewOf(B), 9))).toEqual({ view: viewOf(B), head: ref(viewOf(B), 9) });
+    expect(confirmed.onResponse(B, answer(viewOf(C)))).toBeUndefined();
+    confirmed.onPeerRecovering(C);
+    expect(confirmed.onResponse(B, answer(viewOf(C)))).toEqual({ view: viewOf(C), head: ref(2, 7) });
+    expect(confirmed.onResponse(B, answer(viewOf(B), 9))).toEqual({ view: viewOf(B), head: ref(viewOf(B), 9) });
   });
 
   it("A majority with its records has to open a view, whatever an earlier primary reports", () => {
     const confirmed = recovery(true);
-    expect(confirmed.answered(B, answer(viewOf(B), 9))).toBeUndefined();
-    expect(confirmed.answered(C, answer(viewOf(B) + 1))).toBeUndefined();
+    expect(confirmed.onResponse(B, answer(viewOf(B), 9))).toBeUndefined();
+    expect(confirmed.onResponse(C, answer(viewOf(B) + 1))).toBeUndefined();
   });
 
   it("Without such a majority and a primary of the highest view, the report of an earlier primary counts", () => {
-    const sets = singleSet(makeConfiguration([A, B, C, D, E]));
+    const sets = makeSingleSet(makeConfiguration([A, B, C, D, E]));
     const ledger = { ...LEDGER, get: () => ({ sets, setsAfter: sets }), head: { ...ref(2, 7), sets, setsAfter: sets } };
     const confirmed = new RecoveryExchange(ledger as unknown as typeof LEDGER, A, 5, true);
-    const early = [5, 6, 7, 8, 9].find((view) => primaryOf(sets, view) === B) as number;
+    const early = [5, 6, 7, 8, 9].find((view) => getPrimary(sets, view) === B) as number;
     const round = (nonce: number) => {
-      for (const lost of [D, E]) confirmed.asked(lost);
-      confirmed.answered(B, answer(early, 9, nonce));
-      return confirmed.answered(C, answer(early + 1, undefined, nonce));
+      for (const lost of [D, E]) confirmed.onPeerRecovering(lost);
+      confirmed.onResponse(B, answer(early, 9, nonce));
+      return confirmed.onResponse(C, answer(early + 1, undefined, nonce));
     };
     round(0);
     expect(round(5)).toEqual({ view: early + 1, head: ref(early, 9) });
@@ -183,30 +183,30 @@ describe("recovery of a replica [V2]", () => {
     const voters = new Set([A, B, C, D]);
     const exchange = new RecoveryExchange({ ...LEDGER, isVoter: (key) => voters.has(key) }, A, 5);
     const view = viewOf(B);
-    exchange.answered(C, answer(view, undefined, 0));
-    exchange.answered(B, answer(view, 9, 0));
-    exchange.answered(D, answer(view, 1));
+    exchange.onResponse(C, answer(view, undefined, 0));
+    exchange.onResponse(B, answer(view, 9, 0));
+    exchange.onResponse(D, answer(view, 1));
     voters.delete(D);
-    exchange.answered(C, answer(view));
-    expect(exchange.answered(B, answer(view, 9))).toEqual({ view, head: ref(view, 9) });
+    exchange.onResponse(C, answer(view));
+    expect(exchange.onResponse(B, answer(view, 9))).toEqual({ view, head: ref(view, 9) });
   });
 
   it("The nonce is greater than all that a majority has heard, whatever the clock shows", () => {
     const exchange = new RecoveryExchange(LEDGER, A, 40);
     expect(exchange.nonce).toBe(0);
-    expect(exchange.answered(C, answer(viewOf(B), undefined, 0))).toBeUndefined();
-    expect(exchange.answered(B, answer(viewOf(B), 9, 40))).toBeUndefined();
+    expect(exchange.onResponse(C, answer(viewOf(B), undefined, 0))).toBeUndefined();
+    expect(exchange.onResponse(B, answer(viewOf(B), 9, 40))).toBeUndefined();
     expect(exchange.nonce).toBe(41);
-    expect(exchange.answered(B, answer(viewOf(B), 9, 41))).toBeUndefined();
-    expect(exchange.answered(C, answer(viewOf(B), undefined, 41))).toBeDefined();
+    expect(exchange.onResponse(B, answer(viewOf(B), 9, 41))).toBeUndefined();
+    expect(exchange.onResponse(C, answer(viewOf(B), undefined, 41))).toBeDefined();
   });
 
   it("The recovery begins again if a replica that answers later knows a greater nonce", () => {
     const exchange = recovery();
-    expect(exchange.answered(C, answer(viewOf(B)))).toBeUndefined();
-    expect(exchange.answered(B, answer(viewOf(B), 9, 40))).toBeUndefined();
+    expect(exchange.onResponse(C, answer(viewOf(B)))).toBeUndefined();
+    expect(exchange.onResponse(B, answer(viewOf(B), 9, 40))).toBeUndefined();
     expect(exchange.nonce).toBe(41);
-    expect(exchange.answered(B, answer(viewOf(B), 9, 41))).toBeUndefined();
+    expect(exchange.onResponse(B, answer(viewOf(B), 9, 41))).toBeUndefined();
   });
 });
 
@@ -221,7 +221,7 @@ describe("incarnations after a recovery [V2]", () => {
   function replica(self: string, answers: Answered[] = [], withOthers = false): Recovery {
     const host = {
       self,
-      twin: () => undefined,
+      getSecondKey: () => undefined,
       now: () => NONCE,
       ledger: { ...LEDGER, isProducer: () => true },
       persistRecord: () => undefined,
@@ -236,7 +236,7 @@ describe("incarnations after a recovery [V2]", () => {
     const answers: Answered[] = [];
     const remembering = replica(B, answers);
     for (const { replica: other, number } of remembered) remembering.incarnations.raise(other, number);
-    remembering.answer(A, nonce, 3, head);
+    remembering.sendResponse(A, nonce, 3, head);
     expect(answers[0]?.to).toBe(A);
     return answers[0]?.answer as RecoveryResponse;
   }
@@ -244,8 +244,8 @@ describe("incarnations after a recovery [V2]", () => {
   /** The others have heard of no earlier recovery. */
   function begin(recovering: Recovery): void {
     recovering.begin();
-    recovering.answered(C, answerTo(0, undefined, []));
-    recovering.answered(B, answerTo(0, ref(3, 9), []));
+    recovering.onResponse(C, answerTo(0, undefined, []));
+    recovering.onResponse(B, answerTo(0, ref(3, 9), []));
   }
 
   const OF_C = { replica: C, number: 7 };
@@ -257,27 +257,27 @@ describe("incarnations after a recovery [V2]", () => {
   it("The recovered replica knows the incarnations of all answers that count", () => {
     const recovering = replica(A);
     begin(recovering);
-    expect(recovering.answered(B, answerTo(NONCE, undefined, [OF_C]))).toBeUndefined();
-    expect(recovering.answered(C, answerTo(NONCE, ref(3, 9), [OF_C, { replica: D, number: 2 }]))).toBeDefined();
-    expect([A, C, D].map((key) => recovering.incarnations.of(key))).toEqual([NONCE, 7, 2]);
+    expect(recovering.onResponse(B, answerTo(NONCE, undefined, [OF_C]))).toBeUndefined();
+    expect(recovering.onResponse(C, answerTo(NONCE, ref(3, 9), [OF_C, { replica: D, number: 2 }]))).toBeDefined();
+    expect([A, C, D].map((key) => recovering.incarnations.get(key))).toEqual([NONCE, 7, 2]);
   });
 
   it("The recovered replica knows the incarnations even if no primary is left", () => {
     const recovering = replica(A, [], true);
     begin(recovering);
-    recovering.asked(C);
-    expect(recovering.answered(B, answerTo(NONCE, undefined, [OF_C]))).toBeDefined();
-    expect(recovering.incarnations.of(C)).toBe(7);
+    recovering.onPeerRecovering(C);
+    expect(recovering.onResponse(B, answerTo(NONCE, undefined, [OF_C]))).toBeDefined();
+    expect(recovering.incarnations.get(C)).toBe(7);
   });
 
   it("An answer does not count if its signer has lost its record since", () => {
     const recovering = replica(A);
     begin(recovering);
-    expect(recovering.answered(B, answerTo(NONCE, undefined, []))).toBeUndefined();
+    expect(recovering.onResponse(B, answerTo(NONCE, undefined, []))).toBeUndefined();
     const ofB = { replica: B, number: 8 };
-    expect(recovering.answered(C, answerTo(NONCE, ref(3, 9), [OF_C, ofB]))).toBeUndefined();
+    expect(recovering.onResponse(C, answerTo(NONCE, ref(3, 9), [OF_C, ofB]))).toBeUndefined();
     // B answers again and includes its new incarnation.
-    expect(recovering.answered(B, answerTo(NONCE, undefined, [ofB]))).toBeDefined();
+    expect(recovering.onResponse(B, answerTo(NONCE, undefined, [ofB]))).toBeDefined();
   });
 });
 

@@ -70,7 +70,7 @@ test(
     const settings = join(dir, "node3", "config.toml");
     writeFileSync(settings, readFileSync(settings, "utf8").replace("application.ts", "old.ts"));
 
-    const network = NetworkProcesses.in(dir, BASE_PORT);
+    const network = NetworkProcesses.openDirectory(dir, BASE_PORT);
     const [node0, , , follower] = network.nodes as NetworkProcesses["nodes"] & { 0: unknown; 3: unknown };
     const client = new CairnClient(network.nodes.slice(0, 3).map(({ url }) => url));
     const [ann, bob] = [await newSigner(), await newSigner()];
@@ -99,7 +99,7 @@ test(
       copyFileSync(file, join(src, "first.ts"));
       writeFileSync(file, SECOND);
       for (const node of network.nodes.slice(0, 3)) {
-        await node.end("SIGTERM");
+        await node.stop("SIGTERM");
         await node.start();
         await poll("it is ready", 60_000, async () => (await fetch(`${node.url}/health/ready`)).ok || undefined);
       }
@@ -128,7 +128,7 @@ test(
       await follower!.end("SIGTERM");
       writeFileSync(settings, readFileSync(settings, "utf8").replace("old.ts", "application.ts"));
       await follower!.start();
-      await network.awaitEqual();
+      await network.awaitConvergence();
       expect(cairn(project, "inspect", "net/node3", "verify")).toMatchObject({ status: 0 });
 
       // This change gives an existing block another result.
@@ -142,7 +142,7 @@ test(
       });
     } finally {
       isBusy = false;
-      await network.endAll("SIGKILL");
+      await network.stopAll("SIGKILL");
     }
     expect(node0).toBeDefined();
   },

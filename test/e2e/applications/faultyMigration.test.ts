@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, test } from "vitest";
-import { codeOfApplications } from "../../../src/application/packing/sourceFiles.ts";
+import { getApplicationFileHashes } from "../../../src/application/packing/sourceFiles.ts";
 import { loadApplication } from "../../../src/application/loading/loadApplication.ts";
 import { parseGenesisText, toGenesis } from "../../../src/directory/genesisFile.ts";
 import { UpgradeTrials } from "../../../src/node/upgradeTrials.ts";
@@ -69,11 +69,11 @@ describe("a migration that throws", () => {
       write(FILE, FIRST);
       const shape = ["--producers", "1", "--followers", "0", "--base-port", `${BASE_PORT}`];
       expect(cairn("testnet", "net", ...shape)).toMatchObject({ status: 0 });
-      const network = NetworkProcesses.in(join(root, "net"), BASE_PORT);
+      const network = NetworkProcesses.openDirectory(join(root, "net"), BASE_PORT);
       const [node] = network.nodes as [NetworkProcesses["nodes"][number]];
       const install = async (source: string): Promise<void> => {
         write(FILE, source);
-        if (node.running) await node.end("SIGTERM");
+        if (node.running) await node.stop("SIGTERM");
         await node.start();
         await network.awaitLeader();
       };
@@ -107,10 +107,10 @@ describe("a migration that throws", () => {
         expect(JSON.parse(cairn("query", "all").text)).toEqual(entries);
 
         // The fixed program skips version 2 again, when it executes all blocks from the first one on.
-        await node.end("SIGTERM");
+        await node.stop("SIGTERM");
         expect(cairn("inspect", "net/node0", "verify")).toMatchObject({ status: 0 });
       } finally {
-        await network.endAll("SIGKILL");
+        await network.stopAll("SIGKILL");
       }
     },
   );
@@ -137,14 +137,14 @@ describe("a migration that throws", () => {
     const trials = new UpgradeTrials({
       maxMs: because.includes("MB") ? 40_000 : 1_000,
       memoryMb: 64,
-      ...(because.includes("150") && { roomBytes: () => 300 * 2 ** 20 }),
+      ...(because.includes("150") && { getFreeMemoryBytes: () => 300 * 2 ** 20 }),
     });
     const versions = { rules: 2, application: 3 };
     const report = await trials.run({
       dir,
       genesis: genesis.value,
       module,
-      code: codeOfApplications(),
+      code: getApplicationFileHashes(),
       height: 1,
       time: Date.now(),
       configuration: toGenesis(genesis.value).configuration,

@@ -96,7 +96,7 @@ describe("On four nodes", { timeout: TEST_MS }, () => {
       await connect(index, "bob").submit.approve({ request: result.request });
     }
   }, TEST_MS);
-  afterAll(() => consortium?.endAll("SIGKILL"));
+  afterAll(() => consortium?.stopAll("SIGKILL"));
 
   test("A back end that is killed issues and books each invoice once, and only the parties hold the PDFs", async () => {
     const startBackEnd = () => startProgram(["backend.ts", "node0"], consortium.nodes[0].url);
@@ -168,7 +168,7 @@ describe("On four nodes", { timeout: TEST_MS }, () => {
   );
 
   test("Ten years later, the chain nets the accepted invoices, and the nodes erase the PDFs", async () => {
-    await consortium.endAll();
+    await consortium.stopAll();
     vi.stubEnv("NODE_OPTIONS", TEN_YEARS_AHEAD);
     await startNodes().finally(() => vi.unstubAllEnvs());
     const { query } = connect(3, "ann");

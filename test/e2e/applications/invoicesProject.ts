@@ -22,7 +22,14 @@ export async function foundCompanies(
   initialStateFile?: string,
 ): Promise<Consortium> {
   const [dir, module] = [scratchDirectory(), join(project, "src", "application.ts")];
-  const consortium = await Consortium.found({ dir, producers: 4, followers: 0, basePort, module, initialStateFile });
+  const consortium = await Consortium.bootstrap({
+    dir,
+    producers: 4,
+    followers: 0,
+    basePort,
+    module,
+    initialStateFile,
+  });
   for (const { node } of consortium.nodes)
     for (const person of ["ann", "bob"])
       cpSync(join(dir, node.name, `${person}.key`), join(project, `${node.name}-${person}.key`));

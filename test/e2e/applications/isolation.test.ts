@@ -6,8 +6,8 @@ import { loadApplication } from "../../../src/application/loading/loadApplicatio
 import { decodePacked } from "../../../src/application/loading/packedFile.ts";
 import { CairnClient } from "../../../src/client/index.ts";
 import { generateNodeKey } from "../../../src/directory/keys.ts";
-import { codeChangeOf } from "../../../src/governance/codeChange.ts";
-import { orderOf, ORDERS } from "../../../tools/bench/orders.ts";
+import { computeCodeChange } from "../../../src/governance/codeChange.ts";
+import { makeOrder, ORDERS } from "../../../tools/bench/orders.ts";
 import { PACKAGE, signOperations, writeProject } from "../../../tools/bench/project.ts";
 import { LoadClient } from "../../../tools/network/load.ts";
 import { CAIRN, NetworkProcesses, runProgram } from "../../../tools/network/processes.ts";
@@ -117,25 +117,25 @@ test("Four BFT producers refuse orders beyond their capacity, finish and attribu
   await node(CAIRN, "pack", "application.ts");
   const plan = `--engine bft --producers 4 --followers 0 --base-port ${BASE_PORT} --application orders-1.cairn`;
   await node(CAIRN, "testnet", "network", ...plan.split(" "));
-  const network = NetworkProcesses.in(join(root, "orders", "network"), BASE_PORT);
+  const network = NetworkProcesses.openDirectory(join(root, "orders", "network"), BASE_PORT);
   try {
     await network.startAll();
-    const { chainId } = await (await network.awaitLeader()).status();
+    const { chainId } = await (await network.awaitLeader()).fetchStatus();
     const author = generateNodeKey();
     const signed = Array.from({ length: 2_500 }, (_, n) =>
-      signOperations(chainId, author, orderOf(n, author.publicKey)),
+      signOperations(chainId, author, makeOrder(n, author.publicKey)),
     );
     const client = new LoadClient(network.nodes[0].url);
-    const answers = await client.batch(signed, "irreversible", 60_000).finally(() => client.close());
+    const answers = await client.submitBatch(signed, "irreversible", 60_000).finally(() => client.close());
     // On a machine that is short of CPU, some of the accepted orders expire.
     expect(answers.map(({ status }) => status)).toEqual(expect.arrayContaining(["irreversible", "full"]));
     const importer = generateNodeKey();
     const importing = new CairnClient(network.nodes[1].url).for("orders", { signer: importer });
     // An order that ran twice would fail, and reject its call.
-    const imported = Array.from({ length: 1_200 }, (_, n) => orderOf(signed.length + n, author.publicKey).order);
+    const imported = Array.from({ length: 1_200 }, (_, n) => makeOrder(signed.length + n, author.publicKey).order);
     await Promise.all(imported.map((order) => importing.submit.order(order)));
     const isAttributed = async () => {
-      const { members, authors } = (await network.nodes[3].status()).usage;
+      const { members, authors } = (await network.nodes[3].fetchStatus()).usage;
       const { steps } = members.find(({ name }) => name === "node1");
       return steps > authors.find(({ key }) => key === importer.publicKey)?.steps / 2;
     };
@@ -145,9 +145,9 @@ test("Four BFT producers refuse orders beyond their capacity, finish and attribu
     // Nodes that are short of CPU need a quarter of a minute for each execution of the loop.
     const looped = await orders.outcome({ loop: null }, { expiresInMs: 55_000, timeoutMs: 150_000 });
     expect(JSON.stringify(looped)).toContain("TOO_MANY_STEPS");
-    await network.awaitEqual();
+    await network.awaitConvergence();
   } finally {
-    await network.endAll("SIGKILL");
+    await network.stopAll("SIGKILL");
   }
 }, 300_000);
 
@@ -168,13 +168,15 @@ export default application("rows", { rows: collection<string>()${kept} });`;
   const [first, fix, kept, edited] = ["first", "fix", "kept", "edited"].map(
     (name) => decodePacked(readFileSync(join(dir, `${name}.cairn`))).value,
   );
-  expect(() => codeChangeOf(join(dir, "node"), fix, { code: { from: first.code, to: fix.code } })).toThrow(
+  expect(() => computeCodeChange(join(dir, "node"), fix, { code: { from: first.code, to: fix.code } })).toThrow(
     "rows.who, rows.count() would lack the stored entries",
   );
-  expect(() => codeChangeOf(join(dir, "node"), kept, { code: { from: first.code, to: kept.code } })).toThrow(
+  expect(() => computeCodeChange(join(dir, "node"), kept, { code: { from: first.code, to: kept.code } })).toThrow(
     "the history of rows would have gaps",
   );
   const upgrade = { code: { from: first.code, to: edited.code }, application: { from: 1, to: 2 } };
-  expect(() => codeChangeOf(join(dir, "node"), edited, upgrade)).toThrow("the history of rows would have gaps");
-  expect(codeChangeOf(join(dir, "node"), first, { code: { from: first.code, to: first.code } }).isolated).toBe(true);
+  expect(() => computeCodeChange(join(dir, "node"), edited, upgrade)).toThrow("the history of rows would have gaps");
+  expect(computeCodeChange(join(dir, "node"), first, { code: { from: first.code, to: first.code } }).isolated).toBe(
+    true,
+  );
 });

@@ -26,7 +26,7 @@ test("Preloaded code has the memory, results and steps of code that a block load
   expect(codes.map(loading.restoreMachine)).toEqual([false, false, true, true]);
   expect(() => loading.loadMachine({ ...deep, loadsDeeply: undefined }, undefined)).toThrow("too many");
   for (const file of files.slice(2)) {
-    const [preloaded, fresh] = [loading.machineOf(file), loading.loadMachine(file, undefined)].map((machine) => [
+    const [preloaded, fresh] = [loading.getMachine(file), loading.loadMachine(file, undefined)].map((machine) => [
       sha256Hex(machine.image.memory),
       machine.call(["execute", "", "[]"], CALL_STEPS_MAX, () => undefined),
       machine.usedSteps,

@@ -53,7 +53,7 @@ test("an application gets new versions under load, and one whose migration throw
   };
   expect(cairn("testnet", "net", "--producers", "3", "--base-port", `${BASE_PORT}`)).toMatchObject({ status: 0 });
 
-  const network = NetworkProcesses.in(join(project, "net"), BASE_PORT);
+  const network = NetworkProcesses.openDirectory(join(project, "net"), BASE_PORT);
   const signer = await newSigner();
   const maker = new CairnClient(network.nodes.map(({ url }) => url)).for<typeof second>("supply", { signer });
   const cheese = { goods: "cheese", quantity: 1, to: signer.publicKey, carrier: signer.publicKey };
@@ -68,7 +68,7 @@ test("an application gets new versions under load, and one whose migration throw
   const upgrade = async (text: string, ...flags: readonly string[]) => {
     writeFileSync(application, text);
     for (const node of network.nodes) {
-      await node.end("SIGTERM");
+      await node.stop("SIGTERM");
       await node.start();
       await poll("it is ready", 60_000, async () => (await fetch(`${node.url}/health/ready`)).ok || undefined);
     }
@@ -111,9 +111,9 @@ test("an application gets new versions under load, and one whose migration throw
     isBusy = false;
     await load;
     await hasSome("cheddar");
-    await network.awaitEqual();
+    await network.awaitConvergence();
   } finally {
     isBusy = false;
-    await network.endAll("SIGKILL");
+    await network.stopAll("SIGKILL");
   }
 });

@@ -46,8 +46,8 @@ async function startChain(write: (admins: object) => string) {
   writeFileSync(join(dir, "lots.ts"), write({ ann: signers.ann.publicKey, bob: signers.bob.publicKey }));
   await cairn("pack ./lots.ts --out lots.cairn");
   await cairn(`testnet net --producers 1 --base-port ${port} --application lots.cairn`);
-  const network = NetworkProcesses.in(join(dir, "net"), port);
-  onTestFinished(async () => void (await network.endAll("SIGKILL")));
+  const network = NetworkProcesses.openDirectory(join(dir, "net"), port);
+  onTestFinished(async () => void (await network.stopAll("SIGKILL")));
   await network.startAll();
   await network.awaitLeader();
   const client = new CairnClient(url);

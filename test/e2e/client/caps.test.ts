@@ -12,7 +12,7 @@ import { makeWith } from "../../soak/upgrade.ts";
 test("A proposal caps a member, and another one ends the cap", async () => {
   const shape = { engine: "bft", producers: 2, followers: 0, port: await reservePorts() } as const;
   const network = await makeWith(CAIRN, shape, ["--rules", "6"]);
-  onTestFinished(async () => void (await network.endAll("SIGKILL")));
+  onTestFinished(async () => void (await network.stopAll("SIGKILL")));
   await network.startAll();
   await network.awaitLeader();
   const [free, capped] = network.nodes;
@@ -53,7 +53,7 @@ test("A proposal caps a member, and another one ends the cap", async () => {
   await succeed(`producers approve ${proposal} node0`);
   const { key } = (await new CairnClient(free.url).producers()).caps[0];
   expect(key).not.toBe(capped.node.key);
-  await vi.waitFor(async () => expect((await capped.status()).node.key).toBe(key), 60_000);
+  await vi.waitFor(async () => expect((await capped.fetchStatus()).node.key).toBe(key), 60_000);
   await succeed(`kv put other 2 --url ${free.url}`);
   expect(await succeed(`producers --url ${free.url}`)).toMatch(/cap +node1: .*; \d+ steps and 0 bytes are left/);
   expect(await run(`kv put more 1 --url ${capped.url}`)).toMatchObject({
@@ -64,6 +64,6 @@ test("A proposal caps a member, and another one ends the cap", async () => {
   await succeed(`wait --until votes --url ${capped.url}`);
   await succeed(`${propose} --cap-rate node1=none --cap-bytes node1=none --force`);
   await succeed(`kv put more 1 --url ${capped.url}`);
-  await network.endAll();
+  await network.stopAll();
   expect(await succeed("inspect node0 verify")).toContain("ok: everything checked is right");
 });

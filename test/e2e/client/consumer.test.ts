@@ -28,7 +28,7 @@ const [producer, follower, newcomer] = network.nodes as [NodeProcess, NodeProces
 const recovered = new NodeProcess({ ...producer.node, dir: join(dir, "new") });
 const PRUNING = ["--set", "storage.snapshotSeconds=1", "--set", "storage.keepBlocks=5"];
 const WAIT_MS = 90_000;
-afterAll(() => Promise.all([network.endAll("SIGKILL"), recovered.end("SIGKILL")]));
+afterAll(() => Promise.all([network.stopAll("SIGKILL"), recovered.stop("SIGKILL")]));
 
 const cairn = (line: string) => runProgram(process.execPath, [CAIRN, ...line.split(" ")], { cwd: dir });
 const quiet = { onStale: () => undefined };
@@ -47,7 +47,7 @@ async function write(node: NodeProcess): Promise<void> {
   const keys = [0, 1, 2].map((i) => `wanted/${written.length + i}`);
   const outcome = await submit(keys);
   if (outcome.status !== "irreversible") return;
-  const chain = (await node.status()).chainId.slice(0, 16);
+  const chain = (await node.fetchStatus()).chainId.slice(0, 16);
   written.push(...keys.map((key) => ({ key, height: outcome.height, chain })));
   for (let left = below(3); left > 0; left--) await submit(["other"]);
 }
@@ -126,12 +126,12 @@ test(`A consumer misses only what errors name, and repeats nothing (seed ${seed}
   const pruneThrough = (height: number) =>
     poll("pruning", WAIT_MS, async () => {
       await write(producer);
-      const running = await Promise.all(network.nodes.filter((each) => each.running).map((each) => each.status()));
+      const running = await Promise.all(network.nodes.filter((each) => each.running).map((each) => each.fetchStatus()));
       return running.every(({ firstHeight }) => firstHeight > height) || undefined;
     });
   const faults = [
     ...[producer, follower].map((node) => async () => {
-      await node.end("SIGKILL");
+      await node.stop("SIGKILL");
       if (node !== producer) await work();
       await node.start(PRUNING);
       await network.awaitLeader();
@@ -160,8 +160,8 @@ test(`A consumer misses only what errors name, and repeats nothing (seed ${seed}
   await work();
   await pruneThrough(written.at(-1)?.height as number);
   await newcomer.start(PRUNING);
-  await network.awaitEqual();
-  expect((await newcomer.status()).firstHeight).toBeGreaterThan(1);
+  await network.awaitConvergence();
+  expect((await newcomer.fetchStatus()).firstHeight).toBeGreaterThan(1);
   consumer.start();
   await work();
   await consumer.catchUp();
@@ -170,8 +170,8 @@ test(`A consumer misses only what errors name, and repeats nothing (seed ${seed}
   // It misses the last blocks of the old chain. The newcomer still has them, and the new chain grows meanwhile.
   await consumer.stop();
   await work();
-  await network.awaitEqual();
-  await Promise.all([producer.end("SIGKILL"), follower.end("SIGTERM")]);
+  await network.awaitConvergence();
+  await Promise.all([producer.stop("SIGKILL"), follower.stop("SIGTERM")]);
   const { address, name, url } = producer.node;
   const key = (await cairn("keys generate new.key")).trim();
   await cairn(`recover ${follower.node.dir} --lost ${name} --producer ${key},new,${address} --confirm`);

@@ -40,7 +40,7 @@ test("Cursors and live queries work with a node of the previous release", limit,
     http,
   ]);
   const node = new NodeProcess({ name: "old", dir, role: "producer", key: "", address, url: `http://${http}` });
-  onTestFinished(async () => void (await node.end("SIGKILL")));
+  onTestFinished(async () => void (await node.stop("SIGKILL")));
   await node.start([], command);
 
   const app = new CairnClient(node.url).for("counter");

@@ -8,9 +8,14 @@ import { zstdCompressSync } from "node:zlib";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { DocumentClient } from "../../../src/client/documents/index.ts";
 import { CairnClient } from "../../../src/client/index.ts";
-import { nodePorts } from "../../../src/directory/network.ts";
+import { computeNodePorts } from "../../../src/directory/network.ts";
 import { type Consortium, readKey, withConsortium } from "../../../tools/consortium/consortium.ts";
-import { locateKey, ORDERS_WITH_DOCUMENTS, startHolders, submitApproved } from "../../../tools/consortium/documents.ts";
+import {
+  getKeyPath,
+  ORDERS_WITH_DOCUMENTS,
+  startDocumentNodes,
+  submitApproved,
+} from "../../../tools/consortium/documents.ts";
 import { CAIRN, NodeProcess } from "../../../tools/network/processes.ts";
 import { reservePorts } from "../../fixtures/resources.ts";
 import { makeFolder } from "../../node/documents/fixture.ts";
@@ -21,12 +26,12 @@ const TOKEN = "a-token-for-the-backup";
 const timeoutMs = 120_000;
 
 function connect(member: NodeProcess, url = member.url): DocumentClient {
-  const identities = readFileSync(locateKey(member, "secret.agekey"), "utf8").trim();
-  return new DocumentClient(new CairnClient(url), { signer: readKey(locateKey(member, "ann.key")), identities });
+  const identities = readFileSync(getKeyPath(member, "secret.agekey"), "utf8").trim();
+  return new DocumentClient(new CairnClient(url), { signer: readKey(getKeyPath(member, "ann.key")), identities });
 }
 
 function awaitHeld(node: NodeProcess, held: number): Promise<void> {
-  const read = async () => (await node.status()).documents;
+  const read = async () => (await node.fetchStatus()).documents;
   return expect.poll(read, { timeout: timeoutMs, interval: 250 }).toMatchObject({ current: true, held, fetching: 0 });
 }
 
@@ -62,7 +67,7 @@ async function followDocument(consortium: Consortium, basePort: number): Promise
   const cairn = (line: string) => promisify(execFile)(process.execPath, [CAIRN, ...line.split(" ")], { cwd: dir });
   mkdirSync(join(dir, "tmp"));
   vi.stubEnv("TMPDIR", join(dir, "tmp"));
-  await startHolders(consortium, FLAGS);
+  await startDocumentNodes(consortium, FLAGS);
 
   // One document is erased later. The other is for the recipient alone, so only a backup can restore it.
   const [content, about] = [randomBytes(600_000), randomBytes(16).toString("hex")];
@@ -91,7 +96,7 @@ async function followDocument(consortium: Consortium, basePort: number): Promise
     });
 
   // A node that has lost its documents fetches them by itself.
-  await sender.end("SIGKILL");
+  await sender.stop("SIGKILL");
   rmSync(join(sender.node.dir, "documents"), { recursive: true });
   await sender.start([...FLAGS, "--set", `http.token=${TOKEN}`]);
   await awaitHeld(sender, 2);
@@ -122,7 +127,7 @@ async function followDocument(consortium: Consortium, basePort: number): Promise
   expectOnlyAt("older");
 
   // A node from the older backup replaces the recipient's, by the steps that the restore prints.
-  const { peers, http } = nodePorts(basePort, 3);
+  const { peers, http } = computeNodePorts(basePort, 3);
   const addresses = `--listen 127.0.0.1:${peers} --http 127.0.0.1:${http} --peer ${stranger.node.address}`;
   const { stderr: steps } = await cairn(`backup restore older restored --genesis genesis.json ${addresses}`);
   rmSync(join(dir, "older"), { recursive: true });
@@ -137,11 +142,11 @@ async function followDocument(consortium: Consortium, basePort: number): Promise
     expect(await connect(recipient, restored.url).openJson(own)).toBe("kept");
     await expect(connect(recipient, restored.url).open(document)).rejects.toMatchObject({ code: "DOCUMENT_ERASED" });
     await expect
-      .poll(async () => (await recipient.status()).problems.map(({ code }) => code))
+      .poll(async () => (await recipient.fetchStatus()).problems.map(({ code }) => code))
       .toContain("DOCUMENTS_NOT_HELD");
   } finally {
-    await restored.end("SIGKILL");
+    await restored.stop("SIGKILL");
   }
-  await consortium.endAll();
+  await consortium.stopAll();
   expectOnlyAt();
 }

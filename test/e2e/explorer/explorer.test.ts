@@ -11,12 +11,12 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { toHex } from "../../../base/bytes.ts";
-import { elementAt } from "../../../chain/block/byteList.ts";
-import { transactionContentJson } from "../../../src/http/json/blockJson.ts";
-import { receiptJson } from "../../../src/http/json/receiptText.ts";
+import { getElement } from "../../../chain/block/byteList.ts";
+import { toTransactionContentJson } from "../../../src/http/json/blockJson.ts";
+import { toReceiptJson } from "../../../src/http/json/receiptText.ts";
 import { KV_FORM } from "../../../src/kv/kvJson.ts";
 import type { BlockView } from "../../../src/node/api.ts";
-import { builtFile, PAGE_FILES, PAGE_HEADERS } from "../../../src/http/routes/explorerRoutes.ts";
+import { readStaticFile, PAGE_FILES, PAGE_HEADERS } from "../../../src/http/routes/explorerRoutes.ts";
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../../fixtures/makeChain.ts";
 import { NetworkProcesses } from "../../../tools/network/processes.ts";
 import { CHROMIUM, openBrowser, WITHOUT_CHROMIUM } from "../../explorer/browser.ts";
@@ -116,7 +116,7 @@ describe.skipIf(CHROMIUM === undefined)(
           await page.locator("#verify").waitFor();
           await expect.poll(() => page.locator("#shown").innerText()).toContain(VALUE);
 
-          const { chainId } = (await network.nodes[0]?.status()) ?? { chainId: "" };
+          const { chainId } = (await network.nodes[0]?.fetchStatus()) ?? { chainId: "" };
           expect(await verify(page, chainId)).toEqual(ALL_HOLD);
           await expect
             .poll(() => page.locator("#result").innerText())
@@ -162,7 +162,7 @@ describe.skipIf(CHROMIUM === undefined)(
           expect([...asked]).toEqual([url]);
           await page.close();
         } finally {
-          await network.endAll("SIGKILL");
+          await network.stopAll("SIGKILL");
         }
       },
       300_000,
@@ -194,7 +194,7 @@ describe.skipIf(CHROMIUM === undefined)(
       /** Serves the page as a node does, and the answers of the Byzantine node. */
       async function serve(path: string): Promise<[number, string, string | Buffer]> {
         const [file, type] = PAGE_FILES[path] ?? [];
-        if (file !== undefined && type !== undefined) return [200, type, builtFile(file)?.bytes ?? ""];
+        if (file !== undefined && type !== undefined) return [200, type, readStaticFile(file)?.bytes ?? ""];
         if (path === "/v1/status")
           return [200, "application/json", JSON.stringify(new FakeNode(chainGenesis()).status())];
         if (path === `/v1/transactions/${id}`) return [200, "application/json", JSON.stringify(told())];
@@ -209,8 +209,8 @@ describe.skipIf(CHROMIUM === undefined)(
       /** What a node says of the transaction without a proof. */
       function told(): object {
         const { block, receipts = [] } = chain.viewAt(7) as BlockView;
-        const transaction = transactionContentJson(elementAt(block.transactions, 1), KV_FORM);
-        const receipt = receiptJson(receipts[1] as Uint8Array, KV_FORM);
+        const transaction = toTransactionContentJson(getElement(block.transactions, 1), KV_FORM);
+        const receipt = toReceiptJson(receipts[1] as Uint8Array, KV_FORM);
         return { id, status: "irreversible", height: 7, index: 1, blockId: block.id, receipt, transaction };
       }
 
@@ -259,7 +259,7 @@ describe.skipIf(CHROMIUM === undefined)(
           forgery = undefined;
           mkdirSync(dir);
           writeFileSync(genesis, JSON.stringify(chainGenesis().value));
-          writeFileSync(pageFile, builtFile("proof.html")?.bytes ?? "");
+          writeFileSync(pageFile, readStaticFile("proof.html")?.bytes ?? "");
           const { port } = server.address() as AddressInfo;
           const { page } = await open(`http://127.0.0.1:${port}/#/tx/${id}`);
           const [download] = await Promise.all([

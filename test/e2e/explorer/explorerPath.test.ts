@@ -3,7 +3,7 @@ import { createServer, request } from "node:http";
 import type { AddressInfo } from "node:net";
 import { expect, it } from "vitest";
 import { toHex, utf8 } from "../../../base/bytes.ts";
-import { encodeTransaction, transactionId } from "../../../chain/block/transaction.ts";
+import { encodeTransaction, computeTransactionId } from "../../../chain/block/transaction.ts";
 import { startHttp } from "../../../src/http/server.ts";
 import { encodeKvPayload } from "../../../src/kv/kvPayload.ts";
 import { SILENT } from "../../../src/system/logging.ts";
@@ -47,7 +47,7 @@ it.skipIf(CHROMIUM === undefined)(
         const json = await page.request.get(new URL((await source.getAttribute("href")) ?? "", start).href);
         expect([view, json.status()]).toEqual([view, 200]);
       }
-      await page.goto(`${start}#/tx/${toHex(transactionId(transaction))}`);
+      await page.goto(`${start}#/tx/${toHex(computeTransactionId(transaction))}`);
       await page.locator("#verify button").click();
       const genesis = page.locator('#steps [data-check="genesis"]');
       await expect.poll(() => genesis.textContent()).toContain(node.genesis.chainId);

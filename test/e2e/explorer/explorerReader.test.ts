@@ -2,7 +2,7 @@
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { toHex, utf8 } from "../../../base/bytes.ts";
-import { encodeTransaction, transactionId } from "../../../chain/block/transaction.ts";
+import { encodeTransaction, computeTransactionId } from "../../../chain/block/transaction.ts";
 import { type HttpServer, startHttp } from "../../../src/http/server.ts";
 import { encodeKvPayload, encodeKvReceipt, type Operation } from "../../../src/kv/kvPayload.ts";
 import { SILENT } from "../../../src/system/logging.ts";
@@ -34,7 +34,7 @@ describe.skipIf(CHROMIUM === undefined)(
       const bytes = encodeTransaction({ payload: encodeKvPayload([operation]), nonce, expiresAt: NOW });
       node.add(bytes);
       node.finalize();
-      return toHex(transactionId(bytes));
+      return toHex(computeTransactionId(bytes));
     }
     const put = (key: string, value: string): string => add({ kind: "put", key: utf8(key), value: utf8(value) });
 

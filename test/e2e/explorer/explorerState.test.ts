@@ -11,7 +11,7 @@ import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { utf8 } from "../../../base/bytes.ts";
 import { ChainDirectory } from "../../../src/inspect/chainDirectory.ts";
-import { builtFile } from "../../../src/http/routes/explorerRoutes.ts";
+import { readStaticFile } from "../../../src/http/routes/explorerRoutes.ts";
 import { decodeKvValue } from "../../../src/kv/kvPayload.ts";
 import { StateReader } from "../../../src/storage/derived/stateDatabase.ts";
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../../fixtures/makeChain.ts";
@@ -45,7 +45,7 @@ describe.skipIf(CHROMIUM === undefined)(`values on the page ${CHROMIUM === undef
     const { value, version } = decodeKvValue(entry?.value ?? new Uint8Array(0));
     node.put(utf8(key), value, version);
     const directory = ChainDirectory.open(join(root, "chain"));
-    const evidence = directory.evidence();
+    const evidence = directory.listEvidence();
     directory.close();
     node.evidence = () => evidence as never;
     const app = await appOf(node);
@@ -60,7 +60,7 @@ describe.skipIf(CHROMIUM === undefined)(`values on the page ${CHROMIUM === undef
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
     browser = await openBrowser();
     writeFileSync(genesis, JSON.stringify(chainGenesis("raft").value));
-    writeFileSync(pageFile, builtFile("proof.html")?.bytes ?? "");
+    writeFileSync(pageFile, readStaticFile("proof.html")?.bytes ?? "");
   });
   afterAll(async () => {
     await browser?.close();

@@ -2,15 +2,15 @@
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { ForkView } from "../../../src/api/chain.ts";
-import { encodeTransaction, transactionId } from "../../../chain/block/transaction.ts";
+import { encodeTransaction, computeTransactionId } from "../../../chain/block/transaction.ts";
 import { fromBinaryString, toHex, utf8 } from "../../../base/bytes.ts";
 import { encodeProducerChange } from "../../../chain/producers/producerChange.ts";
 import { encodeFailure } from "../../../chain/execution/failure.ts";
 import { toBase64Url } from "../../../base/base64url.ts";
 import { headerMessage } from "../../../chain/block/header.ts";
-import { evidenceOfBlocks } from "../../../consensus/bft/evidence.ts";
-import { EVIDENCE } from "../../../src/api/evidence.ts";
-import { collectionPrefix } from "../../../src/application/collection.ts";
+import { encodeBlockEvidence } from "../../../consensus/bft/evidence.ts";
+import { EXAMPLE_EVIDENCE } from "../../../src/api/evidence.ts";
+import { toCollectionPrefix } from "../../../src/application/collection.ts";
 import { encodeKey } from "../../../src/application/key.ts";
 import { encodeKvPayload } from "../../../src/kv/kvPayload.ts";
 import { type HttpServer, startHttp } from "../../../src/http/server.ts";
@@ -91,7 +91,7 @@ describe.skipIf(CHROMIUM === undefined)(
         const faulty = i < 2 ? [] : [SILENT_ONE];
         node.hour.push({ time: NOW + i * 5_000, transactions: 5, blocks, seen: { ...seen, faulty } });
       }
-      node.evidence = () => EVIDENCE.evidence.map((each) => ({ ...each, producer: SILENT_ONE })) as never;
+      node.evidence = () => EXAMPLE_EVIDENCE.evidence.map((each) => ({ ...each, producer: SILENT_ONE })) as never;
       const page = await open("#/producers");
       const row = page.locator("#shown tbody tr", { hasText: MARKUP });
       await row.waitFor();
@@ -112,8 +112,9 @@ describe.skipIf(CHROMIUM === undefined)(
         headerBytes: headerMessage.encode({ ...header, time }),
         signature: new Uint8Array(64),
       });
-      const evidence = toBase64Url(evidenceOfBlocks(signAt(0), signAt(Number.MAX_SAFE_INTEGER)));
-      node.evidence = () => EVIDENCE.evidence.map((each) => ({ ...each, kind: "twoBlocks", evidence })) as never;
+      const evidence = toBase64Url(encodeBlockEvidence(signAt(0), signAt(Number.MAX_SAFE_INTEGER)));
+      node.evidence = () =>
+        EXAMPLE_EVIDENCE.evidence.map((each) => ({ ...each, kind: "twoBlocks", evidence })) as never;
       const page = await open("#/producers");
       await expect.poll(() => page.locator("main").innerText()).toContain(String(Number.MAX_SAFE_INTEGER));
       await page.close();
@@ -252,10 +253,10 @@ describe.skipIf(CHROMIUM === undefined)(
       tickets.add(bytes);
       tickets.finalize();
       tickets.receipt = utf8(JSON.stringify({ ok: true, events: [{ opened: { id: "ticket-7" } }] }));
-      const key = fromBinaryString(collectionPrefix("byId") + encodeKey("ticket-7"));
+      const key = fromBinaryString(toCollectionPrefix("byId") + encodeKey("ticket-7"));
       tickets.state.set("ticket-7", { key, value: utf8('{"title":"It leaks"}') });
       const served = await serve(tickets);
-      const page = await open(`#/tx/${toHex(transactionId(bytes))}`, served);
+      const page = await open(`#/tx/${toHex(computeTransactionId(bytes))}`, served);
       const title = page.locator("h2.good");
       await expect.poll(() => title.innerText()).toBe("open was executed: id ticket-7, title It leaks");
       await expect.poll(() => page.locator("#shown dl").first().innerText()).toContain("opened: id ticket-7");
@@ -295,8 +296,8 @@ describe.skipIf(CHROMIUM === undefined)(
       for (const [what, title, text] of [
         ["0", "Block 0", "genesis"],
         ["block 1", "Block 1", "Order/1"],
-        [toHex(transactionId(bytes)), "Order/1 was set to apples", author.slice(0, 12)],
-        [toHex(transactionId(bytes)).slice(0, 12), "Order/1 was set to apples", author.slice(0, 12)],
+        [toHex(computeTransactionId(bytes)), "Order/1 was set to apples", author.slice(0, 12)],
+        [toHex(computeTransactionId(bytes)).slice(0, 12), "Order/1 was set to apples", author.slice(0, 12)],
         [author.slice(0, 12), "Transactions", "apples"],
         ["Order", "Order/1", "apples"],
         ["node0", "Producers", "node0"],

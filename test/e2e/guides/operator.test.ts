@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import type { NodeStatus } from "../../../src/client/answers.ts";
+import type { NodeStatus } from "../../../src/client/responseGuards.ts";
 import { reservePorts } from "../../fixtures/resources.ts";
 import { Guide } from "./guide.ts";
 import { Terminal } from "./terminal.ts";

@@ -1,7 +1,7 @@
 /** The readers of docs/guides/consortium.md. Its comments say who types a command, and which files are handed over. */
 import { copyFileSync, globSync, readFileSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
-import type { NodeStatus } from "../../../src/client/answers.ts";
+import type { NodeStatus } from "../../../src/client/responseGuards.ts";
 import { poll } from "../../../tools/network/processes.ts";
 import type { Reader } from "./guide.ts";
 import { Terminal } from "./terminal.ts";

@@ -62,9 +62,9 @@ test("The browser bundles are small, and submit, read, stream and verify with no
     const id = told["id"] as string;
     const verified = await inPage(light, { url, genesis: JSON.stringify(genesis), id }, LIGHT_PAGE);
     expect(verified).toEqual({ verdict: "current", id, height: told["height"], forged: "NOT_PROVEN" });
-    expect(await network.endAll()).toEqual([0]);
+    expect(await network.stopAll()).toEqual([0]);
   } finally {
-    await network.endAll("SIGKILL");
+    await network.stopAll("SIGKILL");
     rmSync(dir, { recursive: true, force: true });
   }
 }, 300_000);

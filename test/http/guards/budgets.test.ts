@@ -8,8 +8,8 @@ import { setImmediate as eventLoop } from "node:timers/promises";
 import { fastify, type FastifyInstance } from "fastify";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { fromBinaryString, toHex, utf8 } from "../../../base/bytes.ts";
-import { encodeTransaction, transactionId } from "../../../chain/block/transaction.ts";
-import { sinceKey } from "../../../src/application/history/versions.ts";
+import { encodeTransaction, computeTransactionId } from "../../../chain/block/transaction.ts";
+import { toHistoryStartKey } from "../../../src/application/history/entryVersions.ts";
 import { application, collection } from "../../../src/application/index.ts";
 import { encodeKey } from "../../../src/application/key.ts";
 import {
@@ -20,7 +20,7 @@ import {
   BATCH_TRANSACTIONS,
   BODIES_TOTAL_BYTES,
   CHUNK_BYTES,
-  MESSAGE_LENGTH,
+  ERROR_MESSAGE_LENGTH,
   PROPOSAL_BODY_BYTES,
   QUERY_BODY_BYTES,
   RESULT_BYTES,
@@ -31,12 +31,12 @@ import {
   STREAMS_MAX,
 } from "../../../src/directory/limits.ts";
 import { PART_BYTES } from "../../../chain/documents/records.ts";
-import { ID } from "../../../src/api/schemas.ts";
-import { Answers } from "../../../src/http/guards/answers.ts";
+import { EXAMPLE_ID } from "../../../src/api/schemas.ts";
+import { ResponseBudget } from "../../../src/http/guards/responseBudget.ts";
 import { type HttpOptions, makeHttpApp } from "../../../src/http/server.ts";
 import { encodeKvPayload } from "../../../src/kv/kvPayload.ts";
 import type { NodeApi } from "../../../src/node/api.ts";
-import { provenRange } from "../../../src/node/reads/provenRange.ts";
+import { readProvenRange } from "../../../src/node/reads/provenRange.ts";
 import { packChanges } from "../../../src/storage/derived/derivedMessage.ts";
 import { SILENT } from "../../../src/system/logging.ts";
 import { ContractDocument, type Operation } from "../../contract/document.ts";
@@ -61,7 +61,7 @@ const { paths } = (await (await appOf(new FakeNode())).inject("/openapi.json")).
 const exampleOf = ({ responses }) => responses[200].content["application/json"].example;
 const PROPOSAL = exampleOf(paths[PROPOSALS].post);
 
-const UPLOAD = `/v1/documents/uploads/${ID.slice(0, 32)}`;
+const UPLOAD = `/v1/documents/uploads/${EXAMPLE_ID.slice(0, 32)}`;
 const download = async () => ({ bytes: 1, parts: [Buffer.alloc(1)] });
 const DOCUMENTS = {
   ...Object.fromEntries(
@@ -99,7 +99,10 @@ function makeNode(name = "kv"): FakeNode {
   }).describe();
   const entry = { key: fromBinaryString(`list\0${encodeKey("a")}`), value: utf8("1") };
   node.state.set("a", entry);
-  node.state.set(sinceKey("assets"), { key: fromBinaryString(sinceKey("assets")), value: utf8('{"height":0}') });
+  node.state.set(toHistoryStartKey("assets"), {
+    key: fromBinaryString(toHistoryStartKey("assets")),
+    value: utf8('{"height":0}'),
+  });
   node.changesPage = { height: 2, changes: packChanges([entry]), next: undefined };
   return Object.assign(node, {
     documents: () => DOCUMENTS as never,
@@ -178,7 +181,7 @@ interface Route {
 function routeOf({ method, path, parameters, requestBody }: Operation, name: string): Route {
   const example = (parameter: string): string =>
     path === "/v1/transactions/{id}"
-      ? toHex(transactionId(PUT))
+      ? toHex(computeTransactionId(PUT))
       : parameters.find((each) => each.name === parameter)!.example!;
   const filled = path.replaceAll(/\{(\w+)\}/g, (_, parameter: string) => example(parameter));
   return {
@@ -204,7 +207,8 @@ const BODIES = WRITING.flatMap((route) =>
 
 function requestOf({ method, path, types }: Route): (string | Uint8Array)[] {
   if (needsToken(path)) return [head(method, path).replace("Host", "Authorization: Bearer secret\r\nHost")];
-  if (path === UPLOAD) return post(path, "application/json", JSON.stringify({ id: `a-${ID}`, root: ID, bytes: 1 }));
+  if (path === UPLOAD)
+    return post(path, "application/json", JSON.stringify({ id: `a-${EXAMPLE_ID}`, root: EXAMPLE_ID, bytes: 1 }));
   if (types.length === 0) return [head(method, path)];
   if (path === QUERY) return post(path, "application/json", "{}");
   if (path === DRY_RUN) return post(path, "application/json", '{"open":{}}');
@@ -234,7 +238,7 @@ describe("Answers", () => {
 
   test("A route that sends a stream without declaring its memory fails", async () => {
     const app = fastify();
-    new Answers(1, 100).install(app);
+    new ResponseBudget(1, 100).install(app);
     app.get("/", (_, reply) => reply.send(Duplex.from([Buffer.from("a")])));
     expect((await app.inject("/")).json().message).toBe("/ sends a stream, and has not said what it holds");
   });
@@ -329,7 +333,7 @@ describe("Answers", () => {
       const stored = Promise.withResolvers<void>();
       let waiting = 0;
       (node as NodeApi).stateProof = async (start, end, limits) => {
-        provenRange(state as never, start, end, limits);
+        readProvenRange(state as never, start, end, limits);
         waiting++;
         await stored.promise;
         return { refused: "no certificate", lasting: false };
@@ -438,7 +442,7 @@ describe("Bodies", () => {
         expect(node.submissions.flatMap(({ transactions }) => transactions).length, what).toBeLessThanOrEqual(
           2 * STREAM_SLICE,
         );
-        expect(client.text.length, what).toBeLessThan(2 * STREAM_SLICE * RESULT_BYTES + 3 * MESSAGE_LENGTH);
+        expect(client.text.length, what).toBeLessThan(2 * STREAM_SLICE * RESULT_BYTES + 3 * ERROR_MESSAGE_LENGTH);
       }
     },
   );

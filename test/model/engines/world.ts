@@ -23,7 +23,7 @@
  * nothing more; records are durable. A Byzantine producer, where there is one, signs everything.
  */
 import * as bft from "../../../consensus/bft/rules.ts";
-import type { Opening, Promises } from "../../../consensus/bft/rules.ts";
+import type { ViewOpening, VotingState } from "../../../consensus/bft/rules.ts";
 import type { Step } from "../worlds.ts";
 import { type Era, GENESIS, isJoint, isQuorum, type ModelBlock, nearest, precedes } from "./blocks.ts";
 
@@ -73,7 +73,7 @@ interface Process {
   /** Raft: the best block that it acknowledged. */
   readonly head: ModelBlock;
   /** BFT. */
-  readonly promises: Promises;
+  readonly promises: VotingState;
   /** The D from which it runs the new engine. */
   readonly entered: ModelBlock | undefined;
 }
@@ -320,27 +320,27 @@ export class Model {
   *#prepare(world: World, i: number, block: ModelBlock): Generator<Step<World>> {
     if (hasBit(world.prepares, block.id, i)) return;
     const process = world.processes[i] as Process;
-    const entered = bft.afterEntering(process.promises, block.view);
-    if (!bft.mayPrepare(entered, block, isBefore)) return;
+    const entered = bft.applyViewEntry(process.promises, block.view);
+    if (!bft.canPrepare(entered, block, isBefore)) return;
     const said = { ...world, prepares: withBit(world.prepares, block.id, i) };
-    const promises = bft.afterPrepare(entered, block);
+    const promises = bft.applyPrepare(entered, block);
     yield { name: `${i} prepares ${block.id}`, world: withProcess(said, i, { ...process, promises }) };
   }
 
   *#commit(world: World, i: number, block: ModelBlock): Generator<Step<World>> {
     if (hasBit(world.commits, block.id, i) || !this.#isCertified(world, block)) return;
     const process = world.processes[i] as Process;
-    if (!bft.mayCommit(process.promises, block, isBefore)) return;
+    if (!bft.canCommit(process.promises, block, isBefore)) return;
     const said = { ...world, commits: withBit(world.commits, block.id, i) };
-    const promises = bft.afterCommit(process.promises, block);
+    const promises = bft.applyCommit(process.promises, block);
     yield { name: `${i} commits ${block.id}`, world: withProcess(said, i, { ...process, promises }) };
   }
 
   *#viewChanges(world: World, i: number): Generator<Step<World>> {
     const process = world.processes[i] as Process;
     for (let view = process.promises.view + 1; view <= this.#bounds.views; view++) {
-      const promises = bft.afterViewChange(process.promises, view);
-      const report = bft.reportOf(promises) as ModelBlock;
+      const promises = bft.applyViewChange(process.promises, view);
+      const report = bft.getBlockToReport(promises) as ModelBlock;
       const reports = world.reports.map((each, at) => (at === i ? { ...each, [view]: report } : each));
       yield {
         name: `${i} asks for view ${view} with ${report.id}`,
@@ -372,8 +372,8 @@ export class Model {
       block.kind === "carrier" &&
       parent.kind === "switch" &&
       (this.#rules.replacesOwnOnly ? precedes(parent, report) : report.height > parent.height);
-    const follows: bft.Precedes = (report, base) => isBefore(report, base) || isReplaced(report as ModelBlock);
-    if (!openings.some((each) => bft.openingFault(view, above, each, follows) === undefined)) return;
+    const follows: bft.AncestorPredicate = (report, base) => isBefore(report, base) || isReplaced(report as ModelBlock);
+    if (!openings.some((each) => bft.findOpeningFault(view, above, each, follows) === undefined)) return;
     if (!isByzantine) return yield withBlock(world, block);
     // The Byzantine producer makes two of a kind.
     for (const variant of ["", "'"]) {
@@ -397,9 +397,9 @@ export class Model {
     parent: ModelBlock,
     isCertified: boolean,
     judges: readonly Era[],
-  ): (Opening | undefined)[] {
+  ): (ViewOpening | undefined)[] {
     if (view === parent.view) return [undefined];
-    const openings: Opening[] = isCertified ? [{ kind: "handoff", certified: parent }] : [];
+    const openings: ViewOpening[] = isCertified ? [{ kind: "handoff", certified: parent }] : [];
     for (const highest of this.#highests(world, view, judges)) openings.push({ kind: "timeout", view, highest });
     return openings;
   }
@@ -412,7 +412,7 @@ export class Model {
       const signers = chosen.reduce((bits, i) => bits | (1 << i), this.#byzantineBit);
       if (!isQuorum(signers, judges)) continue;
       const reports = chosen.map((i) => world.reports[i]?.[view] as ModelBlock);
-      const greatest = bft.greatestReport(reports) as ModelBlock | undefined;
+      const greatest = bft.findGreatestReport(reports) as ModelBlock | undefined;
       // The Byzantine producer reports the least there is, or as much as passes.
       if (greatest !== undefined) found.add(greatest);
     }
@@ -462,7 +462,7 @@ interface Child {
   readonly judges: readonly Era[];
 }
 
-function freshPromises(view: number, viewChangeSent: number, highQc: ModelBlock): Promises {
+function freshPromises(view: number, viewChangeSent: number, highQc: ModelBlock): VotingState {
   return { view, viewChangeSent, lastPrepared: undefined, lastCommitted: undefined, highQc };
 }
 
@@ -487,4 +487,4 @@ function subsets<T>(items: readonly T[]): T[][] {
   return items.reduce<T[][]>((all, item) => [...all, ...all.map((each) => [...each, item])], [[]]);
 }
 
-const isBefore: bft.Precedes = (ancestor, block) => precedes(ancestor as ModelBlock, block as ModelBlock);
+const isBefore: bft.AncestorPredicate = (ancestor, block) => precedes(ancestor as ModelBlock, block as ModelBlock);

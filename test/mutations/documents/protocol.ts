@@ -58,13 +58,13 @@ export const DOCUMENT_PROTOCOL: readonly MutationSpec[] = [
   {
     ...FETCHER,
     name: "a piece of a document is not verified",
-    find: "isPiece(file, number, data, transfer.list)",
+    find: "isValidPiece(file, number, data, transfer.list)",
     replace: "true",
   },
   {
     ...FETCHER,
     name: "a request for a document always takes the same path",
-    find: "round % ROUNDS.atFirst > 0",
+    find: "round % PIECE_ROUNDS.atFirst > 0",
     replace: "false",
   },
   {
@@ -88,7 +88,7 @@ export const DOCUMENT_PROTOCOL: readonly MutationSpec[] = [
   {
     ...FETCHER,
     name: "the first try of a file waits for every silent node",
-    find: "this.#now() > begunAt + SLOW.afterMs",
+    find: "this.#now() > begunAt + SLOW_HOLDER_POLICY.afterMs",
     replace: "false",
   },
   {

@@ -15,7 +15,7 @@ export const MIGRATIONS: readonly MutationSpec[] = [
   {
     tag: "migrations",
     name: "a write behind the cursor leaves its old rows",
-    file: "src/application/upgrading/building.ts",
+    file: "src/application/upgrading/buildingPhase.ts",
     find: "if (removed) this.add(key, removed, -1);",
     replace: "",
     tests,
@@ -23,7 +23,7 @@ export const MIGRATIONS: readonly MutationSpec[] = [
   {
     tag: "migrations",
     name: "an index that loses rows is kept",
-    file: "src/application/upgrading/building.ts",
+    file: "src/application/upgrading/buildingPhase.ts",
     find: "values.length !== derived.oldCounts[i]",
     replace: "false",
     tests,
@@ -39,7 +39,7 @@ export const MIGRATIONS: readonly MutationSpec[] = [
   {
     tag: "migrations",
     name: "an entry that is written ahead of the cursor is converted again",
-    file: "src/application/upgrading/converting.ts",
+    file: "src/application/upgrading/convertingPhase.ts",
     find: 'if (key) this.#state.put(this.#marks + key, utf8("true"));',
     replace: "",
     tests,
@@ -47,7 +47,7 @@ export const MIGRATIONS: readonly MutationSpec[] = [
   {
     tag: "migrations",
     name: "a range misses the rows that have left the shadow",
-    file: "src/application/upgrading/converting.ts",
+    file: "src/application/upgrading/convertingPhase.ts",
     find: "if (!this.#isMoving) return rows;",
     replace: "return rows;",
     tests,
@@ -63,7 +63,7 @@ export const MIGRATIONS: readonly MutationSpec[] = [
   {
     tag: "migrations",
     name: "a file of release 0.4.0 reads half-converted entries",
-    file: "src/application/upgrading/earlierFiles.ts",
+    file: "src/application/upgrading/legacyPackedFiles.ts",
     find: "version > 1 &&",
     replace: "false &&",
     tests,

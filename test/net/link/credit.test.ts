@@ -53,10 +53,10 @@ class Flow {
 
   #fill(path: Path): void {
     for (;;) {
-      const room = this.window.room(Number.MAX_SAFE_INTEGER, this.#now);
+      const room = this.window.getSendableBytes(Number.MAX_SAFE_INTEGER, this.#now);
       if (room <= 0) return;
       const bytes = Math.min(CHUNK_BYTES, room);
-      this.window.sent(bytes, this.#now);
+      this.window.onSent(bytes, this.#now);
       this.longestQueueMs = Math.max(this.longestQueueMs, this.#freeAt - this.#now);
       this.#freeAt = Math.max(this.#freeAt, this.#now) + bytes / 1e3 / path.megabytesPerSecond;
       this.#arrivesAt = Math.max(this.#arrivesAt, this.#freeAt + path.roundTripMs / 2);
@@ -66,12 +66,12 @@ class Flow {
 
   #arrives(bytes: number, path: Path): void {
     this.arrivedBytes += bytes;
-    expect(this.#grants.read(bytes)).toBeUndefined();
+    expect(this.#grants.onBytesRead(bytes)).toBeUndefined();
     if (!this.#grants.isDue) return;
-    const credit = this.#grants.take();
+    const credit = this.#grants.grant();
     this.#creditAt = Math.max(this.#creditAt, this.#now + path.roundTripMs / 2);
     this.#at(this.#creditAt, () => {
-      expect(this.window.granted(credit, this.#now)).toBeUndefined();
+      expect(this.window.onCredit(credit, this.#now)).toBeUndefined();
     });
   }
 
@@ -117,33 +117,33 @@ describe("the window follows the measured round trip", () => {
     const window = new CreditWindow(LIMITS);
     const before = window.windowBytes;
     for (let i = 1; i <= 20; i++) {
-      window.sent(40 * KiB, i * 1_000);
-      window.granted({ readBytes: i * 40 * KiB, windowBytes: LIMITS.maxBytes }, i * 1_000 + 50 * (i % 2));
+      window.onSent(40 * KiB, i * 1_000);
+      window.onCredit({ readBytes: i * 40 * KiB, windowBytes: LIMITS.maxBytes }, i * 1_000 + 50 * (i % 2));
     }
     expect(window.windowBytes).toBe(before);
   });
 });
 
 describe("a peer that misuses flow control", () => {
-  const room = (window: CreditWindow): number => window.room(Number.MAX_SAFE_INTEGER, 0);
+  const room = (window: CreditWindow): number => window.getSendableBytes(Number.MAX_SAFE_INTEGER, 0);
 
   test("A peer that gives no credit gets only the starting credit, and the waiting time is known", () => {
     const window = new CreditWindow(LIMITS);
     let sent = 0;
     for (let bytes = room(window); bytes > 0; bytes = room(window)) {
-      window.sent(Math.min(bytes, CHUNK_BYTES), 0);
+      window.onSent(Math.min(bytes, CHUNK_BYTES), 0);
       sent += Math.min(bytes, CHUNK_BYTES);
     }
     expect(sent).toBeLessThanOrEqual(LIMITS.startBytes);
     expect(window.waits).toBe(1);
-    expect(window.waitedMs(31_000)).toBe(31_000);
-    window.granted({ readBytes: 1, windowBytes: 0 }, 31_000);
-    expect(window.waitedMs(31_000)).toBe(0);
+    expect(window.getStalledMs(31_000)).toBe(31_000);
+    window.onCredit({ readBytes: 1, windowBytes: 0 }, 31_000);
+    expect(window.getStalledMs(31_000)).toBe(0);
   });
 
   test("A peer that gives too much credit gets only the window of the sender", () => {
     const window = new CreditWindow(LIMITS);
-    window.granted({ readBytes: 0, windowBytes: 0xffff_ffff }, 0);
+    window.onCredit({ readBytes: 0, windowBytes: 0xffff_ffff }, 0);
     expect(room(window)).toBe(window.windowBytes);
   });
 
@@ -158,19 +158,19 @@ describe("a peer that misuses flow control", () => {
     ],
   ])("A peer that gives credit %s is at fault", (_what, credits) => {
     const window = new CreditWindow(LIMITS);
-    window.sent(1000, 0);
-    expect(credits.map((credit) => window.granted(credit, 1)?.reason).at(-1)).toBe("misbehaviour");
+    window.onSent(1000, 0);
+    expect(credits.map((credit) => window.onCredit(credit, 1)?.reason).at(-1)).toBe("misbehaviour");
   });
 
   test("A peer that sends more than its credit is at fault with the first byte", () => {
     const grants = new CreditGrants(LIMITS);
-    expect(grants.read(LIMITS.startBytes)).toBeUndefined();
-    expect(grants.read(1)?.reason).toBe("misbehaviour");
+    expect(grants.onBytesRead(LIMITS.startBytes)).toBeUndefined();
+    expect(grants.onBytesRead(1)?.reason).toBe("misbehaviour");
     const again = new CreditGrants(LIMITS);
-    again.read(LIMITS.startBytes);
-    again.take();
-    expect(again.read(LIMITS.maxBytes)).toBeUndefined();
-    expect(again.read(1)?.reason).toBe("misbehaviour");
+    again.onBytesRead(LIMITS.startBytes);
+    again.grant();
+    expect(again.onBytesRead(LIMITS.maxBytes)).toBeUndefined();
+    expect(again.onBytesRead(1)?.reason).toBe("misbehaviour");
   });
 });
 
@@ -186,8 +186,8 @@ test("A credit frame with another length, lane or count is refused", () => {
 
 test("A sender obeys a grant that is smaller than its own window", () => {
   const window = new CreditWindow(LIMITS);
-  window.granted({ readBytes: 0, windowBytes: LIMITS.refillBytes }, 0);
+  window.onCredit({ readBytes: 0, windowBytes: LIMITS.refillBytes }, 0);
   expect(window.windowBytes).toBeGreaterThan(LIMITS.refillBytes);
-  expect(window.room(Number.MAX_SAFE_INTEGER, 0)).toBe(LIMITS.refillBytes);
-  expect(() => window.sent(LIMITS.refillBytes + 1, 0)).toThrow("no more than its credit");
+  expect(window.getSendableBytes(Number.MAX_SAFE_INTEGER, 0)).toBe(LIMITS.refillBytes);
+  expect(() => window.onSent(LIMITS.refillBytes + 1, 0)).toThrow("no more than its credit");
 });

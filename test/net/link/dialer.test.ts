@@ -20,21 +20,21 @@ class Bench {
     log: () => undefined,
     random: () => this.roll,
     dial: (target, peer) => void this.dials.push({ target, peer, atMs: performance.now() }),
-    resolve: (target) => this.dialer.resolved(target, this.addresses),
-    needless: (peer) => this.linked.has(peer),
-    full: () => false,
+    resolve: (target) => this.dialer.onResolved(target, this.addresses),
+    shouldSkipPeer: (peer) => this.linked.has(peer),
+    isAtPeerLimit: () => false,
   });
 
   get target(): TargetInfo {
-    return this.dialer.infos()[0] as TargetInfo;
+    return this.dialer.listTargets()[0] as TargetInfo;
   }
   get last(): Target {
     return this.dials.at(-1)?.target as Target;
   }
   /** Makes the current dial fail. @returns time until the next dial, in ms */
-  fail(reason: Parameters<Dialer["ended"]>[1] = "connectionLost", withinMs = 60_000): number | undefined {
+  fail(reason: Parameters<Dialer["onConnectionEnded"]>[1] = "connectionLost", withinMs = 60_000): number | undefined {
     const [before, now] = [this.dials.length, performance.now()];
-    this.dialer.ended(this.last, reason, "x");
+    this.dialer.onConnectionEnded(this.last, reason, "x");
     vi.advanceTimersByTime(withinMs);
     const next = this.dials[before];
     return next && next.atMs - now;
@@ -48,7 +48,7 @@ afterEach(() => void vi.useRealTimers());
 function bench(roll: number): Bench {
   const made = new Bench();
   made.roll = roll;
-  made.dialer.set(ADDRESS, undefined);
+  made.dialer.setConfigured(ADDRESS, undefined);
   vi.advanceTimersByTime(0);
   expect(made.dials).toHaveLength(1);
   return made;
@@ -76,12 +76,12 @@ describe("redialing", () => {
       random: () => 0.999_999,
       dial: (target) => {
         dials.push(performance.now());
-        queueMicrotask(() => dialer.ended(target, "connectionLost", "x"));
+        queueMicrotask(() => dialer.onConnectionEnded(target, "connectionLost", "x"));
       },
-      needless: () => false,
-      full: () => false,
+      shouldSkipPeer: () => false,
+      isAtPeerLimit: () => false,
     });
-    dialer.set(ADDRESS, undefined);
+    dialer.setConfigured(ADDRESS, undefined);
     return vi.advanceTimersByTimeAsync(10 * 60_000).then(() => {
       dialer.stop();
       const waits = dials.slice(1).map((at, i) => at - (dials[i] as number));
@@ -95,12 +95,12 @@ describe("redialing", () => {
     node.fail();
     node.fail();
     expect(node.target.failures).toBe(2);
-    node.dialer.linked(node.last, A);
+    node.dialer.onLinkUp(node.last, A);
     vi.advanceTimersByTime(stableLinkMs - 1);
-    node.dialer.ended(node.last, "connectionLost", "x", A);
+    node.dialer.onConnectionEnded(node.last, "connectionLost", "x", A);
     expect(node.target.failures).toBe(3);
     vi.advanceTimersByTime(60_000);
-    node.dialer.linked(node.last, A);
+    node.dialer.onLinkUp(node.last, A);
     vi.advanceTimersByTime(stableLinkMs);
     expect(node.fail()).toBeCloseTo(redialMinMs, -1);
     expect(node.target.failures).toBe(1 - 1);
@@ -108,7 +108,7 @@ describe("redialing", () => {
 
   test("A peer that announced its stop is dialed again after some seconds", () => {
     const node = bench(0);
-    node.dialer.linked(node.last, A);
+    node.dialer.onLinkUp(node.last, A);
     vi.advanceTimersByTime(stableLinkMs);
     expect(node.fail("shutdown")).toBe(departedRedialMs / 2);
   });
@@ -130,7 +130,7 @@ describe("the circuit breaker of an address", () => {
     expect(node.dials).toHaveLength(dials);
     expect(node.fail()).toBe(breakerOpenMs / 2);
     expect(node.target.breaker).toBe("halfOpen");
-    node.dialer.linked(node.last, A);
+    node.dialer.onLinkUp(node.last, A);
     expect(node.target.breaker).toBe("closed");
   });
 
@@ -150,9 +150,9 @@ describe("the circuit breaker of an address", () => {
 
   test("Each address has its own breaker", () => {
     const node = bench(0);
-    node.dialer.set("/ip4/192.0.2.2/tcp/26600", undefined);
-    node.dialer.ended(node.last, "wrongChain", "x");
-    expect(node.dialer.infos().map(({ breaker }) => breaker)).toEqual(["open", "closed"]);
+    node.dialer.setConfigured("/ip4/192.0.2.2/tcp/26600", undefined);
+    node.dialer.onConnectionEnded(node.last, "wrongChain", "x");
+    expect(node.dialer.listTargets().map(({ breaker }) => breaker)).toEqual(["open", "closed"]);
     node.dialer.stop();
   });
 });
@@ -160,25 +160,25 @@ describe("the circuit breaker of an address", () => {
 describe("an announced address", () => {
   test("An announced address is dialed with its identity until it is forgotten", () => {
     const node = new Bench();
-    node.dialer.learn(ADDRESS, A);
+    node.dialer.addDiscovered(ADDRESS, A);
     vi.advanceTimersByTime(0);
     expect(node.dials).toMatchObject([{ target: { address: ADDRESS, origin: "learned" }, peer: A }]);
-    node.dialer.forget(ADDRESS, A);
-    node.dialer.ended(node.last, "connectionLost", "x");
+    node.dialer.removeDiscovered(ADDRESS, A);
+    node.dialer.onConnectionEnded(node.last, "connectionLost", "x");
     vi.advanceTimersByTime(60_000);
     expect(node.dials).toHaveLength(1);
-    expect(node.dialer.infos()).toEqual([]);
+    expect(node.dialer.listTargets()).toEqual([]);
   });
 
   test("An announced address does not replace a configured one", () => {
     const node = bench(0);
-    node.dialer.learn(ADDRESS, B);
-    node.dialer.forget(ADDRESS, B);
-    node.dialer.learn(ADDRESS, B);
-    node.dialer.set("/ip4/192.0.2.2/tcp/1", A);
-    node.dialer.learn("/ip4/192.0.2.2/tcp/1", A);
-    node.dialer.learn("/ip4/192.0.2.2/tcp/1", B);
-    expect(node.dialer.infos().map(({ address, origin, peer }) => [address, origin, peer])).toEqual([
+    node.dialer.addDiscovered(ADDRESS, B);
+    node.dialer.removeDiscovered(ADDRESS, B);
+    node.dialer.addDiscovered(ADDRESS, B);
+    node.dialer.setConfigured("/ip4/192.0.2.2/tcp/1", A);
+    node.dialer.addDiscovered("/ip4/192.0.2.2/tcp/1", A);
+    node.dialer.addDiscovered("/ip4/192.0.2.2/tcp/1", B);
+    expect(node.dialer.listTargets().map(({ address, origin, peer }) => [address, origin, peer])).toEqual([
       [ADDRESS, "configured", undefined],
       ["/ip4/192.0.2.2/tcp/1", "configured", A],
       ["/ip4/192.0.2.2/tcp/1", "learned", B],
@@ -188,8 +188,8 @@ describe("an announced address", () => {
 
   test("Announced addresses are refused when the limit for all addresses is reached", () => {
     const node = new Bench();
-    for (let i = 0; i <= DEFAULT_LIMITS.maxTargets; i++) node.dialer.learn(`/ip4/192.0.2.1/tcp/${i + 1}`, A);
-    expect(node.dialer.infos()).toHaveLength(DEFAULT_LIMITS.maxTargets);
+    for (let i = 0; i <= DEFAULT_LIMITS.maxTargets; i++) node.dialer.addDiscovered(`/ip4/192.0.2.1/tcp/${i + 1}`, A);
+    expect(node.dialer.listTargets()).toHaveLength(DEFAULT_LIMITS.maxTargets);
     node.dialer.stop();
   });
 });
@@ -202,7 +202,7 @@ describe("A DNS name", () => {
   test("Each address of a name is dialed, and the name is looked up again at a redial and while all links are up", () => {
     const made = new Bench();
     made.addresses = [V4, V6];
-    made.dialer.set(NAME, undefined);
+    made.dialer.setConfigured(NAME, undefined);
     vi.advanceTimersByTime(10);
     expect(dialed(made)).toEqual([V4, V6]);
     made.addresses = [V4, "/ip4/192.0.2.2/tcp/26600"];
@@ -210,15 +210,15 @@ describe("A DNS name", () => {
     expect(dialed(made).at(-1)).toBe("/ip4/192.0.2.2/tcp/26600");
     made.addresses = [...made.addresses, "/ip4/192.0.2.3/tcp/26600"];
     vi.advanceTimersByTime(redialMaxMs + 10);
-    expect(made.dialer.infos().map(({ address }) => address)).toEqual(made.addresses);
+    expect(made.dialer.listTargets().map(({ address }) => address)).toEqual(made.addresses);
     made.dialer.remove(NAME);
-    expect(made.dialer.infos()).toEqual([]);
+    expect(made.dialer.listTargets()).toEqual([]);
   });
 
   test("has few addresses dialed if another node announced it", () => {
     const made = new Bench();
     made.addresses = Array.from({ length: 200 }, (_, i) => `/ip4/192.0.2.${i}/tcp/26600`);
-    made.dialer.learn(NAME, A);
+    made.dialer.addDiscovered(NAME, A);
     vi.advanceTimersByTime(10);
     expect(made.dials.map(({ peer }) => peer)).toEqual([A, A, A, A]);
   });
@@ -226,13 +226,13 @@ describe("A DNS name", () => {
 
 test("The configured peers are known only when each address has answered a dial, whoever is linked otherwise", () => {
   const bench = new Bench();
-  bench.dialer.set(ADDRESS, A);
-  bench.dialer.set("/ip4/192.0.2.3/tcp/26600", undefined);
-  bench.dialer.learn("/ip4/192.0.2.2/tcp/26600", B);
+  bench.dialer.setConfigured(ADDRESS, A);
+  bench.dialer.setConfigured("/ip4/192.0.2.3/tcp/26600", undefined);
+  bench.dialer.addDiscovered("/ip4/192.0.2.2/tcp/26600", B);
   vi.advanceTimersByTime(0);
-  bench.dialer.ended(bench.dials[1]?.target as Target, "selfLink", "");
+  bench.dialer.onConnectionEnded(bench.dials[1]?.target as Target, "selfLink", "");
   bench.linked.add(A);
-  expect(bench.dialer.answered()).toBeUndefined();
-  bench.dialer.ended(bench.dials[0]?.target as Target, "duplicateLink", "", A);
-  expect(bench.dialer.answered()).toEqual([A]);
+  expect(bench.dialer.listConfiguredPeers()).toBeUndefined();
+  bench.dialer.onConnectionEnded(bench.dials[0]?.target as Target, "duplicateLink", "", A);
+  expect(bench.dialer.listConfiguredPeers()).toEqual([A]);
 });

@@ -5,9 +5,9 @@ import type { ConnectionEncrypter, MessageStream } from "@libp2p/interface";
 import { type AbstractMessageStream, multiaddrConnectionPair } from "@libp2p/utils";
 import { afterEach, expect, test, vi } from "vitest";
 import { concatBytes } from "../../../base/bytes.ts";
-import { type Random, seededRandom } from "../../../base/random.ts";
-import { fastNoise, oneWrite } from "../../../net/link/encryption.ts";
-import { boundedYamux } from "../../../net/link/muxer.ts";
+import { type Random, createSeededRandom } from "../../../base/random.ts";
+import { createFastNoise, withSingleWrite } from "../../../net/link/encryption.ts";
+import { createBoundedYamux } from "../../../net/link/muxer.ts";
 
 afterEach(() => void vi.unstubAllGlobals());
 
@@ -21,7 +21,7 @@ async function securedPair(
 ): Promise<[MessageStream, MessageStream]> {
   const pair = multiaddrConnectionPair() as unknown as [AbstractMessageStream, AbstractMessageStream];
   pair.forEach(prepare);
-  const muxer = boundedYamux()();
+  const muxer = createBoundedYamux()();
   const make = async (create: Create, seed: number): Promise<ConnectionEncrypter> =>
     create({
       privateKey: await generateKeyPairFromSeed("Ed25519", new Uint8Array(32).fill(seed)),
@@ -68,11 +68,11 @@ function recut(stream: AbstractMessageStream, random: Random): void {
 const SIZES = [1, 15, 983, 984, 999, 1_000, 1_200, 65_519, 65_520, 150_000];
 
 test.each([
-  ["dials", fastNoise(), noise()],
-  ["listens", noise(), fastNoise()],
+  ["dials", createFastNoise(), noise()],
+  ["listens", noise(), createFastNoise()],
 ])("A node that %s understands the library's own noise, however the bytes are cut", async (_, dialer, listener) => {
   for (let seed = 1; seed <= 5; seed++) {
-    const random = seededRandom(seed);
+    const random = createSeededRandom(seed);
     const ends = await securedPair(dialer, listener, (raw) => recut(raw, random));
     const sent = Array.from({ length: 12 }, (_each, i) =>
       new Uint8Array(SIZES[random.below(SIZES.length)]!).fill(i + seed),
@@ -89,7 +89,7 @@ test.each([
 
 test.each([100, 5_000])("A changed byte in a message of %i bytes ends the connection", async (length) => {
   let changes = false;
-  const [dialer, listener] = await securedPair(fastNoise(), fastNoise(), (raw) => {
+  const [dialer, listener] = await securedPair(createFastNoise(), createFastNoise(), (raw) => {
     const deliver = raw.onData.bind(raw);
     raw.onData = (data) => {
       const bytes = data.slice();
@@ -104,7 +104,7 @@ test.each([100, 5_000])("A changed byte in a message of %i bytes ends the connec
 });
 
 test("A message that arrives causes no exception", async () => {
-  const [dialer, listener] = await securedPair(fastNoise(), fastNoise());
+  const [dialer, listener] = await securedPair(createFastNoise(), createFastNoise());
   const real = RangeError;
   const thrown = vi.fn((message: string) => new real(message));
   thrown.prototype = real.prototype;
@@ -127,7 +127,7 @@ test("A connection ends after its maximum number of encrypted messages", async (
     protocol: "/noise",
     secureOutbound: async (connection: MessageStream) => ({ connection, streamMuxer: {} }),
   } as unknown as ConnectionEncrypter;
-  await oneWrite(() => noise, 4)({}).secureOutbound(raw);
+  await withSingleWrite(() => noise, 4)({}).secureOutbound(raw);
   raw.send(new Uint8Array(10));
   raw.send(new Uint8Array(70_000)); // two messages
   await Promise.resolve();

@@ -84,7 +84,8 @@ describe("reading frames", () => {
 describe("the send queue", () => {
   const drain = (box: Outbox): Uint8Array[] => {
     const chunks: Uint8Array[] = [];
-    for (let chunk = box.next(Infinity); chunk !== undefined; chunk = box.next(Infinity)) chunks.push(chunk);
+    for (let chunk = box.dequeueChunk(Infinity); chunk !== undefined; chunk = box.dequeueChunk(Infinity))
+      chunks.push(chunk);
     return chunks;
   };
 
@@ -98,7 +99,7 @@ describe("the send queue", () => {
         expect(Math.max(...chunks.map((chunk) => chunk.length))).toBeLessThanOrEqual(CHUNK_BYTES);
         expect(read(chunks).map((p) => Buffer.from(p))).toEqual(payloads.map((p) => Buffer.from(p)));
         expect(box.queuedBytes).toBe(0);
-        expect(box.takeDrained()).toBe(payloads.reduce((sum, payload) => sum + payload.length, 0));
+        expect(box.collectDrainedBytes()).toBe(payloads.reduce((sum, payload) => sum + payload.length, 0));
         expect(box.framesOut).toBe(payloads.length);
         expect(box.bytesOut).toBe(chunks.reduce((sum, chunk) => sum + chunk.length, 0));
       }),
@@ -149,7 +150,7 @@ describe("the send queue", () => {
       }
       expect(box.add(FRAME.data, [payload(2, 2)], true)).toBe(true);
       expect(box.drops).toBe(1);
-      expect(box.takeDrained()).toBe(95);
+      expect(box.collectDrainedBytes()).toBe(95);
       expect(told(drain(box))).toEqual(["0.1", "1.2", "0.2", "2.1", "2.2"]);
     });
 
@@ -166,7 +167,7 @@ describe("the send queue", () => {
     test("Control frames and a frame that was sent in part are kept", () => {
       const box = new Outbox(10_000, kindOf);
       box.add(FRAME.data, [payload(1, 1), new Uint8Array(5_000)], true);
-      const begun = box.next(1_000)!;
+      const begun = box.dequeueChunk(1_000)!;
       box.add(FRAME.pong, [Uint8Array.of(1, 2, 3, 4)], false);
       for (let i = 0; i < 80; i++) expect(box.add(FRAME.data, [payload(1, i)], true)).toBe(true);
       const frames = read([begun, ...drain(box)]);
@@ -188,7 +189,7 @@ describe("the send queue", () => {
     const payload = payloadOf(200_000, 3);
     box.add(FRAME.data, [payload], true);
     box.add(FRAME.data, [payloadOf(10, 0)], true);
-    const begun = [box.next(Infinity)!];
+    const begun = [box.dequeueChunk(Infinity)!];
     box.clear();
     box.add(FRAME.close, [payloadOf(7, 1)], false);
     const got = read([...begun, ...drain(box)]);
@@ -236,11 +237,11 @@ test("Background frames take no room from other frames, and only one is ahead of
   const outbox = new Outbox(30_000, () => undefined);
   const accepted = [1, 2, 3, 4, 5].map((salt) => outbox.addBackground([payloadOf(10_000, salt)]));
   expect(accepted).toEqual([true, true, true, true, false]);
-  const chunks = [outbox.next(100)!];
+  const chunks = [outbox.dequeueChunk(100)!];
   expect(outbox.add(FRAME.data, [payloadOf(15_000, 6)], true)).toBe(true);
-  chunks.push(outbox.next(12_000)!);
+  chunks.push(outbox.dequeueChunk(12_000)!);
   outbox.add(FRAME.data, [payloadOf(10, 7)], true);
-  while (outbox.queuedBytes > 0) chunks.push(outbox.next(7_000)!);
+  while (outbox.queuedBytes > 0) chunks.push(outbox.dequeueChunk(7_000)!);
   expect(read(chunks).map(([salt]) => salt)).toEqual([1, 6, 2, 7, 3, 4]);
-  expect([outbox.takeDrained(), outbox.drops]).toEqual([55_010, 1]);
+  expect([outbox.collectDrainedBytes(), outbox.drops]).toEqual([55_010, 1]);
 });

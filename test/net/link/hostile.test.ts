@@ -80,11 +80,11 @@ describe("faulty input behind the encryption", () => {
     // The clients connect one after the other, so that each has finished its encryption handshake and does not count
     // for libp2p's own limit.
     for (const seed of [11, 12, 13, 14, 15]) clients.push(await RawClient.dial(seed, node.address));
-    await expect.poll(() => node.links.stats().connectionsShed, { interval: 5 }).toBe(2);
-    expect(node.links.stats().handshakes).toBe(3);
+    await expect.poll(() => node.links.getStats().connectionsShed, { interval: 5 }).toBe(2);
+    expect(node.links.getStats().handshakes).toBe(3);
     for (const client of clients) await client.closed();
     expect(node.seen.of("refused").map(({ reason }) => reason)).toContain("handshakeTimeout");
-    await expect.poll(() => node.links.stats().handshakes).toBe(0);
+    await expect.poll(() => node.links.getStats().handshakes).toBe(0);
     await expectServing(node);
   });
 
@@ -165,7 +165,7 @@ describe("faulty input on a link", () => {
     for (const [i, lane] of (["urgent", "chain", "bulk", "urgent", "chain", "bulk"] as const).entries()) {
       const client = await RawClient.dial(20 + i, node.address);
       await client.link();
-      await node.seen.first("up", ({ peer }) => node.links.peers().some(({ key }) => key === peer), i);
+      await node.seen.first("up", ({ peer }) => node.links.listPeers().some(({ key }) => key === peer), i);
       client.lanes[lane]!.send(noiseBytes(50_000, i + 1));
       await node.seen.first("down", () => true, i);
     }
@@ -191,7 +191,7 @@ describe("faulty input on a link", () => {
     if (second !== undefined && second.status === "open") {
       await new Promise<void>((resolve) => second.addEventListener("close", () => resolve()));
     }
-    expect(node.links.peers()).toHaveLength(1);
+    expect(node.links.listPeers()).toHaveLength(1);
     for (let i = 0; i < 20; i++) await client.connection.newStream("/nothing").catch(() => undefined);
     await node.seen.first("down");
     await expectServing(node);
@@ -212,8 +212,8 @@ describe("faulty input on a link", () => {
     };
     fill();
     // The stream's window and one chunk fit in addition to the queue. Wait until they are full.
-    for (let bytes = -1; bytes !== node.links.peers()[0]?.lanes.bulk.bytesOut;) {
-      bytes = node.links.peers()[0]!.lanes.bulk.bytesOut;
+    for (let bytes = -1; bytes !== node.links.listPeers()[0]?.lanes.bulk.bytesOut;) {
+      bytes = node.links.listPeers()[0]!.lanes.bulk.bytesOut;
       client.frames.length = 0;
       node.links.send(peer, "urgent", [new Uint8Array([1])]);
       await client.frame(FRAME.data);
@@ -222,11 +222,11 @@ describe("faulty input on a link", () => {
     for (let i = 0; i < 20; i++) node.links.send(peer, "chain", [block]);
     await client.until(() => client.frames.filter(({ lane }) => lane === "chain").length === 20);
     fill();
-    const { queuedBytes, bytesOut } = node.links.peers()[0]!.lanes.bulk;
+    const { queuedBytes, bytesOut } = node.links.listPeers()[0]!.lanes.bulk;
     expect(queuedBytes).toBeLessThanOrEqual(queueBytes.bulk);
     expect(bytesOut).toBeLessThanOrEqual((256 + 128) * 1024);
     expect(node.links.send(peer, "bulk", [block])).toBe(false);
-    expect(node.links.stats().sendsRefused.bulk).toBeGreaterThan(0);
+    expect(node.links.getStats().sendsRefused.bulk).toBeGreaterThan(0);
 
     client.lanes.bulk!.resume();
     const drained = (): number =>
@@ -289,7 +289,7 @@ describe("faulty input on a link", () => {
       node.links.send(peer, "urgent", [new Uint8Array([i])]);
       await client.until(() => client.frames.filter(({ type }) => type === FRAME.data).length === i + 1);
     }
-    const { bulk } = node.links.peers()[0]!.lanes;
+    const { bulk } = node.links.listPeers()[0]!.lanes;
     expect(bulk.bytesOut).toBeLessThanOrEqual(DEFAULT_LIMITS.credit.startBytes);
     expect(bulk.creditWaits).toBe(1);
     expect(await node.seen.first("down")).toMatchObject({ reason: "overloaded" });
@@ -331,7 +331,7 @@ describe("faulty input on a link", () => {
     const pings = Buffer.alloc(12 * 5_000);
     for (let at = 0; at < pings.length; at += 12) pings.set([0, 2, 0, 1], at);
     const flood = (): void => {
-      if (node.links.peers().length === 0) return;
+      if (node.links.listPeers().length === 0) return;
       insides.muxer.send(pings);
       setImmediate(flood);
     };
@@ -353,7 +353,9 @@ describe("faulty input on a link", () => {
       stream.send(pings);
       await expect.poll(() => stream.writeBufferLength, { timeout: 60_000, interval: 1 }).toBe(0);
     }
-    await expect.poll(() => node.links.peers()[0]?.lanes.urgent.framesIn, { timeout: 60_000 }).toBeGreaterThan(100_000);
-    expect(node.links.peers()[0]!.lanes.urgent.queuedBytes).toBeLessThanOrEqual(queueBytes.urgent);
+    await expect
+      .poll(() => node.links.listPeers()[0]?.lanes.urgent.framesIn, { timeout: 60_000 })
+      .toBeGreaterThan(100_000);
+    expect(node.links.listPeers()[0]!.lanes.urgent.queuedBytes).toBeLessThanOrEqual(queueBytes.urgent);
   });
 });

@@ -23,8 +23,8 @@ describe("a link", () => {
     const [a, b] = await linkedPair({ seed: 1 }, { seed: 2, init: { irreversibleHeight: 77 } });
     expect(a.seen.of("up")).toMatchObject([{ peer: b.links.key, init: { name: "node2", irreversibleHeight: 77 } }]);
     expect(b.seen.of("up")).toMatchObject([{ peer: a.links.key, init: { name: "node1" } }]);
-    expect(a.links.peers()).toMatchObject([{ key: b.links.key, direction: "outbound", address: b.address }]);
-    expect(b.links.peers()).toMatchObject([{ key: a.links.key, direction: "inbound" }]);
+    expect(a.links.listPeers()).toMatchObject([{ key: b.links.key, direction: "outbound", address: b.address }]);
+    expect(b.links.listPeers()).toMatchObject([{ key: a.links.key, direction: "inbound" }]);
   });
 
   test("A paused lane delivers only its window while other lanes go on, and loses nothing", async () => {
@@ -76,9 +76,9 @@ describe("a link", () => {
     const drained = (): number => a.seen.of("drained").reduce((sum, event) => sum + event.bytes, 0);
     while (drained() < 5_000_000) await a.seen.change();
     expect(drained()).toBe(5_000_000);
-    expect(a.links.peers()[0]?.lanes.bulk).toMatchObject({ queuedBytes: 0, framesOut: 50, bytesOut: 50 * 100_005 });
+    expect(a.links.listPeers()[0]?.lanes.bulk).toMatchObject({ queuedBytes: 0, framesOut: 50, bytesOut: 50 * 100_005 });
     while (b.seen.of("message").length < 50) await b.seen.change();
-    expect(b.links.stats().lanes.bulk).toMatchObject({ framesIn: 50, bytesIn: 50 * 100_005 });
+    expect(b.links.getStats().lanes.bulk).toMatchObject({ framesIn: 50, bytesIn: 50 * 100_005 });
   });
 
   test("A link carries many small messages in both directions", async () => {
@@ -96,7 +96,7 @@ describe("a link", () => {
       if (sent < total) setImmediate(burst);
     };
     burst();
-    const got = ({ links }: Node): number => links.peers()[0]?.lanes.urgent.framesIn ?? 0;
+    const got = ({ links }: Node): number => links.listPeers()[0]?.lanes.urgent.framesIn ?? 0;
     await expect.poll(() => Math.min(got(a), got(b)), { timeout: 60_000 }).toBeGreaterThanOrEqual(total);
     expect(downsOf(a, b)).toEqual([]);
   });
@@ -104,8 +104,8 @@ describe("a link", () => {
   test("A link measures its round trip", async () => {
     const began = performance.now();
     const [a] = await linkedPair({ seed: 1, limits: { pingIntervalMs: 10 } }, { seed: 2 });
-    await expect.poll(() => a.links.peers()[0]?.rttMs).toBeGreaterThan(0);
-    expect(a.links.peers()[0]?.rttMs).toBeLessThanOrEqual(performance.now() - began);
+    await expect.poll(() => a.links.listPeers()[0]?.rttMs).toBeGreaterThan(0);
+    expect(a.links.listPeers()[0]?.rttMs).toBeLessThanOrEqual(performance.now() - began);
   });
 
   test("Both sides report the reason of the side that closes the link", async () => {
@@ -117,7 +117,7 @@ describe("a link", () => {
     const expected = { reason: "finalityConflict", detail: "block 7 differs" };
     expect(await a.seen.first("down")).toMatchObject(expected);
     expect(await b.seen.first("down")).toMatchObject(expected);
-    expect(a.links.stats().downs.finalityConflict).toBe(1);
+    expect(a.links.getStats().downs.finalityConflict).toBe(1);
   });
 
   test("The reason arrives even if the link closes within a large message", async () => {
@@ -155,7 +155,7 @@ describe("refused links", () => {
     expect(await able.seen.first("refused")).toMatchObject({ reason: "wrongVersion", detail: '"old" lacks x' });
     able.links.setTarget(other.address);
     await able.seen.first("up");
-    expect(able.links.peers().map(({ key }) => key)).toEqual([other.links.key]);
+    expect(able.links.listPeers().map(({ key }) => key)).toEqual([other.links.key]);
   });
 
   test.each([
@@ -177,34 +177,34 @@ describe("refused links", () => {
       expect(refused).toMatchObject({ peer: other.links.key, reason });
       for (const name of names) expect(refused.detail).toContain(name);
       expect(node.seen.of("up")).toEqual([]);
-      expect(node.links.stats().refused[reason]).toBe(1);
+      expect(node.links.getStats().refused[reason]).toBe(1);
     }
     expect(logs.some((line) => line.includes(reason))).toBe(true);
-    expect(a.links.stats().targets).toMatchObject([{ breaker: "open", failures: 1 }]);
+    expect(a.links.getStats().targets).toMatchObject([{ breaker: "open", failures: 1 }]);
   });
 
   test("A node gets no link to itself", async () => {
     const a = await startNode({ seed: 1 });
     a.links.setTarget(a.address);
     expect(await a.seen.first("refused")).toMatchObject({ peer: a.links.key, reason: "selfLink" });
-    expect(a.links.peers()).toEqual([]);
+    expect(a.links.listPeers()).toEqual([]);
   });
 
   test("A peer that is switched off gets no link from either side, until it is switched on", async () => {
     const [a, b] = await linkedPair({ seed: 1, limits: { breakerOpenMs: 20 } }, { seed: 2 });
-    b.links.setOff(a.links.key, true);
+    b.links.setBanned(a.links.key, true);
     for (const { seen } of [a, b]) expect(await seen.first("down")).toMatchObject({ reason: "switchedOff" });
     expect(await a.seen.first("refused")).toMatchObject({ reason: "switchedOff" });
     b.links.setTarget(a.address, a.links.key);
     a.links.removeTarget(b.address);
-    b.links.setOff(a.links.key, false);
+    b.links.setBanned(a.links.key, false);
     await b.seen.first("up", () => true, 1);
   });
 
   test("A peer that was switched off before the start gets no link", async () => {
     const a = await startNode({ seed: 1 });
     const b = await startNode({ seed: 2, off: [a.links.key] });
-    expect(b.links.stats().off).toBe(1);
+    expect(b.links.getStats().off).toBe(1);
     a.links.setTarget(b.address);
     expect(await a.seen.first("refused")).toMatchObject({ reason: "switchedOff" });
     expect(b.seen.of("up")).toEqual([]);
@@ -219,7 +219,7 @@ describe("refused links", () => {
     second.links.setTarget(hub.address);
     expect(await second.seen.first("refused")).toMatchObject({ peer: hub.links.key, reason: "tooManyPeers" });
     expect(await hub.seen.first("refused")).toMatchObject({ peer: second.links.key, reason: "tooManyPeers" });
-    expect(hub.links.peers().map(({ key }) => key)).toEqual([first.links.key]);
+    expect(hub.links.listPeers().map(({ key }) => key)).toEqual([first.links.key]);
     expect(downsOf(hub, first)).toEqual([]);
   });
 
@@ -234,13 +234,13 @@ describe("refused links", () => {
     expect([reason, detail]).toEqual(["tooManyPeers", expect.stringContaining("has 1 links already, and keeps")]);
     third.links.setTarget(hub.address);
     await hub.seen.first("up", () => true, 1);
-    expect(hub.links.peers().map(({ key }) => key)).toEqual([first.links.key, third.links.key]);
+    expect(hub.links.listPeers().map(({ key }) => key)).toEqual([first.links.key, third.links.key]);
   });
 
   test("A peer with another identity than expected gets no link", async () => {
     const [a, b] = await Promise.all([startNode({ seed: 1 }), startNode({ seed: 2 })]);
     a.links.setTarget(b.address, OTHER_KEY);
-    await expect.poll(() => a.links.stats().targets[0]?.failures).toBeGreaterThan(0);
+    await expect.poll(() => a.links.getStats().targets[0]?.failures).toBeGreaterThan(0);
     expect(a.seen.of("up")).toEqual([]);
   });
 
@@ -248,7 +248,7 @@ describe("refused links", () => {
     const base = {
       privateKeySeed: new Uint8Array(32),
       listen: "127.0.0.1:0",
-      init: () => initOf(),
+      getInit: () => initOf(),
       maxPeers: 1,
       log: () => undefined,
     };
@@ -264,7 +264,7 @@ describe("refused links", () => {
     expect(await codeOf({ listen: "nowhere" })).toBe("BAD_ADDRESS");
     expect(await codeOf({ listen: taken.address })).toBe("LISTEN_FAILED");
     expect(await codeOf({ privateKeySeed: new Uint8Array(31) })).toBe("BAD_OPTIONS");
-    expect(await codeOf({ init: () => initOf({ name: "a\nb" }) })).toBe("BAD_OPTIONS");
+    expect(await codeOf({ getInit: () => initOf({ name: "a\nb" }) })).toBe("BAD_OPTIONS");
     expect(await codeOf({ limits: { queueBytes: { urgent: 1, chain: 1, bulk: 1 } } })).toBe("BAD_OPTIONS");
     expect(() => taken.links.setTarget("/ip4/127.0.0.1/udp/1")).toThrow(LinkError);
   });
@@ -280,7 +280,7 @@ describe("two connections between two nodes", () => {
       await Promise.all([a, b].map(({ seen }) => seen.first("up")));
       expect([a.seen.of("up").length, b.seen.of("up").length]).toEqual([1, 1]);
       expect(downsOf(a, b)).toEqual([]);
-      const directions = [a, b].map(({ links }) => links.peers().map(({ direction }) => direction));
+      const directions = [a, b].map(({ links }) => links.listPeers().map(({ direction }) => direction));
       expect(directions.flat().sort()).toEqual(["inbound", "outbound"]);
       a.links.send(b.links.key, "chain", [new Uint8Array([round])]);
       await b.seen.first("message");
@@ -316,7 +316,7 @@ describe("two connections between two nodes", () => {
       dialed.greet(init);
       await dialed.frame(FRAME.ready);
       expect(readClose(await dialing.frame(FRAME.close))).toMatchObject({ value: { reason: "duplicateLink" } });
-      expect(node.links.peers()).toMatchObject([{ direction: "outbound" }]);
+      expect(node.links.listPeers()).toMatchObject([{ direction: "outbound" }]);
       expect(node.seen.of("up")).toHaveLength(1);
       expect(downsOf(node)).toEqual([]);
     });
@@ -340,7 +340,7 @@ describe("two connections between two nodes", () => {
       await dialed.connection.close();
       await dialing.frame(FRAME.ready);
       await node.seen.first("up");
-      expect(node.links.peers()).toMatchObject([{ direction: "inbound" }]);
+      expect(node.links.listPeers()).toMatchObject([{ direction: "inbound" }]);
     });
 
     test("Only the dialer opens lanes, and those of the other side are ignored", async () => {
@@ -361,7 +361,7 @@ describe("two connections between two nodes", () => {
     b.links.setTarget(a.address);
     for (const { seen } of [a, b]) expect(await seen.first("refused")).toMatchObject({ reason: "duplicateLink" });
     expect(downsOf(a, b)).toEqual([]);
-    expect([...a.links.peers(), ...b.links.peers()]).toHaveLength(2);
+    expect([...a.links.listPeers(), ...b.links.listPeers()]).toHaveLength(2);
   });
 
   // The test runs with both orders of keys, because the rule must not depend on the side that decides between
@@ -391,11 +391,11 @@ describe("a target address", () => {
     await gone.links.stop();
     const a = await startNode({ seed: 1, limits: { redialMinMs: 1, breakerFailures: 3, breakerOpenMs: 30 } });
     a.links.setTarget(gone.address, gone.links.key);
-    await expect.poll(() => a.links.stats().targets[0]?.breaker, { interval: 1 }).toBe("open");
-    expect(a.links.stats().targets[0]?.failures).toBeGreaterThanOrEqual(3);
+    await expect.poll(() => a.links.getStats().targets[0]?.breaker, { interval: 1 }).toBe("open");
+    expect(a.links.getStats().targets[0]?.failures).toBeGreaterThanOrEqual(3);
     await startNode({ seed: 2, listen: gone.address });
     await a.seen.first("up");
-    expect(a.links.stats().targets).toMatchObject([{ breaker: "closed", lastError: undefined }]);
+    expect(a.links.getStats().targets).toMatchObject([{ breaker: "closed", lastError: undefined }]);
   });
 
   test("An address with a half-open breaker is tried by one dial at a time", async () => {
@@ -407,7 +407,7 @@ describe("a target address", () => {
     const a = await startNode({ seed: 1, limits });
     a.links.setTarget(`127.0.0.1:${port}`);
     for (const breaker of ["open", "halfOpen", "open", "halfOpen"]) {
-      await expect.poll(() => a.links.stats().targets[0]?.breaker, { interval: 1 }).toBe(breaker);
+      await expect.poll(() => a.links.getStats().targets[0]?.breaker, { interval: 1 }).toBe(breaker);
     }
     await a.links.stop();
     await new Promise((resolve) => silent.close(resolve));
@@ -420,7 +420,7 @@ describe("a target address", () => {
     a.links.setTarget(`/dns4/localhost/tcp/${port}`, b.links.key);
     a.links.setTarget(b.address, b.links.key);
     await Promise.all([a.seen.first("up"), b.seen.first("up")]);
-    expect(a.links.peers()[0]?.address).toBe(b.address);
+    expect(a.links.listPeers()[0]?.address).toBe(b.address);
     expect([...a.seen.of("refused"), ...b.seen.of("refused"), ...a.seen.of("down")]).toEqual([]);
   });
 
@@ -429,11 +429,11 @@ describe("a target address", () => {
     b.links.setTarget(a.address, a.links.key);
     b.links.setTarget(a.address, a.links.key);
     await new Promise((resolve) => setTimeout(resolve, 10)); // a later timer than that of the first dial
-    expect(b.links.stats().dials).toBe(0);
+    expect(b.links.getStats().dials).toBe(0);
     // After the link is gone and a has stopped dialing, b dials.
     a.links.removeTarget(b.address);
     a.links.close(b.links.key, "misbehaviour");
     await b.seen.first("up", () => true, 1);
-    expect(b.links.peers()[0]?.direction).toBe("outbound");
+    expect(b.links.listPeers()[0]?.direction).toBe("outbound");
   });
 });

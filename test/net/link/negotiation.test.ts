@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { NameScanner } from "../../../net/link/negotiation.ts";
+import { ProtocolNameScanner } from "../../../net/link/negotiation.ts";
 import { concatBytes, utf8 } from "../../../base/bytes.ts";
 
 const END = "/noise";
@@ -11,8 +11,8 @@ function name(text: string): Uint8Array {
 }
 const longLength = (length: number): Uint8Array => Uint8Array.of((length & 0x7f) | 0x80, length >> 7);
 
-function scan(...pieces: readonly Uint8Array[]): NameScanner {
-  const scanner = new NameScanner([END]);
+function scan(...pieces: readonly Uint8Array[]): ProtocolNameScanner {
+  const scanner = new ProtocolNameScanner([END]);
   for (const piece of pieces) scanner.push(piece);
   return scanner;
 }

@@ -38,11 +38,11 @@ export class Recorder {
   #waiting: (() => void)[] = [];
 
   readonly events: LinkEvents = {
-    up: (peer, init, { scope }) => this.#add({ kind: "up", peer, init, scope }),
-    down: (peer, reason, detail) => this.#add({ kind: "down", peer, reason, detail }),
-    message: (peer, lane, payload) => this.#add({ kind: "message", peer, lane, payload: payload.slice() }),
-    drained: (peer, lane, bytes) => this.#add({ kind: "drained", peer, lane, bytes }),
-    refused: (peer, reason, detail) => this.#add({ kind: "refused", peer, reason, detail }),
+    onLinkUp: (peer, init, { scope }) => this.#add({ kind: "up", peer, init, scope }),
+    onLinkDown: (peer, reason, detail) => this.#add({ kind: "down", peer, reason, detail }),
+    onMessage: (peer, lane, payload) => this.#add({ kind: "message", peer, lane, payload: payload.slice() }),
+    onDrained: (peer, lane, bytes) => this.#add({ kind: "drained", peer, lane, bytes }),
+    onRefused: (peer, reason, detail) => this.#add({ kind: "refused", peer, reason, detail }),
   };
 
   of<Kind extends Event["kind"]>(kind: Kind): Of<Kind>[] {
@@ -115,12 +115,12 @@ export interface NodeSettings {
   readonly init?: Partial<Init>;
   readonly limits?: Partial<LinkLimits>;
   readonly maxPeers?: number;
-  readonly reserved?: LinkOptions["reserved"];
+  readonly reserved?: LinkOptions["countReservedLinks"];
   readonly off?: readonly string[];
   readonly listen?: string;
   readonly proxy?: LinkOptions["proxy"];
   readonly log?: LinkOptions["log"];
-  readonly lacking?: LinkOptions["lacking"];
+  readonly lacking?: LinkOptions["findIncompatibility"];
   readonly gate?: LinkOptions["gate"];
 }
 
@@ -132,11 +132,11 @@ export async function startNode(settings: NodeSettings): Promise<Node> {
     privateKeySeed: new Uint8Array(32).fill(seed),
     listen: listen ?? "127.0.0.1:0",
     proxy: settings.proxy,
-    init: () => own,
+    getInit: () => own,
     maxPeers: maxPeers ?? 20,
     off,
-    ...(reserved && { reserved }),
-    ...(lacking && { lacking }),
+    ...(reserved && { countReservedLinks: reserved }),
+    ...(lacking && { findIncompatibility: lacking }),
     ...(gate && { gate }),
     log: log ?? (() => undefined),
     limits: { redialMinMs: 20, ...limits },
@@ -247,10 +247,10 @@ export class RawClient {
     stream.addEventListener("message", ({ data }) => {
       for (const piece of data instanceof Uint8Array ? [data] : data) reader.push(piece);
       const grants = this.#grants.get(lane);
-      for (const piece of data instanceof Uint8Array ? [data] : data) grants?.read(piece.length);
+      for (const piece of data instanceof Uint8Array ? [data] : data) grants?.onBytesRead(piece.length);
       const canSay = this.givesCredit && this.lanes.urgent?.writeStatus === "writable";
       if (canSay && lane !== "urgent" && grants?.isDue === true) {
-        this.send("urgent", FRAME.credit, encodeCredit(lane, grants.take()));
+        this.send("urgent", FRAME.credit, encodeCredit(lane, grants.grant()));
       }
     });
     for (const resolve of this.#waiting.splice(0)) resolve();

@@ -32,8 +32,8 @@ class Bench {
   }
   /** Answers twice, and once more with an unknown id. */
   answer(id: number): void {
-    this.pinger.heard();
-    for (const each of [id, id, 4_000]) this.pinger.pong(each);
+    this.pinger.onDataReceived();
+    for (const each of [id, id, 4_000]) this.pinger.onPong(each);
   }
 }
 
@@ -65,7 +65,7 @@ describe("a silent peer", () => {
   test("Any message before the last timeout keeps the link, and the next ping follows after 5 s", () => {
     const bench = started();
     vi.advanceTimersByTime(13_999);
-    bench.pinger.heard();
+    bench.pinger.onDataReceived();
     vi.advanceTimersByTime(501);
     expect(bench.silentAt).toBeUndefined();
     expect(bench.pings.at(-1)).toBe(14_500);
@@ -108,7 +108,7 @@ describe("a probe", () => {
     const bench = started();
     const first = bench.pinger.probe(100);
     expect(bench.pings).toEqual([0, 0]);
-    bench.pinger.heard();
+    bench.pinger.onDataReceived();
     expect(await first).toBe(true);
     const second = bench.pinger.probe(100);
     vi.advanceTimersByTime(100);

@@ -23,10 +23,10 @@ describe("the process of a peer", () => {
     const node = await startNode({ seed: 1, limits: { pingIntervalMs: 50, pingTimeoutsMs: [40, 60, 90] } });
     const child = await startChild(2, node.address);
     const { peer } = await node.seen.first("up");
-    const { framesOut } = node.links.peers()[0]!.lanes.urgent;
+    const { framesOut } = node.links.listPeers()[0]!.lanes.urgent;
     child.kill("SIGSTOP");
     expect(await node.seen.first("down")).toMatchObject({ peer, reason: "pingTimeout" });
-    expect(node.links.stats().lanes.urgent.framesOut - framesOut).toBeGreaterThanOrEqual(4);
+    expect(node.links.getStats().lanes.urgent.framesOut - framesOut).toBeGreaterThanOrEqual(4);
   });
 
   test("A stopped process is known to be silent soon after a message is sent to it", async () => {
@@ -35,7 +35,7 @@ describe("the process of a peer", () => {
     const { peer } = await node.seen.first("up");
     const silentMs = (): number => {
       node.links.send(peer, "urgent", [new Uint8Array(1)]);
-      return node.links.peers()[0]!.unansweredMs;
+      return node.links.listPeers()[0]!.unansweredMs;
     };
     await expect.poll(silentMs).toBe(0);
     child.kill("SIGSTOP");
@@ -77,7 +77,7 @@ describe("the process of a peer", () => {
       await new Promise((resolve) => setImmediate(resolve));
       fill();
     }
-    expect(node.links.peers()[0]!.lanes.bulk.queuedBytes).toBeLessThanOrEqual(16 << 20);
+    expect(node.links.listPeers()[0]!.lanes.bulk.queuedBytes).toBeLessThanOrEqual(16 << 20);
     expect(accepted).toBeLessThan(18); // the cap, and what the window took
     expect(process.memoryUsage().rss - before).toBeLessThan(100 << 20);
   });

@@ -4,7 +4,7 @@ import { connect, createServer, type Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import { afterEach, expect, onTestFinished, test } from "vitest";
 import { HttpProxy, parseHostPattern, parseProxyUrl } from "../../../net/link/proxy.ts";
-import { scopeOf } from "../../../net/transport/addressScope.ts";
+import { getAddressScope } from "../../../net/transport/addressScope.ts";
 import { reservePorts } from "../../fixtures/resources.ts";
 import { type Node, startNode, stopAll } from "./nodes.ts";
 
@@ -53,15 +53,15 @@ test("A proxy that leads to another node than the expected one gives no link", a
   const [b, other] = [await startNode({ seed: 2 }), await startNode({ seed: 3 })];
   const a = await startNode({ seed: 1, proxy: await startProxy(leadTo(other)) });
   a.links.setTarget(b.address, b.links.key);
-  await expect.poll(() => a.links.refusals().length + a.links.peers().length).toBe(1);
-  expect(a.links.refusals()).toMatchObject([{ reason: "otherKey" }]);
+  await expect.poll(() => a.links.listRefusals().length + a.links.listPeers().length).toBe(1);
+  expect(a.links.listRefusals()).toMatchObject([{ reason: "otherKey" }]);
 });
 
 test("A host of the site is dialed directly, at the addresses of its name", async () => {
   const b = await startNode({ seed: 2 });
   const proxy = await startProxy(leadTo(b));
   const a = await startNode({ seed: 1, proxy: { ...proxy, direct: ["localhost"] } });
-  a.links.learnTarget(`/dns4/localhost/tcp/${readPort(b)}`, b.links.key);
+  a.links.addDiscoveredTarget(`/dns4/localhost/tcp/${readPort(b)}`, b.links.key);
   expect(await a.seen.first("up")).toMatchObject({ scope: "loopback" });
   expect(proxy.requests).toEqual([]);
 });
@@ -70,9 +70,9 @@ test("A local address that a peer has announced is not dialed through the proxy,
   const b = await startNode({ seed: 2 });
   const a = await startNode({ seed: 1, proxy: await startProxy(leadTo(b)) });
   for (const host of ["ip4/127.0.0.1", "dns/localhost", "dns/127.0.0.1", "dns/127.1", "dns/0x7f.0x1"])
-    a.links.learnTarget(`/${host}/tcp/${readPort(b)}`, b.links.key);
-  expect(a.links.stats().targets).toEqual([]);
-  expect(scopeOf("/dns/1.north.example/tcp/443")).toBe("public");
+    a.links.addDiscoveredTarget(`/${host}/tcp/${readPort(b)}`, b.links.key);
+  expect(a.links.getStats().targets).toEqual([]);
+  expect(getAddressScope("/dns/1.north.example/tcp/443")).toBe("public");
 });
 
 test("A node finds its proxy again after an outage that has opened the circuit breaker", async () => {
@@ -80,11 +80,13 @@ test("A node finds its proxy again after an outage that has opened the circuit b
   const limits = { departedRedialMs: 10, breakerFailures: 2, breakerOpenMs: 3_600_000 };
   const a = await startNode({ seed: 1, limits, proxy: { url: `http://127.0.0.1:${port}`, direct: [] } });
   a.links.setTarget(b.address);
-  await expect.poll(() => a.links.stats().targets[0]?.breaker).toBe("open");
-  expect(a.links.refusals()).toMatchObject([{ reason: "proxyDown", detail: expect.stringContaining("ECONNREFUSED") }]);
+  await expect.poll(() => a.links.getStats().targets[0]?.breaker).toBe("open");
+  expect(a.links.listRefusals()).toMatchObject([
+    { reason: "proxyDown", detail: expect.stringContaining("ECONNREFUSED") },
+  ]);
   await startProxy(leadTo(b), port);
   await a.seen.first("up");
-  expect(a.links.refusals()).toEqual([]);
+  expect(a.links.listRefusals()).toEqual([]);
 });
 
 test.each([

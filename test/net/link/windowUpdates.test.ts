@@ -1,8 +1,8 @@
 /** Window updates of a real muxer. A stream sends none before half of its window is used. */
 import { multiaddrConnectionPair } from "@libp2p/utils";
 import { expect, test } from "vitest";
-import { boundedYamux, updateAtHalf } from "../../../net/link/muxer.ts";
-import { protocolOf } from "../../../net/link/types.ts";
+import { createBoundedYamux, batchWindowUpdates } from "../../../net/link/muxer.ts";
+import { getLaneProtocol } from "../../../net/link/types.ts";
 
 const WINDOW_UPDATE = 1;
 const WINDOW_BYTES = 256 * 1024;
@@ -14,7 +14,7 @@ test("Small messages cause no window updates, and a stream continues beyond its 
     const bytes = data instanceof Uint8Array ? data : data.subarray();
     if (bytes.length === 12 && bytes[1] === WINDOW_UPDATE) updates++;
   });
-  const create = boundedYamux()();
+  const create = createBoundedYamux()();
   const [ours, theirs] = [create.createStreamMuxer(dialer), create.createStreamMuxer(listener)];
   let received = 0;
   const arrived = new Promise<void>((resolve) => {
@@ -30,7 +30,7 @@ test("Small messages cause no window updates, and a stream continues beyond its 
     for (let i = 0; i < 50; i++) await new Promise((resolve) => setImmediate(resolve));
   };
   // A stream must begin with the name of its protocol, or the muxer closes it.
-  const name = new TextEncoder().encode(`${protocolOf("urgent")}\n`);
+  const name = new TextEncoder().encode(`${getLaneProtocol("urgent")}\n`);
   stream.send(Uint8Array.of(name.length, ...name));
   await settle();
   const opened = updates;
@@ -49,5 +49,5 @@ test("Small messages cause no window updates, and a stream continues beyond its 
 });
 
 test("A muxer with other windows causes an error", () => {
-  expect(() => updateAtHalf({} as never)).toThrow("in another way");
+  expect(() => batchWindowUpdates({} as never)).toThrow("in another way");
 });

@@ -1,7 +1,7 @@
 /** Addresses of other nodes: which ones are believed, kept, passed on and dialed. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { AddressBook, type KeptAddresses } from "../../../net/transport/addressBook.ts";
+import { AddressBook, type StoredAddresses } from "../../../net/transport/addressBook.ts";
 import {
   ADDRESSES_MAX,
   addressRecordsMessage,
@@ -10,20 +10,20 @@ import {
   makeAddressRecord,
   nodeAddressesMessage,
 } from "../../../net/transport/addressMessages.ts";
-import { type AddressScope, isWithin, scopeOf, SCOPES } from "../../../net/transport/addressScope.ts";
+import { type AddressScope, isWithinScope, getAddressScope, SCOPES } from "../../../net/transport/addressScope.ts";
 import {
   ADDRESS_BOOK_MAX,
-  ADDRESSES_AHEAD_MS,
+  ADDRESS_CLOCK_SKEW_MS,
   ADDRESSES_STALE_MS,
-  DIAL_AGAIN_MS,
-  DIAL_PATIENCE_MS,
-  DIALS_IN_VAIN_MAX,
-  PROVEN_MAX,
-  TOLD_BY_ONE_MAX,
+  REDIAL_BACKOFF_MS,
+  DIAL_CANDIDATE_TIMEOUT_MS,
+  DIAL_FAILURES_MAX,
+  PROVEN_ADDRESSES_MAX,
+  RECORDS_PER_NEIGHBOUR_MAX,
 } from "../../../net/transport/constants.ts";
 import { OutboundLinks } from "../../../net/transport/outboundLinks.ts";
 import { concatBytes } from "../../../base/bytes.ts";
-import { seededRandom } from "../../../base/random.ts";
+import { createSeededRandom } from "../../../base/random.ts";
 
 const keyOf = (n: number): string => n.toString(16).padStart(64, "0");
 const SELF = keyOf(1);
@@ -40,21 +40,24 @@ class Node {
   readonly out: OutboundLinks;
   readonly dialed = new Map<string, readonly string[]>();
 
-  constructor(kept: readonly KeptAddresses[] = [], wanted = 3) {
+  constructor(kept: readonly StoredAddresses[] = [], wanted = 3) {
     const now = (): number => this.now;
-    this.book = new AddressBook({ self: SELF, now, time: now, isProtected: (node) => this.protected.has(node) }, kept);
+    this.book = new AddressBook(
+      { self: SELF, now, getClusterTime: now, isProtected: (node) => this.protected.has(node) },
+      kept,
+    );
     this.out = new OutboundLinks({
       book: this.book,
-      random: seededRandom(5),
+      random: createSeededRandom(5),
       wanted,
       now,
       dial: (node, addresses) => void this.dialed.set(node, addresses),
-      letGo: (node) => void this.dialed.delete(node),
+      stopDialing: (node) => void this.dialed.delete(node),
     });
   }
 
   has(n: number): boolean {
-    return this.book.addressesOf(keyOf(n)).length > 0;
+    return this.book.getAddresses(keyOf(n)).length > 0;
   }
   /** @returns how many nodes of a range have an address in the book */
   count(from: number, to: number): number {
@@ -108,10 +111,10 @@ describe("the scope of an address", () => {
     ["9.9.9.9:1", undefined],
     ["", undefined],
   ];
-  it.each(CASES)("The scope of %s is %s", (address, scope) => expect(scopeOf(address)).toBe(scope));
+  it.each(CASES)("The scope of %s is %s", (address, scope) => expect(getAddressScope(address)).toBe(scope));
 
   it("A peer can use addresses of its own scope and of wider ones", () => {
-    expect(SCOPES.map((from) => SCOPES.filter((address) => isWithin(address, from)))).toEqual([
+    expect(SCOPES.map((from) => SCOPES.filter((address) => isWithinScope(address, from)))).toEqual([
       ["loopback", "private", "public"],
       ["private", "public"],
       ["public"],
@@ -148,18 +151,18 @@ describe("two records of one node", () => {
       fc.property(fc.array(fc.integer({ min: 1, max: 50 }), { minLength: 1 }), (sequences) => {
         const node = new Node();
         for (const sequence of sequences)
-          node.book.learn(record(2, START + sequence, [publicAddress(sequence)]), keyOf(9), "public");
-        expect(node.book.addressesOf(keyOf(2))).toEqual([publicAddress(Math.max(...sequences))]);
+          node.book.add(record(2, START + sequence, [publicAddress(sequence)]), keyOf(9), "public");
+        expect(node.book.getAddresses(keyOf(2))).toEqual([publicAddress(Math.max(...sequences))]);
       }),
     );
   });
 
   it("Records from the far past or future, and those of this node itself, are refused", () => {
     const node = new Node();
-    expect(node.book.learn(record(2, START + ADDRESSES_AHEAD_MS + 1), keyOf(9), "public")).toBe(false);
-    expect(node.book.learn(record(1), keyOf(9), "public")).toBe(false);
-    expect(node.book.learn(record(2, START - ADDRESSES_STALE_MS - 1), keyOf(9), "public")).toBe(false);
-    expect(node.book.learn(record(2, START + ADDRESSES_AHEAD_MS), keyOf(9), "public")).toBe(true);
+    expect(node.book.add(record(2, START + ADDRESS_CLOCK_SKEW_MS + 1), keyOf(9), "public")).toBe(false);
+    expect(node.book.add(record(1), keyOf(9), "public")).toBe(false);
+    expect(node.book.add(record(2, START - ADDRESSES_STALE_MS - 1), keyOf(9), "public")).toBe(false);
+    expect(node.book.add(record(2, START + ADDRESS_CLOCK_SKEW_MS), keyOf(9), "public")).toBe(true);
   });
 });
 
@@ -172,34 +175,34 @@ describe("addresses with a narrower scope than the link by which they came", () 
     ["public", near.slice(2)],
   ] as const)("Only addresses in the scope of the link are dialed: %s", (scope, usable) => {
     const node = new Node();
-    node.book.learn(record(2, START, near), keyOf(9), scope);
-    expect(node.book.addressesOf(keyOf(2))).toEqual(usable);
+    node.book.add(record(2, START, near), keyOf(9), scope);
+    expect(node.book.getAddresses(keyOf(2))).toEqual(usable);
   });
 
   it("A record without usable addresses is not new, and is not passed on", () => {
     const node = new Node();
-    expect(node.book.learn(record(2, START, near.slice(0, 2)), keyOf(9), "public")).toBe(false);
-    node.book.learn(record(3, START, near.slice(0, 1)), keyOf(9), "loopback");
-    expect([...node.book.tellable("private", keyOf(9))]).toEqual([]);
-    expect([...node.book.tellable("loopback", keyOf(9))]).toHaveLength(1);
+    expect(node.book.add(record(2, START, near.slice(0, 2)), keyOf(9), "public")).toBe(false);
+    node.book.add(record(3, START, near.slice(0, 1)), keyOf(9), "loopback");
+    expect([...node.book.listShareableRecords("private", keyOf(9))]).toEqual([]);
+    expect([...node.book.listShareableRecords("loopback", keyOf(9))]).toHaveLength(1);
   });
 });
 
 describe("the size of the address book", () => {
   it("The number of records is bounded, in total and per neighbour", () => {
     const node = new Node();
-    for (let n = 100; n < 100 + 2 * TOLD_BY_ONE_MAX; n++) node.book.learn(record(n), keyOf(9), "public");
-    expect(node.book.size).toBe(TOLD_BY_ONE_MAX);
-    for (let n = 1000; n < 1000 + 3 * ADDRESS_BOOK_MAX; n++) node.book.learn(record(n), keyOf(n), "public");
+    for (let n = 100; n < 100 + 2 * RECORDS_PER_NEIGHBOUR_MAX; n++) node.book.add(record(n), keyOf(9), "public");
+    expect(node.book.size).toBe(RECORDS_PER_NEIGHBOUR_MAX);
+    for (let n = 1000; n < 1000 + 3 * ADDRESS_BOOK_MAX; n++) node.book.add(record(n), keyOf(n), "public");
     expect(node.book.size).toBe(ADDRESS_BOOK_MAX);
   });
 
   it("Many keys with their own links displace no producer, no linked node and no proven node", () => {
     const node = new Node();
-    for (let n = 10; n < 40; n++) node.book.learn(record(n), keyOf(9), "public");
+    for (let n = 10; n < 40; n++) node.book.add(record(n), keyOf(9), "public");
     for (let n = 10; n < 20; n++) node.protected.add(keyOf(n));
-    for (let n = 20; n < 30; n++) node.book.linked(keyOf(n));
-    for (let n = 1000; n < 1000 + 3 * ADDRESS_BOOK_MAX; n++) node.book.learn(record(n), keyOf(n), "public");
+    for (let n = 20; n < 30; n++) node.book.onOutboundLink(keyOf(n));
+    for (let n = 1000; n < 1000 + 3 * ADDRESS_BOOK_MAX; n++) node.book.add(record(n), keyOf(n), "public");
     expect(node.book.size).toBe(ADDRESS_BOOK_MAX);
     expect(node.count(10, 30)).toBe(20);
     // The other addresses came from a single neighbour. Addresses from the neighbour that sent most are removed first.
@@ -210,11 +213,13 @@ describe("the size of the address book", () => {
     const node = new Node();
     for (let n = 1000; n < 1000 + 3 * ADDRESS_BOOK_MAX; n++) {
       node.now++;
-      node.book.learn(record(n), keyOf(n), "public");
-      node.book.linked(keyOf(n));
+      node.book.add(record(n), keyOf(n), "public");
+      node.book.onOutboundLink(keyOf(n));
     }
     expect(node.book.size).toBe(ADDRESS_BOOK_MAX);
-    expect(node.book.kept().filter(({ linkedAt }) => linkedAt !== undefined)).toHaveLength(PROVEN_MAX);
+    expect(node.book.toStoredAddresses().filter(({ linkedAt }) => linkedAt !== undefined)).toHaveLength(
+      PROVEN_ADDRESSES_MAX,
+    );
     expect(node.has(1000 + 3 * ADDRESS_BOOK_MAX - 1)).toBe(true);
   });
 
@@ -231,13 +236,13 @@ describe("the size of the address book", () => {
 describe("old records", () => {
   it("An old record is not passed on, but is dialed, and forgotten if the node is gone", () => {
     const node = new Node();
-    node.book.learn(record(2, START), keyOf(9), "public");
+    node.book.add(record(2, START), keyOf(9), "public");
     node.now = START + ADDRESSES_STALE_MS + 1;
-    expect([...node.book.tellable("public", keyOf(9))]).toEqual([]);
-    for (let i = 0; i < DIALS_IN_VAIN_MAX; i++) {
-      expect([...node.book.candidates()]).toHaveLength(1);
-      node.book.failed(keyOf(2));
-      node.now += 2 * DIAL_AGAIN_MS * 2 ** i;
+    expect([...node.book.listShareableRecords("public", keyOf(9))]).toEqual([]);
+    for (let i = 0; i < DIAL_FAILURES_MAX; i++) {
+      expect([...node.book.listDialCandidates()]).toHaveLength(1);
+      node.book.onDialFailed(keyOf(2));
+      node.now += 2 * REDIAL_BACKOFF_MS * 2 ** i;
     }
     expect(node.book.size).toBe(0);
   });
@@ -246,77 +251,77 @@ describe("old records", () => {
 describe("choosing nodes to dial", () => {
   const filled = (wanted: number): Node => {
     const node = new Node([], wanted);
-    for (let n = 10; n < 30; n++) node.book.learn(record(n), keyOf(9), "public");
+    for (let n = 10; n < 30; n++) node.book.add(record(n), keyOf(9), "public");
     return node;
   };
 
   it("The node dials as many as it wants, and links that others dialed do not count", () => {
     const node = filled(4);
-    node.out.peerUp(keyOf(50), true);
-    for (let n = 51; n < 60; n++) node.out.peerUp(keyOf(n), false);
-    node.out.choose();
+    node.out.onPeerUp(keyOf(50), true);
+    for (let n = 51; n < 60; n++) node.out.onPeerUp(keyOf(n), false);
+    node.out.chooseDialTargets();
     expect(node.dialed.size).toBe(3);
-    node.out.choose();
+    node.out.chooseDialTargets();
     expect(node.dialed.size).toBe(3);
   });
 
   it("A node with a link is not dialed, and a dial ends when the other node dials here", () => {
     const node = filled(20);
-    node.out.peerUp(keyOf(10), false);
-    node.out.choose();
+    node.out.onPeerUp(keyOf(10), false);
+    node.out.chooseDialTargets();
     expect(node.dialed.size).toBe(19);
     expect(node.dialed.has(keyOf(10))).toBe(false);
-    node.out.peerUp(keyOf(11), false);
+    node.out.onPeerUp(keyOf(11), false);
     expect(node.dialed.has(keyOf(11))).toBe(false);
-    node.out.peerUp(keyOf(12), true);
+    node.out.onPeerUp(keyOf(12), true);
     expect(node.dialed.has(keyOf(12))).toBe(true);
   });
 
   it("A node that is gone is replaced by another one, and tried again after a minute and then two", () => {
     const node = new Node([], 1);
-    node.book.learn(record(10), keyOf(9), "public");
-    node.out.choose();
+    node.book.add(record(10), keyOf(9), "public");
+    node.out.chooseDialTargets();
     expect([...node.dialed.keys()]).toEqual([keyOf(10)]);
-    for (const waitMs of [DIAL_AGAIN_MS, 2 * DIAL_AGAIN_MS, 4 * DIAL_AGAIN_MS]) {
-      node.now += DIAL_PATIENCE_MS;
-      node.out.choose();
+    for (const waitMs of [REDIAL_BACKOFF_MS, 2 * REDIAL_BACKOFF_MS, 4 * REDIAL_BACKOFF_MS]) {
+      node.now += DIAL_CANDIDATE_TIMEOUT_MS;
+      node.out.chooseDialTargets();
       expect(node.dialed.size).toBe(0);
       node.now += waitMs - 1;
-      node.out.choose();
+      node.out.chooseDialTargets();
       expect(node.dialed.size).toBe(0);
       node.now += 1;
-      node.out.choose();
+      node.out.chooseDialTargets();
       expect(node.dialed.size).toBe(1);
     }
   });
 
   it("A node that drops each link soon counts as gone", () => {
     const node = filled(1);
-    node.out.choose();
+    node.out.chooseDialTargets();
     const [first] = node.dialed.keys();
     for (let i = 0; i < 8; i++) {
-      node.out.peerUp(first as string, true);
-      node.now += DIAL_PATIENCE_MS / 8;
-      node.out.peerDown(first as string);
+      node.out.onPeerUp(first as string, true);
+      node.now += DIAL_CANDIDATE_TIMEOUT_MS / 8;
+      node.out.onPeerDown(first as string);
     }
-    node.out.choose();
+    node.out.chooseDialTargets();
     expect([...node.dialed.keys()]).not.toEqual([first]);
     expect(node.dialed.size).toBe(1);
   });
 
   it("A node is dialed at its new address after it has announced one", () => {
     const node = new Node([], 1);
-    node.book.learn(record(10), keyOf(9), "public");
-    node.out.choose();
-    node.book.learn(record(10, START + 1, [publicAddress(77)]), keyOf(10), "public");
-    node.out.changed(keyOf(10));
+    node.book.add(record(10), keyOf(9), "public");
+    node.out.chooseDialTargets();
+    node.book.add(record(10, START + 1, [publicAddress(77)]), keyOf(10), "public");
+    node.out.onAddressesChanged(keyOf(10));
     expect([...node.dialed]).toEqual([[keyOf(10), [publicAddress(77)]]]);
   });
 
   it("Proven and other nodes are chosen alternately", () => {
     const node = filled(8);
-    for (let n = 10; n < 20; n++) node.book.linked(keyOf(n));
-    node.out.choose();
+    for (let n = 10; n < 20; n++) node.book.onOutboundLink(keyOf(n));
+    node.out.chooseDialTargets();
     const proven = [...node.dialed.keys()].filter((key) => key < keyOf(20));
     expect(proven).toHaveLength(4);
   });

@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { AWAITED_MAX, KEPT_BYTES_MAX, KEPT_MAX } from "../../../net/transport/broadcastTree.ts";
+import { AWAITED_MAX, CACHE_MAX_BYTES, CACHED_MESSAGES_MAX } from "../../../net/transport/broadcastTree.ts";
 import { encodeEnvelope } from "../../../net/transport/envelope.ts";
-import { LinkStates, PRUNE_SETTLES_MS } from "../../../net/transport/linkStates.ts";
+import { LinkStates, PRUNE_GRACE_MS } from "../../../net/transport/linkStates.ts";
 import { ANNOUNCED_MAX, encodeAnnouncement, type TreeMessage } from "../../../net/transport/treeMessages.ts";
 import { concatBytes, utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
@@ -65,8 +65,8 @@ describe("the broadcast tree (docs/design/network.md, Broadcast)", () => {
     const frame = concatBytes(
       ...encodeEnvelope({ source: keyOf(0), destinations: [], ttl: 16, broadcast: true }, utf8("x")),
     );
-    expect(network.transport(1).receive(keyOf(0), frame)).toMatchObject({ broadcast: true });
-    expect(network.transport(1).receive(keyOf(0), frame)).toBe("duplicate");
+    expect(network.transport(1).onFrame(keyOf(0), frame)).toMatchObject({ broadcast: true });
+    expect(network.transport(1).onFrame(keyOf(0), frame)).toBe("duplicate");
     expect(network.state(1, 0)).toBe("active");
   });
 
@@ -77,17 +77,17 @@ describe("the broadcast tree (docs/design/network.md, Broadcast)", () => {
       now: () => now,
       sendPrune: (to) => void pruned.push(to),
       sendGraft: () => undefined,
-      changed: () => undefined,
+      onStateChanged: () => undefined,
     });
-    for (const peer of ["a", "b"]) links.up(peer);
-    links.own("first");
-    links.down("b");
-    links.arrived("first", "a");
-    expect([pruned, links.state("a")]).toEqual([[], "active"]);
-    now += PRUNE_SETTLES_MS;
-    links.own("second");
-    links.arrived("second", "a");
-    expect([pruned, links.state("a")]).toEqual([["a"], "backup"]);
+    for (const peer of ["a", "b"]) links.onPeerUp(peer);
+    links.onOwnMessage("first");
+    links.onPeerDown("b");
+    links.onBlockArrived("first", "a");
+    expect([pruned, links.getState("a")]).toEqual([[], "active"]);
+    now += PRUNE_GRACE_MS;
+    links.onOwnMessage("second");
+    links.onBlockArrived("second", "a");
+    expect([pruned, links.getState("a")]).toEqual([["a"], "backup"]);
   });
 
   it("A missing announced broadcast is requested by a graft", () => {
@@ -155,7 +155,7 @@ describe("the broadcast tree (docs/design/network.md, Broadcast)", () => {
       const announcement = encodeAnnouncement([sha256Hex(utf8("withheld"))]);
       const envelope = { source: keyOf(1), destinations: [keyOf(node)], ttl: 1, broadcast: false };
       if (network.isLinked(1, node))
-        network.transport(node).receive(keyOf(1), concatBytes(...encodeEnvelope(envelope, announcement)));
+        network.transport(node).onFrame(keyOf(1), concatBytes(...encodeEnvelope(envelope, announcement)));
     }
     network.broadcast(0, "withheld");
     network.run(SETTLED_MS);
@@ -184,13 +184,13 @@ describe("limits", () => {
     const envelope = { source: keyOf(1), destinations: [keyOf(0)], ttl: 1, broadcast: false };
     for (let i = 0; i < 2 * AWAITED_MAX; i += ANNOUNCED_MAX) {
       const ids = Array.from({ length: ANNOUNCED_MAX }, (_, j) => sha256Hex(utf8(`announced ${i + j}`)));
-      network.transport(0).receive(keyOf(1), concatBytes(...encodeEnvelope(envelope, encodeAnnouncement(ids))));
+      network.transport(0).onFrame(keyOf(1), concatBytes(...encodeEnvelope(envelope, encodeAnnouncement(ids))));
     }
     expect(network.sizes(0)["broadcastsAwaited"]).toBe(AWAITED_MAX);
-    for (let i = 0; i < 2 * KEPT_MAX; i++) network.transport(0).broadcast("urgent", utf8(`own ${i}`));
-    expect(network.sizes(0)["broadcastsKept"]).toBe(KEPT_MAX);
-    for (let i = 0; i < 4; i++) network.transport(0).broadcast("urgent", new Uint8Array(KEPT_BYTES_MAX / 2 + i));
-    expect(network.sizes(0)["broadcastBytesKept"]).toBeLessThanOrEqual(KEPT_BYTES_MAX);
+    for (let i = 0; i < 2 * CACHED_MESSAGES_MAX; i++) network.transport(0).broadcast("urgent", utf8(`own ${i}`));
+    expect(network.sizes(0)["broadcastsKept"]).toBe(CACHED_MESSAGES_MAX);
+    for (let i = 0; i < 4; i++) network.transport(0).broadcast("urgent", new Uint8Array(CACHE_MAX_BYTES / 2 + i));
+    expect(network.sizes(0)["broadcastBytesKept"]).toBeLessThanOrEqual(CACHE_MAX_BYTES);
   });
 });
 

@@ -1,13 +1,18 @@
 /** Links of a producer to followers: which followers are sent away, and what they do then. */
 import { beforeEach, describe, expect, it } from "vitest";
 import { AddressBook } from "../../../net/transport/addressBook.ts";
-import { LINKS_WITHOUT_PRODUCERS, NEWCOMERS_MAX, SENT_AWAY_MAX, STAY_MS } from "../../../net/transport/constants.ts";
+import {
+  FOLLOWER_LINKS_MIN,
+  NEW_FOLLOWER_LINKS_MAX,
+  EVICTED_FOLLOWERS_MAX,
+  FOLLOWER_GRACE_MS,
+} from "../../../net/transport/constants.ts";
 import { FollowerLinks } from "../../../net/transport/followerLinks.ts";
 import { OutboundLinks } from "../../../net/transport/outboundLinks.ts";
-import { seededRandom } from "../../../base/random.ts";
+import { createSeededRandom } from "../../../base/random.ts";
 
 const PRODUCERS = ["p0", "p1", "p2"];
-const random = () => seededRandom(5);
+const random = () => createSeededRandom(5);
 
 describe("links of a producer to followers", () => {
   let now, links, sentAway, knowsOthers, self, producer;
@@ -26,9 +31,9 @@ describe("links of a producer to followers", () => {
       maxPeers: 64,
       links,
       now: () => now,
-      producers: () => PRODUCERS,
-      knowsOthers: () => knowsOthers,
-      sendAway: (follower) => {
+      listProducers: () => PRODUCERS,
+      hasOtherPeers: () => knowsOthers,
+      evict: (follower) => {
         sentAway.push(follower);
         links.delete(follower);
       },
@@ -38,13 +43,13 @@ describe("links of a producer to followers", () => {
   const up = (...nodes) => nodes.forEach((node) => links.set(node, { outbound: false, since: now }));
   const names = (count, from = 0) => Array.from({ length: count }, (_, i) => `f${from + i}`);
   const look = (times = 100) => {
-    for (let i = 0; i < times; i++) producer.look();
+    for (let i = 0; i < times; i++) producer.evictSurplus();
   };
   beforeEach(() => open());
 
   it("Followers may stay for a while, and then surplus ones are sent away a few at a time", () => {
     up("p1", "p2", ...names(20));
-    now = STAY_MS - 1;
+    now = FOLLOWER_GRACE_MS - 1;
     look();
     expect(sentAway).toEqual([]);
     now++;
@@ -62,7 +67,7 @@ describe("links of a producer to followers", () => {
   ])("No follower is sent away if %s", (_name, change) => {
     up(...names(20));
     change();
-    now = 10 * STAY_MS;
+    now = 10 * FOLLOWER_GRACE_MS;
     look();
     expect(sentAway).toEqual([]);
   });
@@ -72,7 +77,7 @@ describe("links of a producer to followers", () => {
     links.set("f1", { outbound: true, since: 0 });
     for (const stays of [1, 2, 4, 8, 16]) {
       up("f0");
-      now += stays * STAY_MS - 1;
+      now += stays * FOLLOWER_GRACE_MS - 1;
       look();
       expect(links.has("f0")).toBe(true);
       now++;
@@ -82,39 +87,42 @@ describe("links of a producer to followers", () => {
   });
 
   it("Links stay free for other producers, and for new followers", () => {
-    open({ maxPeers: 16 * NEWCOMERS_MAX });
-    up("p1", ...names(16 * NEWCOMERS_MAX - 2));
-    expect([producer.reserved("p2"), producer.reserved("new")]).toEqual([0, 1]);
+    open({ maxPeers: 16 * NEW_FOLLOWER_LINKS_MAX });
+    up("p1", ...names(16 * NEW_FOLLOWER_LINKS_MAX - 2));
+    expect([producer.countReservedLinks("p2"), producer.countReservedLinks("new")]).toEqual([0, 1]);
     // Followers that know no other nodes are sent away too if links run out.
     knowsOthers = false;
-    now = STAY_MS;
+    now = FOLLOWER_GRACE_MS;
     look();
-    expect(sentAway).toHaveLength(NEWCOMERS_MAX);
-    expect([producer.reserved(sentAway[0]), producer.reserved("new")]).toEqual([1 + NEWCOMERS_MAX, 1]);
+    expect(sentAway).toHaveLength(NEW_FOLLOWER_LINKS_MAX);
+    expect([producer.countReservedLinks(sentAway[0]), producer.countReservedLinks("new")]).toEqual([
+      1 + NEW_FOLLOWER_LINKS_MAX,
+      1,
+    ]);
   });
 
   it("Followers can use half of the links if there are few", () => {
     open({ maxPeers: 2 });
-    expect(producer.reserved("f0")).toBe(1);
+    expect(producer.countReservedLinks("f0")).toBe(1);
   });
 
   it("The number of remembered followers is bounded", () => {
     open({ enough: 1 });
     links.set("own", { outbound: true, since: 0 });
-    for (const follower of names(SENT_AWAY_MAX + 1)) {
+    for (const follower of names(EVICTED_FOLLOWERS_MAX + 1)) {
       up(follower);
-      now += STAY_MS;
+      now += FOLLOWER_GRACE_MS;
       look(1);
     }
-    expect(producer.size).toBe(SENT_AWAY_MAX);
+    expect(producer.size).toBe(EVICTED_FOLLOWERS_MAX);
     up("p1", "p2");
-    expect([producer.reserved("f0"), producer.reserved("f1")]).toEqual([0, NEWCOMERS_MAX]);
+    expect([producer.countReservedLinks("f0"), producer.countReservedLinks("f1")]).toEqual([0, NEW_FOLLOWER_LINKS_MAX]);
   });
 });
 
 describe("a follower that a producer has sent away", () => {
   let producers, hears, out, told;
-  const others = Array.from({ length: LINKS_WITHOUT_PRODUCERS }, (_, i) => `f${i}`);
+  const others = Array.from({ length: FOLLOWER_LINKS_MIN }, (_, i) => `f${i}`);
   beforeEach(() => {
     producers = ["p0", "p1"];
     hears = true;
@@ -122,27 +130,27 @@ describe("a follower that a producer has sent away", () => {
     const now = () => 0;
     out = new OutboundLinks({
       self: "f99",
-      book: new AddressBook({ self: "f99", now, time: now, isProtected: () => true }, []),
+      book: new AddressBook({ self: "f99", now, getClusterTime: now, isProtected: () => true }, []),
       random: random(),
       wanted: 8,
       now,
       dial: () => undefined,
-      letGo: () => undefined,
+      stopDialing: () => undefined,
       isProducer: (node) => producers.includes(node),
-      hearsProducers: () => hears,
-      spare: (producer) => told.push(["spare", producer]),
-      seek: (producer) => told.push(["seek", producer]),
+      canReachProducers: () => hears,
+      suspendDialing: (producer) => told.push(["spare", producer]),
+      resumeDialing: (producer) => told.push(["seek", producer]),
     });
-    for (const other of others) out.peerUp(other, true);
+    for (const other of others) out.onPeerUp(other, true);
   });
 
   it("The follower dials the producer again when it loses a link that it needs", () => {
-    out.sentAway("p0");
-    out.choose();
+    out.onEvicted("p0");
+    out.chooseDialTargets();
     expect(told).toEqual([["spare", "p0"]]);
-    out.peerDown("f0");
-    out.choose();
-    out.choose();
+    out.onPeerDown("f0");
+    out.chooseDialTargets();
+    out.chooseDialTargets();
     expect(told).toEqual([
       ["spare", "p0"],
       ["seek", "p0"],
@@ -150,37 +158,37 @@ describe("a follower that a producer has sent away", () => {
   });
 
   it("The follower dials the producer again when it hears no producer for more than a moment", () => {
-    out.sentAway("p0");
+    out.onEvicted("p0");
     for (const heard of [false, true, false]) {
       hears = heard;
-      out.choose();
+      out.chooseDialTargets();
     }
     expect(told).toEqual([["spare", "p0"]]);
-    out.choose();
+    out.chooseDialTargets();
     expect(told.at(-1)).toEqual(["seek", "p0"]);
   });
 
   it("The follower dials the producer again when it becomes a producer itself", () => {
-    out.sentAway("p0");
+    out.onEvicted("p0");
     producers.push("f99");
-    out.choose();
+    out.chooseDialTargets();
     expect(told.at(-1)).toEqual(["seek", "p0"]);
   });
 
   it("The follower forgets the producer when that is not a producer any more", () => {
-    out.sentAway("p0");
-    out.sentAway("p1");
+    out.onEvicted("p0");
+    out.onEvicted("p1");
     producers = ["p1"];
     hears = false;
-    out.choose();
-    out.choose();
+    out.chooseDialTargets();
+    out.chooseDialTargets();
     expect(told.slice(2)).toEqual([["seek", "p1"]]);
     expect(out.spared).toBe(0);
   });
 
   it("The follower continues to dial the producer if it has too few other links", () => {
-    out.peerDown("f0");
-    out.sentAway("p0");
+    out.onPeerDown("f0");
+    out.onEvicted("p0");
     expect(told).toEqual([]);
   });
 });

@@ -4,7 +4,7 @@
  */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { seededRandom } from "../../../base/random.ts";
+import { createSeededRandom } from "../../../base/random.ts";
 import { cases } from "../../fixtures/cases.ts";
 import { type LinkFaults, RoutingNetwork } from "./routingNetwork.ts";
 
@@ -27,7 +27,7 @@ const mesh = (n: number): Edge[] =>
 const TREE_NODES = Math.max(7, cases(31));
 
 function build(nodes: number, producers: number, edges: readonly Edge[], faults = STEADY, seed = 1): RoutingNetwork {
-  const network = new RoutingNetwork(nodes, producers, faults, seededRandom(seed));
+  const network = new RoutingNetwork(nodes, producers, faults, createSeededRandom(seed));
   for (const [a, b] of edges) network.link(a, b);
   return network;
 }
@@ -72,7 +72,7 @@ describe("routes to all producers", () => {
   it("A follower relays messages, but is not a destination", () => {
     const network = build(3, 1, line(3));
     network.advance(100);
-    expect([network.hops(2, 0), network.router(0).nextHop(network.keys[2] as string)]).toEqual([2, undefined]);
+    expect([network.hops(2, 0), network.router(0).findNextHop(network.keys[2] as string)]).toEqual([2, undefined]);
   });
 
   it("A node becomes a destination when it joins the producers, and stops when it leaves them", () => {
@@ -102,7 +102,7 @@ describe("routes to all producers", () => {
     const network = build(4, 4, [...line(3), [1, 3], [2, 3]]);
     network.unlink(1, 2);
     network.link(0, 2);
-    const viaTwo = () => network.router(0).nextHop(network.keys[3] as string) === network.keys[2];
+    const viaTwo = () => network.router(0).findNextHop(network.keys[3] as string) === network.keys[2];
     for (const [a, b] of [
       [0, 1],
       [1, 3],
@@ -127,7 +127,7 @@ describe("after the last change of the network", () => {
   it.each([0, 1, 2, 3, 4, 5, 6, 7, 8, 9])(
     "All routes are found again within the time limit if nothing is lost: seed %i",
     (seed) => {
-      const random = seededRandom(seed);
+      const random = createSeededRandom(seed);
       const nodes = 6 + Math.floor(random.next() * 14);
       const edges = [...tree(nodes), ...randomEdges(nodes, nodes, random)];
       const network = build(nodes, Math.min(nodes, 7), edges, STEADY, seed);
@@ -144,7 +144,7 @@ describe("after the last change of the network", () => {
   it("All routes are found again within some update periods if messages are lost or late", () => {
     fc.assert(
       fc.property(fc.nat(), (seed) => {
-        const random = seededRandom(seed);
+        const random = createSeededRandom(seed);
         const nodes = 3 + Math.floor(random.next() * 8);
         const edges = [...tree(nodes), ...randomEdges(nodes, nodes, random)];
         const network = build(nodes, Math.min(nodes, 4), edges, WILD, seed);
@@ -164,7 +164,7 @@ describe("after the last change of the network", () => {
 
 describe("destinations are the producers of the configuration", () => {
   it("Routes to other nodes are ignored, even with a valid signature", () => {
-    const network = new RoutingNetwork(3, 1, STEADY, seededRandom(1));
+    const network = new RoutingNetwork(3, 1, STEADY, createSeededRandom(1));
     for (const [a, b] of line(3)) network.link(a, b);
     network.advance(1_000);
     const [, relay, follower] = network.keys as [string, string, string];
@@ -178,14 +178,14 @@ describe("destinations are the producers of the configuration", () => {
       { kind: "routeRequest", producer: follower },
     ] as const) {
       // The signature is not checked, because the route would not be used.
-      expect(router.unproven(message)).toEqual([]);
-      router.receive(follower, message);
-      router.finish();
+      expect(router.listUnverifiedSeqnos(message)).toEqual([]);
+      router.onMessage(follower, message);
+      router.flushUpdates();
     }
     network.advance(1_000);
     expect(network.messages).toBe(before);
-    expect([router.candidates(follower), network.router(0).nextHop(follower)]).toEqual([[], undefined]);
-    expect(network.router(0).nextHop(relay)).toBe(relay);
+    expect([router.listCandidateRoutes(follower), network.router(0).findNextHop(follower)]).toEqual([[], undefined]);
+    expect(network.router(0).findNextHop(relay)).toBe(relay);
   });
 });
 
@@ -198,7 +198,7 @@ describe("lost producers", () => {
     const before = network.messages;
     network.advance(2 * DELAY_MS * 8 + TURNS_MS);
     for (let from = 1; from < 8; from++)
-      expect(network.router(from).nextHop(network.keys[0] as string)).toBeUndefined();
+      expect(network.router(from).findNextHop(network.keys[0] as string)).toBeUndefined();
     // Each node retracts its route once, and sends a few requests for a newer seqno or a route.
     expect(network.messages - before).toBeLessThan(8 * 16);
     // The two neighbours of the lost producer know the loss from their own links.
@@ -214,7 +214,7 @@ describe("lost producers", () => {
     network.link(0, 1);
     network.advance(2 * 2 * DELAY_MS * 4 + TURNS_MS);
     expect(network.unreached).toEqual([]);
-    const seqno = network.router(3).route(network.keys[0] as string)?.seqno as bigint;
+    const seqno = network.router(3).getRoute(network.keys[0] as string)?.seqno as bigint;
     // The new seqno is one above the last signed one, because the clock is behind.
     expect(seqno).toBe((1_000_000n << 16n) + 1n);
   });
@@ -225,16 +225,16 @@ describe("lost producers", () => {
     const [self] = network.keys as [string];
     network.link(0, 1);
     network.advance(100);
-    let known = network.router(1).route(self) as NonNullable<ReturnType<typeof own.route>>;
+    let known = network.router(1).getRoute(self) as NonNullable<ReturnType<typeof own.getRoute>>;
     for (let i = 0; i < 3; i++) {
       const { seqno, signature } = known;
-      own.receive(network.keys[1] as string, {
+      own.onMessage(network.keys[1] as string, {
         kind: "seqnoRequest",
         request: { producer: self, seqno, signature, hops: 1 },
       });
-      own.finish();
+      own.flushUpdates();
       network.advance(1_000);
-      known = network.router(1).route(self) as typeof known;
+      known = network.router(1).getRoute(self) as typeof known;
       expect(known.seqno).toBe(seqno + 1n);
     }
   });
@@ -245,11 +245,13 @@ describe("requests for a newer seqno", () => {
     const network = build(2, 2, line(2));
     network.advance(1_000);
     const [self, peer] = network.keys as [string, string];
-    const seqnoHere = (): bigint => network.router(1).route(self)?.seqno as bigint;
+    const seqnoHere = (): bigint => network.router(1).getRoute(self)?.seqno as bigint;
     const ask = (): void => {
-      const { seqno, signature } = network.router(1).route(self) as NonNullable<ReturnType<(typeof own)["route"]>>;
-      own.receive(peer, { kind: "seqnoRequest", request: { producer: self, seqno, signature, hops: 3 } });
-      own.finish();
+      const { seqno, signature } = network.router(1).getRoute(self) as NonNullable<
+        ReturnType<(typeof own)["getRoute"]>
+      >;
+      own.onMessage(peer, { kind: "seqnoRequest", request: { producer: self, seqno, signature, hops: 3 } });
+      own.flushUpdates();
     };
     const own = network.router(0);
     const first = seqnoHere();
@@ -267,16 +269,16 @@ describe("requests for a newer seqno", () => {
     const network = build(3, 3, line(3));
     network.advance(1_000);
     const [self, relay] = network.keys as [string, string];
-    const { seqno, signature } = network.router(1).route(self) as NonNullable<
+    const { seqno, signature } = network.router(1).getRoute(self) as NonNullable<
       ReturnType<RoutingNetwork["router"]> extends { route: (k: string) => infer R } ? R : never
     >;
-    network.router(0).receive(relay, {
+    network.router(0).onMessage(relay, {
       kind: "seqnoRequest",
       request: { producer: self, seqno: seqno - 1n, signature, hops: 3 },
     });
-    network.router(0).finish();
+    network.router(0).flushUpdates();
     network.advance(1_000);
-    expect(network.router(2).route(self)?.seqno).toBe(seqno);
+    expect(network.router(2).getRoute(self)?.seqno).toBe(seqno);
   });
 });
 

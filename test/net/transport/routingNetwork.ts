@@ -2,7 +2,7 @@
  * Network of nodes that only route, over links with delay, loss and reordering, in virtual time. It checks for loops
  * after each step.
  */
-import { decodeRouting, encodeSeqno } from "../../../net/transport/routeMessages.ts";
+import { decodeRoutingMessage, encodeSeqno } from "../../../net/transport/routeMessages.ts";
 import { Routing } from "../../../net/transport/routing.ts";
 import { concatBytes, utf8 } from "../../../base/bytes.ts";
 import { sha256, sha256Hex } from "../../../base/hash.ts";
@@ -69,7 +69,7 @@ export class RoutingNetwork {
           isDestination: (key) => this.#producers.has(key),
           isVoter: (key) => this.#producers.has(key),
           signSeqno: (seqno) => signatureOf(self, seqno),
-          lost: (producer) => void this.lost.push(producer),
+          onRouteLost: (producer) => void this.lost.push(producer),
         },
         (to, payload) => this.#send(self, to, payload),
       ),
@@ -80,7 +80,7 @@ export class RoutingNetwork {
   changeProducers(indexes: readonly number[], isTold = true): void {
     this.#producers = new Set(indexes.map((index) => this.keys[index] as string));
     for (let index = 0; index < this.keys.length; index++) {
-      if (isTold) this.router(index).producersChanged();
+      if (isTold) this.router(index).onProducersChanged();
       this.#settle(index);
     }
   }
@@ -97,7 +97,7 @@ export class RoutingNetwork {
       [a, b],
       [b, a],
     ] as const) {
-      this.router(x).peerUp(this.keys[y] as string);
+      this.router(x).onPeerUp(this.keys[y] as string);
       this.#settle(x);
     }
   }
@@ -108,7 +108,7 @@ export class RoutingNetwork {
       [a, b],
       [b, a],
     ] as const) {
-      this.router(x).peerDown(this.keys[y] as string);
+      this.router(x).onPeerDown(this.keys[y] as string);
       this.#settle(x);
     }
   }
@@ -118,7 +118,7 @@ export class RoutingNetwork {
   }
 
   measured(a: number, b: number, ms: number): void {
-    this.router(a).measured(this.keys[b] as string, ms);
+    this.router(a).onRoundTrip(this.keys[b] as string, ms);
     this.#settle(a);
   }
 
@@ -148,7 +148,7 @@ export class RoutingNetwork {
     for (let at = from; at !== to;) {
       if (seen.has(at)) throw new Error(`a loop to ${to}: ${[...seen, at].join(" ")}`);
       seen.add(at);
-      const via = this.router(at).nextHop(destination);
+      const via = this.router(at).findNextHop(destination);
       const next = via === undefined ? -1 : this.keys.indexOf(via);
       if (!this.isLinked(at, next)) return undefined;
       at = next;
@@ -200,19 +200,19 @@ export class RoutingNetwork {
 
   #deliver(a: number, b: number, life: number, payload: Uint8Array): void {
     if (this.#links.get(linkName(a, b)) !== life) return;
-    const message = decodeRouting(payload);
+    const message = decodeRoutingMessage(payload);
     if (message === undefined) throw new Error("undecodable");
     const router = this.router(b);
-    for (const { producer, seqno, signature } of router.unproven(message)) {
+    for (const { producer, seqno, signature } of router.listUnverifiedSeqnos(message)) {
       const right = signatureOf(producer, encodeSeqno(seqno));
       if (Buffer.compare(right, signature) !== 0) return;
     }
-    router.receive(this.keys[a] as string, message);
+    router.onMessage(this.keys[a] as string, message);
     this.#settle(b);
   }
 
   #settle(index: number): void {
-    this.router(index).finish();
+    this.router(index).flushUpdates();
     this.assertNoLoop();
   }
 

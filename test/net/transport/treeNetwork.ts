@@ -45,16 +45,16 @@ export class TreeNetwork {
   connect(a: number, b: number, latency = 1): void {
     const name = linkName(a, b);
     this.#latencies.set(name, latency);
-    this.#transport(a).peerUp(keyOf(b));
-    this.#transport(b).peerUp(keyOf(a));
+    this.#transport(a).onPeerUp(keyOf(b));
+    this.#transport(b).onPeerUp(keyOf(a));
   }
 
   disconnect(a: number, b: number): void {
     const name = linkName(a, b);
     this.#latencies.delete(name);
     this.#inFlight = this.#inFlight.filter(({ from, to }) => linkName(from, to) !== name);
-    this.#transport(a).peerDown(keyOf(b));
-    this.#transport(b).peerDown(keyOf(a));
+    this.#transport(a).onPeerDown(keyOf(b));
+    this.#transport(b).onPeerDown(keyOf(a));
   }
 
   isLinked(a: number, b: number): boolean {
@@ -85,7 +85,7 @@ export class TreeNetwork {
   }
 
   state(at: number, peer: number): LinkState {
-    return this.#transport(at).links.state(keyOf(peer));
+    return this.#transport(at).links.getState(keyOf(peer));
   }
   sizes(node: number): Readonly<Record<string, number>> {
     return this.#transport(node).sizes;
@@ -117,7 +117,7 @@ export class TreeNetwork {
     const { from, to, tree, bytes } = frame;
     if (this.lost(frame)) return;
     if (tree === undefined) this.copies++;
-    const delivery = this.#transport(to).receive(keyOf(from), bytes);
+    const delivery = this.#transport(to).onFrame(keyOf(from), bytes);
     if (delivery === "undecodable") throw new Error(delivery);
     if (typeof delivery === "string") return;
     const text = new TextDecoder().decode(delivery.payload);
@@ -141,13 +141,13 @@ export class TreeNetwork {
         const tree = decodeTreeMessage(payload);
         this.#inFlight.push({ from: index, to, tree, bytes, at: this.#now + latency });
       },
-      linkChanged: () => undefined,
+      onLinkStateChanged: () => undefined,
       shapesTree: (payload) => !new TextDecoder().decode(payload).startsWith(PRESENCE),
       needsDetours: () => false,
       isDestination: () => false,
       isVoter: () => false,
       signSeqno: () => new Uint8Array(64),
-      lost: () => undefined,
+      onRouteLost: () => undefined,
     });
   }
 

@@ -8,10 +8,10 @@ import { accounts, allow } from "../../../src/accounts/v1/index.ts";
 import { application, collection } from "../../../src/application/index.ts";
 import { inspectHistory } from "../../../src/cli/inspect/inspectState.ts";
 import { openSource } from "../../../src/cli/inspect/openSource.ts";
-import { wordsFor } from "../../../src/cli/producers/concernWords.ts";
+import { describeConcern } from "../../../src/cli/producers/concernMessages.ts";
 import { newSigner } from "../../../src/client/index.ts";
-import { forbids } from "../../../src/governance/concern.ts";
-import { trialConcerns } from "../../../src/governance/trials.ts";
+import { forbidsSigning } from "../../../src/governance/concern.ts";
+import { findTrialConcerns } from "../../../src/governance/trials.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { startSoleNode } from "../../fixtures/soleNode.ts";
 
@@ -26,10 +26,10 @@ afterAll(() => node.stop());
 
 it("A move to the rules of the present sandbox is refused for an application that does not fit it", async () => {
   const concernsAt = (rulesVersion: number) =>
-    Array.fromAsync(trialConcerns({ rulesVersion } as never, [{ name: "node0", client: node.client }]));
+    Array.fromAsync(findTrialConcerns({ rulesVersion } as never, [{ name: "node0", client: node.client }]));
   const [failed] = await concernsAt(SANDBOX_RULES);
-  expect([forbids(failed, false), forbids(failed, true)]).toEqual([true, false]);
-  expect(wordsFor(failed, { producers: [] }).refusal).toMatch(/main\.ts:4[^]*transactions may fail[^]*--force/);
+  expect([forbidsSigning(failed, false), forbidsSigning(failed, true)]).toEqual([true, false]);
+  expect(describeConcern(failed, { producers: [] }).refusal).toMatch(/main\.ts:4[^]*transactions may fail[^]*--force/);
   expect(await concernsAt(SANDBOX_RULES - 1)).toEqual([]);
 });
 

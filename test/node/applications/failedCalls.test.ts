@@ -4,7 +4,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { scheduledRoute } from "../../../src/api/collections.ts";
 import { application, collection, fail, onlyScheduled } from "../../../src/application/index.ts";
-import { call } from "../../../src/client/call.ts";
+import { callRoute } from "../../../src/client/call.ts";
 import { CHROMIUM, openBrowser } from "../../explorer/browser.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { startSoleNode } from "../../fixtures/soleNode.ts";
@@ -33,7 +33,7 @@ async function start(name: string, rules?: number) {
   const node = await startSoleNode(join(root, name), fees, undefined, rules);
   onTestFinished(node.stop);
   const findProblem = () => node.api.status().problems?.find(({ code }) => code === "SCHEDULED_CALL_FAILED");
-  const list = (query: object) => call(node.client, scheduledRoute, { query: { limit: 1, ...query } });
+  const list = (query: object) => callRoute(node.client, scheduledRoute, { query: { limit: 1, ...query } });
   return { ...node, submit: node.client.for(fees).submit, findProblem, list };
 }
 

@@ -4,7 +4,7 @@ import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
 import { GENESIS_DEFAULTS } from "../../../chain/constants.ts";
 import type { Application, StateView } from "../../../chain/execution/application.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
-import { singleSet } from "../../../chain/producers/producerSets.ts";
+import { makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { State } from "../../../chain/state/state.ts";
 import { RULES_VERSION } from "../../../chain/versions.ts";
 import { application, collection } from "../../../src/application/index.ts";
@@ -64,7 +64,7 @@ function begin(tried: Application, stored: StateView = founded) {
   const copy = new StateCopy({ get: (key) => stored.get(toBinaryString(key)), range, countKeys }, 1);
   const versions = { rules: RULES_VERSION, application: 1 };
   const makeSets = (version: number) =>
-    singleSet(
+    makeSingleSet(
       makeConfiguration(["ab".repeat(32)], { application: version }, undefined, {
         code: `${++codes}`.padStart(64, "0"),
       }),

@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
-import { type CodeFacts, codeProblem } from "../../../src/node/code/codeProblems.ts";
+import { type CodeFacts, findCodeProblem } from "../../../src/node/code/codeProblems.ts";
 
 const [A, B] = ["a".repeat(64), "b".repeat(64)];
 const own = { version: 1, code: A };
 const problemOf = (facts: Partial<CodeFacts>, isSynced = true) =>
-  codeProblem(
+  findCodeProblem(
     { dir: "d", own, producers: [], inForce: undefined, awaited: undefined, lacking: undefined, ...facts },
     isSynced,
   );

@@ -4,11 +4,11 @@ import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { Result } from "../../../base/result.ts";
 import { decodePacked, type Packed } from "../../../src/application/loading/packedFile.ts";
-import { wordsFor } from "../../../src/cli/producers/concernWords.ts";
-import { codeFile, codesIn, removeCode, writeCode, writeList } from "../../../src/directory/codeFiles.ts";
+import { describeConcern } from "../../../src/cli/producers/concernMessages.ts";
+import { getCodePath, listCodesByAge, removeCode, writeCode, writeCodeList } from "../../../src/directory/codeFiles.ts";
 import { readNodeDirectory } from "../../../src/directory/directory.ts";
-import { installedCodeOf } from "../../../src/directory/findApplication.ts";
-import { codeConcerns } from "../../../src/governance/code.ts";
+import { openInstalledCode } from "../../../src/directory/findApplication.ts";
+import { findCodeConcerns } from "../../../src/governance/codeChecks.ts";
 import { SILENT, startNode } from "../../../src/index.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
@@ -63,7 +63,7 @@ test("a new node is refused other code than the genesis names, before that code 
 
 test("a node does not start with other code, with a changed file, or with a file that it has only received", async () => {
   const { dir, replaceCode } = await founded();
-  appendFileSync(codeFile(dir, "installed", FIRST.code), 'throw new Error("it was evaluated");\n');
+  appendFileSync(getCodePath(dir, "installed", FIRST.code), 'throw new Error("it was evaluated");\n');
   await expect(start(dir)).rejects.toThrow("was changed");
   replaceCode(OTHER);
   writeCode(dir, "received", FIRST);
@@ -90,19 +90,19 @@ test("once the chain has named an installed file, a file that it has not named s
   const draft = packedToy(3, 0, 'throw new Error("it was evaluated");');
   writeCode(dir, "installed", draft);
   await start(dir);
-  const installed = installedCodeOf("toy", undefined, dir);
-  expect(errorOf(installed.withCode(SECOND.code, 2))).toContain(`cairn code install ${dir} ${SECOND.code}`);
-  expect(installed.newest()).toMatchObject({ value: { code: FIRST.code } });
+  const installed = openInstalledCode("toy", undefined, dir);
+  expect(errorOf(installed.loadByHash(SECOND.code, 2))).toContain(`cairn code install ${dir} ${SECOND.code}`);
+  expect(installed.loadNewest()).toMatchObject({ value: { code: FIRST.code } });
 });
 
 test("the end of a proposal ends the consent to its file, but not a consent that was given afterwards", async () => {
   const { dir, cairn } = await founded();
   writeCode(dir, "installed", OTHER);
-  writeList(dir, "proposed", [OTHER.code, SECOND.code]);
+  writeCodeList(dir, "proposed", [OTHER.code, SECOND.code]);
   expect(await cairn("code install a SECOND")).toMatchObject({ status: 0 });
   await start(dir);
-  await vi.waitUntil(() => codesIn(dir, "received").length > 0, 60_000);
-  expect(codesIn(dir, "installed")).toEqual([FIRST.code, SECOND.code]);
+  await vi.waitUntil(() => listCodesByAge(dir, "received").length > 0, 60_000);
+  expect(listCodesByAge(dir, "installed")).toEqual([FIRST.code, SECOND.code]);
 });
 
 test.for<[string, (text: string) => string | Buffer]>([
@@ -120,7 +120,7 @@ test.for<[string, (text: string) => string | Buffer]>([
     expect(refused).toMatchObject({ status: 2, err: expect.stringContaining(`the genesis names (${FIRST.code})`) });
   }
   expect(await cairn("join b a/genesis.json --application ./FIRST")).toMatchObject({ status: 0 });
-  expect(codesIn(join(root, "b"), "installed")).toEqual([FIRST.code]);
+  expect(listCodesByAge(join(root, "b"), "installed")).toEqual([FIRST.code]);
 });
 
 test("join and init load no unpacked code for a genesis that names a packed file", async () => {
@@ -134,11 +134,11 @@ test("a running node forgets code whose consent was taken back, also beside a pa
   const dir = scratchDirectory();
   writeFileSync(join(dir, "first.cairn"), FIRST.bytes);
   writeCode(dir, "installed", SECOND);
-  const installed = installedCodeOf("toy", "./first.cairn", dir);
+  const installed = openInstalledCode("toy", "./first.cairn", dir);
   removeCode(dir, "installed", SECOND.code);
   installed.refresh();
   expect(installed.codes).toEqual([FIRST.code]);
-  expect(errorOf(installed.withCode(SECOND.code, 2))).toContain("cairn code install");
+  expect(errorOf(installed.loadByHash(SECOND.code, 2))).toContain("cairn code install");
 });
 
 test("a chain that continues a chain with packed code names that code, and its node starts with it", async () => {
@@ -165,8 +165,8 @@ test("a proposal warns if its approvals leave too few producers with the code", 
       now: { producers, versions: { rules: 1, application: 1 }, approval: { needed } },
     };
     const proposal = { base: "", changesBefore: 0, producers, code: SECOND.code };
-    const concerns = await Array.fromAsync(codeConcerns(proposal, [], standing as never));
-    return concerns.flatMap((concern) => wordsFor(concern, proposal).warnings).join("\n");
+    const concerns = await Array.fromAsync(findCodeConcerns(proposal, [], standing as never));
+    return concerns.flatMap((concern) => describeConcern(concern, proposal).warnings).join("\n");
   };
   expect(await warningsWith(1)).toContain("3 producers must have the code, and 1 have it");
   expect(await warningsWith(3)).toMatch(/install first: b, c, d$/);
@@ -188,8 +188,8 @@ test("the refusal of an unknown operation names an installed version that is not
   const refusing = 'const ok = false, error = { code: "UNKNOWN_OPERATION", message: "no such operation" };';
   const first = packedToy(1, 0, refusing, "{ ok, error }");
   writeCode(dir, "installed", first);
-  const installed = installedCodeOf("toy", undefined, dir);
-  installed.current = () => installed.withCode(first.code, 1);
+  const installed = openInstalledCode("toy", undefined, dir);
+  installed.current = () => installed.loadByHash(first.code, 1);
   const check = () => installed.application.check(Uint8Array.of(1), { get: () => undefined, range: () => [] }, 1);
   expect(check()).toMatchObject({ error: { message: "no such operation" } });
   writeCode(dir, "installed", packedToy(2, 0, 'throw new Error("it was evaluated");'));
@@ -203,11 +203,11 @@ test("a packed file imports nothing that it does not contain, and is what its fi
   const decoded = decodePacked(Buffer.from(Buffer.from(FIRST.bytes).toString().replace('"version":1', '"version":7')));
   const mislabelled = decoded.ok ? decoded.value : FIRST;
   for (const each of [importing, mislabelled]) writeCode(dir, "installed", each);
-  const installed = installedCodeOf("toy", undefined, dir);
-  expect(errorOf(installed.withCode(importing.code, 1))).toContain(
+  const installed = openInstalledCode("toy", undefined, dir);
+  expect(errorOf(installed.loadByHash(importing.code, 1))).toContain(
     "imports zod, which the packed file does not contain",
   );
-  expect(errorOf(installed.withCode(mislabelled.code, 1))).toContain("its first line says 7");
+  expect(errorOf(installed.loadByHash(mislabelled.code, 1))).toContain("its first line says 7");
 });
 
 test.for([

@@ -3,10 +3,15 @@ import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
-import { setsAt, singleSet } from "../../../chain/producers/producerSets.ts";
+import { getSetsAt, makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import type { Packed } from "../../../src/application/loading/packedFile.ts";
-import { CODE_FOLDER, codeFile, writeCode } from "../../../src/directory/codeFiles.ts";
-import { findBeside, listPacked, offerFiles, openNodeCode } from "../../../src/directory/codeSources.ts";
+import { CODE_FOLDER, getCodePath, writeCode } from "../../../src/directory/codeFiles.ts";
+import {
+  findPackedBeside,
+  listPacked,
+  createFileCodeSource,
+  openNodeCode,
+} from "../../../src/directory/codeSources.ts";
 import { InstalledCode, LOADED_MAX } from "../../../src/directory/installedCode.ts";
 import { SILENT } from "../../../src/index.ts";
 import { NodeCode } from "../../../src/node/code/nodeCode.ts";
@@ -31,7 +36,7 @@ function openNode(dir: string) {
   const entries = FILES.map(({ code, version }, from) => {
     return {
       from,
-      sets: singleSet(
+      sets: makeSingleSet(
         makeConfiguration(genesis.configuration.producers, { application: version }, undefined, { code }),
       ),
     };
@@ -49,22 +54,22 @@ function openNode(dir: string) {
   const node = new NodeCode({ dir, log: SILENT } as StartOptions, genesis, installed, {
     now: () => 0,
     isSynced: () => true,
-    decided: () => undefined,
-    expected: () => [],
-    proposed: () => [],
-    sets: () => setsAt(entries, FILES.length),
-    history: () => history,
-    reported: () => [],
-    startAgain: () => undefined,
+    getDecidedCode: () => undefined,
+    listExpectedCodes: () => [],
+    listProposedCodes: () => [],
+    getProducerSets: () => getSetsAt(entries, FILES.length),
+    getSetsHistory: () => history,
+    listReportedCodes: () => [],
+    restart: () => undefined,
   });
-  node.begin();
+  node.start();
   return { node, installed, history, looks, read };
 }
 
 test("a starting node reads only the file in force", () => {
   const { node, installed, read } = openNode(installFiles());
   expect(installed.application.code).toBe(LAST.code);
-  expect(node.earlier()).toEqual([]);
+  expect(node.listEarlierCodes()).toEqual([]);
   expect(read).toHaveBeenCalledTimes(1);
 });
 
@@ -78,32 +83,32 @@ test("an idle node reads each file and each change once", () => {
 test("the producers of an old block are found without a walk over the later changes", () => {
   const { history, looks } = openNode(installFiles());
   looks.count = 0;
-  expect(setsAt(history, 1).current.code).toBe(SECOND.code);
+  expect(getSetsAt(history, 1).current.code).toBe(SECOND.code);
   expect(looks.count).toBeLessThan(2 + Math.log2(FILES.length));
 });
 
 test("a node finds a damaged file that no block needs, and replaces it with a peer's copy", () => {
   const dir = installFiles();
-  appendFileSync(codeFile(dir, "installed", SECOND.code), "damage");
+  appendFileSync(getCodePath(dir, "installed", SECOND.code), "damage");
   const { node } = openNode(dir);
   FILES.forEach(() => node.tick());
-  expect(node.earlier()).toEqual([SECOND.code]);
-  node.keep(SECOND.code, SECOND.bytes, []);
+  expect(node.listEarlierCodes()).toEqual([SECOND.code]);
+  node.storeReceived(SECOND.code, SECOND.bytes, []);
   node.tick();
   expect(node.isInstalled(SECOND.code)).toBe(true);
 });
 
 test("a damaged file does not stand in for another one", () => {
   const dir = installFiles();
-  for (const { code } of [FIRST, SECOND]) appendFileSync(codeFile(dir, "installed", code), "damage");
-  expect(openNode(dir).installed.withCode(FIRST.code, 1)).toMatchObject({ value: { code: THIRD.code } });
+  for (const { code } of [FIRST, SECOND]) appendFileSync(getCodePath(dir, "installed", code), "damage");
+  expect(openNode(dir).installed.loadByHash(FIRST.code, 1)).toMatchObject({ value: { code: THIRD.code } });
 });
 
 test("only the applications that were used last stay loaded, and an earlier one is loaded again", () => {
   const { installed } = openNode(installFiles());
   const inUse = installed.current();
   for (const { code, version } of [...FILES.slice(0, LOADED_MAX + 1), FIRST]) {
-    expect(installed.withCode(code, version)).toMatchObject({ value: { code } });
+    expect(installed.loadByHash(code, version)).toMatchObject({ value: { code } });
     expect(installed.current()).toBe(inUse);
   }
   const onLoad = vi.fn();
@@ -114,11 +119,11 @@ test("only the applications that were used last stay loaded, and an earlier one 
 
 test("a command reads only the files that it needs from a folder, and refuses a damaged one", () => {
   const dir = installFiles();
-  appendFileSync(codeFile(dir, "installed", FIRST.code), "// damage");
-  const store = new InstalledCode("toy", offerFiles({ files: listPacked([join(dir, CODE_FOLDER)]) }));
-  expect(store.withCode(SECOND.code, 2).ok).toBe(true);
-  expect(findBeside([join(dir, "genesis.json")], THIRD.code)?.packed.code).toBe(THIRD.code);
+  appendFileSync(getCodePath(dir, "installed", FIRST.code), "// damage");
+  const store = new InstalledCode("toy", createFileCodeSource({ files: listPacked([join(dir, CODE_FOLDER)]) }));
+  expect(store.loadByHash(SECOND.code, 2).ok).toBe(true);
+  expect(findPackedBeside([join(dir, "genesis.json")], THIRD.code)?.packed.code).toBe(THIRD.code);
   // The damage is still unknown, because nothing has read that file.
   expect(store.codes).toContain(FIRST.code);
-  expect(store.withCode(FIRST.code, 1).ok).toBe(false);
+  expect(store.loadByHash(FIRST.code, 1).ok).toBe(false);
 });

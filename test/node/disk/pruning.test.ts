@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { makePruning, pruneArchive } from "../../../src/node/disk/disk.ts";
 import type { Retention } from "../../../chain/history/retention.ts";
 import { StorageError } from "../../../src/storage/types.ts";
-import { toStoredBlock } from "../../../chain/stored.ts";
+import { toStoredBlock } from "../../../chain/storedRecords.ts";
 import { naiveChild, naiveGenesis, testGenesis } from "../../fixtures/naiveChain.ts";
 
 const genesis = testGenesis({ expiryAheadMs: 1_000 });
@@ -13,55 +13,66 @@ for (let i = 1; i <= 1_000; i++) line.push(naiveChild(genesis, line.at(-1)!, { t
 function pruning(keepBlocks: number, applied: number, asked = applied, proven: number | undefined = applied) {
   const byHeight = (height: number) => line[height] && toStoredBlock(line[height].block);
   const { expiryAheadMs } = genesis.limits;
-  const chain = { file: "chain.db", firstHeight: () => 1, producerSets: () => [], byHeight };
-  const made = makePruning(chain, { keepBlocks, expiryAheadMs, lowestAsked: () => asked, lowestProven: () => proven });
-  expect(made.next()).toBeUndefined();
-  made.look(applied);
+  const chain = { file: "chain.db", readFirstHeight: () => 1, readProducerSets: () => [], byHeight };
+  const made = makePruning(chain, {
+    keepBlocks,
+    expiryAheadMs,
+    getLowestRequested: () => asked,
+    getLowestProven: () => proven,
+  });
+  expect(made.planNextPrune()).toBeUndefined();
+  made.updateTarget(applied);
   return made;
 }
 
 it("blocks are deleted a few at a time, up to those that are kept", () => {
   const made = pruning(300, 1_000);
-  expect([made.next(), made.next(), made.next(), made.next(), made.next()]).toEqual([201, 401, 601, 701, undefined]);
+  expect([
+    made.planNextPrune(),
+    made.planNextPrune(),
+    made.planNextPrune(),
+    made.planNextPrune(),
+    made.planNextPrune(),
+  ]).toEqual([201, 401, 601, 701, undefined]);
   expect(made.first).toBe(701);
 });
 
 it("blocks whose transactions could come again stay, however few the operator wants", () => {
   const made = pruning(10, 1_000);
-  while (made.next() !== undefined);
+  while (made.planNextPrune() !== undefined);
   // Block 1,000 has the time 10,000, so transactions that expire after 9,000 may still come.
   expect(made.first).toBe(899);
 });
 
 it("blocks that the node may still read stay, and a short chain stays whole", () => {
   const made = pruning(300, 1_000, 450);
-  while (made.next() !== undefined);
+  while (made.planNextPrune() !== undefined);
   expect(made.first).toBe(450);
   for (const whole of [pruning(300, 1_000, -20), pruning(2_000, 1_000), pruning(300, 0)]) {
-    expect([whole.next(), whole.first]).toEqual([undefined, undefined]);
+    expect([whole.planNextPrune(), whole.first]).toEqual([undefined, undefined]);
   }
 });
 
 it("blocks that go with a proven snapshot stay, and without a snapshot all blocks do", () => {
   const made = pruning(300, 1_000, 1_000, 600);
-  while (made.next() !== undefined);
+  while (made.planNextPrune() !== undefined);
   expect(made.first).toBe(600);
   const none = pruning(300, 1_000);
-  expect(none.next()).toBe(201);
+  expect(none.planNextPrune()).toBe(201);
   const chain = {
     file: "chain.db",
-    firstHeight: () => 1,
-    producerSets: () => [],
-    byHeight: (at: number) => toStoredBlock(line[at]!.block),
+    readFirstHeight: () => 1,
+    readProducerSets: () => [],
+    readBlockAt: (at: number) => toStoredBlock(line[at]!.block),
   };
   const unproven = makePruning(chain, {
     keepBlocks: 1,
     expiryAheadMs: 0,
-    lowestAsked: () => 1_000,
-    lowestProven: () => undefined,
+    getLowestRequested: () => 1_000,
+    getLowestProven: () => undefined,
   });
-  unproven.look(1_000);
-  expect(unproven.next()).toBeUndefined();
+  unproven.updateTarget(1_000);
+  expect(unproven.planNextPrune()).toBeUndefined();
 });
 
 const hourly = [naiveGenesis(genesis)];
@@ -69,9 +80,14 @@ for (let i = 1; i <= 100; i++) hourly.push(naiveChild(genesis, hourly.at(-1)!, {
 const readHourly = (height: number) => toStoredBlock(hourly[height]!.block);
 
 function pruneHourly(retention: Retention, first = 1) {
-  const chain = { file: "chain.db", firstHeight: () => first, producerSets: () => [], byHeight: readHourly };
-  const made = makePruning(chain, { ...retention, expiryAheadMs: 0, lowestAsked: () => 100, lowestProven: () => 100 });
-  made.look(100);
+  const chain = { file: "chain.db", readFirstHeight: () => first, readProducerSets: () => [], byHeight: readHourly };
+  const made = makePruning(chain, {
+    ...retention,
+    expiryAheadMs: 0,
+    getLowestRequested: () => 100,
+    getLowestProven: () => 100,
+  });
+  made.updateTarget(100);
   return made;
 }
 
@@ -81,7 +97,7 @@ it.each([
   [{ keepDays: 1, keepBlocks: 50 }, 50],
   [{ keepDays: 5, keepBlocks: 1 }, undefined],
 ])("with %j, the first of 100 hourly blocks that stays is %s", (retention, first) => {
-  expect(pruneHourly(retention).next()).toBe(first);
+  expect(pruneHourly(retention).planNextPrune()).toBe(first);
 });
 
 it.each([
@@ -97,7 +113,7 @@ it.each([
       { from: 1, to: 20 },
       { from: 40, to: 75 },
     ],
-    byHeight: (height) => {
+    readBlockAt: (height) => {
       if (height === damaged) throw new StorageError("DAMAGED", "chain.db", "damaged");
       return readHourly(height);
     },

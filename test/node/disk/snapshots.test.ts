@@ -17,12 +17,12 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { SNAPSHOT_PART_BYTES, SnapshotReader } from "../../../chain/snapshot.ts";
 import { signedRootMessage } from "../../../consensus/snapshotProof.ts";
 import { SILENT } from "../../../src/system/logging.ts";
-import { joinBlocksOf, NodeSnapshots } from "../../../src/node/disk/snapshots.ts";
+import { computeSnapshotSyncLag, NodeSnapshots } from "../../../src/node/disk/snapshots.ts";
 import { SnapshotFolder } from "../../../src/snapshot/snapshotFolder.ts";
 import { StoredSnapshot, writeStoredSnapshot } from "../../../src/storage/storedSnapshot.ts";
-import { CHAIN_WRITER, chainFile } from "../../../src/storage/chain/chainSchema.ts";
+import { CHAIN_WRITER_SETTINGS, getChainDbPath } from "../../../src/storage/chain/chainSchema.ts";
 import { openWriter } from "../../../src/storage/connection.ts";
-import { StateReader, STATE_FORMAT, stateFile } from "../../../src/storage/derived/stateDatabase.ts";
+import { StateReader, STATE_FORMAT, getStateDbPath } from "../../../src/storage/derived/stateDatabase.ts";
 import { deleteBlocks } from "../../fixtures/deleteBlocks.ts";
 import { chainOf, fillNode, snapshotOf, startIn, transactionOf } from "../filledNode.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
@@ -46,7 +46,7 @@ it("a snapshot has the state of its block, and is the same where old blocks were
   const opened = StoredSnapshot.open(join(root, "0.snapshot"));
   expect(opened.anchor.firstHeight).toBe(BLOCKS - 121);
   const reader = new SnapshotReader();
-  const entries = [...opened.parts()].flatMap((part) => {
+  const entries = [...opened.readParts()].flatMap((part) => {
     const added = reader.add(part);
     if (!added.ok) throw new Error(added.error.detail);
     return added.value;
@@ -74,7 +74,7 @@ it("a compressed snapshot has the root of a plain one, and no damaged byte gives
     let snapshot: StoredSnapshot | undefined;
     try {
       snapshot = StoredSnapshot.open(file);
-      return Buffer.concat([...snapshot.parts()]).equals(Buffer.concat(parts)) ? "right" : "wrong";
+      return Buffer.concat([...snapshot.readParts()]).equals(Buffer.concat(parts)) ? "right" : "wrong";
     } catch {
       return "refused";
     } finally {
@@ -92,7 +92,7 @@ it("a compressed snapshot has the root of a plain one, and no damaged byte gives
 it("no snapshot can be made where an earlier release deleted blocks, because it kept nothing of them", () => {
   const dir = join(root, "of-earlier-release");
   cpSync(source, dir, { recursive: true });
-  const chain = openWriter(chainFile(dir), CHAIN_WRITER);
+  const chain = openWriter(getChainDbPath(dir), CHAIN_WRITER_SETTINGS);
   chain.exec("DELETE FROM chain WHERE height < 50; DELETE FROM blocks WHERE height < 50");
   chain.close();
   expect(() => make(dir)).toThrow("is not known");
@@ -103,25 +103,25 @@ it("a snapshot has nothing of later blocks, although the state changes at once",
   cpSync(source, dir, { recursive: true });
   const { promise, resolve } = Promise.withResolvers<unknown>();
   let target = BLOCKS + 1_001;
-  const host = { step: resolve, target: () => target, built: expect.unreachable, failed: expect.unreachable };
+  const host = { step: resolve, getSyncTarget: () => target, built: expect.unreachable, failed: expect.unreachable };
   const held = { first: 1, count: BLOCKS };
   const snapshots = NodeSnapshots.open(chainOf(dir), { snapshotEveryMs: 1_000 }, held, SILENT, host)!;
   const flush = { height: BLOCKS, id: "", changes: [], blocks: [], isSnapshotDue: true as const };
   const isHeldUp = (height: number): boolean => {
     let waits = true;
-    snapshots.flushed(height, () => (waits = false));
+    snapshots.onFlushed(height, () => (waits = false));
     return waits;
   };
   // Far behind others, nobody will ask for this one.
-  snapshots.flush(flush);
+  snapshots.onBeforeFlush(flush);
   expect(isHeldUp(BLOCKS)).toBe(false);
   target = BLOCKS;
-  snapshots.flush(flush);
-  await new Promise<void>((goOn) => snapshots.flushed(BLOCKS, goOn));
-  const state = openWriter(stateFile(dir), STATE_FORMAT.writer);
+  snapshots.onBeforeFlush(flush);
+  await new Promise<void>((goOn) => snapshots.onFlushed(BLOCKS, goOn));
+  const state = openWriter(getStateDbPath(dir), STATE_FORMAT.writer);
   state.exec(`DELETE FROM state; UPDATE applied SET height = ${BLOCKS + 1}`);
   // While a snapshot is made, the next one that is due holds up nobody.
-  snapshots.flush({ ...flush, height: BLOCKS + 1 });
+  snapshots.onBeforeFlush({ ...flush, height: BLOCKS + 1 });
   expect(isHeldUp(BLOCKS + 1)).toBe(false);
   expect(await promise).toEqual({ kind: "snapshotMade", root: make(source).root });
   state.close();
@@ -134,25 +134,30 @@ it("a node that has caught up deletes what it has of a snapshot of others, also 
   let target = BLOCKS + 1_001;
   const host = {
     step: expect.unreachable,
-    target: () => target,
+    getSyncTarget: () => target,
     built: expect.unreachable,
     failed: expect.unreachable,
   };
   const snapshots = NodeSnapshots.open({ ...chainOf(source), dir }, {}, { first: 1, count: BLOCKS }, SILENT, host)!;
   const flush = { height: BLOCKS, id: "", changes: [], blocks: [] };
-  snapshots.flush(flush);
+  snapshots.onBeforeFlush(flush);
   expect(existsSync(join(dir, "joining"))).toBe(true);
   target = BLOCKS;
-  snapshots.flush(flush);
+  snapshots.onBeforeFlush(flush);
   await expect.poll(() => existsSync(join(dir, "joining"))).toBe(false);
   await snapshots.stop();
 });
 
 it("the blocks that a node gains while it runs count in its choice between replay and a snapshot", async () => {
-  const host = { step: expect.unreachable, target: () => 0, built: expect.unreachable, failed: expect.unreachable };
+  const host = {
+    step: expect.unreachable,
+    getSyncTarget: () => 0,
+    built: expect.unreachable,
+    failed: expect.unreachable,
+  };
   const chain = { ...chainOf(source), dir: join(root, "grown") };
   const snapshots = NodeSnapshots.open(chain, { snapshotEveryMs: 1_000 }, { first: 1, count: 0 }, SILENT, host)!;
-  snapshots.flush({ height: 50_000, id: "", changes: [], blocks: [] });
+  snapshots.onBeforeFlush({ height: 50_000, id: "", changes: [], blocks: [] });
   expect(snapshots.folder.joinBlocks).toBe(500_000);
   await snapshots.stop();
 });
@@ -172,12 +177,12 @@ it("a node makes a snapshot each period of the chain's time, and keeps the last 
     await node.stop();
   }
   const folder = SnapshotFolder.open(dir, 1_000, SILENT);
-  const proven = signedRootMessage.decode(folder.proven()!);
-  const { height } = folder.view()!;
+  const proven = signedRootMessage.decode(folder.readProof()!);
+  const { height } = folder.describeNewest()!;
   expect(proven).toMatchObject({ ok: true, value: { root: { height }, signatures: [{}] } });
   expect(height).toBeGreaterThanOrEqual(Math.max(...seen));
-  expect(folder.part(height, 0)).toBeDefined();
-  expect(folder.part(height, 1)).toBeUndefined();
+  expect(folder.readPart(height, 0)).toBeDefined();
+  expect(folder.readPart(height, 1)).toBeUndefined();
   folder.close();
   expect(readdirSync(join(dir, "snapshots")).filter((name) => name.endsWith(".proof"))).toHaveLength(2);
   node = await startIn(dir);
@@ -196,11 +201,11 @@ describe("the folder of snapshots", () => {
   };
   const parts = [new Uint8Array(SNAPSHOT_PART_BYTES).fill(1), Uint8Array.of(2, 3)];
   async function put(folder: SnapshotFolder, height: number, isProven = true): Promise<void> {
-    const file = folder.unfinished(height);
+    const file = folder.getTemporaryPath(height);
     const place = { height, id: "ab".repeat(32), firstHeight: height - 5, time: height };
     const written = writeStoredSnapshot(file, place, parts, () => true)!;
     expect(await folder.add(file, height)).toEqual(written);
-    if (isProven) await folder.prove(height, signedRootMessage.encode({ root: written, signatures: [] }));
+    if (isProven) await folder.addProof(height, signedRootMessage.encode({ root: written, signatures: [] }));
   }
   beforeEach(() => void (dir = mkdtempSync(join(root, "folder"))));
   afterAll(() => folders.forEach((folder) => folder.close()));
@@ -209,50 +214,52 @@ describe("the folder of snapshots", () => {
     const folder = open();
     for (const height of [10, 20, 30]) await put(folder, height);
     expect(names()).toEqual(["20.proof", "20.snapshot", "30.proof", "30.snapshot"]);
-    expect(folder.part(20, 1)).toEqual(Buffer.from(parts[1]!));
+    expect(folder.readPart(20, 1)).toEqual(Buffer.from(parts[1]!));
     await put(folder, 40);
     await put(folder, 50, false);
-    expect([folder.made().at(-1)?.height, folder.view()?.height, folder.lowestNeeded]).toEqual([50, 40, 15]);
+    expect([folder.listSnapshots().at(-1)?.height, folder.describeNewest()?.height, folder.lowestNeededHeight]).toEqual(
+      [50, 40, 15],
+    );
     now += 60_001;
     await put(folder, 60, false);
-    expect(folder.made().map(({ height }) => height)).toEqual([30, 40, 50, 60]);
-    expect(folder.lowestNeeded).toBe(25);
+    expect(folder.listSnapshots().map(({ height }) => height)).toEqual([30, 40, 50, 60]);
+    expect(folder.lowestNeededHeight).toBe(25);
   });
 
   it("the newest unproven snapshots stay, because the disks of other producers may be slow", async () => {
     const folder = open();
     await put(folder, 10, false);
-    expect(folder.lowestNeeded).toBeUndefined();
+    expect(folder.lowestNeededHeight).toBeUndefined();
     for (const height of [20, 30, 40]) await put(folder, height, false);
-    expect(folder.made().map(({ height }) => height)).toEqual([20, 30, 40]);
-    await folder.prove(20, signedRootMessage.encode({ root: folder.made()[0]!, signatures: [] }));
-    expect([folder.view()?.height, folder.lowestNeeded]).toEqual([20, 15]);
-    await folder.prove(40, signedRootMessage.encode({ root: folder.made()[2]!, signatures: [] }));
-    expect(folder.made().map(({ height }) => height)).toEqual([20, 40]);
+    expect(folder.listSnapshots().map(({ height }) => height)).toEqual([20, 30, 40]);
+    await folder.addProof(20, signedRootMessage.encode({ root: folder.listSnapshots()[0]!, signatures: [] }));
+    expect([folder.describeNewest()?.height, folder.lowestNeededHeight]).toEqual([20, 15]);
+    await folder.addProof(40, signedRootMessage.encode({ root: folder.listSnapshots()[2]!, signatures: [] }));
+    expect(folder.listSnapshots().map(({ height }) => height)).toEqual([20, 40]);
   });
 
   it("a snapshot that somebody has read stays until its databases can be built", async () => {
     const folder = open();
     await put(folder, 10);
-    for (let seconds = 0; seconds <= 300; seconds += 30, now += 30_000) folder.part(10, 0);
+    for (let seconds = 0; seconds <= 300; seconds += 30, now += 30_000) folder.readPart(10, 0);
     for (const height of [20, 30]) await put(folder, height);
     now += 600_000;
     await put(folder, 40);
-    expect(folder.made()[0]?.height).toBe(10);
+    expect(folder.listSnapshots()[0]?.height).toBe(10);
     now += 60_000;
     await put(folder, 50);
-    expect(folder.made()[0]?.height).toBe(40);
+    expect(folder.listSnapshots()[0]?.height).toBe(40);
   });
 
   it("only a few snapshots stay, however many are read", async () => {
     const folder = open();
     for (let height = 10; height <= 100; height += 10) {
       await put(folder, height);
-      folder.part(height, 0);
+      folder.readPart(height, 0);
     }
     expect(names()).toHaveLength(10);
-    expect(folder.part(60, 0)).toBeDefined();
-    expect(folder.part(50, 0)).toBeUndefined();
+    expect(folder.readPart(60, 0)).toBeDefined();
+    expect(folder.readPart(50, 0)).toBeUndefined();
   });
 
   it("after a restart whole files are found again, and only unfinished ones are deleted", async () => {
@@ -265,16 +272,16 @@ describe("the folder of snapshots", () => {
     writeFileSync(at("40.unfinished"), "a beginning");
     writeFileSync(at("monday.snapshot"), "of the operator");
     const again = open();
-    expect([again.made().at(-1)?.height, again.proven()]).toEqual([30, undefined]);
+    expect([again.listSnapshots().at(-1)?.height, again.readProof()]).toEqual([30, undefined]);
     expect(names()).toEqual(["20.proof", "20.snapshot", "30.proof", "30.snapshot", "monday.snapshot"]);
   });
 
   it("a snapshot goes when the node lacks blocks that go with it", async () => {
     const folder = open();
     for (const height of [10, 20]) await put(folder, height);
-    await folder.forgetBelow(6);
+    await folder.deleteBelow(6);
     expect(names()).toEqual(["20.proof", "20.snapshot"]);
-    expect(folder.lowestNeeded).toBe(15);
+    expect(folder.lowestNeededHeight).toBe(15);
   });
 
   it("a part that the disk has damaged is given to nobody", async () => {
@@ -283,7 +290,7 @@ describe("the folder of snapshots", () => {
     const file = openSync(join(dir, "snapshots", "10.snapshot"), "r+");
     writeSync(file, "damage", SNAPSHOT_PART_BYTES - 10);
     closeSync(file);
-    expect([folder.part(10, 0), folder.proven()]).toEqual([undefined, undefined]);
+    expect([folder.readPart(10, 0), folder.readProof()]).toEqual([undefined, undefined]);
   });
 });
 
@@ -293,5 +300,5 @@ it.each([
   [1_000_000, 100_000, 100_000],
   [1_000_000, 100, 4_096],
 ])("a node with %i blocks that is to keep %s begins anew with a snapshot when it lacks %i", (held, keep, lacks) => {
-  expect(joinBlocksOf(held, keep)).toBe(lacks);
+  expect(computeSnapshotSyncLag(held, keep)).toBe(lacks);
 });

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { beforeAll, expect, it, vi } from "vitest";
 import { State } from "../../../chain/state/state.ts";
 import { openWriter } from "../../../src/storage/connection.ts";
-import { STATE_FORMAT, stateFile } from "../../../src/storage/derived/stateDatabase.ts";
+import { STATE_FORMAT, getStateDbPath } from "../../../src/storage/derived/stateDatabase.ts";
 import { reserveAddress, scratchDirectory } from "../../fixtures/resources.ts";
 import { directoryOf, fillNode, startIn, transactionOf } from "../filledNode.ts";
 import { createKvApplication } from "../../../src/kv/kv.ts";
@@ -36,7 +36,7 @@ it.each([
 ])("With %s, the first start reads the whole state: %s; the second does not", async (name, builds, damage) => {
   const dir = join(root, name);
   cpSync(source, dir, { recursive: true });
-  openWriter(stateFile(dir), STATE_FORMAT.writer).exec(damage).close();
+  openWriter(getStateDbPath(dir), STATE_FORMAT.writer).exec(damage).close();
   expect([await buildsTree(dir), await buildsTree(dir)]).toEqual([builds, false]);
 });
 
@@ -58,6 +58,6 @@ it("A recovery finds a damaged entry under a good tree, which the new chain woul
   const dir = join(root, "recovered");
   cpSync(source, dir, { recursive: true });
   const damage = "DELETE FROM state WHERE key = (SELECT max(key) FROM state)";
-  openWriter(stateFile(dir), STATE_FORMAT.writer).exec(damage).close();
+  openWriter(getStateDbPath(dir), STATE_FORMAT.writer).exec(damage).close();
   await expect(withLastState(directoryOf(dir), createKvApplication(), () => 0)).rejects.toThrow("state.db is damaged");
 });

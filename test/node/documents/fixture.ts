@@ -36,7 +36,7 @@ export function makeFolder(): string {
 }
 
 export function openStore(dir: string, options: object = {}): DocumentStore {
-  const defaults = { chainId: "chain", quotaBytes: 1e9, hasRoom: () => true, onDamaged: () => undefined };
+  const defaults = { chainId: "chain", quotaBytes: 1e9, hasSpace: () => true, onDamaged: () => undefined };
   const store = new DocumentStore(join(dir, "documents"), { ...defaults, ...options });
   onTestFinished(() => store.close());
   return store;

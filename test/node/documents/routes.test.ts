@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from "vitest";
 import { utf8 } from "../../../base/bytes.ts";
-import { signingDigest } from "../../../chain/block/signing.ts";
+import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import { generateNodeKey } from "../../../src/directory/keys.ts";
 import { makeHttpApp } from "../../../src/http/server.ts";
 import { DocumentService } from "../../../src/node/documents/documentService.ts";
@@ -14,7 +14,7 @@ const ORIGIN = "https://app.example.org";
 const KEYS = Object.fromEntries(["north", "west", "south", "east", "nobody"].map((name) => [name, generateNodeKey()]));
 
 function sign(who: string, scope: string, { node = SELF, expires = NOW + 1_000 } = {}): string {
-  const signature = KEYS[who].sign(signingDigest("documentAccess", CHAIN, utf8(`${node} ${scope} ${expires}`)));
+  const signature = KEYS[who].sign(computeSigningDigest("documentAccess", CHAIN, utf8(`${node} ${scope} ${expires}`)));
   return `${KEYS[who].publicKey}.${expires}.${Buffer.from(signature).toString("base64url")}`;
 }
 
@@ -46,9 +46,9 @@ async function serveDocument(token?: string) {
     self: SELF,
     chainId: CHAIN,
     organisations: ["north", "west", "east"],
-    view: () => view,
+    getView: () => view,
     now: () => NOW,
-    linearizable: async () => (view.hasQuorum ? "readable" : "noLeader"),
+    awaitLinearizable: async () => (view.hasQuorum ? "readable" : "noLeader"),
     findCopies: async () => [],
   });
   const app = await makeHttpApp(Object.assign(new FakeNode(), { documents: () => service }), {

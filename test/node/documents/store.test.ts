@@ -62,7 +62,7 @@ test("Each organisation's waiting uploads stay within the quota, and the disk ke
   await upload(store, makeSample(600), "south");
   await apply(store, [first]);
   await upload(store, makeSample(600));
-  await expect(upload(openStore(makeFolder(), { hasRoom: () => false }), first)).rejects.toThrow("nearly full");
+  await expect(upload(openStore(makeFolder(), { hasSpace: () => false }), first)).rejects.toThrow("nearly full");
 });
 
 test("An upload outlasts a week of approvals, and expires only on a current node", async () => {
@@ -123,7 +123,7 @@ test("A lost list is computed again, and a damaged file is fetched again", async
   await expect(store.readPiece(sample.file, 2)).rejects.toEqual(refusal("DOCUMENT_MISSING"));
   await store.run({ kind: "defer", file: sample.file, state: "missing", dueAt: 50 });
   expect([findState(store, sample), store.listDue("north", 49, 9)]).toEqual(["missing", []]);
-  store.index.makeDue(sample.id);
+  store.index.scheduleRetry(sample.id);
   expect(store.listDue("north", 0, 9)).toMatchObject([{ tries: 1 }]);
   await fetchFile(store, sample);
   expect([findState(store, sample), findCopies(dir, sample)]).toEqual(["held", [sample.path]]);

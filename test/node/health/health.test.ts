@@ -1,11 +1,11 @@
 /** What a node calls a problem. Every answer about its health follows from this one function. */
 import { describe, expect, test } from "vitest";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
-import { jointSets, singleSet } from "../../../chain/producers/producerSets.ts";
+import { makeJointSets, makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import type { ProducerState, ReplicaStatus } from "../../../consensus/replica/types.ts";
-import { type HealthFacts, healthOf } from "../../../src/node/health/health.ts";
-import { newsOf } from "../../../src/node/health/news.ts";
-import type { KnownReport } from "../../../consensus/replica/gossip/reports.ts";
+import { type HealthFacts, computeHealth } from "../../../src/node/health/health.ts";
+import { estimateChainHeight } from "../../../src/node/health/heightEstimate.ts";
+import type { KnownReport } from "../../../consensus/replica/gossip/healthReports.ts";
 
 const DAY_MS = 24 * 3_600_000;
 const NOW = 1_800_000_000_000;
@@ -44,12 +44,12 @@ function replicaOf({ engine, ...changes }: ReplicaChanges = {}): ReplicaStatus {
 
 /** A producer of three that sees the others and has no problem, but for these changes. */
 function look(changes: Partial<HealthFacts> = {}) {
-  const health = healthOf({
+  const health = computeHealth({
     self: A,
     engine: "raft",
     replica: replicaOf(),
-    sets: singleSet(makeConfiguration([A, B, C])),
-    nameOf: (key) => `node ${key[0]}`,
+    sets: makeSingleSet(makeConfiguration([A, B, C])),
+    getProducerName: (key) => `node ${key[0]}`,
     reached: new Set([B, C]),
     notVoting: new Map(),
     awaited: [],
@@ -99,7 +99,7 @@ describe("One more failure stops the chain", () => {
 
   test("It is not a problem of a set that was made to tolerate no failure", () => {
     const { codes, quorum } = look({
-      sets: singleSet(makeConfiguration([A])),
+      sets: makeSingleSet(makeConfiguration([A])),
       reached: new Set(),
       replica: replicaOf({ producers: [], peers: [] }),
     });
@@ -123,7 +123,7 @@ describe("The minority side of a partition", () => {
   });
 
   test("has a majority of the old producers, but not of those that replace them", () => {
-    const sets = jointSets(makeConfiguration([A, B, C]), makeConfiguration([A, D, E]), 90);
+    const sets = makeJointSets(makeConfiguration([A, B, C]), makeConfiguration([A, D, E]), 90);
     expect(look({ sets }).quorum).toEqual({ producers: 3, needed: 2, up: 1, voting: 1, spare: -1 });
     expect(look({ sets }).codes).toEqual(["QUORUM_UNREACHABLE"]);
   });
@@ -201,7 +201,7 @@ test("A saturated chain names its heaviest member, and only a node with a backlo
 });
 
 describe("One sentence sums the health up", () => {
-  const sets = singleSet(makeConfiguration([A, B, C, D]));
+  const sets = makeSingleSet(makeConfiguration([A, B, C, D]));
   const bft = { engine: "bft", sets, quietMs: 46_000 } as const;
   const producers = [active(B), silent(C), silent(D)];
 
@@ -233,7 +233,7 @@ describe("One sentence sums the health up", () => {
     expect(look({ diskMs: 300 }).summary.state).toBe("attention");
     const stopped: ProducerState = { ...active(D), state: "stopped" };
     const replica = replicaOf({ producers: [active(B), active(C), stopped, active(E)] });
-    const five = singleSet(makeConfiguration([A, B, C, D, E]));
+    const five = makeSingleSet(makeConfiguration([A, B, C, D, E]));
     expect(look({ sets: five, reached: new Set([B, C, E]), replica }).summary.state).toBe("healthy");
   });
 });
@@ -307,7 +307,7 @@ describe("Having no news is not being up to date", () => {
       [E, said(2, "STALLED")],
     ]);
     const news = (byzantineCount: number, ...keys: string[]) =>
-      newsOf(
+      estimateChainHeight(
         reports,
         [A, B, C],
         byzantineCount,
@@ -318,7 +318,7 @@ describe("Having no news is not being up to date", () => {
       { height: 7, isCutOff: false },
       { height: 7, isCutOff: false },
     ]);
-    expect(newsOf(reports, [A], 0, [{ key: D, isNew: true }]).isCutOff).toBe(true);
+    expect(estimateChainHeight(reports, [A], 0, [{ key: D, isNew: true }]).isCutOff).toBe(true);
   });
 });
 

@@ -14,7 +14,7 @@ function make() {
     peers: [],
     producers: [{ key: "b", state: "faulty" as const, since: 0, heardAt: 0 }],
   };
-  const hour = new LastHour(0, { now: () => clock.now, status: () => status });
+  const hour = new LastHour(0, { now: () => clock.now, getStatus: () => status });
   let newest: BlockNode | undefined;
   /** A block becomes irreversible `lateMs` after its time. */
   const block = (time: number, producer: string, count: number, lateMs = 0): BlockNode => {
@@ -28,12 +28,12 @@ function make() {
 
 test("each block counts once, at its header time, with its latency until it was irreversible", () => {
   const { hour, clock, block } = make();
-  hour.look();
+  hour.recordSample();
   block(BEGIN + 10, "a", 2);
   // Told together with the one before it.
-  hour.irreversible(block(BEGIN + 20, "b", 3, 30));
-  hour.irreversible(block(BEGIN + SAMPLE_MS + 1, "a", 5, 7));
-  expect(hour.samples(0)).toEqual([
+  hour.onIrreversible(block(BEGIN + 20, "b", 3, 30));
+  hour.onIrreversible(block(BEGIN + SAMPLE_MS + 1, "a", 5, 7));
+  expect(hour.listSamples(0)).toEqual([
     {
       time: BEGIN,
       transactions: 5,
@@ -44,38 +44,38 @@ test("each block counts once, at its header time, with its latency until it was 
     },
   ]);
   clock.now = BEGIN + 2 * SAMPLE_MS;
-  const [, second] = hour.samples(0);
+  const [, second] = hour.listSamples(0);
   expect(second).toEqual({ time: BEGIN + SAMPLE_MS, transactions: 5, blocks: { a: 1 }, latencyMs: 7, latencyMaxMs: 7 });
-  expect(hour.samples(BEGIN + 1)).toEqual([second]);
+  expect(hour.listSamples(BEGIN + 1)).toEqual([second]);
 });
 
 test("blocks that a node fetches while it is behind have no latency", () => {
   const { hour, clock, status, block } = make();
   clock.now = BEGIN + 10 * SAMPLE_MS;
-  hour.look();
+  hour.recordSample();
   Object.assign(status.sync, { state: "syncing" });
-  hour.look();
-  hour.irreversible(block(BEGIN, "a", 1));
-  expect(hour.samples(0)[0]).toEqual({ time: BEGIN, transactions: 1, blocks: { a: 1 } });
+  hour.recordSample();
+  hour.onIrreversible(block(BEGIN, "a", 1));
+  expect(hour.listSamples(0)[0]).toEqual({ time: BEGIN, transactions: 1, blocks: { a: 1 } });
 });
 
 test("a sample says why the node received no blocks", () => {
   const { hour, clock, status } = make();
   Object.assign(status, { stalledBecause: "no quorum" });
-  hour.look();
+  hour.recordSample();
   clock.now += SAMPLE_MS;
-  expect(hour.samples(0)[0]?.seen?.stalledBecause).toBe("no quorum");
+  expect(hour.listSamples(0)[0]?.seen?.stalledBecause).toBe("no quorum");
 });
 
 test("only one hour is kept, whatever the header times are", () => {
   const { hour, clock, block } = make();
   for (let i = 0; i < 2 * SAMPLES_MAX; i++) {
     clock.now = BEGIN + i * SAMPLE_MS;
-    hour.look();
+    hour.recordSample();
   }
-  hour.irreversible(block(BEGIN, "a", 1));
-  hour.irreversible(block(clock.now + 3 * SAMPLE_MS, "a", 1, -3 * SAMPLE_MS));
-  const samples = hour.samples(0);
+  hour.onIrreversible(block(BEGIN, "a", 1));
+  hour.onIrreversible(block(clock.now + 3 * SAMPLE_MS, "a", 1, -3 * SAMPLE_MS));
+  const samples = hour.listSamples(0);
   expect(samples.length).toBe(SAMPLES_MAX - 1);
   expect(samples.at(-1)?.time).toBe(clock.now - SAMPLE_MS);
   expect(samples.every(({ transactions }) => transactions === 0)).toBe(true);

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { LANES } from "../../../net/types.ts";
 import { type LaneInfo } from "../../../net/link/types.ts";
 import { type ProblemCode, PROBLEMS } from "../../../src/api/codes.ts";
-import { STATUS } from "../../../src/api/node.ts";
+import { EXAMPLE_STATUS } from "../../../src/api/node.ts";
 import { Metrics, type MetricSources } from "../../../src/node/health/metrics.ts";
 import { alertQueries, dashboardQueries } from "../../fixtures/monitoring.ts";
 
@@ -32,8 +32,8 @@ function make() {
   const problem = { code: "PRODUCER_SILENT", severity: "warning", about: "node2 (cd)" };
   const health = { problems: [problem], quorum: { up: 2, needed: 2, spare: 0 }, sync: { state: "synced" } };
   const sources = {
-    producers: () => ({ role: "producer", isChanging: false, entries: () => [] }),
-    status: () => ({
+    getProducers: () => ({ role: "producer", isChanging: false, listEntries: () => [] }),
+    getStatus: () => ({
       irreversible: block,
       head: block,
       engine: { view: 1, status: "leader" },
@@ -43,20 +43,20 @@ function make() {
       sizes: {},
       ...seen,
     }),
-    health: () => health,
-    usage: () => STATUS.usage,
-    calls: () => ({ total: 0 }),
-    certificateValidTo: () => undefined,
-    awaitingProposals: () => 0,
-    evidence: () => [],
-    links: () => seen.links,
-    linkPeers: () => seen.linkPeers,
-    droppedLines: () => 0,
-    snapshotOverdueMs: () => 4_000,
-    snapshot: () => ({ height: 1, time: 2_000, bytes: 3 }),
-    queuedBytes: () => ({ chain: 0, derived: 0 }),
-    queries: () => ({ computed: 2, reused: 1 }),
-    operations: () => [{ name: "open", executed: 3, failed: 1, seconds: 0.5 }],
+    getHealth: () => health,
+    getUsage: () => EXAMPLE_STATUS.usage,
+    getScheduledCalls: () => ({ total: 0 }),
+    getCertificateExpiry: () => undefined,
+    countAwaitingProposals: () => 0,
+    listEvidence: () => [],
+    getLinkStats: () => seen.links,
+    listLinkPeers: () => seen.linkPeers,
+    countDroppedLines: () => 0,
+    getSnapshotOverdueMs: () => 4_000,
+    getSnapshot: () => ({ height: 1, time: 2_000, bytes: 3 }),
+    getQueuedBytes: () => ({ chain: 0, derived: 0 }),
+    getQueryCounts: () => ({ computed: 2, reused: 1 }),
+    listOperations: () => [{ name: "open", executed: 3, failed: 1, seconds: 0.5 }],
   };
   return { seen, metrics: new Metrics(sources as unknown as MetricSources) };
 }
@@ -146,7 +146,7 @@ test("the longest step counts what is done for its effects, and is reported once
   vi.useFakeTimers({ toFake: ["performance"] });
   const log = { kind: "log", level: "info", layer: "node", message: "hello" } as const;
   const { metrics } = make();
-  const replica = metrics.timed({
+  const replica = metrics.instrumentSteps({
     step: () => {
       vi.advanceTimersByTime(2);
       return [log, log];

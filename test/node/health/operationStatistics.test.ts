@@ -31,7 +31,7 @@ it.each([false, true])("Operations, failures and time are counted by name (execu
   run({ open: {} });
   run([{ open: {} }, { close: {} }]); // all or none
   run({ anything: {} });
-  const [open, close, ...others] = statistics.all();
+  const [open, close, ...others] = statistics.listCounts();
   expect([open, close, others]).toMatchObject([
     { name: "open", executed: 3, failed: 1 },
     { name: "close", executed: 1, failed: 1 },

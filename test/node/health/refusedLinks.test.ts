@@ -1,17 +1,17 @@
 /** A refused link is told wherever people look: in the status, in the list of peers, and by `cairn doctor`. */
 import { join } from "node:path";
 import { afterAll, expect, test, vi } from "vitest";
-import { refusalProblems } from "../../../src/node/health/health.ts";
-import { REFUSAL_KEPT_MS, Refusals, REFUSALS_MAX } from "../../../net/link/refusals.ts";
+import { listRefusalProblems } from "../../../src/node/health/health.ts";
+import { REFUSAL_TTL_MS, Refusals, REFUSALS_MAX } from "../../../net/link/refusals.ts";
 import type { Refusal } from "../../../net/link/types.ts";
-import { settingSources } from "../../../src/cli/setup/config.ts";
-import { findingsOf } from "../../../src/diagnosis/diagnose.ts";
+import { collectConfigSources } from "../../../src/cli/setup/config.ts";
+import { diagnoseNode } from "../../../src/diagnosis/diagnose.ts";
 import type { Finding } from "../../../src/diagnosis/finding.ts";
 import { createNodeDirectory, readNodeDirectory } from "../../../src/directory/directory.ts";
 import { parseGenesis } from "../../../src/directory/genesisFile.ts";
 import { generateNodeKey } from "../../../src/directory/keys.ts";
 import { SILENT, startHttp, startNode } from "../../../src/index.ts";
-import { refusalText, refusedLinkOf } from "../../../src/node/health/refusedLinks.ts";
+import { describeRefusedLink, toRefusedLink } from "../../../src/node/health/refusedLinks.ts";
 import { PROTOCOL_VERSION } from "../../../src/node/version.ts";
 import { startNode as startLinks, stopAll } from "../../net/link/nodes.ts";
 import { reserveAddress, scratchDirectory } from "../../fixtures/resources.ts";
@@ -64,7 +64,7 @@ async function run(dir: string) {
 
 async function examined(dir: string, ...checks: readonly string[]): Promise<Finding[]> {
   const findings: Finding[] = [];
-  for await (const finding of findingsOf(dir, {})) if (checks.includes(finding.check)) findings.push(finding);
+  for await (const finding of diagnoseNode(dir, {})) if (checks.includes(finding.check)) findings.push(finding);
   return findings;
 }
 
@@ -86,7 +86,7 @@ test("A node of another chain says so first, its doctor says all that it says, a
   const dir = await make("stranger", { time: 2 });
   const stranger = await run(dir);
   await vi.waitUntil(() => stranger.status().health?.code === "LOCKED_OUT", 20_000);
-  const { health, problems = [] } = stranger.status();
+  const { health, problems } = stranger.status();
   expect(health).toMatchObject({ state: "failing", action: expect.stringContaining("genesis.json") });
   expect(JSON.stringify(problems)).not.toContain("repair the network");
   expect(stranger.refusedLinks()).toMatchObject([{ name: "founder", reason: "wrongChain", wanted: true }]);
@@ -112,13 +112,13 @@ test("A peer of 0.2.0 is refused and told how to upgrade, although it has the ru
   for (const { links } of [old, previous]) links.setTarget(address);
   const detail = expect.stringMatching(/^"old" runs release 0\.2\.0.*install 0\.3\.0 or later.*compatibility\.md.*\)$/);
   const refusal = { reason: "wrongVersion", detail };
-  await expect.poll(() => old.links.refusals(), { timeout: 20_000 }).toMatchObject([{ ...refusal, by: "peer" }]);
+  await expect.poll(() => old.links.listRefusals(), { timeout: 20_000 }).toMatchObject([{ ...refusal, by: "peer" }]);
   expect(producer.refusedLinks().find(({ name }) => name === "old")).toMatchObject({ ...refusal, by: "us" });
-  await vi.waitUntil(() => previous.links.peers().length === 1, 20_000);
+  await vi.waitUntil(() => previous.links.listPeers().length === 1, 20_000);
 
   const dir = await make("examined");
   const findings: Finding[] = [];
-  for await (const finding of findingsOf(dir, settingSources({ set: [`p2p.peers=${old.address}`] })))
+  for await (const finding of diagnoseNode(dir, collectConfigSources({ set: [`p2p.peers=${old.address}`] })))
     findings.push(finding);
   expect(findings.map(({ message }) => message).join()).toContain('"old" runs release 0.2.0');
 });
@@ -139,19 +139,19 @@ test("Strangers displace no refusal of a configured address, and a link or time 
   const refusals = new Refusals(() => now);
   refusals.add(REFUSAL);
   for (let i = 0; i < 1_000; i++) refusals.add({ ...REFUSAL, key: String(i), isConfigured: false });
-  expect(refusals.all()).toHaveLength(1 + REFUSALS_MAX);
-  expect(refusals.all()[0]).toMatchObject(REFUSAL);
-  refusals.linked("a", undefined);
-  expect(refusals.all()).toHaveLength(REFUSALS_MAX);
-  now = REFUSAL_KEPT_MS;
-  expect(refusals.all()).toEqual([]);
+  expect(refusals.list()).toHaveLength(1 + REFUSALS_MAX);
+  expect(refusals.list()[0]).toMatchObject(REFUSAL);
+  refusals.onLinkUp("a", undefined);
+  expect(refusals.list()).toHaveLength(REFUSALS_MAX);
+  now = REFUSAL_TTL_MS;
+  expect(refusals.list()).toEqual([]);
 });
 
 test("A redial with the expected key does not hide why the node with the other key refuses", () => {
   const refusals = new Refusals(() => 0);
   const add = (key: string, reason: Refusal["reason"]): string[] => {
     refusals.add({ ...REFUSAL, key, reason });
-    return refusals.all().map((each) => each.reason);
+    return refusals.list().map((each) => each.reason);
   };
   add("expected", "unreachable");
   expect(add("expected", "otherKey")).toEqual(["otherKey"]);
@@ -160,19 +160,21 @@ test("A redial with the expected key does not hide why the node with the other k
   expect(add("expected", "unreachable")).toEqual(["unreachable"]);
   add("expected", "otherKey");
   add("other", "notAdmitted");
-  refusals.linked("other", REFUSAL.address);
-  expect(refusals.all()).toEqual([]);
+  refusals.onLinkUp("other", REFUSAL.address);
+  expect(refusals.list()).toEqual([]);
 });
 
 test("The words of a peer are cut short, and cannot command a terminal", () => {
   const refusal = { ...REFUSAL, at: 0, name: "a\x1b[8m", detail: "\u202e\n".repeat(5_000) };
-  expect(refusalText(refusedLinkOf(refusal, () => undefined, { key: "", name: "" }))).toMatch(/^\P{C}{400,500}$/u);
+  expect(describeRefusedLink(toRefusedLink(refusal, () => undefined, { key: "", name: "" }))).toMatch(
+    /^\P{C}{400,500}$/u,
+  );
 });
 
 test("A host that the proxy forbids is a problem only if nothing else explains the lack of links", () => {
   const listCauses = (hasNoLink: boolean, ...reasons: string[]) => {
     const refused = reasons.map((reason) => ({ reason, wanted: true, lasts: reason === "proxyDown", by: "network" }));
-    return [...refusalProblems(refused, hasNoLink)].map(({ facts }) => facts["reason"]);
+    return [...listRefusalProblems(refused, hasNoLink)].map(({ facts }) => facts["reason"]);
   };
   expect(listCauses(true, "proxyDenied")).toEqual(["proxyDenied"]);
   expect(listCauses(false, "proxyDenied")).toEqual([]);

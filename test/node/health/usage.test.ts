@@ -3,11 +3,11 @@ import { expect, test } from "vitest";
 import { utf8 } from "../../../base/bytes.ts";
 import { encodeList } from "../../../chain/block/byteList.ts";
 import { encodeTransaction } from "../../../chain/block/transaction.ts";
-import { countFee } from "../../../chain/execution/cost.ts";
+import { computeFee } from "../../../chain/execution/cost.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { reportShape } from "../../../consensus/replica/gossip/messages.ts";
-import { DiskWatch } from "../../../src/node/health/diskWatch.ts";
-import { divideAmongMembers, listIncluded } from "../../../src/node/usage/memberUse.ts";
+import { DiskLatencyMonitor } from "../../../src/node/health/diskLatencyMonitor.ts";
+import { divideAmongMembers, listReportedPayers } from "../../../src/node/usage/memberUsage.ts";
 import { Saturation } from "../../../src/node/usage/saturation.ts";
 import { AUTHORS_MAX, listHeaviest, UsageWindow } from "../../../src/node/usage/usageWindow.ts";
 
@@ -28,7 +28,7 @@ function makeBlock(all: readonly Uint8Array[], transactionSteps: readonly number
 test("A block counts with its fees and steps for a minute after its own time", () => {
   const window = new UsageWindow(() => ["open", "close"]);
   const [signed, plain] = [makeTransaction(B), makeTransaction()];
-  const [heavy, light] = [countFee(signed) + 1_000, countFee(plain)];
+  const [heavy, light] = [computeFee(signed) + 1_000, computeFee(plain)];
   window.addBlock(makeBlock([signed, plain], [1_000]), [B], NOW);
   window.addBlock(makeBlock([signed], [], NOW - 61_000), [B], NOW);
   expect(Object.fromEntries(window.sum("payers", NOW))).toEqual({ [B]: heavy, unknown: light });
@@ -44,7 +44,7 @@ test("The heaviest author is found among thousands, in bounded memory", () => {
   window.addBlock(makeBlock(all), undefined, NOW);
   const authors = window.sum("authors", NOW);
   expect(authors.size).toBeLessThan(AUTHORS_MAX);
-  expect(listHeaviest(authors, 1)).toEqual([[B, 250 * countFee(makeTransaction(B))]]);
+  expect(listHeaviest(authors, 1)).toEqual([[B, 250 * computeFee(makeTransaction(B))]]);
 });
 
 test("Few of many plain writes are parsed, and they stand for all", () => {
@@ -56,7 +56,7 @@ test("Few of many plain writes are parsed, and they stand for all", () => {
   const plain = makeTransaction();
   window.addBlock(makeBlock(Array.from({ length: 50_000 }, () => plain)), undefined, NOW);
   expect(parsed).toBeLessThan(2_000);
-  expect(window.sum("operations", NOW).get("put")! / (50_000 * countFee(plain))).toBeCloseTo(1, 1);
+  expect(window.sum("operations", NOW).get("put")! / (50_000 * computeFee(plain))).toBeCloseTo(1, 1);
 });
 
 test.each([
@@ -67,12 +67,12 @@ test.each([
   ["exaggerates", { [B]: 1e15 }, { [B]: 100 }],
   ["names strangers", { [makeKey(1)]: 50, unproven: 50 }, { unknown: 50, unproven: 50 }],
 ])("A leader's blocks keep their total if its report %s", (_, payers, expected) => {
-  const included = payers && listIncluded(new Map(Object.entries(payers)));
+  const included = payers && listReportedPayers(new Map(Object.entries(payers)));
   expect(Object.fromEntries(divideAmongMembers(new Map([[A, 100]]), () => included, [A, B]))).toEqual(expected);
 });
 
 test("The report of a leader with 200 payers is short and readable", () => {
-  const payers = listIncluded(new Map(Array.from({ length: 200 }, (_, n) => [makeKey(n), 1e9])));
+  const payers = listReportedPayers(new Map(Array.from({ length: 200 }, (_, n) => [makeKey(n), 1e9])));
   const included = { payers };
   expect(payers.at(-1)).toEqual({ payer: "unknown", steps: 185e9 });
   expect(JSON.stringify(included).length).toBeLessThan(800);
@@ -86,7 +86,7 @@ test("A chain is saturated while it commits and has a backlog for seconds", () =
   const pass = (seconds: number, passedOverMs: number | undefined, isFull = false): boolean => {
     for (let left = seconds; left > 0; left--) {
       if (passedOverMs !== undefined) saturation.onCommitted(passedOverMs);
-      if (isFull) saturation.onFull();
+      if (isFull) saturation.onMempoolFull();
       saturation.sample();
     }
     return saturation.isSaturated;
@@ -107,7 +107,7 @@ test.each([
   ["only the fastest write of a paused process", PAUSED, [2, 400], 2],
   ["writes of a busy process that are all slow", BUSY, [300, 400], 300],
 ])("The disk answers for %s", (_, loop, writes, expected) => {
-  const watch = new DiskWatch(1_000);
+  const watch = new DiskLatencyMonitor(1_000);
   for (const ms of writes) watch.onStored(ms);
   watch.sample(loop, true);
   expect(watch.diskMs).toBe(expected);
@@ -116,7 +116,7 @@ test.each([
 });
 
 test("A write that hangs counts until it ends", () => {
-  const watch = new DiskWatch(1_000);
+  const watch = new DiskLatencyMonitor(1_000);
   for (let left = 5; left > 0; left--) watch.sample(CALM, true);
   expect(watch.diskMs).toBe(4_000);
   watch.onPersisted();
@@ -127,7 +127,7 @@ test("A member at its cap does not make the chain saturated", () => {
   const saturation = new Saturation();
   for (let second = 0; second < 10; second++) {
     saturation.onCommitted(2_000);
-    saturation.onFull(true);
+    saturation.onMempoolFull(true);
     saturation.sample();
   }
   expect(saturation.isSaturated).toBe(false);

@@ -1,9 +1,9 @@
 import { expect, test, vi } from "vitest";
 import { TERMS_RULES } from "../../../chain/versions.ts";
-import { requireClosable } from "../../../src/cli/producers/checks.ts";
-import type { Peers, Producers } from "../../../src/client/answers.ts";
+import { requirePrivateChainRules } from "../../../src/cli/producers/checks.ts";
+import type { Peers, Producers } from "../../../src/client/responseGuards.ts";
 import { CairnClient } from "../../../src/client/index.ts";
-import { accessProblems } from "../../../src/node/health/health.ts";
+import { listAccessProblems } from "../../../src/node/health/health.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 
@@ -15,7 +15,7 @@ test.each([
   [true, "writing", true, ["HTTP_OPEN"]],
   [true, "everything", true, []],
 ] as const)("Private: %s, token for %s, public HTTP: %s gives %j", (isPrivate, tokenFor, isHttpPublic, codes) => {
-  expect([...accessProblems({ isPrivate, tokenFor, isHttpPublic })].map(({ code }) => code)).toEqual(codes);
+  expect([...listAccessProblems({ isPrivate, tokenFor, isHttpPublic })].map(({ code }) => code)).toEqual(codes);
 });
 
 test("The doctor warns of closed HTTP on an open chain, and not on a chain of init --private", async () => {
@@ -40,6 +40,8 @@ test("Closing a chain with earlier rules names the nodes of earlier releases, al
   ];
   const asked = vi.spyOn(CairnClient.prototype, "peers").mockResolvedValue({ peers } as unknown as Peers);
   const now = { versions: { rules: TERMS_RULES - 1, application: 1 } } as Producers;
-  await expect(requireClosable(now, {})).rejects.toThrow(/outsiders: archive \(follower\), bank \(producer\)\n/);
+  await expect(requirePrivateChainRules(now, {})).rejects.toThrow(
+    /outsiders: archive \(follower\), bank \(producer\)\n/,
+  );
   asked.mockRestore();
 });

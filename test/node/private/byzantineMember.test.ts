@@ -4,18 +4,18 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
 import { concatBytes, EMPTY_BYTES, utf8 } from "../../../base/bytes.ts";
 import { type Block, encodeBlockParts } from "../../../chain/block/block.ts";
-import { signingDigest } from "../../../chain/block/signing.ts";
-import { encodeTransaction, transactionId } from "../../../chain/block/transaction.ts";
+import { computeSigningDigest } from "../../../chain/block/signing.ts";
+import { encodeTransaction, computeTransactionId } from "../../../chain/block/transaction.ts";
 import { PRODUCERS_MAX, VIEW_MAX } from "../../../chain/constants.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { encodeProducerChange } from "../../../chain/producers/producerChange.ts";
 import { VERSION_MAX } from "../../../chain/versions.ts";
-import { handoffEntry } from "../../../consensus/bft/certificates.ts";
-import { evidenceOfBlocks } from "../../../consensus/bft/evidence.ts";
+import { encodeHandoffEntry } from "../../../consensus/bft/certificates.ts";
+import { encodeBlockEvidence } from "../../../consensus/bft/evidence.ts";
 import { BLOCK_PREFIX, encodeEvidencePayload, encodeHello } from "../../../consensus/messages.ts";
 import { encodeGossip, GOSSIP_FEATURES } from "../../../consensus/replica/gossip/messages.ts";
-import { opened } from "../../../consensus/replica/gossip/signedProposal.ts";
-import { decisionDigest } from "../../../consensus/replica/membership/followerList.ts";
+import { createSignedProposal } from "../../../consensus/replica/gossip/signedProposal.ts";
+import { hashDecision } from "../../../consensus/replica/membership/followerList.ts";
 import { gateFrameMessage } from "../../../consensus/replica/membership/memberGate.ts";
 import type { GateLink } from "../../../net/gate.ts";
 import { LinkLayer } from "../../../net/link/index.ts";
@@ -24,9 +24,9 @@ import { readNodeDirectory } from "../../../src/directory/directory.ts";
 import { readDecisions } from "../../../src/directory/followersFile.ts";
 import { SILENT, startHttp, startNode } from "../../../src/index.ts";
 import type { BlockView, NodeApi } from "../../../src/node/api.ts";
-import { featuresOf, PROTOCOL_VERSION } from "../../../src/node/version.ts";
-import { genesisFrontier } from "../../../src/storage/chain/storedBlocks.ts";
-import { forge } from "../../../tools/sim/byzantine/forgery.ts";
+import { toVersionFeatures, PROTOCOL_VERSION } from "../../../src/node/version.ts";
+import { computeGenesisFrontier } from "../../../src/storage/chain/storedBlocks.ts";
+import { forgeBlock } from "../../../tools/sim/byzantine/forgery.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { initOf, Recorder } from "../../net/link/nodes.ts";
@@ -84,7 +84,7 @@ async function dial(onConnection: (link: GateLink) => void): Promise<Recorder> {
   const init = initOf({
     versionMajor: PROTOCOL_VERSION.major,
     chainId: genesis.chainId,
-    features: [...featuresOf({ rules: VERSION_MAX, application: VERSION_MAX }), ...GOSSIP_FEATURES],
+    features: [...toVersionFeatures({ rules: VERSION_MAX, application: VERSION_MAX }), ...GOSSIP_FEATURES],
     name: "",
     firstHeight: MAX,
     irreversibleHeight: MAX,
@@ -92,10 +92,16 @@ async function dial(onConnection: (link: GateLink) => void): Promise<Recorder> {
   });
   const connect = (link: GateLink) => {
     onConnection(link);
-    return { receive: () => link.pass(), ended: () => undefined };
+    return { receive: () => link.admit(), onClosed: () => undefined };
   };
   const seen = new Recorder();
-  const own = { privateKeySeed: key.seed, listen: "127.0.0.1:0", init: () => init, maxPeers: 1, log: () => undefined };
+  const own = {
+    privateKeySeed: key.seed,
+    listen: "127.0.0.1:0",
+    getInit: () => init,
+    maxPeers: 1,
+    log: () => undefined,
+  };
   links = await LinkLayer.start({ ...own, gate: { isPrivate: false, connect } }, seen.events);
   links.setTarget(address("a"));
   return seen;
@@ -114,7 +120,7 @@ async function sendExtremeData(): Promise<void> {
   const decision = { key: FOLLOWER, name: UNPRINTABLE, at: MAX, admitted: true };
   const list = {
     producer: member,
-    decisions: [{ ...decision, signature: key.sign(decisionDigest(chainId, decision)) }],
+    decisions: [{ ...decision, signature: key.sign(hashDecision(chainId, decision)) }],
   };
   const seen = await dial((link) => link.send(gateFrameMessage.encode({ list, admits: true, asks: false })));
   await seen.first("up");
@@ -133,7 +139,7 @@ async function sendExtremeData(): Promise<void> {
     problems: ["", "__proto__", "constructor"],
   };
   const content = utf8(JSON.stringify(report));
-  const signature = key.sign(signingDigest("nodeReport", chainId, content));
+  const signature = key.sign(computeSigningDigest("nodeReport", chainId, content));
   links?.send(to, "urgent", [encodeGossip({ kind: "report", signer: member, content, signature }).frame]);
 
   const keys = Array.from({ length: PRODUCERS_MAX }, (_, index) => index.toString(16).padStart(64, "0"));
@@ -144,11 +150,11 @@ async function sendExtremeData(): Promise<void> {
     rulesVersion: VERSION_MAX,
     expiresAt: MAX,
   };
-  const signed = opened(chainId, proposal, { openedAt: MAX, expiresAt: MAX }, key);
+  const signed = createSignedProposal(chainId, proposal, { openedAt: MAX, expiresAt: MAX }, key);
   links?.send(to, "urgent", [encodeGossip({ kind: "proposal", signed }).frame]);
 
   const { block } = api().block("0") as BlockView;
-  const genesis = { block, frontier: genesisFrontier(block) };
+  const genesis = { block, frontier: computeGenesisFrontier(block) };
   const signer = { chainId, key: member, sign: (digest: Uint8Array) => key.sign(digest) };
   const change = { ...proposal, rulesVersion: 0, applicationVersion: MAX, engine: MAX, clauses: UNPRINTABLE };
   const payloads = [encodeProducerChange({ proposal: change, approvals: [] }), utf8(UNPRINTABLE)];
@@ -157,13 +163,17 @@ async function sendExtremeData(): Promise<void> {
     payloads.map((payload) => encodeTransaction({ payload, nonce, expiresAt })),
   );
   const nextConfiguration = makeConfiguration(keys, { rules: VERSION_MAX }, "raft", { clauses: UNPRINTABLE });
-  const body = { transactions: [EMPTY_BYTES, ...transactions], nextConfiguration, entry: handoffEntry(EMPTY_BYTES) };
-  invalid = forge(signer, genesis, { view: 1 }, body).block;
+  const body = {
+    transactions: [EMPTY_BYTES, ...transactions],
+    nextConfiguration,
+    entry: encodeHandoffEntry(EMPTY_BYTES),
+  };
+  invalid = forgeBlock(signer, genesis, { view: 1 }, body).block;
   claimLongestChain();
   links?.send(to, "chain", [concatBytes(BLOCK_PREFIX, ...encodeBlockParts(invalid))]);
 
-  const signAt = (time: number): Block => forge(signer, genesis, { view: VIEW_MAX, height: MAX, time }).block;
-  const evidence = encodeEvidencePayload(evidenceOfBlocks(signAt(0), signAt(MAX)));
+  const signAt = (time: number): Block => forgeBlock(signer, genesis, { view: VIEW_MAX, height: MAX, time }).block;
+  const evidence = encodeEvidencePayload(encodeBlockEvidence(signAt(0), signAt(MAX)));
   links?.send(to, "urgent", encodeEnvelope({ source: member, destinations: [to], ttl: 1, broadcast: false }, evidence));
   await vi.waitUntil(
     () =>
@@ -207,7 +217,7 @@ test("Routes and commands show a member's extreme data, and the node starts agai
   await readEverything();
   await links?.stop();
   await stop("a");
-  await cairn(`inspect a tx ${Buffer.from(transactionId(EMPTY_BYTES)).toString("hex")}`);
+  await cairn(`inspect a tx ${Buffer.from(computeTransactionId(EMPTY_BYTES)).toString("hex")}`);
   await start("a");
   expect(countHeld()).toEqual([1, 1, 1, 1]);
 });

@@ -10,8 +10,8 @@ test("A producer gives up its old key only when more producers refuse it than ma
   const current = [key.publicKey, "a", "b", "c"];
   const chain = (waiting?: object) =>
     ({
-      roleOf: (peer: string) => (current.includes(peer) ? "producer" : "follower"),
-      view: () => ({ engine: "bft", waiting }),
+      getRole: (peer: string) => (current.includes(peer) ? "producer" : "follower"),
+      buildView: () => ({ engine: "bft", waiting }),
       sets: { current: { producers: current } },
     }) as never;
   const approved = chain({ producers: [{ key: next.publicKey }] });

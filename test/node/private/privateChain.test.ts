@@ -117,7 +117,7 @@ test("A node without a gate is refused, and is not told the name of the refusing
   });
   stranger.links.setTarget(addressOf("first"));
   await stranger.seen.first("refused");
-  expect(stranger.links.refusals()).toMatchObject([{ name: "", reason: "notAdmitted", by: "peer" }]);
+  expect(stranger.links.listRefusals()).toMatchObject([{ name: "", reason: "notAdmitted", by: "peer" }]);
   expect(stranger.seen.of("message")).toEqual([]);
   await stopAll();
 });

@@ -1,11 +1,15 @@
 /** The difference that approvers are shown. */
 import { expect, it } from "vitest";
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
-import { differenceLines, type Governed, proposedDifference } from "../../../chain/producers/producerDifference.ts";
+import {
+  formatDifferenceLines,
+  type GovernedSettings,
+  diffProposal,
+} from "../../../chain/producers/producerDifference.ts";
 
 const entry = (digit: string, name: string, address = "host:1") => ({ key: digit.repeat(64), name, address });
 const [ANN, BOB, CAT, DAN] = [entry("a", "ann"), entry("b", "bob"), entry("c", "cat"), entry("d", "dan")];
-const BEFORE: Governed = {
+const BEFORE: GovernedSettings = {
   producers: [ANN, BOB, CAT, DAN],
   engine: "bft",
   versions: { rules: 5, application: 1 },
@@ -61,5 +65,5 @@ it.each<[string, Partial<ProducerProposal>, string[]]>([
   ["nothing for values that are in force", { rulesVersion: 5, private: true }, [AS_BEFORE]],
 ])("A difference shows %s", (_, proposed, lines) => {
   const proposal = { base: "", changesBefore: 0, producers: BEFORE.producers, ...proposed };
-  expect(differenceLines(proposedDifference(BEFORE, proposal)).map((line) => line.join(": "))).toEqual(lines);
+  expect(formatDifferenceLines(diffProposal(BEFORE, proposal)).map((line) => line.join(": "))).toEqual(lines);
 });

@@ -110,7 +110,7 @@ test("Other code runs a query again, and trusted code runs it each time", () => 
   const { genesis, node } = new Chain();
   let runs = 0;
   const counting = { ask: () => ok(++runs) };
-  const host = { ...node, application: counting, operations: { without: (run) => run() }, now: () => 0 };
+  const host = { ...node, application: counting, operations: { runUncounted: (run) => run() }, now: () => 0 };
   const queries = new NodeQueries({ genesis: { ...genesis, application: {} } } as never, host as never);
   const answers = ["old", "old", "new", "new", undefined, undefined].map((code) => {
     counting[ISOLATE] = code && { code: { code }, tryWithin: (_, state, work) => work(state, []) };

@@ -36,19 +36,19 @@ export class Chain {
     if (ledger.head === ledger.irreversible) return;
     ledger.commit(ledger.head);
     settle(ledger);
-    ledger.reportIrreversible(ledger.head);
+    ledger.markIrreversible(ledger.head);
     this.onIrreversible();
-    ledger.release(ledger.head);
+    ledger.pruneBelow(ledger.head);
   }
 
   /** Begins, writes or ends a flush. */
   flush(choice: number): void {
     const { ledger, database } = this.node;
     if (this.#flush === undefined) {
-      this.#flush = ledger.takeFlush(() => choice % 3 === 0);
+      this.#flush = ledger.beginFlush(() => choice % 3 === 0);
       if (this.#flush) this.pins.onFlush({ ...this.#flush, height: this.#flush.nodes.at(-1)!.height });
     } else if (this.#flush === "written") {
-      ledger.flushed();
+      ledger.onFlushed();
       this.#flush = undefined;
     } else {
       database.apply(this.#flush.changes);

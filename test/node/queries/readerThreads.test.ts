@@ -143,7 +143,7 @@ test.each(["at=irreversible", "at=head", "linearizable=true"])(
     const { height } = await sell();
     const database = StateReader.open(join(root, "sole/node"));
     onTestFinished(() => database.close());
-    await soon(() => database.applied()?.height).toBe(height);
+    await soon(() => database.readAppliedBlock()?.height).toBe(height);
     send();
     expect(await long).toEqual(await short);
   },

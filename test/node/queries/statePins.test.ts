@@ -17,8 +17,8 @@ test("A pin keeps its state through later blocks, fork switches and flushes", ()
       // A pin caches what it reads, so the keys are read one at a time.
       const key = KEYS[index % KEYS.length]!;
       for (const [pin, { state }] of chain.pinned) {
-        expect(pin.view().get(key)?.join()).toBe(state.get(key)?.join());
-        expect(show(pin.view().range("", undefined, 3))).toBe(show(rangeOf(state, "", undefined, 3)));
+        expect(pin.getView().get(key)?.join()).toBe(state.get(key)?.join());
+        expect(show(pin.getView().range("", undefined, 3))).toBe(show(rangeOf(state, "", undefined, 3)));
       }
     }
   });
@@ -43,6 +43,6 @@ test.each([
   flush("x");
   pin.assertHeld();
   flush("y", "w");
-  expect(() => pin.view()).toThrow(ReadInterrupted);
+  expect(() => pin.getView()).toThrow(ReadInterrupted);
   expect(pins.open.size).toBe(0);
 });

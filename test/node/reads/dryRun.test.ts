@@ -2,10 +2,10 @@ import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import type { Application, StateAccess } from "../../../chain/execution/application.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
-import { singleSet } from "../../../chain/producers/producerSets.ts";
+import { makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { RULES_VERSION } from "../../../chain/versions.ts";
 import { application, collection, fail, onlyScheduled } from "../../../src/application/index.ts";
-import { isolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
+import { loadIsolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
 import { encodePayload } from "../../../src/application/json.ts";
 import { step } from "../../../src/application/trusted/steps.ts";
 import { withStepLimit } from "../../../src/application/trusted/sandbox.ts";
@@ -40,7 +40,7 @@ function stateWith(entries: Iterable<readonly [string, number]>): StateAccess {
 }
 
 function run(tested: Application, json: unknown, state: StateAccess, more = {}, limits = DEFAULT_LIMITS) {
-  const next = { height: 8, time: 5_000, view: 1, sets: singleSet(makeConfiguration([AUTHOR])) };
+  const next = { height: 8, time: 5_000, view: 1, sets: makeSingleSet(makeConfiguration([AUTHOR])) };
   const versions = { rules: RULES_VERSION, application: 1 };
   const setting = { application: tested, engine: "raft", limits, versions, terms: undefined, state, next } as const;
   const ran = dryRun(setting, { payload: encodePayload(json), author: AUTHOR, transactionBytes: 1_000, ...more });
@@ -92,7 +92,7 @@ describe("A dry run", () => {
 
   test("of a scheduled call warns beyond the default steps, and fails beyond the most", async () => {
     const bodies = [10, 150_000, 1_500_000].map((turns) => `for (let i = 0; i < ${turns}; i++);`);
-    const isolated = isolatedApplication(await packSource(sourceOfBodies(bodies)));
+    const isolated = loadIsolatedApplication(await packSource(sourceOfBodies(bodies)));
     const [light, heavy, tooHeavy] = [0, 1, 2].map((body) => run(isolated, { run: body }, stateWith([]), SCHEDULED));
     expect(light).not.toHaveProperty("warning");
     expect(heavy).toMatchObject({ ok: true, warning: expect.stringContaining("the option steps") });
@@ -102,7 +102,7 @@ describe("A dry run", () => {
   test("of isolated code ends at the limits of a query, also if the code catches the error", async () => {
     const reads = "for (let i = 0; i <= 10001; i++) state.rows.get(i)";
     const bodies = [reads, `try { ${reads} } catch {}`, "state.rows.set('a', 2)"];
-    const isolated = isolatedApplication(await packSource(sourceOfBodies(bodies)));
+    const isolated = loadIsolatedApplication(await packSource(sourceOfBodies(bodies)));
     const state = stateWith([["a", 1]]);
     expect([0, 1, 2].map((body) => run(isolated, { run: body }, state))).toMatchObject([
       { code: "QUERY_TOO_LARGE" },

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { encodeFailure } from "../../../chain/execution/failure.ts";
 import { EMPTY_FRONTIER } from "../../../chain/history/merkle.ts";
-import { snapshotParts } from "../../../chain/snapshot.ts";
+import { encodeSnapshotParts } from "../../../chain/snapshot.ts";
 import { concatBytes, utf8 } from "../../../base/bytes.ts";
 import { sha256 } from "../../../base/hash.ts";
 import { EarlierCollector, EarlierTransactions } from "../../../src/node/reads/earlierTransactions.ts";
@@ -31,7 +31,12 @@ function stored(value: Uint8Array): EarlierTransactions | undefined {
     { key: utf8("of the application"), value: new Uint8Array(3_000_000) },
   ];
   const place = { height: 1, id: CHAINS[0], firstHeight: 1, time: 1 };
-  const state = writeStoredSnapshot(join(dir, FIRST_STATE_FILE), place, snapshotParts(anchor, entries), () => true)!;
+  const state = writeStoredSnapshot(
+    join(dir, FIRST_STATE_FILE),
+    place,
+    encodeSnapshotParts(anchor, entries),
+    () => true,
+  )!;
   return EarlierTransactions.open(dir, { chainId: "", height: 1, id: "", applicationHeight: 1, state });
 }
 

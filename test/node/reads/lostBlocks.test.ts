@@ -35,14 +35,14 @@ test("A branch is listed once when the other one is irreversible, its newest blo
   child(child(child(root, "b1"), "b2"), "b3");
   const second = child(first, "a2");
   child(second, "c3");
-  lost.irreversible(second);
-  lost.irreversible(child(second, "a3"));
+  lost.onIrreversible(second);
+  lost.onIrreversible(child(second, "a3"));
   await lost.written;
   // A node that was killed hears of the same irreversible blocks again.
   const { lost: restarted } = open(dir);
   expect(restarted.all).toEqual(lost.all);
   expect(lost.all.map(({ block }) => block.id)).toEqual(["c3", "b3", "b2", "b1"].map(idOf));
-  restarted.irreversible(second);
+  restarted.onIrreversible(second);
   expect(restarted.all).toHaveLength(4);
   await restarted.written;
 });
@@ -58,7 +58,7 @@ test.each([
   const root = child(undefined, "root");
   const { lost } = open();
   child(child(root, "b1", first), "b2", { view: 9 });
-  lost.irreversible(child(root, "a1", { view: 2 }));
+  lost.onIrreversible(child(root, "a1", { view: 2 }));
   const why = { block: { reason, winner: { id: idOf("a1") } } };
   expect(lost.all).toMatchObject([why, why]);
   await lost.written;
@@ -74,7 +74,7 @@ test.each([
     child(node, `lost ${i}`, {}, count);
     node = child(node, `won ${i}`);
   }
-  lost.irreversible(node);
+  lost.onIrreversible(node);
   await lost.written;
   const { all } = open(dir).lost;
   expect(all[0]).toMatchObject({ block: { height: blocks }, transactions: { length: Math.min(count, 1_000) } });

@@ -6,7 +6,7 @@ import { encodeTransaction } from "../../../chain/block/transaction.ts";
 import { utf8 } from "../../../base/bytes.ts";
 import { CairnClient } from "../../../src/client/index.ts";
 import { startHttp } from "../../../src/http/server.ts";
-import { proofFile, snapshotDir, snapshotFile } from "../../../src/storage/storedSnapshot.ts";
+import { getProofPath, getSnapshotDir, getSnapshotPath } from "../../../src/storage/storedSnapshot.ts";
 import { SILENT } from "../../../src/system/logging.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { directoryOf, openFiller, proofOf, snapshotOf, startIn } from "../filledNode.ts";
@@ -24,14 +24,14 @@ test("a client asks its other nodes whether the transaction failed", async () =>
     failed = encodeTransaction({ payload: utf8("no operations"), nonce: new Uint8Array(16), expiresAt: time + 50_000 });
     return [failed];
   };
-  const blocks = Array.from({ length: BLOCKS - 1 }, () => filler.make(1));
-  await filler.finish([...blocks, filler.make(1, failing)], true);
+  const blocks = Array.from({ length: BLOCKS - 1 }, () => filler.makeBlock(1));
+  await filler.commitBlocks([...blocks, filler.makeBlock(1, failing)], true);
   await filler.close();
 
-  mkdirSync(snapshotDir(dir));
-  const snapshot = snapshotOf(dir, BLOCKS, snapshotFile(dir, BLOCKS));
+  mkdirSync(getSnapshotDir(dir));
+  const snapshot = snapshotOf(dir, BLOCKS, getSnapshotPath(dir, BLOCKS));
   const { key, genesis } = directoryOf(dir);
-  writeFileSync(proofFile(dir, BLOCKS), proofOf(snapshot.root, genesis.chainId, key));
+  writeFileSync(getProofPath(dir, BLOCKS), proofOf(snapshot.root, genesis.chainId, key));
   expect(await answerOf(["snapshot", "create", "source", "--out", "file"], root)).toMatchObject({ status: 0 });
   const restore = [
     "snapshot",

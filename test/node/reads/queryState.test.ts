@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { StoredCollection } from "../../../src/application/collection.ts";
-import { boundedForQuery } from "../../../src/node/reads/queryState.ts";
+import { withQueryReadLimits } from "../../../src/node/reads/queryState.ts";
 import { MemoryState } from "../../fixtures/memoryLedger.ts";
 
 const KEPT = { indexes: { parity: (value: number) => value % 2 }, isCounted: false };
@@ -13,7 +13,7 @@ const written = new StoredCollection<number, number>("numbers", writing, KEPT);
 for (let number = 0; number <= 10_000; number++) written.set(number, number);
 
 const numbers = () =>
-  new StoredCollection<number, number, { parity: number }>("numbers", boundedForQuery(stored), KEPT);
+  new StoredCollection<number, number, { parity: number }>("numbers", withQueryReadLimits(stored), KEPT);
 const TOO_LARGE = expect.objectContaining({ code: "QUERY_TOO_LARGE" });
 
 test.each<[string, (limit: number) => readonly unknown[]]>([
@@ -30,7 +30,7 @@ test.each<[string, (limit: number) => readonly unknown[]]>([
 test("A query may read 64 MiB, and nothing is read after that", () => {
   const value = new Uint8Array(1024 * 1024);
   let reads = 0;
-  const state = boundedForQuery({ get: () => (reads++, value), range: () => [] });
+  const state = withQueryReadLimits({ get: () => (reads++, value), range: () => [] });
   for (let read = 0; read < 64; read++) state.get("a\0");
   for (let attempt = 0; attempt < 3; attempt++) expect(() => state.get("a\0")).toThrow(TOO_LARGE);
   expect(reads).toBe(65);

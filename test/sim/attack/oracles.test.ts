@@ -3,14 +3,14 @@ import { describe, expect, it } from "vitest";
 import type { Block } from "../../../chain/block/block.ts";
 import { GENESIS_DEFAULTS } from "../../../chain/constants.ts";
 import {
-  BLOCK_TIME_OFF_MS,
-  INCLUSION_MS,
+  BLOCK_TIME_SKEW_MAX_MS,
+  INCLUSION_MAX_MS,
   RATE_SHARE_MIN,
   UNCERTIFIED_BLOCKS_MAX,
   UNCERTIFIED_BYTES_MAX,
 } from "../../../consensus/bft/guarantees.ts";
 import { assertTimeAtCommit, BlockTimeOracle } from "../../../tools/sim/oracles/guarantees/blockTimes.ts";
-import { judgeDamage } from "../../../tools/sim/oracles/guarantees/damage.ts";
+import { checkNoLastingDamage } from "../../../tools/sim/oracles/guarantees/damage.ts";
 import { InclusionOracle } from "../../../tools/sim/oracles/guarantees/inclusion.ts";
 import { ResourceOracle } from "../../../tools/sim/oracles/guarantees/resources.ts";
 import { assertNoViewChange, assertRate } from "../../../tools/sim/oracles/guarantees/throughput.ts";
@@ -27,35 +27,35 @@ describe("the oracles of the guarantees", () => {
   it("Inclusion: a transaction must neither wait too long nor be refused", () => {
     let nowMs = 0;
     const oracle = new InclusionOracle(() => nowMs);
-    oracle.submitting(0, "id", 10);
-    expect(() => oracle.stepped([{ kind: "submitted", request: 0, answers: [{ id: "id", status: "full" }] }])).toThrow(
+    oracle.onSubmit(0, "id", 10);
+    expect(() => oracle.onStep([{ kind: "submitted", request: 0, answers: [{ id: "id", status: "full" }] }])).toThrow(
       "full",
     );
-    nowMs = INCLUSION_MS;
-    oracle.stepped([]);
+    nowMs = INCLUSION_MAX_MS;
+    oracle.onStep([]);
     nowMs++;
-    expect(() => oracle.stepped([])).toThrow("has waited");
+    expect(() => oracle.onStep([])).toThrow("has waited");
   });
 
   it.each([
     ["behind", -1],
     ["ahead", 1],
   ])("Time: a block must not be too far %s, in a timely network and amid faults", (word, sign) => {
-    const [near, far] = [0, 1].map((more) => blockOf("a", { time: NOW + sign * (BLOCK_TIME_OFF_MS + more) })) as [
+    const [near, far] = [0, 1].map((more) => blockOf("a", { time: NOW + sign * (BLOCK_TIME_SKEW_MAX_MS + more) })) as [
       Block,
       Block,
     ];
-    expect(assertTimeAtCommit(near, [NOW], 0)).toBe(BLOCK_TIME_OFF_MS);
+    expect(assertTimeAtCommit(near, [NOW], 0)).toBe(BLOCK_TIME_SKEW_MAX_MS);
     expect(() => assertTimeAtCommit(far, [NOW], 0)).toThrow(word);
     const oracle = new BlockTimeOracle(() => GENESIS_DEFAULTS);
-    oracle.taken("a", [NOW]);
-    expect(() => oracle.committed(far, blockOf("parent", { time: 0 }), [NOW], 0)).toThrow(word);
+    oracle.onBlockAccepted("a", [NOW]);
+    expect(() => oracle.onCommit(far, blockOf("parent", { time: 0 }), [NOW], 0)).toThrow(word);
   });
 
   it("Time: amid faults, a block that came in time may commit at any time", () => {
     const oracle = new BlockTimeOracle(() => GENESIS_DEFAULTS);
-    oracle.taken("a", [NOW]);
-    expect(() => oracle.committed(blockOf("a"), blockOf("parent", { time: 0 }), [2 * NOW], 0)).not.toThrow();
+    oracle.onBlockAccepted("a", [NOW]);
+    expect(() => oracle.onCommit(blockOf("a"), blockOf("parent", { time: 0 }), [2 * NOW], 0)).not.toThrow();
   });
 
   it("Throughput: clients must keep their share of the rate", () => {
@@ -66,9 +66,9 @@ describe("the oracles of the guarantees", () => {
   it("Throughput: turns pass without a view change, and the one that replaces a dead leader is seen", () => {
     const cluster = openBftCluster(4, { settings: { tenureBlocks: 2 } });
     cluster.simulation.listeners.push({
-      sent: (node, _, lane, parts) => void (lane === "urgent" && assertNoViewChange(node.index, parts)),
+      onSend: (node, _, lane, parts) => void (lane === "urgent" && assertNoViewChange(node.index, parts)),
     });
-    cluster.grow(0, 12);
+    cluster.growChain(0, 12);
     cluster.advance(500);
     const { leader } = cluster;
     cluster.crash(leader);
@@ -80,10 +80,10 @@ describe("the oracles of the guarantees", () => {
       blockOf(`${i}`, { parent: `${i - 1}` }),
     );
     const oracle = new ResourceOracle((id) => blocks[Number(id)]);
-    oracle.certified("0");
-    expect(() => oracle.held(0, "on disk", blocks)).toThrow(`${UNCERTIFIED_BLOCKS_MAX + 1} blocks`);
-    oracle.certified("1");
-    expect(oracle.held(0, "on disk", [...blocks, blockOf("next", { view: 2 })]).blocks).toBe(
+    oracle.onCertified("0");
+    expect(() => oracle.checkQuota(0, "on disk", blocks)).toThrow(`${UNCERTIFIED_BLOCKS_MAX + 1} blocks`);
+    oracle.onCertified("1");
+    expect(oracle.checkQuota(0, "on disk", [...blocks, blockOf("next", { view: 2 })]).blocks).toBe(
       UNCERTIFIED_BLOCKS_MAX + 1,
     );
   });
@@ -91,8 +91,8 @@ describe("the oracles of the guarantees", () => {
   it("Resources: one block may exceed the quota of bytes", () => {
     const oracle = new ResourceOracle(() => undefined);
     const blocks = ["a", "b", "c"].map((id) => blockOf(id, { bytes: 0.6 * UNCERTIFIED_BYTES_MAX }));
-    oracle.held(0, "in memory", blocks.slice(1));
-    expect(() => oracle.held(0, "in memory", blocks)).toThrow("3 blocks");
+    oracle.checkQuota(0, "in memory", blocks.slice(1));
+    expect(() => oracle.checkQuota(0, "in memory", blocks)).toThrow("3 blocks");
   });
 
   it("Damage: a producer that is synced but does not vote is found", () => {
@@ -101,6 +101,8 @@ describe("the oracles of the guarantees", () => {
     cluster.crash(other);
     cluster.damageDisk(other, "record");
     cluster.start(other);
-    expect(() => cluster.simulation.run(judgeDamage(cluster.simulation))).toThrow(`node ${other} does not vote`);
+    expect(() => cluster.simulation.run(checkNoLastingDamage(cluster.simulation))).toThrow(
+      `node ${other} does not vote`,
+    );
   });
 });

@@ -1,19 +1,19 @@
 /** Programs of attackers, the search among them, and `cairn sim --faults attack`. */
 import { afterEach, describe, expect, it, vi } from "vitest";
 import type { Attack, AttackResult } from "../../../tools/sim/attack/attack.ts";
-import { drawProgram, mutated, readProgram, writeProgram } from "../../../tools/sim/attack/program.ts";
-import { Search } from "../../../tools/sim/attack/search.ts";
+import { drawProgram, mutateProgram, readProgram, writeProgram } from "../../../tools/sim/attack/program.ts";
+import { AttackSearch } from "../../../tools/sim/attack/search.ts";
 import { run } from "../../../tools/sim/command.ts";
-import { Dice } from "../../../tools/sim/world/dice.ts";
+import { SeededRandom } from "../../../tools/sim/world/seededRandom.ts";
 
 afterEach(() => vi.restoreAllMocks());
 
 describe("the search for attacks", () => {
   it("Every drawn or mutated program reads back from its text", () => {
-    const dice = new Dice(1);
+    const dice = new SeededRandom(1);
     let program = drawProgram(dice);
     for (let i = 0; i < 2_000; i++) {
-      program = i % 20 === 0 ? drawProgram(dice) : mutated(program, dice);
+      program = i % 20 === 0 ? drawProgram(dice) : mutateProgram(program, dice);
       expect(readProgram(writeProgram(program))).toEqual({ ok: true, value: program });
     }
   });
@@ -22,7 +22,7 @@ describe("the search for attacks", () => {
     const figures = { inclusionMs: 0, timeOffMs: 0, rateLost: 0, blocks: 0, bytes: 0, recoveryMs: 0 };
     const countSteps = ({ program }: Attack): AttackResult =>
       ({ figures: { ...figures, blocks: 100 * program.steps.length } }) as AttackResult;
-    const search = new Search(1_000);
+    const search = new AttackSearch(1_000);
     for (let seed = 1; seed <= 100; seed++) search.next(seed, countSteps);
     expect([...search.worst.keys()]).toEqual(["blocks"]);
     expect(search.worst.get("blocks")?.attack.program.steps).toHaveLength(10);

@@ -1,13 +1,13 @@
 /** The worst programs that searches have found, and those that broke a guarantee of release 0.3.0. All guarantees hold. */
 import { describe, expect, it } from "vitest";
-import { type Figures, runAttack } from "../../../tools/sim/attack/attack.ts";
+import { type AttackMetrics, runAttack } from "../../../tools/sim/attack/attack.ts";
 import { readProgram } from "../../../tools/sim/attack/program.ts";
 
 /** Start of a program whose producer helps no other leader, and opens its own view. */
 const WITHHOLDING = "producer,holdVotes:0,holdViewChanges:0,empty:1,wait:20";
 
 /** Each row has a program's effect, its seed and text, and figures that it must reach, because it would otherwise test nothing. */
-const WORST: readonly (readonly [what: string, seed: number, program: string, least: Partial<Figures>])[] = [
+const WORST: readonly (readonly [what: string, seed: number, program: string, least: Partial<AttackMetrics>])[] = [
   ["hides behind closing blocks from the future", 1, "producer,decoy:60000,vote:1,wait:450", {}],
   [
     "commits an empty block just before each timeout",
@@ -45,7 +45,7 @@ describe("attacks on the guarantees of BFT", () => {
     const { violation, figures } = runAttack({ seed, program: program.value, durationMs: 20_000 });
     expect(violation).toBeUndefined();
     for (const [name, value] of Object.entries(least))
-      expect(figures[name as keyof Figures], name).toBeGreaterThanOrEqual(value);
+      expect(figures[name as keyof AttackMetrics], name).toBeGreaterThanOrEqual(value);
   });
 
   it("A leader's successor executes a slow block that was hidden from it while the others do", () => {

@@ -26,7 +26,7 @@ function costOfBlocks(engine: EngineName, producers: number, pauseMs: number, op
     engine,
     ...options,
     listener: {
-      stepped: (node, _input, effects) => {
+      onStep: (node, _input, effects) => {
         cost.steps++;
         cost.checks += node.checksInStep;
         for (const effect of effects) {

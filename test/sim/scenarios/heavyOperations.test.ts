@@ -10,7 +10,7 @@ import { countViewChanges } from "../../fixtures/viewChanges.ts";
 /** The leader's view, when all transactions that were submitted are committed. */
 function committed(cluster: Cluster, count: number, boundMs: number): number {
   const { workload } = cluster.simulation;
-  cluster.until("all are irreversible", () => workload.counts.irreversible === count, boundMs);
+  cluster.runUntil("all are irreversible", () => workload.counts.irreversible === count, boundMs);
   expect(workload.counts.expired).toBe(0);
   return cluster.status(cluster.leader).engine.view;
 }
@@ -42,14 +42,14 @@ describe.each<[EngineName, number]>([
       heavy: () => 20_000,
       listener: {
         // A stored certificate must be that of an irreversible block, because proofs are made from the stored chain.
-        persisted: (_, { irreversible }) => {
+        onPersist: (_, { irreversible }) => {
           if (irreversible?.below !== undefined)
             expect(irreversible.below.height).toBeLessThanOrEqual(irreversible.height);
         },
       },
     });
     const stopped = cluster.leader;
-    const [other] = cluster.others(stopped) as [number];
+    const [other] = cluster.listOtherNodes(stopped) as [number];
     /** Keeps every node busy for four fifths of the time. */
     const write = (ms: number): void => {
       for (let passed = 0; passed < ms; passed += 100) {

@@ -9,7 +9,7 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
   it("An idle chain gets one irreversible block in each interval, also after its leader dies, and none without a quorum", () => {
     // The follower lacks the setting, and the chain has the first rules.
     const settingsOf = (index: number) => ({ idleBlockMs: index < 4 ? INTERVAL_MS : 0 });
-    const cluster = Cluster.open(4, { engine, followers: 1, rules: 1, settingsOf });
+    const cluster = Cluster.open(4, { engine, followers: 1, rules: 1, getNodeSettings: settingsOf });
     /** Blocks that open a view do not count: under BFT one follows at the end of each turn. */
     const blocksIn = (intervals: number): number => {
       const before = cluster.node(4).replica.ledger.irreversible;
@@ -37,7 +37,7 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
   it("Producers with the setting do not replace a leader that lacks it", () => {
     const { leader } = Cluster.open(4, { engine });
     const settingsOf = (index: number) => ({ idleBlockMs: index === leader ? 0 : INTERVAL_MS });
-    const cluster = Cluster.open(4, { engine, settingsOf });
+    const cluster = Cluster.open(4, { engine, getNodeSettings: settingsOf });
     const view = cluster.simulation.oracles.views.highestView;
     cluster.advance(4 * INTERVAL_MS);
     expect(cluster.up.map((index) => cluster.status(index).engine.view)).toEqual([view, view, view, view]);

@@ -18,7 +18,7 @@ function runLoad(engine: EngineName, workMs: number, blockMs: number) {
   const cluster = Cluster.open(producers, { engine, heavy: () => (executions++, 1_000 * TRANSACTION_MS) });
   const { workload, listeners, queue } = cluster.simulation;
   listeners.push({
-    stepped: (node, _, effects) => {
+    onStep: (node, _, effects) => {
       for (const effect of effects)
         if (effect.kind === "head")
           node.pausedUntil = Math.max(node.pausedUntil, queue.now) + 1_000 * blockMs * effect.applied;
@@ -29,7 +29,9 @@ function runLoad(engine: EngineName, workMs: number, blockMs: number) {
   let sent = 0;
   for (let ms = 0; ms < WARM_MS + RUN_MS; ms++) {
     const done = workload.counts.irreversible;
-    const next = Array.from({ length: workMs / TRANSACTION_MS - sent + done }, () => workload.ofSize(node, 100));
+    const next = Array.from({ length: workMs / TRANSACTION_MS - sent + done }, () =>
+      workload.makeSizedTransaction(node, 100),
+    );
     sent += next.length;
     if (next.length > 0) workload.submit(node, next);
     if (next.length > 0 && ms >= WARM_MS) commits.push({ ms, done });

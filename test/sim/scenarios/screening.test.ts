@@ -35,7 +35,7 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
     };
     const cluster = Cluster.closed(4, { engine, followers: 1, tested });
     for (; starting <= FOLLOWER; starting++) cluster.start(starting);
-    cluster.elect();
+    cluster.awaitLeader();
     cluster.advance(500);
     const send = (at: number, operation: object): string => {
       next = operation;
@@ -45,10 +45,10 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
     const view = oracles.views.highestView;
     const disconnected: unknown[] = [];
     listeners.push({
-      stepped: (_, __, effects) => void disconnected.push(...effects.filter(({ kind }) => kind === "disconnect")),
+      onStep: (_, __, effects) => void disconnected.push(...effects.filter(({ kind }) => kind === "disconnect")),
     });
     const expectExpired = (count: number): void => {
-      cluster.until("they expire", () => workload.counts.expired === count, EXPIRED_MS);
+      cluster.runUntil("they expire", () => workload.counts.expired === count, EXPIRED_MS);
       expect(cluster.up.map((index) => cluster.status(index).engine.view)).toEqual(cluster.up.map(() => view));
       expect(cluster.up.flatMap((index) => cluster.status(index).peers).filter(({ score }) => score > 0)).toEqual([]);
       expect(disconnected).toEqual([]);
@@ -61,26 +61,26 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
     const countChecks = (at: number): number => {
       checks = 0;
       const id = send(at, { enter: {} });
-      cluster.until("it is in a block", () => cluster.placeOf(id) !== undefined, 2_000);
+      cluster.runUntil("it is in a block", () => cluster.findPosition(id) !== undefined, 2_000);
       return checks;
     };
-    expect([cluster.leader, cluster.others(cluster.leader)[0], FOLLOWER].map(countChecks)).toEqual([1, 2, 2]);
+    expect([cluster.leader, cluster.listOtherNodes(cluster.leader)[0], FOLLOWER].map(countChecks)).toEqual([1, 2, 2]);
   });
 
   it("The leader drops what a node without the checks forwards, and proves that it has expired", () => {
     const { cluster, send, expectExpired } = open(FOLLOWER);
     const dirty = send(FOLLOWER, { enter: { born: "secret" } });
     const lock = send(FOLLOWER, { lock: {} });
-    cluster.until("the door is locked", () => cluster.placeOf(lock) !== undefined, 2_000);
+    cluster.runUntil("the door is locked", () => cluster.findPosition(lock) !== undefined, 2_000);
     const late = send(FOLLOWER, { enter: {} });
     expectExpired(2);
-    expect([cluster.placeOf(dirty), cluster.placeOf(late)]).toEqual([undefined, undefined]);
+    expect([cluster.findPosition(dirty), cluster.findPosition(late)]).toEqual([undefined, undefined]);
   });
 
   it("A producer does not suspect the leader for a transaction that was admitted when it was submitted", () => {
     const { cluster, send, expectExpired } = open();
     send(cluster.leader, { lock: {} });
-    send(cluster.others(cluster.leader)[0] as number, { enter: {} });
+    send(cluster.listOtherNodes(cluster.leader)[0] as number, { enter: {} });
     expectExpired(1);
     expect(cluster.simulation.workload.counts).toMatchObject({ irreversible: 1, refused: 0 });
   });
@@ -90,7 +90,7 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
 
   it("A producer does not suspect the leader for a transaction whose deadline passes on an idle chain", () => {
     const { cluster, send, expectExpired } = open();
-    send(cluster.others(cluster.leader)[0] as number, { enter: {} });
+    send(cluster.listOtherNodes(cluster.leader)[0] as number, { enter: {} });
     closesAt = 0;
     expectExpired(1);
   });

@@ -18,15 +18,15 @@ describe("nodes that are killed at a write", () => {
     let writes = 0;
     let killed = false;
     cluster.simulation.listeners.push({
-      persisted: ({ index }) => {
+      onPersist: ({ index }) => {
         if (index !== 0 || ++writes !== write) return;
         killed = true;
         const { queue } = cluster.simulation;
-        queue.schedule(queue.now, () => (all ? cluster.others() : [0]).forEach((each) => cluster.crash(each)));
+        queue.schedule(queue.now, () => (all ? cluster.listOtherNodes() : [0]).forEach((each) => cluster.crash(each)));
       },
     });
     cluster.startAll();
-    cluster.underLoad(() => {
+    cluster.runUnderLoad(() => {
       cluster.advance(2_500);
       cluster.startAll();
       cluster.advance(500);
@@ -48,7 +48,7 @@ describe("nodes that are killed at a write", () => {
 describe("an unreadable block", () => {
   it("The node fetches it again from peers before it takes part, and never sends the damaged one", () => {
     const cluster = Cluster.open(3, { seed: 2 });
-    const [victim, other] = cluster.others(cluster.leader) as [number, number];
+    const [victim, other] = cluster.listOtherNodes(cluster.leader) as [number, number];
     cluster.commit(cluster.leader, 2);
     // While one of the others is away, the ack of the victim commits the block. Then the victim does not get the
     // certificate.
@@ -57,7 +57,7 @@ describe("an unreadable block", () => {
     cluster.submit(cluster.leader);
     const old = cluster.leader;
     const height = cluster.height(old);
-    cluster.until("its ack has committed the block", () => cluster.height(old) > height, 1_000);
+    cluster.runUntil("its ack has committed the block", () => cluster.height(old) > height, 1_000);
     const { id } = cluster.head(victim);
     expect([cluster.height(victim), cluster.node(victim).disk.has(id)]).toEqual([height, true]);
     cluster.crash(victim);
@@ -68,11 +68,11 @@ describe("an unreadable block", () => {
     cluster.start(victim);
     cluster.start(other);
     cluster.advance(5_000);
-    expect(cluster.simulation.leader()).toBeUndefined();
+    expect(cluster.simulation.findLeader()).toBeUndefined();
     expect(cluster.status(victim).engine.status).toBe("recovering");
     cluster.start(old);
-    cluster.until("it has the block again", () => cluster.node(victim).disk.has(id), 5_000);
-    cluster.elect();
+    cluster.runUntil("it has the block again", () => cluster.node(victim).disk.has(id), 5_000);
+    cluster.awaitLeader();
     cluster.settle();
     expect(cluster.status(victim).engine.status).not.toBe("recovering");
   });
@@ -87,7 +87,7 @@ describe("a disk that cannot be read", () => {
     cluster.start(1);
     cluster.advance(15_000);
     expect(cluster.height(1)).toBe(0);
-    cluster.until("the follower has all", () => cluster.height(1) === cluster.height(0), 40_000);
+    cluster.runUntil("the follower has all", () => cluster.height(1) === cluster.height(0), 40_000);
     cluster.settle();
   });
 });
@@ -107,20 +107,20 @@ describe("full disks", () => {
     cluster.advance(5_900);
     expect(cluster.up.map((index) => cluster.height(index))).toEqual(heights);
     expect(records(cluster)).toEqual(before);
-    expect(cluster.placeOf(id as string)).toBeUndefined();
+    expect(cluster.findPosition(id as string)).toBeUndefined();
     cluster.settle();
-    expect(cluster.placeOf(id as string)).toBeDefined();
+    expect(cluster.findPosition(id as string)).toBeDefined();
   });
 
   it("No leader is elected while the disks of a majority are full", () => {
     const cluster = Cluster.open(3);
-    const [first, second] = cluster.others(cluster.leader) as [number, number];
+    const [first, second] = cluster.listOtherNodes(cluster.leader) as [number, number];
     cluster.node(first).fillDisk(20_000);
     cluster.node(second).fillDisk(20_000);
     cluster.crash(cluster.leader);
     cluster.advance(19_000);
-    expect(cluster.simulation.leader()).toBeUndefined();
-    cluster.elect(undefined, 5_000);
+    expect(cluster.simulation.findLeader()).toBeUndefined();
+    cluster.awaitLeader(undefined, 5_000);
     cluster.commit(cluster.leader);
     cluster.startAll();
     cluster.settle();
@@ -131,9 +131,9 @@ describe("full disks", () => {
     const full = cluster.leader;
     cluster.simulation.beginWorkload();
     cluster.node(full).fillDisk(60_000);
-    cluster.until("it gives up", () => cluster.status(full).engine.status !== "leader", 8_000);
+    cluster.runUntil("it gives up", () => cluster.status(full).engine.status !== "leader", 8_000);
     const height = cluster.height(full);
-    const leader = cluster.elect(full);
+    const leader = cluster.awaitLeader(full);
     cluster.advance(40_000);
     expect(cluster.leader).toBe(leader);
     expect(cluster.height(full)).toBe(height);
@@ -143,7 +143,7 @@ describe("full disks", () => {
 
   it("A disk that is full for long does not fill the memory, and the node catches up when there is room", () => {
     const cluster = Cluster.open(3, { workload: { ...NO_WORKLOAD, transactionsPerSecond: 100 } });
-    const full = cluster.others(cluster.leader)[0] as number;
+    const full = cluster.listOtherNodes(cluster.leader)[0] as number;
     cluster.simulation.beginWorkload();
     cluster.node(full).fillDisk(40_000);
     // The oracle of bounds checks the memory meanwhile.
@@ -161,7 +161,7 @@ describe("full disks", () => {
 
   it("A node that dies while its disk is full has promised nothing of what it could not write", () => {
     const cluster = Cluster.open(3);
-    const victim = cluster.others(cluster.leader)[0] as number;
+    const victim = cluster.listOtherNodes(cluster.leader)[0] as number;
     cluster.commit(cluster.leader, 3);
     cluster.advance(500);
     const { irreversibleHeight } = cluster.node(victim).disk;
@@ -178,21 +178,21 @@ describe("a lost disk", () => {
   it("A producer fetches the chain from its peers, and votes no more", () => {
     const cluster = Cluster.open(3);
     for (let i = 0; i < 20; i++) cluster.commit(i % 3);
-    const victim = cluster.others(cluster.leader)[0] as number;
+    const victim = cluster.listOtherNodes(cluster.leader)[0] as number;
     loseDisk(cluster, victim);
     cluster.start(victim);
     cluster.settle();
     expect(cluster.status(victim).engine.status).toBe("recovering");
     // The vote of the victim does not count, so that no leader is elected when another producer is away.
-    const other = cluster.others(victim, cluster.leader)[0] as number;
+    const other = cluster.listOtherNodes(victim, cluster.leader)[0] as number;
     cluster.crash(other);
     cluster.crash(cluster.leader);
     cluster.startAll();
     cluster.crash(other);
     cluster.advance(8_000);
-    expect(cluster.simulation.leader()).toBeUndefined();
+    expect(cluster.simulation.findLeader()).toBeUndefined();
     cluster.startAll();
-    cluster.elect();
+    cluster.awaitLeader();
     cluster.settle();
   });
 
@@ -201,14 +201,14 @@ describe("a lost disk", () => {
     for (let i = 0; i < 100; i++) cluster.commit(0);
     loseDisk(cluster, 1);
     cluster.start(1);
-    cluster.until("it has all", () => cluster.height(1) === cluster.height(0), 10_000);
+    cluster.runUntil("it has all", () => cluster.height(1) === cluster.height(0), 10_000);
     cluster.settle();
   });
 
   function loseDisk({ simulation }: Cluster, index: number): void {
     simulation.crash(index);
     simulation.node(index).damageDisk("disk");
-    simulation.oracles.damaged(simulation.node(index), "disk");
+    simulation.oracles.onDiskDamage(simulation.node(index), "disk");
   }
 });
 
@@ -219,7 +219,7 @@ describe("the state database", () => {
       cluster.commit(cluster.leader);
       cluster.advance(120);
     }
-    const victim = cluster.others(cluster.leader)[0] as number;
+    const victim = cluster.listOtherNodes(cluster.leader)[0] as number;
     cluster.crash(victim);
     const { stateDisk } = cluster.node(victim);
     const before = stateDisk.height;
@@ -239,9 +239,9 @@ describe("a Raft producer restored from an old backup (docs/design/protocol.md, 
    */
   function restored(): { readonly cluster: Cluster; readonly voter: number; readonly leader: number } {
     const cluster = Cluster.closed(3, { seed: 3, backsUp: true });
-    cluster.cutOff(2);
+    cluster.isolate(2);
     cluster.startAll();
-    const leader = cluster.elect();
+    const leader = cluster.awaitLeader();
     const voter = 1 - leader;
     cluster.commit(leader, 3);
     cluster.crash(voter);
@@ -257,16 +257,16 @@ describe("a Raft producer restored from an old backup (docs/design/protocol.md, 
       const record = raftRecordMessage.decode(cluster.node(voter).disk.record as Uint8Array);
       return record.ok && record.value.outdated === true;
     };
-    cluster.until("it knows that its record is old", isOutdated, 2_000);
-    cluster.cutOff(leader);
+    cluster.runUntil("it knows that its record is old", isOutdated, 2_000);
+    cluster.isolate(leader);
     cluster.join([2], [voter]);
     cluster.advance(10_000);
-    expect(cluster.simulation.leader([cluster.node(2), cluster.node(voter)])).toBeUndefined();
+    expect(cluster.simulation.findLeader([cluster.node(2), cluster.node(voter)])).toBeUndefined();
     // The producer does not vote after a restart either, and follows the chain like a node outside the producer set.
     cluster.crash(voter);
     cluster.heal();
     cluster.start(voter);
-    cluster.elect(undefined, 15_000);
+    cluster.awaitLeader(undefined, 15_000);
     cluster.commit(cluster.leader);
     cluster.settle();
     expect(cluster.status(voter).engine.status).toBe("recovering");
@@ -274,7 +274,7 @@ describe("a Raft producer restored from an old backup (docs/design/protocol.md, 
 
   it("It votes twice when it is linked only with a node that knows none of its votes (a known limit)", () => {
     const { cluster, voter, leader } = restored();
-    cluster.cutOff(leader);
+    cluster.isolate(leader);
     cluster.join([2], [voter]);
     cluster.start(voter);
     expect(() => cluster.advance(10_000)).toThrow("a producer votes once in each view [R1]");
@@ -296,7 +296,7 @@ function open(engine: EngineName): Cluster {
   const faults = { ...NO_FAULTS, disk: { typicalMs: 2 * WRITE_MS, capMs: WRITE_MS } };
   const cluster = Cluster.closed(engine === "bft" ? 4 : 3, { engine, faults });
   cluster.startAll();
-  cluster.elect(undefined, 2 * COMMIT_MS);
+  cluster.awaitLeader(undefined, 2 * COMMIT_MS);
   return cluster;
 }
 
@@ -304,7 +304,7 @@ function commit(cluster: Cluster, at: number, boundMs: number): void {
   const { workload } = cluster.simulation;
   const before = workload.counts.irreversible;
   cluster.submit(at);
-  cluster.until("a transaction is committed", () => workload.counts.irreversible > before, boundMs);
+  cluster.runUntil("a transaction is committed", () => workload.counts.irreversible > before, boundMs);
 }
 
 const viewOf = (cluster: Cluster, at: number): number => cluster.status(at).engine.view;
@@ -331,7 +331,7 @@ describe.each(["raft", "vsr", "bft"] as const)("slow disks under %s", (engine) =
     const view = viewOf(cluster, leader);
     commit(cluster, leader, COMMIT_MS);
     cluster.crash(leader);
-    const [other] = cluster.others(leader) as [number];
+    const [other] = cluster.listOtherNodes(leader) as [number];
     commit(cluster, other, 3 * COMMIT_MS);
     expect(viewOf(cluster, other)).toBeLessThanOrEqual(view + 2);
   });
@@ -346,7 +346,7 @@ describe.each(["raft", "vsr"] as const)("a linearizable read under %s with slow 
     cluster.advance(20);
     const { seen } = cluster.reads;
     cluster.read(leader);
-    cluster.until("the read is answered", () => cluster.reads.seen > seen, 50);
+    cluster.runUntil("the read is answered", () => cluster.reads.seen > seen, 50);
     expect(cluster.status(leader).head.height).toBeGreaterThan(cluster.height(leader));
   });
 });

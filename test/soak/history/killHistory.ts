@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { cpSync, existsSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { seededRandom } from "../../../base/random.ts";
+import { createSeededRandom } from "../../../base/random.ts";
 import { readNodeKey } from "../../../src/directory/keys.ts";
 import { ChainReader } from "../../../src/storage/chain/chainReader.ts";
 import { PACKAGE } from "../../../tools/bench/project.ts";
-import { copyChain, provideChain } from "../../../tools/bench/years/keptChains.ts";
+import { copyChain, ensureAgedChain } from "../../../tools/bench/years/chainCache.ts";
 import { CAIRN, NodeProcess, poll, runProgram } from "../../../tools/network/processes.ts";
-import { differences, readStopped } from "../../../tools/network/stoppedNodes.ts";
+import { listDifferences, readStoppedNode } from "../../../tools/network/stoppedNodes.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import type { SoakOptions, SoakReport } from "../underLoad.ts";
 import { Killer, type NodeStep } from "./killer.ts";
@@ -30,16 +30,19 @@ interface Scene {
 export async function killDuringHistory(options: SoakOptions): Promise<SoakReport> {
   const { blocks, seed, port, dir, note } = options;
   const age = { blocks, entries: 6 * blocks, changes: Math.ceil(blocks / 100) };
-  const kept = await provideChain(dir || scratchDirectory(), age, { checkout: PACKAGE, basePort: port });
+  const kept = await ensureAgedChain(dir || scratchDirectory(), age, { checkout: PACKAGE, basePort: port });
   const consortium = copyChain(kept, scratchDirectory());
   const producers = consortium.nodes.slice(0, -1);
   const [source, , , victim, template] = consortium.nodes;
   await Promise.all(producers.map((node) => node.start(SNAPSHOTS)));
-  const [killer, witness] = [new Killer(seededRandom(seed), options), new Witness(source, seededRandom(~seed))];
+  const [killer, witness] = [
+    new Killer(createSeededRandom(seed), options),
+    new Witness(source, createSeededRandom(~seed)),
+  ];
   const scene: Scene = { source, killer, witness, blocks, template, backup: `${source.node.dir}.backup`, newNodes: [] };
   const { faults, reads, acknowledged } = witness;
   try {
-    await poll("a signed snapshot", TIMEOUT_MS, async () => (await source.status()).snapshot);
+    await poll("a signed snapshot", TIMEOUT_MS, async () => (await source.fetchStatus()).snapshot);
     await killJoin(scene);
     await killBackup(scene);
     await killRestore(scene);
@@ -47,19 +50,19 @@ export async function killDuringHistory(options: SoakOptions): Promise<SoakRepor
     await killProducer(scene, victim);
     await witness.stop();
     note("  checks the nodes");
-    const { height } = await consortium.awaitEqual();
+    const { height } = await consortium.awaitConvergence();
     for (const node of [...scene.newNodes, victim]) {
       await awaitHistory(node, height);
       await witness.checkOperations(node);
-      assert.equal(await node.end("SIGTERM"), 0);
+      assert.equal(await node.stop("SIGTERM"), 0);
     }
-    await consortium.endAll();
+    await consortium.stopAll();
     await checkFiles(source, [...scene.newNodes, victim]);
   } catch (error) {
     faults.unshift(error.stack);
   } finally {
     await witness.stop();
-    await Promise.all([...producers, ...scene.newNodes].map((node) => node.end("SIGKILL")));
+    await Promise.all([...producers, ...scene.newNodes].map((node) => node.stop("SIGKILL")));
   }
   const ofWitness = { acknowledged: acknowledged.length, "right answers": reads.right, refusals: reads.refused };
   return { figures: { ...killer.counts, ...ofWitness }, faults: faults.slice(0, 20) };
@@ -97,7 +100,7 @@ async function killRestore(scene: Scene): Promise<void> {
   if (!isRestored()) await run(restore);
   await scene.killer.killNode(node, describeBackfill(node, "a backup"));
   await awaitHistory(node, scene.blocks);
-  await node.end("SIGKILL");
+  await node.stop("SIGKILL");
   await admit(scene, node);
 }
 
@@ -114,7 +117,7 @@ async function killArchive(scene: Scene): Promise<void> {
 /** A producer prunes its blocks, and then fetches them again. */
 async function killProducer({ killer, witness, blocks }: Scene, node: NodeProcess): Promise<void> {
   witness.subject = node;
-  await node.end("SIGKILL");
+  await node.stop("SIGKILL");
   let first = 1;
   witness.isPruning = true;
   await killer.killNode(node, {
@@ -127,7 +130,7 @@ async function killProducer({ killer, witness, blocks }: Scene, node: NodeProces
   witness.isPruning = false;
   await killer.killNode(node, describeBackfill(node, "peers"));
   await awaitHistory(node, blocks);
-  await node.end("SIGKILL");
+  await node.stop("SIGKILL");
   let hasFlushed: (() => boolean) | undefined;
   await killer.killNode(node, {
     name: "or just after a flush of the state and its tree",
@@ -190,8 +193,8 @@ async function awaitHistory(node: NodeProcess, height: number): Promise<void> {
 }
 
 async function checkFiles(source: NodeProcess, nodes: readonly NodeProcess[]): Promise<void> {
-  const stopped = [source, ...nodes].map(({ node }) => readStopped(node.name, node.dir));
-  assert.deepEqual(differences(stopped), []);
+  const stopped = [source, ...nodes].map(({ node }) => readStoppedNode(node.name, node.dir));
+  assert.deepEqual(listDifferences(stopped), []);
   for (const { transactions } of stopped) assert.equal(transactions.repeated, 0);
   for (const [index, { node }] of nodes.entries()) {
     const { checks } = JSON.parse(await run(["inspect", node.dir, "verify", "--json"]));
@@ -202,7 +205,7 @@ async function checkFiles(source: NodeProcess, nodes: readonly NodeProcess[]): P
 function readFirstHeight({ node }: NodeProcess): number {
   const reader = ChainReader.open(node.dir);
   try {
-    return reader.firstHeight();
+    return reader.readFirstHeight();
   } finally {
     reader.close();
   }

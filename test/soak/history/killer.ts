@@ -5,7 +5,7 @@ import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Random } from "../../../base/random.ts";
 import type { NodeStatus } from "../../../src/api/node.ts";
-import { CAIRN, endWithThisProcess, type NodeProcess, poll } from "../../../tools/network/processes.ts";
+import { CAIRN, killOnExit, type NodeProcess, poll } from "../../../tools/network/processes.ts";
 import type { SoakOptions } from "../underLoad.ts";
 import { request, TIMEOUT_MS } from "./witness.ts";
 
@@ -39,7 +39,7 @@ export class Killer {
         return hasBegun((await request(`${node.url}/v1/status`))?.body ?? {}) || undefined;
       }).catch((error) => Promise.reject(new Error(`${name}: ${error}\n${node.stderr}`)));
       await sleep(this.#random.below(withinMs));
-      if ((await node.end("SIGKILL")) !== "SIGKILL") throw new Error(`${name}: the node has failed:\n${node.stderr}`);
+      if ((await node.stop("SIGKILL")) !== "SIGKILL") throw new Error(`${name}: the node has failed:\n${node.stderr}`);
       await started;
       const isInside = wasInterrupted();
       this.#count(isInside ? `kills during ${name}` : "kills just after a step");
@@ -57,7 +57,7 @@ export class Killer {
     for (let kills = 0; kills < this.#options.times; kills++) {
       const hasBegun = watch();
       const child = spawn(process.execPath, [CAIRN, ...words]);
-      endWithThisProcess(child, () => child.kill("SIGKILL"));
+      killOnExit(child, () => child.kill("SIGKILL"));
       const ended = Promise.all([once(child, "exit"), text(child.stdout), text(child.stderr)]);
       await poll(name, TIMEOUT_MS, async () => child.exitCode !== null || hasBegun() || undefined);
       await Promise.race([ended, sleep(this.#random.below(withinMs))]);

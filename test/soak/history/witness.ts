@@ -64,7 +64,7 @@ export class Witness {
   }
 
   async #write(): Promise<void> {
-    const { chainId } = await this.#source.status();
+    const { chainId } = await this.#source.fetchStatus();
     const register = { id: `new ${this.acknowledged.length}` };
     const transaction = signOperations(chainId, readAdminKey(this.#source.node.dir), { register });
     const outcome = await this.#client.submit(transaction, { timeoutMs: TIMEOUT_MS });

@@ -1,9 +1,9 @@
 /** Compares every certificate and every row of its indexes in a stopped node with what version 2 must have. */
 import { isDeepStrictEqual } from "node:util";
-import { indexPrefix } from "../../../src/application/indexes.ts";
+import { toIndexPrefix } from "../../../src/application/indexes.ts";
 import { decodeJson } from "../../../src/application/json.ts";
 import { decodeKey, encodeKey } from "../../../src/application/key.ts";
-import { StateReader, stateReader } from "../../../src/storage/derived/stateDatabase.ts";
+import { StateReader, toCoreStateReader } from "../../../src/storage/derived/stateDatabase.ts";
 import { NEW_TITLE, type Write } from "./issuers.ts";
 import { describeCertificate } from "./registry.ts";
 
@@ -14,13 +14,13 @@ const INDEXES = Object.entries({ issuedAt: "issuedAt", document: "documentHash",
 const PAGE_ROWS = 10_000;
 const FAULTS_MAX = 10;
 
-type State = ReturnType<typeof stateReader>;
+type State = ReturnType<typeof toCoreStateReader>;
 
 /** @param entries number of certificates in the first state */
 export function checkFinalState(dir: string, entries: number, writes: readonly Write[]): string[] {
   const reader = StateReader.open(dir);
   try {
-    return findFaults(stateReader(reader), entries, writes).take(FAULTS_MAX).toArray();
+    return findFaults(toCoreStateReader(reader), entries, writes).take(FAULTS_MAX).toArray();
   } finally {
     reader.close();
   }
@@ -49,7 +49,7 @@ function* findFaults(state: State, entries: number, writes: readonly Write[]): G
     if (!isDeepStrictEqual(certificate, expected))
       yield `${id} is ${JSON.stringify(certificate)}, not ${JSON.stringify(expected)}`;
     for (const [index, field] of INDEXES)
-      if (state.get(indexPrefix(COLLECTION, index) + encodeKey(expected[field]) + encoded) === undefined)
+      if (state.get(toIndexPrefix(COLLECTION, index) + encodeKey(expected[field]) + encoded) === undefined)
         yield `the index ${index} lacks ${id}`;
   }
   if (found.old !== entries) yield `${found.old} of the first ${entries} certificates are left`;

@@ -1,7 +1,7 @@
 /** The load of the registry. Writes begin at a fixed rate, so a pause of the chain shows in all that fall into it. */
 import { CairnClient } from "../../../src/client/index.ts";
 import { generateNodeKey, type NodeKey } from "../../../src/directory/keys.ts";
-import { messageOf } from "../../../src/system/systemError.ts";
+import { getErrorMessage } from "../../../src/system/systemError.ts";
 import { signOperations } from "../../../tools/bench/project.ts";
 import type { Consortium } from "../../../tools/consortium/consortium.ts";
 import type { SoakOptions } from "../underLoad.ts";
@@ -44,10 +44,10 @@ export class Issuers {
 
   /** Gives each organisation an issuer. */
   async register(): Promise<void> {
-    this.#chainId = (await (await this.#consortium.awaitLeader(timeoutMs)).status()).chainId;
+    this.#chainId = (await (await this.#consortium.awaitLeader(timeoutMs)).fetchStatus()).chainId;
     for (const { admin, office, client } of this.#organisations)
       await this.#submit(client, admin, { addAccount: { name: "office", roles: ["issuer"], key: office.publicKey } });
-    await this.#consortium.awaitEqual(timeoutMs);
+    await this.#consortium.awaitConvergence(timeoutMs);
   }
 
   /** @param isSwitched whether the first producer serves version 2 */
@@ -64,7 +64,7 @@ export class Issuers {
         kind === "issue"
           ? this.#submit(client, office, { issue: { ...input, title: NEW_TITLE } })
           : this.#submit(first, admin, { suspend: { id, suspended: true } });
-      const ended = submitted.catch(messageOf).then((failure) => {
+      const ended = submitted.catch(getErrorMessage).then((failure) => {
         this.writes.push({ kind, number, beganAt, waitMs: Math.round(performance.now() - beganAt), failure });
         this.#pending.delete(ended);
       });

@@ -5,12 +5,12 @@
 import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { nodePorts } from "../../../src/directory/network.ts";
-import { messageOf } from "../../../src/system/systemError.ts";
-import { copyChain } from "../../../tools/bench/years/keptChains.ts";
+import { computeNodePorts } from "../../../src/directory/network.ts";
+import { getErrorMessage } from "../../../src/system/systemError.ts";
+import { copyChain } from "../../../tools/bench/years/chainCache.ts";
 import { type Consortium, readKey } from "../../../tools/consortium/consortium.ts";
 import { CAIRN, NetworkProcesses, NodeProcess, poll, runProgram } from "../../../tools/network/processes.ts";
-import { stateDigest } from "../../../tools/network/stoppedNodes.ts";
+import { hashState } from "../../../tools/network/stoppedNodes.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import type { SoakOptions, SoakReport } from "../underLoad.ts";
 import { checkFinalState } from "./finalState.ts";
@@ -44,17 +44,17 @@ export async function migrateUnderLoad(options: SoakOptions): Promise<SoakReport
     const { figures, faults } = await measureUpgrade(operator, issuers, options);
     note("  checking the state");
     const network = new NetworkProcesses(operator.nodes.filter(({ running }) => running));
-    const isEqual = await network.awaitEqual(CATCH_UP_TIMEOUT_MS).catch(() => false);
+    const isEqual = await network.awaitConvergence(CATCH_UP_TIMEOUT_MS).catch(() => false);
     for (const { running, node, stderr } of consortium.nodes)
       if (!running) faults.push(`${node.name} has ended:\n${stderr.slice(-2_000)}`);
-    await network.endAll();
-    const digests = new Set(network.nodes.map(({ node }) => stateDigest(node.dir).digest));
+    await network.stopAll();
+    const digests = new Set(network.nodes.map(({ node }) => hashState(node.dir).digest));
     if (!isEqual || digests.size > 1) faults.push("the nodes end with different chains or states");
     faults.push(...checkFinalState(consortium.nodes[0].node.dir, entries, issuers.writes));
     return { figures, faults };
   } finally {
     process.env.NODE_OPTIONS = NODE_OPTIONS;
-    await new NetworkProcesses(operator.nodes).endAll("SIGKILL");
+    await new NetworkProcesses(operator.nodes).stopAll("SIGKILL");
     for (const { node } of operator.nodes.filter(({ pid }) => pid !== undefined))
       cpSync(`${node.dir}.log`, join(kept, "logs", `${node.name}.log`));
   }
@@ -65,8 +65,8 @@ async function measureUpgrade(operator: Operator, issuers: Issuers, options: Soa
   const timeline = new Timeline([...operator.nodes], issuers.writes, note);
   const [figures, faults] = [{}, [] as string[]];
   const onFault = (error: unknown): void => {
-    faults.push(messageOf(error));
-    timeline.print(`FAULT ${messageOf(error)}`);
+    faults.push(getErrorMessage(error));
+    timeline.print(`FAULT ${getErrorMessage(error)}`);
   };
   const attempt = async (name: string, work: () => Promise<unknown>): Promise<void> => {
     const began = timeline.describeMoment();
@@ -130,14 +130,14 @@ class Operator {
 
   async killProducer(): Promise<void> {
     const node = this.nodes[3];
-    await node.end("SIGKILL");
+    await node.stop("SIGKILL");
     await node.start();
-    await awaitBlock(node, (await this.nodes[0].status()).irreversible.height);
+    await awaitBlock(node, (await this.nodes[0].fetchStatus()).irreversible.height);
   }
 
   async restoreBackup(): Promise<void> {
     await this.#run("backup", "create", this.nodes[1].node.dir, "backup");
-    await (await this.#addFollower("backup")).end("SIGTERM");
+    await (await this.#addFollower("backup")).stop("SIGTERM");
   }
 
   /** A snapshot of a directory has its newest state, in which only some entries are converted. */
@@ -148,7 +148,7 @@ class Operator {
 
   async #addFollower(source: "backup" | "snapshot"): Promise<NodeProcess> {
     const producer = this.nodes[source === "backup" ? 1 : 0].node;
-    const { peers, http } = nodePorts(this.#basePort, this.nodes.length);
+    const { peers, http } = computeNodePorts(this.#basePort, this.nodes.length);
     const name = `from-${source}`;
     const dir = join(this.#home, name);
     const node = new NodeProcess({ name, dir, url: `http://127.0.0.1:${http}` });
@@ -157,7 +157,7 @@ class Operator {
     await this.#run(source, "restore", source, dir, "--genesis", join(producer.dir, "genesis.json"), ...addresses);
     await this.#run("followers", "admit", producer.dir, readKey(join(dir, "node.key")).publicKey, "--name", name);
     await node.start();
-    await awaitBlock(node, (await node.status()).irreversible.height + FOLLOWED_BLOCKS);
+    await awaitBlock(node, (await node.fetchStatus()).irreversible.height + FOLLOWED_BLOCKS);
     return node;
   }
 
@@ -171,6 +171,6 @@ async function awaitBlock(node: NodeProcess, height: number): Promise<void> {
   await poll(`block ${height} at ${node.node.name}`, CATCH_UP_TIMEOUT_MS, async () => {
     await sleep(500);
     if (!node.running) throw new Error(`${node.node.name} has ended:\n${node.stderr}`);
-    return (await node.status().catch(() => undefined))?.irreversible?.height >= height || undefined;
+    return (await node.fetchStatus().catch(() => undefined))?.irreversible?.height >= height || undefined;
   });
 }

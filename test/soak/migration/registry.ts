@@ -6,14 +6,14 @@ import { application, collection } from "../../../src/application/index.ts";
 import { loadPacked } from "../../../src/application/loading/loadApplication.ts";
 import { readPacked } from "../../../src/application/loading/packedFile.ts";
 import { orThrow } from "../../../src/cli/error.ts";
-import { installedCodeOf } from "../../../src/directory/findApplication.ts";
-import { FIRST_STATE_FILE, firstStateBeside } from "../../../src/directory/firstStateFile.ts";
+import { openInstalledCode } from "../../../src/directory/findApplication.ts";
+import { FIRST_STATE_FILE, getFirstStatePath } from "../../../src/directory/firstStateFile.ts";
 import { toGenesis } from "../../../src/directory/genesisFile.ts";
-import { fillFirstState } from "../../../src/node/disk/firstState.ts";
-import { FoundingState } from "../../../src/snapshot/foundingState.ts";
-import { MODES } from "../../../src/system/ownership.ts";
+import { fillFirstState } from "../../../src/node/disk/rebuildState.ts";
+import { GenesisStateBuilder } from "../../../src/snapshot/genesisStateBuilder.ts";
+import { FILE_MODES } from "../../../src/system/ownership.ts";
 import { PACKAGE, writeProject } from "../../../tools/bench/project.ts";
-import { keepChain } from "../../../tools/bench/years/keptChains.ts";
+import { ensureCachedChain } from "../../../tools/bench/years/chainCache.ts";
 import { Consortium } from "../../../tools/consortium/consortium.ts";
 import { ChainFiller } from "../../../tools/network/chainFiller.ts";
 import { openDirectory } from "../../../tools/network/offlineChain.ts";
@@ -40,8 +40,8 @@ export function describeCertificate(number: number) {
 /** Founds the consortium unless the folder `dir` has it. Only the first producer gets a state.db. @returns its directory */
 export function provideRegistry(options: Pick<SoakOptions, "dir" | "entries" | "port" | "note">): Promise<string> {
   const kept = join(options.dir, `registry-${options.entries}`);
-  return keepChain(kept, async () => {
-    const { nodes } = await Consortium.found({
+  return ensureCachedChain(kept, async () => {
+    const { nodes } = await Consortium.bootstrap({
       dir: kept,
       producers: PRODUCERS,
       followers: 0,
@@ -59,12 +59,12 @@ export function provideRegistry(options: Pick<SoakOptions, "dir" | "entries" | "
 async function makeDatabases(dirs: readonly string[]): Promise<void> {
   const directories = dirs.map(openDirectory);
   const [{ dir, genesis }] = directories;
-  const code = installedCodeOf(genesis.application.name, undefined, dir).application;
+  const code = openInstalledCode(genesis.application.name, undefined, dir).application;
   await fillFirstState(dir, toGenesis(genesis), code, join(dir, FIRST_STATE_FILE));
   const keys = directories.map(({ key }) => key);
   const filler = await ChainFiller.open({ dir, genesis, application: code, keys, view: 1 });
   try {
-    await filler.finish([filler.make(0)], true);
+    await filler.commitBlocks([filler.makeBlock(0)], true);
   } finally {
     await filler.close();
   }
@@ -95,11 +95,11 @@ function addCertificates(
       if ((number + 1) % PROGRESS_ENTRIES === 0) note(`  ${number + 1} certificates are written`);
     }
   });
-  const state = new FoundingState();
+  const state = new GenesisStateBuilder();
   try {
     orThrow(loadPacked(orThrow(readPacked(packedFile)))).initialize(initialState, state, 1, genesis.rules);
     filler.initialize(null, state, 1);
-    const stateFile = state.write(firstStateBeside(genesisFile), MODES.ownerOnly);
+    const stateFile = state.write(getFirstStatePath(genesisFile), FILE_MODES.ownerOnly);
     writeFileSync(genesisFile, JSON.stringify({ ...genesis, application: { ...named, stateFile } }));
   } finally {
     state.close();

@@ -1,7 +1,7 @@
 /** Watches the producers during an upgrade, and sums up waits and memory by phase. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { NodeProcess } from "../../../tools/network/processes.ts";
-import { processorSecondsOf, residentMegabytesOf } from "../../../tools/network/usage.ts";
+import { readCpuSeconds, readResidentMegabytes } from "../../../tools/network/usage.ts";
 import type { SoakReport } from "../underLoad.ts";
 import type { Write } from "./issuers.ts";
 
@@ -100,11 +100,11 @@ export class Timeline {
   }
 
   #measureCpu(): number {
-    return processorSecondsOf(this.#nodes[0].pid);
+    return readCpuSeconds(this.#nodes[0].pid);
   }
 
   #measureMemory(): number[] {
-    return this.#nodes.map(({ pid }) => residentMegabytesOf(pid));
+    return this.#nodes.map(({ pid }) => readResidentMegabytes(pid));
   }
 
   async #watch(): Promise<void> {
@@ -125,7 +125,7 @@ export class Timeline {
     const [node] = this.#nodes;
     // Only version 2 has this query. The status comes second, because it shows no migration before the upgrade, either.
     const answer = await (await fetch(`${node.url}/v1/query/expiring?input={"before":0}`)).json();
-    const { migration } = await node.status();
+    const { migration } = await node.fetchStatus();
     const name = migration?.phase ?? ("result" in answer ? "after" : this.phase);
     const text = migration?.failure
       ? JSON.stringify(migration.failure)

@@ -43,10 +43,10 @@ for (const column of ["header", "signature", "body", "parent"]) {
     flipByteOf(column, 7);
     const { store } = await openChain(dir);
     const expected = expect.objectContaining({ code: "DAMAGED", height: 7, id: blockId(7), file }) as StorageError;
-    expect(() => store.reader.byHeight(7)).toThrow(expected);
-    expect(() => store.reader.byId(blockId(7))).toThrow(expected);
-    expect(() => store.reader.range(5, 10)).toThrow(expected);
-    expect(store.reader.byHeight(8)).toEqual(block(8, "main", 5_000));
+    expect(() => store.reader.readBlockAt(7)).toThrow(expected);
+    expect(() => store.reader.readBlockById(blockId(7))).toThrow(expected);
+    expect(() => store.reader.readRange(5, 10)).toThrow(expected);
+    expect(store.reader.readBlockAt(8)).toEqual(block(8, "main", 5_000));
     await store.close();
   });
 }
@@ -54,7 +54,7 @@ for (const column of ["header", "signature", "body", "parent"]) {
 test("a wrong height in a row is DAMAGED", async () => {
   sql("UPDATE blocks SET height = 8 WHERE height = 7");
   const reader = ChainReader.open(dir);
-  expect(() => reader.byHeight(7)).toThrow(expect.objectContaining({ code: "DAMAGED", height: 7 }));
+  expect(() => reader.readBlockAt(7)).toThrow(expect.objectContaining({ code: "DAMAGED", height: 7 }));
   reader.close();
 });
 
@@ -62,10 +62,10 @@ test("damaged blocks above a height are reported and left out", async () => {
   flipByteOf("body", COUNT - 3);
   const { store } = await openChain(dir);
   const damaged: StorageError[] = [];
-  const found = [...store.reader.blocksAbove(COUNT - 10, (error) => damaged.push(error))];
+  const found = [...store.reader.readBlocksAbove(COUNT - 10, (error) => damaged.push(error))];
   expect(found).toHaveLength(9);
   expect(damaged).toMatchObject([{ code: "DAMAGED", height: COUNT - 3, id: blockId(COUNT - 3) }]);
-  expect(() => [...store.reader.blocksAbove(COUNT - 10)]).toThrow(/checksum/);
+  expect(() => [...store.reader.readBlocksAbove(COUNT - 10)]).toThrow(/checksum/);
   await store.close();
 });
 
@@ -75,39 +75,39 @@ test("a damaged block is repaired when it is written again, and an intact one st
   const otherSignature = { ...block(8, "main", 5_000), signature: Buffer.alloc(64, 9) };
   store.persist({ token: 1, blocks: [block(7, "main", 5_000), otherSignature] });
   await told.until(1);
-  expect(store.reader.byHeight(7)).toEqual(block(7, "main", 5_000));
-  expect(store.reader.byHeight(8)).toEqual(block(8, "main", 5_000));
+  expect(store.reader.readBlockAt(7)).toEqual(block(7, "main", 5_000));
+  expect(store.reader.readBlockAt(8)).toEqual(block(8, "main", 5_000));
   await store.close();
 });
 
 test("a damaged certificate is DAMAGED", async () => {
   sql("UPDATE certificates SET certificate = x'00'");
   const reader = ChainReader.open(dir);
-  expect(() => reader.certificateFor(1)).toThrow(expect.objectContaining({ code: "DAMAGED", height: COUNT - 10 }));
+  expect(() => reader.findCertificate(1)).toThrow(expect.objectContaining({ code: "DAMAGED", height: COUNT - 10 }));
   reader.close();
 });
 
 test("a damaged irreversible pointer is DAMAGED", async () => {
   sql("UPDATE pointer SET height = height + 1");
   const reader = ChainReader.open(dir);
-  expect(() => reader.meta()).toThrow(expect.objectContaining({ code: "DAMAGED" }));
+  expect(() => reader.readMeta()).toThrow(expect.objectContaining({ code: "DAMAGED" }));
   reader.close();
 });
 
 test("a missing vote record is reported, and opening the store makes none", async () => {
   sql("DELETE FROM record");
   const { store } = await openChain(dir, CHAIN_ID);
-  expect(store.reader.meta().record).toEqual({ verdict: "missing" });
+  expect(store.reader.readMeta().record).toEqual({ verdict: "missing" });
   await store.close();
   const reader = ChainReader.open(dir);
-  expect(reader.meta().record).toEqual({ verdict: "missing" });
+  expect(reader.readMeta().record).toEqual({ verdict: "missing" });
   reader.close();
 });
 
 test("a vote record that does not match its checksum is reported as damaged", async () => {
   sql("UPDATE record SET bytes = ?", Buffer.from("record:1"));
   const { store } = await openChain(dir);
-  expect(store.reader.meta().record).toEqual({ verdict: "damaged" });
+  expect(store.reader.readMeta().record).toEqual({ verdict: "damaged" });
   await store.close();
 });
 
@@ -160,7 +160,7 @@ function readsRight(height: number): boolean {
   let reader: ChainReader | undefined;
   try {
     reader = ChainReader.open(dir);
-    const found = reader.byHeight(height);
+    const found = reader.readBlockAt(height);
     if (found !== undefined) expect(found).toEqual(block(height, "main", height === 0 ? 100 : 5_000));
     return found !== undefined;
   } catch (error) {

@@ -8,9 +8,9 @@ import { createChainDatabase } from "../../../src/storage/chain/chainSchema.ts";
 import { ChainReader } from "../../../src/storage/chain/chainReader.ts";
 import type { ChainStore } from "../../../src/storage/chain/chainStore.ts";
 import { decodeStoredSets } from "../../../src/storage/chain/storedBlocks.ts";
-import { encodeProducerSets, singleSet } from "../../../chain/producers/producerSets.ts";
+import { encodeProducerSets, makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { testGenesis } from "../../fixtures/naiveChain.ts";
-import type { ChainWrite } from "../../../chain/stored.ts";
+import type { ChainWrite } from "../../../chain/storedRecords.ts";
 import {
   block,
   blockId,
@@ -62,23 +62,23 @@ async function reopen(): Promise<void> {
 describe("writing and reading", () => {
   test("a block comes back byte for byte, by its id at once and by its height when it is irreversible", async () => {
     await persist({ blocks: [block(1)] });
-    expect(store.reader.byId(blockId(1))).toEqual(block(1));
-    expect(store.reader.byHeight(1)).toBeUndefined();
+    expect(store.reader.readBlockById(blockId(1))).toEqual(block(1));
+    expect(store.reader.readBlockAt(1)).toBeUndefined();
     await persist({ blocks: [], irreversible: irreversible(1) });
-    expect(store.reader.byHeight(1)).toEqual(block(1));
+    expect(store.reader.readBlockAt(1)).toEqual(block(1));
   });
 
   test("changes of the producer set are found by what their end proves", async () => {
     const change = { from: 9, provenHeight: 4, sets: Buffer.from("sets") };
     await persist({ blocks: blocks(1, 9), irreversible: { ...irreversible(9), producerSets: [change] } });
-    expect(store.reader.producerSets()).toEqual([change]);
-    expect([3, 4].map((height) => store.reader.changeProving(height)?.from)).toEqual([9, undefined]);
+    expect(store.reader.readProducerSets()).toEqual([change]);
+    expect([3, 4].map((height) => store.reader.findChangeProving(height)?.from)).toEqual([9, undefined]);
   });
 
   test("each change of the producer set is read and decoded once, however often the history is asked for", async () => {
     const { configuration } = testGenesis();
-    const sets = encodeProducerSets(singleSet(configuration));
-    const decode = (rows = store.reader.producerSets()) => decodeStoredSets("chain.db", { configuration }, rows);
+    const sets = encodeProducerSets(makeSingleSet(configuration));
+    const decode = (rows = store.reader.readProducerSets()) => decodeStoredSets("chain.db", { configuration }, rows);
     const change = (from: number) =>
       persist({
         blocks: [block(from)],
@@ -90,7 +90,7 @@ describe("writing and reading", () => {
     await change(2);
     expect(decode().map(({ from }) => from)).toEqual([0, 1, 2]);
     expect(decode()[1]).toBe(before[1]);
-    expect(decode(store.reader.producerSets().slice(0, 1))).toEqual(before);
+    expect(decode(store.reader.readProducerSets().slice(0, 1))).toEqual(before);
   });
 
   test("the caller's buffers are copied: changing them after persist changes nothing", async () => {
@@ -99,26 +99,26 @@ describe("writing and reading", () => {
     const done = persist({ blocks: [given] });
     given.body.fill(0);
     await done;
-    expect(store.reader.byId(blockId(1))?.body).toEqual(written.body);
+    expect(store.reader.readBlockById(blockId(1))?.body).toEqual(written.body);
   });
 
   test("empty headers, signatures and bodies are kept as such", async () => {
     const empty = { ...block(1), header: new Uint8Array(0), signature: new Uint8Array(0), body: new Uint8Array(0) };
     await persist({ blocks: [empty] });
-    expect(store.reader.byId(blockId(1))?.body).toHaveLength(0);
+    expect(store.reader.readBlockById(blockId(1))?.body).toHaveLength(0);
   });
 
   test("a range of blocks ends at the limit, the number of bytes or the last irreversible block", async () => {
     await persist({ blocks: blocks(1, 9), irreversible: irreversible(7) });
-    expect(store.reader.range(3, 3).map((found) => found.height)).toEqual([3, 4, 5]);
-    expect(store.reader.range(6, 10).map((found) => found.height)).toEqual([6, 7]);
-    expect(store.reader.range(1, 10, 250).map((found) => found.height)).toEqual([1, 2, 3]);
+    expect(store.reader.readRange(3, 3).map((found) => found.height)).toEqual([3, 4, 5]);
+    expect(store.reader.readRange(6, 10).map((found) => found.height)).toEqual([6, 7]);
+    expect(store.reader.readRange(1, 10, 250).map((found) => found.height)).toEqual([1, 2, 3]);
   });
 
   test("chain, format, first height, irreversible block and vote record survive closing", async () => {
     await persist({ blocks: [block(1), block(2)], record: Buffer.from("record:7"), irreversible: irreversible(2) });
     await reopen();
-    expect(store.reader.meta()).toEqual({
+    expect(store.reader.readMeta()).toEqual({
       formatVersion: 3,
       chainId: CHAIN_ID,
       firstHeight: 0,
@@ -130,18 +130,18 @@ describe("writing and reading", () => {
   test("the certificate for a height is that of the first advance at or above it", async () => {
     await persist({ blocks: blocks(1, 5), irreversible: irreversible(2) });
     await persist({ blocks: [], irreversible: irreversible(5) });
-    expect(store.reader.certificateFor(1)).toEqual({
+    expect(store.reader.findCertificate(1)).toEqual({
       height: 2,
       id: blockId(2),
       certificate: Buffer.from("certificate 2"),
     });
-    expect(store.reader.certificateFor(3)?.height).toBe(5);
-    expect(store.reader.certificateFor(6)).toBeUndefined();
+    expect(store.reader.findCertificate(3)?.height).toBe(5);
+    expect(store.reader.findCertificate(6)).toBeUndefined();
     const below = { height: 7, id: blockId(7), certificate: Buffer.from("certificate 7") };
     const uncertified = { ...irreversible(8), certificate: Buffer.alloc(0), below };
     await persist({ blocks: blocks(6, 8), irreversible: uncertified });
-    expect(store.reader.certificateFor(6)).toEqual(below);
-    expect(store.reader.certificateFor(8)).toBeUndefined();
+    expect(store.reader.findCertificate(6)).toEqual(below);
+    expect(store.reader.findCertificate(8)).toBeUndefined();
   });
 
   test("ids are found by their first digits, also by an odd number of them", async () => {
@@ -149,7 +149,7 @@ describe("writing and reading", () => {
     for (const digits of [1, 2, 9, 64]) {
       const prefix = blockId(7).slice(0, digits);
       const expected = range(0, 50).flatMap((height) => (blockId(height).startsWith(prefix) ? blockId(height) : []));
-      expect(store.reader.idsWithPrefix(prefix, 100)).toEqual(expected.sort());
+      expect(store.reader.findIdsByPrefix(prefix, 100)).toEqual(expected.sort());
     }
   });
 });
@@ -160,29 +160,31 @@ describe("branches", () => {
   test("the blocks above a height are those of all branches, parents before children", async () => {
     const written = [...blocks(1, 30), ...range(2, 40).map(fork)];
     await persist({ blocks: written.toReversed() });
-    const found = [...store.reader.blocksAbove(0)];
+    const found = [...store.reader.readBlocksAbove(0)];
     expect(found.map((each) => each.id).sort()).toEqual(written.map((each) => each.id).sort());
     const seen = new Set([blockId(0)]);
     for (const each of found) {
       expect(seen).toContain(each.parent);
       seen.add(each.id);
     }
-    expect([...store.reader.blocksAbove(35)].map((each) => each.id)).toEqual(
+    expect([...store.reader.readBlocksAbove(35)].map((each) => each.id)).toEqual(
       range(36, 40).map((height) => fork(height).id),
     );
   });
 
   test("the blocks above a low height include irreversible ones", async () => {
     await persist({ blocks: blocks(1, 60), irreversible: irreversible(40) });
-    expect([...store.reader.blocksAbove(20)].map((each) => each.height)).toEqual(range(21, 60));
+    expect([...store.reader.readBlocksAbove(20)].map((each) => each.height)).toEqual(range(21, 60));
   });
 
   test("an advance deletes the branches that it abandons, also above its height, and no other blocks", async () => {
     await persist({ blocks: [...blocks(1, 6), ...range(2, 6).map(fork)] });
     await persist({ blocks: [], irreversible: irreversible(4) });
-    expect(range(1, 6).filter((height) => store.reader.byId(blockId(height)) !== undefined)).toEqual(range(1, 6));
-    expect(range(2, 6).filter((height) => store.reader.byId(fork(height).id) !== undefined)).toEqual([]);
-    expect([...store.reader.blocksAbove(4)].map(({ height }) => height)).toEqual([5, 6]);
+    expect(range(1, 6).filter((height) => store.reader.readBlockById(blockId(height)) !== undefined)).toEqual(
+      range(1, 6),
+    );
+    expect(range(2, 6).filter((height) => store.reader.readBlockById(fork(height).id) !== undefined)).toEqual([]);
+    expect([...store.reader.readBlocksAbove(4)].map(({ height }) => height)).toEqual([5, 6]);
   });
 
   test("an advance to another branch, back, or to a missing block is REFUSED and stops the store", async () => {
@@ -200,8 +202,8 @@ describe("branches", () => {
       expect(() => store.persist({ token: ++token, blocks: [] })).toThrow(/takes no more writes/);
       await expect(store.close()).rejects.toThrow(/could not be written/);
       ({ store, told } = await openChain(dir));
-      expect(store.reader.meta().irreversible).toEqual(irreversible(3));
-      expect(store.reader.byId(blockId(4))).toEqual(block(4));
+      expect(store.reader.readMeta().irreversible).toEqual(irreversible(3));
+      expect(store.reader.readBlockById(blockId(4))).toEqual(block(4));
     }
   });
 
@@ -212,30 +214,30 @@ describe("branches", () => {
     expect((await failure).error.message).toContain("ancestors end at height 6");
     await expect(store.close()).rejects.toThrow();
     ({ store, told } = await openChain(dir));
-    expect([...store.reader.blocksAbove(0)]).toHaveLength(8);
+    expect([...store.reader.readBlocksAbove(0)]).toHaveLength(8);
   });
 
   test("a write that names the first height may jump there, as by a snapshot, and deletes the blocks below", async () => {
     await persist({ blocks: [block(1), block(2)], irreversible: irreversible(2) });
     await persist({ blocks: blocks(100, 105), irreversible: irreversible(103), firstHeight: 100 });
-    expect(store.reader.meta()).toMatchObject({ firstHeight: 100, irreversible: { height: 103 } });
-    expect(store.reader.byHeight(2)).toBeUndefined();
-    expect(store.reader.certificateFor(1)?.height).toBe(103);
+    expect(store.reader.readMeta()).toMatchObject({ firstHeight: 100, irreversible: { height: 103 } });
+    expect(store.reader.readBlockAt(2)).toBeUndefined();
+    expect(store.reader.findCertificate(1)?.height).toBe(103);
   });
 
   test("irreversible blocks and certificates below a height can be deleted", async () => {
     for (const height of range(1, 9)) await persist({ blocks: [block(height)], irreversible: irreversible(height) });
     await persist({ blocks: [], firstHeight: 6 });
-    expect(store.reader.meta().firstHeight).toBe(6);
-    expect(store.reader.byId(blockId(5))).toBeUndefined();
-    expect(store.reader.certificateFor(0)?.height).toBe(6);
-    expect(store.reader.range(6, 10)).toHaveLength(4);
+    expect(store.reader.readMeta().firstHeight).toBe(6);
+    expect(store.reader.readBlockById(blockId(5))).toBeUndefined();
+    expect(store.reader.findCertificate(0)?.height).toBe(6);
+    expect(store.reader.readRange(6, 10)).toHaveLength(4);
   });
 
   test("a block written again is kept once", async () => {
     await persist({ blocks: [block(1)] });
     await persist({ blocks: [block(1), block(1)] });
-    expect([...store.reader.blocksAbove(0)]).toHaveLength(1);
+    expect([...store.reader.readBlocksAbove(0)]).toHaveLength(1);
   });
 });
 
@@ -266,7 +268,7 @@ describe("durability and order", () => {
   test("another reader sees a write that can be read here", async () => {
     await persist({ blocks: [block(1)] });
     const reader = ChainReader.open(dir);
-    expect(reader.byId(blockId(1))).toEqual(block(1));
+    expect(reader.readBlockById(blockId(1))).toEqual(block(1));
     reader.close();
   });
 
@@ -279,7 +281,7 @@ describe("durability and order", () => {
     operator.exec("ROLLBACK");
     operator.close();
     await done;
-    expect(store.reader.byId(blockId(1))).toEqual(block(1));
+    expect(store.reader.readBlockById(blockId(1))).toEqual(block(1));
   });
 
   test("closing a store writes everything that is queued, and leaves a single file", async () => {
@@ -287,7 +289,7 @@ describe("durability and order", () => {
     await store.close();
     expect(readdirSync(dir)).toEqual(["chain.db"]);
     ({ store, told } = await openChain(dir));
-    expect([...store.reader.blocksAbove(0)]).toHaveLength(300);
+    expect([...store.reader.readBlocksAbove(0)]).toHaveLength(300);
   });
 
   test("a store refuses tokens that do not increase, wrong ids, and writes after its end", async () => {
@@ -325,12 +327,12 @@ describe("creation", () => {
     await store.close();
     sql("UPDATE meta SET value = 2 WHERE key = 'format'; DELETE FROM meta WHERE key = 'lastWrite'");
     const reader = ChainReader.open(dir);
-    expect(reader.meta().formatVersion).toBe(2);
+    expect(reader.readMeta().formatVersion).toBe(2);
     reader.close();
     const crashed = await crashedAfter(dir, [{ blocks: [block(2)] }, { blocks: [block(3)] }]);
     const next = await openChain(crashed);
-    expect(next.store.reader.meta().formatVersion).toBe(3);
-    expect([[...next.store.reader.blocksAbove(0)].length, next.told.lost]).toEqual([3, []]);
+    expect(next.store.reader.readMeta().formatVersion).toBe(3);
+    expect([[...next.store.reader.readBlocksAbove(0)].length, next.told.lost]).toEqual([3, []]);
     await next.store.close();
     removeDirectory(crashed);
     ({ store, told } = await openChain(dir));
@@ -360,7 +362,7 @@ describe("evidence against producers", () => {
       evidence: [piece(byzantine, "twoVotes", "c"), piece(byzantine, "twoBlocks", "d")],
     });
     await reopen();
-    expect(store.reader.evidence()).toEqual([
+    expect(store.reader.readEvidence()).toEqual([
       piece(byzantine, "twoBlocks", "d"),
       piece(byzantine, "twoVotes", "c"),
       piece(other, "twoVotes", "a"),
@@ -373,19 +375,21 @@ describe("evidence against producers", () => {
     sql("UPDATE evidence SET bytes = CAST('x' AS BLOB) WHERE kind = 'twoVotes'");
     ({ store, told } = await openChain(dir, CHAIN_ID));
     const damaged: string[] = [];
-    expect(store.reader.evidence(({ message }) => damaged.push(message))).toEqual([piece(byzantine, "twoBlocks", "a")]);
+    expect(store.reader.readEvidence(({ message }) => damaged.push(message))).toEqual([
+      piece(byzantine, "twoBlocks", "a"),
+    ]);
     expect(damaged).toEqual([expect.stringContaining(`evidence (twoVotes) against producer ${byzantine}`)]);
-    expect(() => store.reader.evidence()).toThrow(/checksum/);
+    expect(() => store.reader.readEvidence()).toThrow(/checksum/);
   });
 
   test("a database without a table of evidence is read, and has one once a node has started on it", async () => {
     await store.close();
     sql("DROP TABLE evidence");
     const reader = ChainReader.open(dir);
-    expect(reader.evidence()).toEqual([]);
+    expect(reader.readEvidence()).toEqual([]);
     reader.close();
     ({ store, told } = await openChain(dir, CHAIN_ID));
     await persist({ blocks: [], evidence: [piece(byzantine, "twoBlocks", "a")] });
-    expect(store.reader.evidence()).toEqual([piece(byzantine, "twoBlocks", "a")]);
+    expect(store.reader.readEvidence()).toEqual([piece(byzantine, "twoBlocks", "a")]);
   });
 });

@@ -7,10 +7,10 @@ import { toHex } from "../../../base/bytes.ts";
 import { openSource } from "../../../src/cli/inspect/openSource.ts";
 import { verifyNode } from "../../inspect/verifyNode.ts";
 import type { RunningNode } from "../../../src/node/startTypes.ts";
-import { checksum } from "../../../src/storage/chain/chainChecksum.ts";
+import { computeRowChecksum } from "../../../src/storage/chain/chainChecksum.ts";
 import { ChainReader } from "../../../src/storage/chain/chainReader.ts";
 import type { StoredDeletedIds } from "../../../src/storage/types.ts";
-import { decodeStored } from "../../../src/storage/chain/storedBlocks.ts";
+import { decodeStoredBlock } from "../../../src/storage/chain/storedBlocks.ts";
 import { deleteBlocks } from "../../fixtures/deleteBlocks.ts";
 import { fillNode, startIn } from "../../node/filledNode.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
@@ -26,7 +26,7 @@ beforeAll(async () => {
   await fillNode(dir, BLOCKS);
   const chain = ChainReader.open(dir);
   const idAt = (height: number) =>
-    toHex(decodeStored(chain.file, chain.byHeight(height)!).transactionIds.subarray(0, 32));
+    toHex(decodeStoredBlock(chain.file, chain.readBlockAt(height)!).transactionIds.subarray(0, 32));
   ids = { deleted: idAt(5), kept: idAt(200) };
   chain.close();
   cpSync(dir, join(dir, "..", "other"), { recursive: true });
@@ -45,11 +45,11 @@ it("a node tells its first block, and proves the blocks that it has", async () =
 it("cairn inspect names the first block, and says so when an older one is asked for", async () => {
   const source = await openSource(dir);
   const gone = (height: number) => `block ${height} is not kept here any more; the first is ${FIRST}. Ask another node`;
-  await expect(source.block("5")).rejects.toThrow(gone(5));
-  await expect(source.blocks(1, 5).next()).rejects.toThrow(gone(1));
-  await expect(source.exported(0, 5).next()).rejects.toThrow(gone(0));
-  expect([await source.firstHeight(), await source.block("9999")]).toEqual([FIRST, undefined]);
-  expect(await source.block("0")).toMatchObject({ height: 0 });
+  await expect(source.findBlock("5")).rejects.toThrow(gone(5));
+  await expect(source.listBlocks(1, 5).planNextPrune()).rejects.toThrow(gone(1));
+  await expect(source.exportBlocks(0, 5).planNextPrune()).rejects.toThrow(gone(0));
+  expect([await source.getFirstHeight(), await source.findBlock("9999")]).toEqual([FIRST, undefined]);
+  expect(await source.findBlock("0")).toMatchObject({ height: 0 });
   source.close();
 });
 
@@ -85,7 +85,7 @@ it("the summary of deleted blocks is verified", async () => {
   const { height, frontier, path } = database.prepare("SELECT * FROM deleted").get() as StoredDeletedIds;
   const changed = Buffer.from(frontier);
   changed[changed.length - 1]! ^= 1;
-  database.prepare("UPDATE deleted SET frontier = ?, crc = ?").run(changed, checksum(height, changed, path));
+  database.prepare("UPDATE deleted SET frontier = ?, crc = ?").run(changed, computeRowChecksum(height, changed, path));
   database.close();
   const report = await verifyNode(dir);
   expect(report).toMatchObject({ ok: false, fault: { kind: "history root", height: FIRST } });

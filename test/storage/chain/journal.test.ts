@@ -6,10 +6,10 @@ import { beforeEach, describe, expect, test } from "vitest";
 import { replayJournalIfPossible } from "../../../src/storage/chain/journalReplay.ts";
 import {
   Journal,
-  journalFile,
-  type LeftWrites,
+  getJournalPath,
+  type RecoveredWrites,
   readJournal,
-  type JournalNote,
+  type JournalRef,
 } from "../../../src/storage/chain/journal.ts";
 import { block, CHAIN_ID, crashedAfter, makeChain, openChain, removeDirectory } from "../fixtures.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
@@ -18,7 +18,7 @@ let dir: string;
 let file: string;
 beforeEach(() => {
   dir = scratchDirectory();
-  file = journalFile(dir);
+  file = getJournalPath(dir);
 });
 
 const writeOf = (number: number, bytes = 40 + 7 * (number % 5)): Buffer => Buffer.alloc(bytes, `write ${number};`);
@@ -47,7 +47,7 @@ class Opened {
     });
   }
 
-  get note(): JournalNote {
+  get note(): JournalRef {
     return { salt: this.journal.salt, from: this.#from };
   }
 
@@ -61,7 +61,7 @@ class Opened {
 }
 
 /** Reads a journal with these bytes, when chain.db notes a journal with this salt. */
-function found(bytes: Buffer, salt: Buffer, settled = 0): Pick<LeftWrites, "writes" | "lost"> {
+function found(bytes: Buffer, salt: Buffer, settled = 0): Pick<RecoveredWrites, "writes" | "lost"> {
   const at = join(dir, "found");
   writeFileSync(at, bytes);
   const { writes, lost } = readJournal(at, CHAIN_ID, settled, { salt, from: 0 });
@@ -160,7 +160,7 @@ test("the room of a journal is used again, also under constant load, and its siz
     if (opened.fulls === 0) continue;
     expect(opened.durable).toBe(number - 1);
     opened.fulls = 0;
-    opened.journal.settled(opened.durable);
+    opened.journal.releaseUpTo(opened.durable);
     await opened.until(() => opened.durable === number);
   }
   expect(statSync(file).size).toBeLessThanOrEqual(17 * 1024 * 1024);
@@ -177,7 +177,7 @@ test("whenever the process dies, the journal has exactly the durable writes that
       for (const { appends, bytes, settles } of steps) {
         for (let i = 0; i < appends; i++) opened.journal.append(++number, writeOf(number, bytes));
         await opened.until(() => opened.durable === number);
-        if (settles) opened.journal.settled((settled = number - (number > settled ? bytes % 2 : 0)));
+        if (settles) opened.journal.releaseUpTo((settled = number - (number > settled ? bytes % 2 : 0)));
         const { writes, lost } = readJournal(file, CHAIN_ID, settled, opened.note);
         expect([writes.length, lost]).toEqual([number - settled, undefined]);
       }
@@ -192,7 +192,7 @@ test("a power loss that keeps only some sectors of a write loses no confirmed wr
   const opened = new Opened();
   let number = 0;
   for (const settled of [0, 7]) {
-    if (settled > 0) opened.journal.settled(settled); // its room is used again
+    if (settled > 0) opened.journal.releaseUpTo(settled); // its room is used again
     while (number < settled + 3) await opened.append(++number, writeOf(number, 700));
     const before = readFileSync(file);
     // The first leaves at once, the others together when it is on the disk: they are what is being written.
@@ -225,7 +225,7 @@ test("a torn write in reused room raises no alarm, because the newest record bef
   const opened = new Opened();
   for (let number = 1; number <= 4; number++) await opened.append(number, writeOf(number, 3_000));
   for (let number = 5; number <= 9; number++) {
-    opened.journal.settled(number - 1);
+    opened.journal.releaseUpTo(number - 1);
     const before = readFileSync(file);
     await opened.append(number);
     const after = readFileSync(file);
@@ -244,7 +244,7 @@ test("a write that is longer than the journal's room is whole after a crash", as
   expect(readJournal(file, CHAIN_ID, 0, opened.note).writes[0]?.equals(large)).toBe(true);
   opened.journal.append(2, writeOf(2));
   await opened.until(() => opened.fulls === 1);
-  opened.journal.settled(1);
+  opened.journal.releaseUpTo(1);
   await opened.until(() => opened.durable === 2);
   expect(readJournal(file, CHAIN_ID, 1, opened.note)).toMatchObject({ writes: [writeOf(2)], lost: undefined });
 });
@@ -252,13 +252,13 @@ test("a write that is longer than the journal's room is whole after a crash", as
 test("a deleted journal that a power loss brings back changes nothing", async () => {
   const chain = makeChain();
   const copy = await crashedAfter(chain, [{ blocks: [block(1)], record: Buffer.from("record:1") }]);
-  const journal = readFileSync(journalFile(copy));
+  const journal = readFileSync(getJournalPath(copy));
   const { store } = await openChain(copy);
   store.persist({ token: 1, blocks: [], record: Buffer.from("record:2") });
   await store.close();
-  writeFileSync(journalFile(copy), journal);
+  writeFileSync(getJournalPath(copy), journal);
   const next = await openChain(copy);
-  expect(next.store.reader.meta().record).toEqual({ verdict: "ok", bytes: Buffer.from("record:2") });
+  expect(next.store.reader.readMeta().record).toEqual({ verdict: "ok", bytes: Buffer.from("record:2") });
   expect(next.told.lost).toEqual([]);
   await next.store.close();
   for (const made of [chain, copy]) removeDirectory(made);
@@ -268,17 +268,17 @@ test("a node that has lost a confirmed write has no vote record, and reports tha
   const chain = makeChain();
   const writes = [1, 2, 3].map((height) => ({ blocks: [block(height)], record: Buffer.from(`record:${height}`) }));
   const copy = await crashedAfter(chain, writes);
-  const journal = readFileSync(journalFile(copy));
+  const journal = readFileSync(getJournalPath(copy));
   const at = journal.indexOf("record:2");
   journal[at] = 0;
-  writeFileSync(journalFile(copy), journal);
+  writeFileSync(getJournalPath(copy), journal);
   // Who only looks leaves it as it is.
   replayJournalIfPossible(copy);
-  expect(existsSync(journalFile(copy))).toBe(true);
+  expect(existsSync(getJournalPath(copy))).toBe(true);
   const reopened = await openChain(copy);
-  expect(reopened.told.lost).toEqual([journalFile(copy)]);
-  expect(reopened.store.reader.meta().record.verdict).toBe("missing");
-  expect([...reopened.store.reader.blocksAbove(0)]).toHaveLength(1);
+  expect(reopened.told.lost).toEqual([getJournalPath(copy)]);
+  expect(reopened.store.reader.readMeta().record.verdict).toBe("missing");
+  expect([...reopened.store.reader.readBlocksAbove(0)]).toHaveLength(1);
   await reopened.store.close();
   removeDirectory(copy);
   removeDirectory(chain);
@@ -288,7 +288,7 @@ test("a gap in the numbers, or a chain.db that is ahead or goes back, violates a
   const opened = new Opened(4);
   await opened.append(5);
   expect(() => opened.journal.append(7, writeOf(7))).toThrow("consecutive numbers");
-  expect(() => opened.journal.settled(6)).toThrow("the journal before chain.db");
-  expect(() => opened.journal.settled(3)).toThrow("never goes back");
+  expect(() => opened.journal.releaseUpTo(6)).toThrow("the journal before chain.db");
+  expect(() => opened.journal.releaseUpTo(3)).toThrow("never goes back");
   opened.journal.close(true);
 });

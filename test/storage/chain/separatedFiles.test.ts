@@ -18,7 +18,7 @@ import { afterEach, beforeEach, expect, test } from "vitest";
 import { NodeDisk } from "../../../src/node/disk/disk.ts";
 import { SILENT } from "../../../src/system/logging.ts";
 import { ChainReader } from "../../../src/storage/chain/chainReader.ts";
-import { journalFile } from "../../../src/storage/chain/journal.ts";
+import { getJournalPath } from "../../../src/storage/chain/journal.ts";
 import { CHAIN_ID, crashedAfter, makeChain, openChain, openDerived, removeDirectory } from "../fixtures.ts";
 import { derivedWrite } from "../sequence.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
@@ -51,7 +51,7 @@ interface Start {
 /** Starts a node, takes these steps, and stops it in order. */
 async function start(then: readonly string[] = []): Promise<Start> {
   const { store, told } = await openChain(dir, CHAIN_ID);
-  const found = store.reader.meta().record;
+  const found = store.reader.readMeta().record;
   for (const [token, name] of then.entries()) store.persist({ token, ...record(name) });
   await store.close();
   return { record: found.verdict === "ok" ? Buffer.from(found.bytes).toString() : found.verdict, told: told.why };
@@ -96,44 +96,44 @@ test("chain.db without its log knows that it needs a journal, also if another pr
 
 test("a missing journal makes the vote record count as lost, until the file is put back", async () => {
   const away = join(dir, "away");
-  renameSync(journalFile(dir), away);
+  renameSync(getJournalPath(dir), away);
   const reader = ChainReader.open(dir);
-  expect(reader.meta().record).toEqual({ verdict: "missing" });
+  expect(reader.readMeta().record).toEqual({ verdict: "missing" });
   reader.close();
   expect(await start()).toEqual({ record: "missing", told: ["missing"] });
   expect(await start()).toEqual({ record: "missing", told: [] });
-  renameSync(away, journalFile(dir));
+  renameSync(away, getJournalPath(dir));
   expect(await start()).toEqual({ record: LATEST, told: [] });
 });
 
 test("a journal that comes back late does not replace later promises", async () => {
   const away = join(dir, "away");
-  renameSync(journalFile(dir), away);
+  renameSync(getJournalPath(dir), away);
   expect(await start(["confirmed by the operator"])).toEqual({ record: "missing", told: ["missing"] });
-  renameSync(away, journalFile(dir));
+  renameSync(away, getJournalPath(dir));
   expect(await start()).toEqual({ record: "confirmed by the operator", told: [] });
 });
 
 test("a journal that is set aside does not replace an earlier one", async () => {
-  writeFileSync(`${journalFile(dir)}.unused`, "earlier");
-  writeFileSync(journalFile(dir), "");
+  writeFileSync(`${getJournalPath(dir)}.unused`, "earlier");
+  writeFileSync(getJournalPath(dir), "");
   await start();
-  expect(existsSync(`${journalFile(dir)}.unused.1`)).toBe(true);
+  expect(existsSync(`${getJournalPath(dir)}.unused.1`)).toBe(true);
 });
 
 test.each(["another node", "an empty file"])("the votes of %s in place of the journal are not taken", async (what) => {
   const other = await killedAfter("other 1", "other 2", "other 3", "other 4");
-  if (what === "an empty file") writeFileSync(journalFile(dir), "");
-  else copyFileSync(journalFile(other), journalFile(dir));
+  if (what === "an empty file") writeFileSync(getJournalPath(dir), "");
+  else copyFileSync(getJournalPath(other), getJournalPath(dir));
   expect(await start()).toEqual({ record: "missing", told: ["foreign"] });
-  expect(existsSync(`${journalFile(dir)}.unused`)).toBe(true);
+  expect(existsSync(`${getJournalPath(dir)}.unused`)).toBe(true);
   expect(await start()).toEqual({ record: "missing", told: [] });
 });
 
 test("another node's journal is not taken by a node that was stopped in order", async () => {
   const other = await killedAfter("other 1", "other 2", "other 3", "other 4");
   await start();
-  copyFileSync(journalFile(other), journalFile(dir));
+  copyFileSync(getJournalPath(other), getJournalPath(dir));
   expect(await start()).toEqual({ record: "missing", told: ["foreign"] });
 });
 
@@ -146,22 +146,25 @@ test("an older journal of the same run does not go with a later chain.db", async
     await told.until(token);
   };
   await persist(1);
-  const older = readFileSync(journalFile(chain));
+  const older = readFileSync(getJournalPath(chain));
   for (const token of [2, 3, 4]) await persist(token);
   dir = scratchDirectory();
   made.push(dir);
   for (const name of readdirSync(chain)) writeFileSync(join(dir, name), readFileSync(join(chain, name)));
   await store.close();
-  const current = readFileSync(journalFile(dir));
-  writeFileSync(journalFile(dir), older);
+  const current = readFileSync(getJournalPath(dir));
+  writeFileSync(getJournalPath(dir), older);
   expect(await start()).toEqual({ record: "missing", told: ["foreign"] });
-  writeFileSync(journalFile(dir), current);
+  writeFileSync(getJournalPath(dir), current);
   expect(await start()).toEqual({ record: "vote 4", told: [] });
 });
 
 test("an unneeded journal beside a link to chain.db is renamed once", async () => {
   move(["chain.db", "chain.db-wal", "chain.db-shm", "chain.journal"]);
-  copyFileSync(journalFile(await killedAfter("other 1", "other 2", "other 3", "other 4")), join(dir, "chain.journal"));
+  copyFileSync(
+    getJournalPath(await killedAfter("other 1", "other 2", "other 3", "other 4")),
+    join(dir, "chain.journal"),
+  );
   expect(await start()).toEqual({ record: LATEST, told: [] });
   expect(await start()).toEqual({ record: LATEST, told: [] });
 });
@@ -181,7 +184,7 @@ test("a chain.db that ends below state.db is an older copy, also after state.db 
   await derived.told.until(2);
   await derived.store.close();
   const failed = (error: Error): void => expect.unreachable(error.message);
-  const disk = await NodeDisk.open({ dir, chainId: CHAIN_ID, index: false }, { failed }, SILENT);
+  const disk = await NodeDisk.open({ dir, chainId: CHAIN_ID, index: false }, { onFatalError: failed }, SILENT);
   await disk.close();
   for (const name of readdirSync(dir)) if (name.startsWith("state.db")) rmSync(join(dir, name));
   expect(await start()).toEqual({ record: "missing", told: [] });
@@ -191,6 +194,6 @@ test("an earlier release, which notes no journal, may run in between", async () 
   const earlier = new Database(join(dir, "chain.db"));
   earlier.exec("INSERT OR REPLACE INTO meta (key, value) VALUES ('lastWrite', 5)");
   earlier.close();
-  rmSync(journalFile(dir));
+  rmSync(getJournalPath(dir));
   expect(await start()).toEqual({ record: "record:0", told: [] });
 });

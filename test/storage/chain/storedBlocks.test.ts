@@ -1,14 +1,14 @@
 import { describe, expect, it } from "vitest";
-import { append, encodeFrontier, frontierRoot, leafHash } from "../../../chain/history/merkle.ts";
+import { appendLeaf, encodeFrontier, computeFrontierRoot, hashLeaf } from "../../../chain/history/merkle.ts";
 import {
-  decodeStored,
+  decodeStoredBlock,
   decodeStoredFrontier,
-  genesisFrontier,
+  computeGenesisFrontier,
   makeBlockLog,
 } from "../../../src/storage/chain/storedBlocks.ts";
-import type { StoredBlock } from "../../../chain/stored.ts";
+import type { StoredBlock } from "../../../chain/storedRecords.ts";
 import { StorageError } from "../../../src/storage/types.ts";
-import { hexBytes, toHex } from "../../../base/bytes.ts";
+import { fromTrustedHex, toHex } from "../../../base/bytes.ts";
 import { makeTransaction, type NaiveBlock, naiveChild, naiveGenesis, testGenesis } from "../../fixtures/naiveChain.ts";
 
 const genesis = testGenesis();
@@ -34,7 +34,7 @@ const damagedBy = (run: () => unknown): StorageError => {
 
 describe("a stored block", () => {
   it("a stored block is decoded as it was", () => {
-    expect(decodeStored("chain.db", storedOf(one))).toEqual(one.block);
+    expect(decodeStoredBlock("chain.db", storedOf(one))).toEqual(one.block);
   });
 
   it.each([
@@ -42,7 +42,7 @@ describe("a stored block", () => {
     ["a damaged header", { ...storedOf(one), header: storedOf(one).header.subarray(1) }],
     ["another id", { ...storedOf(one), id: two.id }],
   ])("a stored block with %s is damaged, and named", (_, stored) => {
-    expect(damagedBy(() => decodeStored("chain.db", stored))).toMatchObject({
+    expect(damagedBy(() => decodeStoredBlock("chain.db", stored))).toMatchObject({
       code: "DAMAGED",
       file: "chain.db",
       height: 1,
@@ -59,17 +59,17 @@ describe("the block log of the sync machine", () => {
     const found = (block: NaiveBlock | undefined): StoredBlock | undefined => block && change(storedOf(block));
     const reader = {
       file: "chain.db",
-      changeProving: () => undefined,
-      firstHeight: () => 1,
-      deletedIds: () => undefined,
-      deletedChangeUpTo: () => undefined,
-      byId: (id: string) => found(all.find((each) => each.id === id)),
-      byHeight: (height: number) => found(line.find((each) => each.height === height)),
-      idAt: (height: number) => found(line.find((each) => each.height === height))?.id,
-      idsFrom: (height: number, count: number) =>
+      findChangeProving: () => undefined,
+      readFirstHeight: () => 1,
+      readDeletedIds: () => undefined,
+      findDeletedChange: () => undefined,
+      readBlockById: (id: string) => found(all.find((each) => each.id === id)),
+      readBlockAt: (height: number) => found(line.find((each) => each.height === height)),
+      readIdAt: (height: number) => found(line.find((each) => each.height === height))?.id,
+      readIdsFrom: (height: number, count: number) =>
         line.filter((each) => each.height >= height && each.height < height + count).map((each) => storedOf(each).id),
-      heightOf: (id: string) => found(line.find((each) => each.id === id))?.height,
-      range: (from: number, limit: number) =>
+      findHeight: (id: string) => found(line.find((each) => each.id === id))?.height,
+      readRange: (from: number, limit: number) =>
         line.filter(({ height }) => height >= from && height < from + limit).flatMap((each) => found(each) ?? []),
     };
     return { log: makeBlockLog(reader, root.block, (error) => void told.push(error)), told };
@@ -85,16 +85,16 @@ describe("the block log of the sync machine", () => {
 
   it("irreversible blocks are found by height, and all blocks by id", () => {
     const { log } = makeLog();
-    expect(log.blockAt(1)).toEqual(rawOf(one));
-    expect(log.blockAt(2)).toEqual(rawOf(two));
-    expect([log.idAt(2), log.heightOf(two.id), log.heightOf(stray.id)]).toEqual([two.id, 2, undefined]);
-    expect(log.byId(stray.id)).toEqual(rawOf(stray));
-    expect([log.blockAt(3), log.idAt(3), log.byId("00")]).toEqual([undefined, undefined, undefined]);
+    expect(log.getBlockAt(1)).toEqual(rawOf(one));
+    expect(log.getBlockAt(2)).toEqual(rawOf(two));
+    expect([log.getIdAt(2), log.getHeight(two.id), log.getHeight(stray.id)]).toEqual([two.id, 2, undefined]);
+    expect(log.getById(stray.id)).toEqual(rawOf(stray));
+    expect([log.getBlockAt(3), log.getIdAt(3), log.getById("00")]).toEqual([undefined, undefined, undefined]);
   });
 
   it("block 0 is known, but not given by its id, because every node makes its own", () => {
     const { log } = makeLog();
-    expect([log.idAt(0), log.heightOf(root.id), log.blockAt(0)?.id, log.byId(root.id)]).toEqual([
+    expect([log.getIdAt(0), log.getHeight(root.id), log.getBlockAt(0)?.id, log.getById(root.id)]).toEqual([
       root.id,
       0,
       root.id,
@@ -106,7 +106,7 @@ describe("the block log of the sync machine", () => {
     const { log, told } = makeLog(() => {
       throw new StorageError("DAMAGED", "chain.db", "bit rot");
     });
-    expect([log.blockAt(1), log.idAt(1), log.heightOf(one.id), log.byId(one.id)]).toEqual([
+    expect([log.getBlockAt(1), log.getIdAt(1), log.getHeight(one.id), log.getById(one.id)]).toEqual([
       undefined,
       undefined,
       undefined,
@@ -117,7 +117,7 @@ describe("the block log of the sync machine", () => {
 
   it("a block whose header does not decode counts as missing, and is reported", () => {
     const { log, told } = makeLog((stored) => ({ ...stored, header: stored.header.subarray(1) }));
-    expect([log.blockAt(1), log.byId(one.id)]).toEqual([undefined, undefined]);
+    expect([log.getBlockAt(1), log.getById(one.id)]).toEqual([undefined, undefined]);
     expect(told.map(({ code, height }) => [code, height])).toEqual([
       ["DAMAGED", 1],
       ["DAMAGED", 1],
@@ -128,14 +128,14 @@ describe("the block log of the sync machine", () => {
     const { log } = makeLog(() => {
       throw new TypeError("a bug");
     });
-    expect(() => log.blockAt(1)).toThrow(TypeError);
+    expect(() => log.getBlockAt(1)).toThrow(TypeError);
   });
 });
 
 describe("the history tree's frontier", () => {
   it("the frontier begins with block 0, and is decoded as it was", () => {
-    const frontier = append(genesisFrontier(root.block), leafHash(hexBytes(one.id)));
-    expect(toHex(frontierRoot(frontier))).toBe(two.block.header.historyRoot);
+    const frontier = appendLeaf(computeGenesisFrontier(root.block), hashLeaf(fromTrustedHex(one.id)));
+    expect(toHex(computeFrontierRoot(frontier))).toBe(two.block.header.historyRoot);
     expect(decodeStoredFrontier("chain.db", encodeFrontier(frontier))).toEqual(frontier);
   });
 

@@ -8,7 +8,7 @@ import { Worker } from "node:worker_threads";
 import { afterEach, expect, onTestFinished, test, vi } from "vitest";
 import { ChainStore } from "../../../src/storage/chain/chainStore.ts";
 import { DurableFile } from "../../../src/storage/chain/durableFile.ts";
-import { ioBytes } from "../../../tools/network/usage.ts";
+import { readIoBytes } from "../../../tools/network/usage.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { block, irreversible, makeChain, removeDirectory, Told } from "../fixtures.ts";
 
@@ -31,7 +31,7 @@ test.runIf(process.platform === "linux")("A small append writes one page, also a
   const { file, append } = openFile();
   await append(Buffer.alloc(MIB, 1));
   file.rewind();
-  const countBytes = (): number => ioBytes(process.pid, "write_bytes") ?? 0;
+  const countBytes = (): number => readIoBytes(process.pid, "write_bytes") ?? 0;
   const costs: number[] = [];
   for (let i = 0; i < 21; i++) {
     const before = countBytes();

@@ -5,7 +5,7 @@ import type { ChangesPage, ChangesPlace } from "../../../src/storage/types.ts";
 import type { Connection } from "../../../src/storage/connection.ts";
 import { openDerivedWriter } from "../../../src/storage/derived/derivedFile.ts";
 import { packDerivedWrite, unpackChanges, unpackDerivedWrite } from "../../../src/storage/derived/derivedMessage.ts";
-import { STATE_FORMAT, stateFile, StateTables } from "../../../src/storage/derived/stateDatabase.ts";
+import { STATE_FORMAT, getStateDbPath, StateTables } from "../../../src/storage/derived/stateDatabase.ts";
 import { blockId, CHAIN_ID } from "../fixtures.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 
@@ -20,7 +20,7 @@ let connection: Connection;
 let keys: ChangedKeys;
 beforeEach(() => {
   dir = scratchDirectory();
-  connection = openDerivedWriter(stateFile(dir), STATE_FORMAT, CHAIN_ID);
+  connection = openDerivedWriter(getStateDbPath(dir), STATE_FORMAT, CHAIN_ID);
   keys = new ChangedKeys(connection, COLLECTIONS);
 });
 afterEach(() => {
@@ -39,7 +39,7 @@ class Reader {
 
   /** Reads a page. @returns the height of the state that the reader has, if it has one */
   read(): number | undefined {
-    const page = keys.page(this.#place) as ChangesPage;
+    const page = keys.readPage(this.#place) as ChangesPage;
     for (const { key, value } of unpackChanges(page.changes)) {
       if (value === null) this.entries.delete(key.toString("hex"));
       else this.entries.set(key.toString("hex"), value.toString("hex"));
@@ -94,7 +94,7 @@ test("A reader has the state whenever its pages end, whatever is written between
 
 test("A page ends behind large values", () => {
   write(1, many(0, 20, "x".repeat(1024 * 1024)));
-  const first = keys.page({ kind: "entries" }) as ChangesPage;
+  const first = keys.readPage({ kind: "entries" }) as ChangesPage;
   expect([...unpackChanges(first.changes)]).toHaveLength(4);
   expect(first.next).toMatchObject({ kind: "entries", since: 1 });
 });
@@ -103,7 +103,7 @@ test("The keys of a run are known after the file was opened again", () => {
   write(1, many(0, 3, "a"));
   write(2, many(1, 3, null));
   keys = new ChangedKeys(connection, COLLECTIONS);
-  const page = keys.page({ kind: "changes", above: 1 }) as ChangesPage;
+  const page = keys.readPage({ kind: "changes", above: 1 }) as ChangesPage;
   expect([...unpackChanges(page.changes)]).toEqual([{ key: keyOf(1), value: null }]);
   expect(page).toMatchObject({ height: 2, next: undefined });
 });
@@ -113,8 +113,8 @@ test("After a release that notes no keys, earlier readers have to begin again", 
   write(2, many(0, 3, "b"));
   write(3, many(0, 3, "c"), new StateTables(connection));
   write(4, many(0, 1, "d"));
-  expect(keys.page({ kind: "changes", above: 2 })).toBeUndefined();
-  expect(keys.page({ kind: "changes", above: 3 })).toMatchObject({ height: 4, next: undefined });
+  expect(keys.readPage({ kind: "changes", above: 2 })).toBeUndefined();
+  expect(keys.readPage({ kind: "changes", above: 3 })).toMatchObject({ height: 4, next: undefined });
 });
 
 test("Old keys are deleted when there are too many, and their readers have to begin again", () => {
@@ -122,7 +122,7 @@ test("Old keys are deleted when there are too many, and their readers have to be
   for (let height = 1; height <= 6; height++) {
     write(height, [{ key: Buffer.from(`few\0${height}`.padEnd(900)), value: null }]);
   }
-  const known = [0, 1, 2, 3, 4, 5, 6].filter((above) => keys.page({ kind: "changes", above }) !== undefined);
+  const known = [0, 1, 2, 3, 4, 5, 6].filter((above) => keys.readPage({ kind: "changes", above }) !== undefined);
   expect(known).toEqual([2, 3, 4, 5, 6]);
   expect(connection.prepare("SELECT min(height) FROM changed").pluck().get()).toBe(3);
 });

@@ -26,7 +26,7 @@ afterEach(async () => {
 });
 
 async function applyUpTo(height: number): Promise<void> {
-  for (let next = (store.appliedHeight() ?? 0) + 1; next <= height; next++) store.apply(derivedWrite(next));
+  for (let next = (store.readAppliedHeight() ?? 0) + 1; next <= height; next++) store.apply(derivedWrite(next));
   await told.until(height);
 }
 
@@ -36,9 +36,9 @@ async function reopen(): Promise<void> {
 }
 
 test("in new files nothing is applied, not even a genesis, and the index waits for block 1", () => {
-  expect(store.applied()).toBeUndefined();
-  expect(store.appliedHeight()).toBeUndefined();
-  expect(store.indexedHeight()).toBe(0);
+  expect(store.readAppliedBlock()).toBeUndefined();
+  expect(store.readAppliedHeight()).toBeUndefined();
+  expect(store.getIndexedHeight()).toBe(0);
 });
 
 test("a run is visible as a whole when it is reported, and after reopening", async () => {
@@ -46,13 +46,13 @@ test("a run is visible as a whole when it is reported, and after reopening", asy
   expect(expectStateConsistent(store)).toBe(120);
   await reopen();
   expect(expectStateConsistent(store)).toBe(120);
-  expect(store.indexedHeight()).toBe(120);
+  expect(store.getIndexedHeight()).toBe(120);
 });
 
 test("the genesis state can be applied at height 0", async () => {
   store.apply({ height: 0, id: blockId(0), changes: [{ key: Buffer.from("a"), value: Buffer.from("1") }], blocks: [] });
   await told.until(0);
-  expect(store.applied()).toEqual({ height: 0, id: blockId(0) });
+  expect(store.readAppliedBlock()).toEqual({ height: 0, id: blockId(0) });
   expect(store.get(Buffer.from("a"))?.toString()).toBe("1");
 });
 
@@ -106,7 +106,7 @@ test("receipts below the first height kept are deleted", async () => {
   await applyUpTo(9);
   store.apply({ ...derivedWrite(10), firstHeight: 5 });
   await told.until(10);
-  expect([4, 5].map((height) => store.receipts(height)?.toString())).toEqual([undefined, "receipts 5"]);
+  expect([4, 5].map((height) => store.readReceipts(height)?.toString())).toEqual([undefined, "receipts 5"]);
 });
 
 test("a lookup finds all transactions before it, in memory or flushed", async () => {
@@ -127,9 +127,9 @@ test("a lookup waits for all writes before it, however many commits that takes",
 test("another process finds the flushed transactions in index.db", async () => {
   await applyUpTo(5);
   const reader = IndexReader.open(dir);
-  expect(reader.height()).toBe(0);
+  expect(reader.readLastHeight()).toBe(0);
   await store.flushIndex();
-  expect(reader.height()).toBe(5);
+  expect(reader.readLastHeight()).toBe(5);
   expect(reader.lookup(transactionId(4, 2))).toEqual([{ height: 4, index: 2 }]);
   reader.close();
 });
@@ -139,14 +139,14 @@ test("a deleted index is filled again while new blocks are applied", async () =>
   await store.close();
   rmSync(join(dir, "index.db"));
   ({ store, told } = await openDerived(dir));
-  expect(store.indexedHeight()).toBe(0);
+  expect(store.getIndexedHeight()).toBe(0);
   store.apply(derivedWrite(51));
-  expect(store.indexedHeight()).toBe(0);
+  expect(store.getIndexedHeight()).toBe(0);
   const blocks = Array.from({ length: 51 }, (_, i) => ({ height: i + 1, transactionIds: transactionIds(i + 1) }));
   store.fillIndex(blocks.slice(0, 30));
   store.fillIndex(blocks.slice(20));
   store.apply(derivedWrite(52));
-  expect(store.indexedHeight()).toBe(52);
+  expect(store.getIndexedHeight()).toBe(52);
   for (const height of [1, 29, 30, 31, 51, 52]) {
     expect(await store.lookup(transactionId(height, 0))).toEqual([{ height, index: 0 }]);
   }
@@ -157,12 +157,12 @@ test("without an index there is no index.db, and one that is switched on later b
   const off = await openDerived(other, { index: false });
   off.store.apply(derivedWrite(1));
   await off.told.until(1);
-  expect(off.store.indexedHeight()).toBeUndefined();
+  expect(off.store.getIndexedHeight()).toBeUndefined();
   expect(await off.store.lookup(transactionId(1, 0))).toEqual([]);
   expect(statSync(join(other, "index.db"), { throwIfNoEntry: false })).toBeUndefined();
   await off.store.close();
   const on = await openDerived(other);
-  expect(on.store.indexedHeight()).toBe(0);
+  expect(on.store.getIndexedHeight()).toBe(0);
   await on.store.close();
   removeDirectory(other);
 });
@@ -180,8 +180,8 @@ test("a deleted state.db begins anew, and the index stays", async () => {
   await store.close();
   rmSync(join(dir, "state.db"));
   ({ store, told } = await openDerived(dir));
-  expect(store.applied()).toBeUndefined();
-  expect(store.indexedHeight()).toBe(5);
+  expect(store.readAppliedBlock()).toBeUndefined();
+  expect(store.getIndexedHeight()).toBe(5);
   expect(await store.lookup(transactionId(3, 0))).toHaveLength(1);
 });
 
@@ -210,7 +210,7 @@ test("files whose making a crash interrupted count as new", async () => {
     if (name === "index.db") new Database(join(dir, name)).pragma("journal_mode = WAL");
   }
   ({ store, told } = await openDerived(dir));
-  expect(store.applied()).toBeUndefined();
+  expect(store.readAppliedBlock()).toBeUndefined();
   await applyUpTo(3);
   expect(await store.lookup(transactionId(2, 1))).toEqual([{ height: 2, index: 1 }]);
 });

@@ -2,7 +2,7 @@ import * as fc from "fast-check";
 import { beforeEach, expect, test, vi } from "vitest";
 import { openDerivedWriter } from "../../../src/storage/derived/derivedFile.ts";
 import { packDerivedWrite, unpackDerivedWrite } from "../../../src/storage/derived/derivedMessage.ts";
-import { StateReader, STATE_FORMAT, stateFile, StateTables } from "../../../src/storage/derived/stateDatabase.ts";
+import { StateReader, STATE_FORMAT, getStateDbPath, StateTables } from "../../../src/storage/derived/stateDatabase.ts";
 import { blockId, CHAIN_ID } from "../fixtures.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 
@@ -53,7 +53,7 @@ function encodedEntry({ key, value }: { key: Buffer; value: Buffer }): Buffer[] 
 }
 
 test("reads of the state answer as a sorted map would, after any changes", () => {
-  const connection = openDerivedWriter(stateFile(dir), STATE_FORMAT, CHAIN_ID);
+  const connection = openDerivedWriter(getStateDbPath(dir), STATE_FORMAT, CHAIN_ID);
   const tables = new StateTables(connection);
   const reader = StateReader.open(dir);
   const property = fc.property(runs, fc.array(query, { minLength: 5, maxLength: 10 }), (batches, queries) => {
@@ -68,7 +68,7 @@ test("reads of the state answer as a sorted map would, after any changes", () =>
       }
     }
     const entries = modelRange(model, { start: Buffer.alloc(0), end: undefined, limit: 1_000, reverse: false });
-    expect(Buffer.concat([...reader.encoded()])).toEqual(Buffer.concat(entries.flatMap(encodedEntry)));
+    expect(Buffer.concat([...reader.readEncodedEntries()])).toEqual(Buffer.concat(entries.flatMap(encodedEntry)));
     for (const { start, end, limit, reverse } of queries) {
       expect(reader.get(start)).toEqual(model.get(start.toString("hex")));
       expect(reader.range(start, end, limit, reverse)).toEqual(modelRange(model, { start, end, limit, reverse }));
@@ -80,11 +80,11 @@ test("reads of the state answer as a sorted map would, after any changes", () =>
 });
 
 test("a snapshot reads large values a few at a time", () => {
-  const connection = openDerivedWriter(stateFile(dir), STATE_FORMAT, CHAIN_ID);
+  const connection = openDerivedWriter(getStateDbPath(dir), STATE_FORMAT, CHAIN_ID);
   const put = connection.prepare("INSERT INTO state (key, value) VALUES (?, ?)");
   for (let i = 0; i < 12; i++) put.run(Buffer.of(i), Buffer.alloc(3 * 1024 * 1024, i));
   const reader = StateReader.open(dir);
-  const runs = [...reader.encoded()].map(({ length }) => length);
+  const runs = [...reader.readEncodedEntries()].map(({ length }) => length);
   expect(Math.max(...runs)).toBeLessThan(8 * 1024 * 1024);
   expect(runs.reduce((sum, each) => sum + each, 0)).toBe(12 * (8 + 1 + 3 * 1024 * 1024));
   reader.close();
@@ -92,7 +92,7 @@ test("a snapshot reads large values a few at a time", () => {
 });
 
 test("new keys are inserted many at a time, and existing keys among them get their values", () => {
-  const connection = openDerivedWriter(stateFile(dir), STATE_FORMAT, CHAIN_ID);
+  const connection = openDerivedWriter(getStateDbPath(dir), STATE_FORMAT, CHAIN_ID);
   const tables = new StateTables(connection);
   const run = vi.spyOn(Object.getPrototypeOf(connection.prepare("SELECT 1")) as { run(): unknown }, "run");
   const countCalls = connection.transaction((height: number, step: number) => {

@@ -2,8 +2,8 @@ import * as fc from "fast-check";
 import { randomBytes } from "node:crypto";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { openDerivedWriter } from "../../../src/storage/derived/derivedFile.ts";
-import { positionAt, sortEntries, WORDS } from "../../../src/storage/derived/indexEntries.ts";
-import { INDEX_FORMAT, indexFile } from "../../../src/storage/derived/indexSegments.ts";
+import { decodePosition, sortEntries, WORDS_PER_ENTRY } from "../../../src/storage/derived/indexEntries.ts";
+import { INDEX_FORMAT, getIndexDbPath } from "../../../src/storage/derived/indexSegments.ts";
 import { FLUSH_ENTRIES, TransactionIndex } from "../../../src/storage/derived/transactionIndex.ts";
 import type { Connection } from "../../../src/storage/connection.ts";
 import type { TransactionPlace } from "../../../consensus/replica/types.ts";
@@ -23,7 +23,7 @@ afterEach(() => {
 });
 
 function open(): void {
-  connection = openDerivedWriter(indexFile(dir), INDEX_FORMAT, CHAIN_ID);
+  connection = openDerivedWriter(getIndexDbPath(dir), INDEX_FORMAT, CHAIN_ID);
   index = new TransactionIndex(connection);
 }
 
@@ -34,7 +34,7 @@ function crashAndReopen(): void {
 }
 
 function finishUpkeep(): void {
-  while (index.upkeep(true));
+  while (index.runMaintenance(true));
 }
 
 /** Ids added to the index and to a map from id to where it is. */
@@ -63,7 +63,7 @@ test("each of 300,000 random ids is found, during merges, after them and after r
   while (model.positions.size < 300_000) {
     model.addBlock(997);
     if (model.height % 7 === 0) index.flush();
-    index.upkeep(true);
+    index.runMaintenance(true);
     if (model.height % 60 === 0) model.expectAllFound(1_009);
   }
   model.expectAllFound(101);
@@ -83,7 +83,7 @@ test("a crash while flushing or merging loses no entry up to the height of the r
   for (let round = 0; round < 120; round++) {
     model.addBlock(50 + (round % 5) * 700);
     index.flush();
-    for (let slice = 0; slice < round % 11; slice++) merged += index.upkeep(true) ? 1 : 0;
+    for (let slice = 0; slice < round % 11; slice++) merged += index.runMaintenance(true) ? 1 : 0;
     if (round % 3 === 0) crashAndReopen();
     expect(index.height).toBe(model.height);
     if (round % 10 === 0) model.expectAllFound(337);
@@ -148,7 +148,7 @@ test("large heights and indexes are stored exactly", () => {
 test("waiting entries and segments stay bounded when flushes come faster than upkeep", () => {
   const model = new Model();
   for (let round = 0; round < 400; round++) {
-    index.makeRoom();
+    index.compactToLimits();
     model.addBlock(FLUSH_ENTRIES / 256);
     if (round % 2 === 0) index.flush();
     expect(index.pendingEntries).toBeLessThanOrEqual(FLUSH_ENTRIES);
@@ -161,7 +161,7 @@ test("merging rewrites an entry once a level", () => {
   const model = new Model();
   for (let segment = 0; segment < 9; segment++) {
     model.addBlock(FLUSH_ENTRIES);
-    index.makeRoom();
+    index.compactToLimits();
   }
   expect(index.segmentCount).toBe(9);
   finishUpkeep();
@@ -179,9 +179,9 @@ test("entries are sorted by prefix, and equal ones keep their order", () => {
         .map(([high, low], at) => ({ high, low, at }))
         .sort((a, b) => a.high - b.high || a.low - b.low);
       const found = expected.map((_, at) => ({
-        high: sorted[at * WORDS],
-        low: sorted[at * WORDS + 1],
-        at: positionAt(sorted, at).index,
+        high: sorted[at * WORDS_PER_ENTRY],
+        low: sorted[at * WORDS_PER_ENTRY + 1],
+        at: decodePosition(sorted, at).index,
       }));
       expect(found).toEqual(expected);
     }),

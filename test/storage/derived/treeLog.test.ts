@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from "vitest";
 import type { TreeRow } from "../../../chain/state/tree/treeStore.ts";
 import { openWriter } from "../../../src/storage/connection.ts";
 import { packTreeRows, unpackDerivedWrite } from "../../../src/storage/derived/derivedMessage.ts";
-import { STATE_FORMAT, stateFile } from "../../../src/storage/derived/stateDatabase.ts";
+import { STATE_FORMAT, getStateDbPath } from "../../../src/storage/derived/stateDatabase.ts";
 import { prepareLoggedReads, prepareLoggedWrites } from "../../../src/storage/derived/treeLog.ts";
 import { applyTreeRows } from "../../../tools/sim/world/disk.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
@@ -13,7 +13,7 @@ const makeRows = (count: number, version: number, findId = (index: number) => in
   Array.from({ length: count }, (_, index) => ({ id: findId(index), content: String(version).padEnd(170) }));
 
 function openTree() {
-  const connection = openWriter(stateFile(scratchDirectory()), STATE_FORMAT.writer);
+  const connection = openWriter(getStateDbPath(scratchDirectory()), STATE_FORMAT.writer);
   onTestFinished(() => void connection.close());
   const writePacked = prepareLoggedWrites(connection);
   const write = connection.transaction((rows: TreeRow[]) =>

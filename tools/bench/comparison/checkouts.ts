@@ -33,7 +33,7 @@ export async function readVersion(checkout: string): Promise<string> {
 }
 
 /** Returns a heading such as "bft@before" that none of the other columns has. */
-export function nameColumn(system: string, checkout: string, others: readonly Column[]): string {
+export function makeColumnName(system: string, checkout: string, others: readonly Column[]): string {
   let heading = `${system}@${basename(checkout)}`;
   while (others.some(({ name }) => name === heading)) heading += "'";
   return heading;

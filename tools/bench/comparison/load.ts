@@ -1,6 +1,6 @@
 /** Keeps calls in flight, and measures their rate, latency and cost. */
-import { ioBytes, processorSecondsOf, residentMegabytesOf } from "../../network/usage.ts";
-import { quantile, sumOf } from "../common.ts";
+import { readIoBytes, readCpuSeconds, readResidentMegabytes } from "../../network/usage.ts";
+import { quantile, sumBy } from "../statistics.ts";
 
 export type LoadEnd = { readonly calls: number } | { readonly seconds: number };
 
@@ -18,8 +18,8 @@ export interface Load {
  * Runs a load, and measures it from the first request to the last answer. Costs are divided among the successful calls.
  */
 export async function measureLoad({ servers, call, inFlight, end, settle }: Load) {
-  const serverSeconds = (): number => sumOf(servers, ({ pid }) => processorSecondsOf(pid));
-  const writtenBytes = (): number => sumOf(servers, ({ pid }) => ioBytes(pid, "write_bytes") ?? 0);
+  const serverSeconds = (): number => sumBy(servers, ({ pid }) => readCpuSeconds(pid));
+  const writtenBytes = (): number => sumBy(servers, ({ pid }) => readIoBytes(pid, "write_bytes") ?? 0);
   const before = { seconds: serverSeconds(), bytes: writtenBytes(), client: process.cpuUsage() };
   const began = performance.now();
   const until = "seconds" in end ? began + 1_000 * end.seconds : Number.POSITIVE_INFINITY;
@@ -57,6 +57,6 @@ export async function measureLoad({ servers, call, inFlight, end, settle }: Load
     /** Bytes that all servers together wrote to disk. */
     writtenBytes: (writtenBytes() - before.bytes) / successes,
     /** Resident memory of the largest server. */
-    residentMegabytes: Math.max(...servers.map(({ pid }) => residentMegabytesOf(pid))),
+    residentMegabytes: Math.max(...servers.map(({ pid }) => readResidentMegabytes(pid))),
   };
 }

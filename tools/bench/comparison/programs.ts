@@ -2,10 +2,10 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:net";
-import { endWithThisProcess, poll, runProgram } from "../../network/processes.ts";
+import { killOnExit, poll, runProgram } from "../../network/processes.ts";
 
 /** Version of a program on the PATH, or undefined if there is no such program. */
-export async function versionOf(program: string, word = "--version"): Promise<string | undefined> {
+export async function readProgramVersion(program: string, word = "--version"): Promise<string | undefined> {
   try {
     return /\d{1,9}\.\d{1,9}\.\d{1,9}/.exec((await runProgram(program, [word])).slice(0, 200))?.[0] ?? "unknown";
   } catch (error) {
@@ -15,7 +15,7 @@ export async function versionOf(program: string, word = "--version"): Promise<st
 }
 
 /** Throws if a program listens on the port: the benchmark would write to that program instead of its own server. */
-export async function requireFree(port: number): Promise<void> {
+export async function assertPortFree(port: number): Promise<void> {
   const probe = createServer().listen(port, "127.0.0.1");
   try {
     await once(probe, "listening");
@@ -72,7 +72,7 @@ export class ServerProcess {
       env: { ...env, ...this.#env },
     });
     this.#child = child;
-    endWithThisProcess(child, () => child.kill("SIGKILL"));
+    killOnExit(child, () => child.kill("SIGKILL"));
     child.stderr.on("data", (chunk: Buffer) => (this.#stderr = (this.#stderr + chunk.toString()).slice(-1_000)));
     await once(child, "spawn");
   }
@@ -109,10 +109,10 @@ console.log("ready");
 `;
 
 /** Does the work beside processes that use all the CPU time that they get. */
-export async function besideBusyProcesses<T>(count: number, work: () => Promise<T>): Promise<T> {
+export async function withBusyProcesses<T>(count: number, work: () => Promise<T>): Promise<T> {
   const children = Array.from({ length: count }, () => {
     const child = spawn(process.execPath, ["-e", BUSY_PROGRAM], { stdio: ["pipe", "pipe", "inherit"] });
-    endWithThisProcess(child, () => child.kill("SIGKILL"));
+    killOnExit(child, () => child.kill("SIGKILL"));
     return child;
   });
   try {

@@ -1,5 +1,5 @@
 /** Medians and ratios of a comparison, as data and as a table. */
-import { quantile } from "../common.ts";
+import { quantile } from "../statistics.ts";
 import { formatCells, type Report } from "../runner.ts";
 import type { Column, Results, Sample } from "./turns.ts";
 
@@ -51,10 +51,13 @@ export function summarise({ rows }: Layout, samples: readonly Sample[], ratios: 
   const makeLine = (row: string, figure: string): Line => {
     const turns: Record<string, number[]> = {};
     for (const { system, figures } of samples.filter((sample) => sample.row === row))
-      (turns[system] ??= []).push(significant(figures[figure] ?? Number.NaN));
+      (turns[system] ??= []).push(roundSignificant(figures[figure] ?? Number.NaN));
     const medians = Object.fromEntries(Object.entries(turns).map(([system, all]) => [system, quantile(all, 0.5)]));
     const quotients = ratios
-      .map((ratio) => [nameRatio(ratio), significant(Number(medians[ratio[0]]) / Number(medians[ratio[1]]))] as const)
+      .map(
+        (ratio) =>
+          [formatRatioName(ratio), roundSignificant(Number(medians[ratio[0]]) / Number(medians[ratio[1]]))] as const,
+      )
       .filter(([, quotient]) => Number.isFinite(quotient));
     return { row, figure, medians, turns, ratios: Object.fromEntries(quotients) };
   };
@@ -69,7 +72,7 @@ export function formatTable(
   systems: readonly string[],
   ratios: readonly Ratio[],
 ): string {
-  const ratioNames = ratios.map(nameRatio);
+  const ratioNames = ratios.map(formatRatioName);
   const body = lines.map(({ row, figure, medians, turns, ratios: quotients }, index) => [
     lines[index - 1]?.row === row ? "" : rows.find((each) => each.row === row)?.title,
     units[figure],
@@ -79,12 +82,12 @@ export function formatTable(
   return formatCells(["", "", ...systems, ...ratioNames], body);
 }
 
-function nameRatio(ratio: Ratio): string {
+function formatRatioName(ratio: Ratio): string {
   return ratio.join(" / ");
 }
 
 /** Rounds to three digits: further digits differ from run to run. */
-function significant(value: number): number {
+function roundSignificant(value: number): number {
   return Number(value.toPrecision(3));
 }
 

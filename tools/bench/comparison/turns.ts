@@ -25,7 +25,11 @@ export interface Results {
 }
 
 /** Measures each column `repeat` times. An abort discards the samples of the turn that is under way. */
-export async function takeTurns(columns: readonly Column[], repeat: number, signal?: AbortSignal): Promise<Results> {
+export async function measureInTurns(
+  columns: readonly Column[],
+  repeat: number,
+  signal?: AbortSignal,
+): Promise<Results> {
   const samples: Sample[] = [];
   const failures: string[] = [];
   const began = performance.now();

@@ -7,14 +7,14 @@ import { Command } from "@commander-js/extra-typings";
 import { CairnClient } from "../../../src/client/index.ts";
 import { Buyers } from "../../consortium/buyers.ts";
 import { type Consortium, withConsortium } from "../../consortium/consortium.ts";
-import { locateKey, ORDERS_WITH_DOCUMENTS, startHolders, submitApproved } from "../../consortium/documents.ts";
+import { getKeyPath, ORDERS_WITH_DOCUMENTS, startDocumentNodes, submitApproved } from "../../consortium/documents.ts";
 import { CAIRN, type NodeProcess, poll, runProgram } from "../../network/processes.ts";
-import { residentMegabytesOf } from "../../network/usage.ts";
-import { quantile, round } from "../common.ts";
+import { readResidentMegabytes } from "../../network/usage.ts";
+import { quantile, round } from "../statistics.ts";
 import { duration, flag, type FlagsOf, integer } from "../flags.ts";
 import { defineBenchmark, formatCells } from "../runner.ts";
 
-const PATIENCE_MS = 1_800_000;
+const TIMEOUT_MS = 1_800_000;
 const SAMPLE_EVERY_MS = 100;
 
 interface Phase {
@@ -74,26 +74,26 @@ async function measure(consortium: Consortium, flags: FlagsOf<typeof makeCommand
   const [sender, recipient] = consortium.nodes as [NodeProcess, NodeProcess];
   const [sent, opened] = [join(sender.node.dir, "..", "sent"), join(recipient.node.dir, "..", "opened")];
   for (let left = flags.megabytes; left > 0; left--) appendFileSync(sent, randomBytes(1e6), { flush: left === 1 });
-  await startHolders(consortium, ["--log-level", "warn"]);
+  await startDocumentNodes(consortium, ["--log-level", "warn"]);
   const load = new SteadyWrites(consortium.nodes, await Buyers.register(consortium), flags.writes);
-  await load.runBeside("warm-up", sleep(1_000 * flags.warmUp));
-  await load.runBeside("writes alone", sleep(1_000 * flags.seconds));
-  const reference = await load.runBeside(
+  await load.runPhase("warm-up", sleep(1_000 * flags.warmUp));
+  await load.runPhase("writes alone", sleep(1_000 * flags.seconds));
+  const reference = await load.runPhase(
     "upload",
     runClient(sender, "attach", sent, "--about", "bench", "--to", recipient.node.name),
   );
   const document = JSON.parse(reference) as { readonly id: string };
   const isHeld = async (): Promise<true | undefined> => {
     await sleep(2 * SAMPLE_EVERY_MS);
-    return (await recipient.status()).documents?.held === 2 || undefined;
+    return (await recipient.fetchStatus()).documents?.held === 2 || undefined;
   };
-  await load.runBeside(
+  await load.runPhase(
     "between nodes",
-    submitApproved(sender, { attach: { document } }).then(() => poll("the copy", PATIENCE_MS, isHeld)),
+    submitApproved(sender, { attach: { document } }).then(() => poll("the copy", TIMEOUT_MS, isHeld)),
   );
-  await load.runBeside(
+  await load.runPhase(
     "download",
-    runClient(recipient, "open", document.id, "--identity", locateKey(recipient, "secret.agekey"), "--out", opened),
+    runClient(recipient, "open", document.id, "--identity", getKeyPath(recipient, "secret.agekey"), "--out", opened),
   );
   if ((await hashFile(sent)) !== (await hashFile(opened))) throw new Error("the opened document differs");
   return load.phases.slice(1);
@@ -101,9 +101,9 @@ async function measure(consortium: Consortium, flags: FlagsOf<typeof makeCommand
 
 /** A real client encrypts on a machine of its own, so this one gets only the CPU time that the nodes leave. */
 function runClient(member: NodeProcess, ...words: string[]): Promise<string> {
-  const args = [CAIRN, "documents", ...words, "--key", locateKey(member, "ann.key"), "--url", member.url];
+  const args = [CAIRN, "documents", ...words, "--key", getKeyPath(member, "ann.key"), "--url", member.url];
   const lowered = "data:text/javascript,import os from 'node:os'; os.setPriority(19)";
-  return runProgram(process.execPath, ["--import", lowered, ...args], { withinMs: PATIENCE_MS });
+  return runProgram(process.execPath, ["--import", lowered, ...args], { withinMs: TIMEOUT_MS });
 }
 
 async function hashFile(file: string): Promise<string> {
@@ -127,7 +127,7 @@ class SteadyWrites {
     this.#everyMs = 1_000 / rate;
   }
 
-  async runBeside<T>(name: string, work: Promise<T>): Promise<T> {
+  async runPhase<T>(name: string, work: Promise<T>): Promise<T> {
     const phase: Phase = { name, latencies: [], megabytes: [], seconds: 0 };
     this.phases.push(phase);
     process.stderr.write(`${name}\n`);
@@ -140,7 +140,7 @@ class SteadyWrites {
       if (dueAt >= sampleAt) {
         sampleAt = dueAt + SAMPLE_EVERY_MS;
         for (const [at, { pid }] of this.#nodes.entries())
-          phase.megabytes[at] = Math.max(phase.megabytes[at] ?? 0, residentMegabytesOf(pid));
+          phase.megabytes[at] = Math.max(phase.megabytes[at] ?? 0, readResidentMegabytes(pid));
       }
       dueAt += this.#everyMs;
       await sleep(Math.max(0, dueAt - performance.now()));
@@ -152,7 +152,7 @@ class SteadyWrites {
 
   async #write(turn: number, dueAt: number, { latencies }: Phase): Promise<void> {
     const outcome = await this.#clients[turn % this.#clients.length]!.submit(this.#buyers.signOrder(), {
-      timeoutMs: PATIENCE_MS,
+      timeoutMs: TIMEOUT_MS,
     });
     if (outcome.status !== "irreversible") throw new Error(`a write has failed: ${JSON.stringify(outcome)}`);
     latencies.push(performance.now() - dueAt);

@@ -4,18 +4,18 @@
  */
 import { fileURLToPath } from "node:url";
 import { Command } from "@commander-js/extra-typings";
-import { INCLUSION_MS, RATE_SHARE_MIN } from "../../../consensus/bft/guarantees.ts";
+import { INCLUSION_MAX_MS, RATE_SHARE_MIN } from "../../../consensus/bft/guarantees.ts";
 import { CairnClient } from "../../../src/client/index.ts";
 import { BLOCKS_LIMIT } from "../../../src/directory/limits.ts";
 import { Buyers } from "../../consortium/buyers.ts";
 import { readAdminKey, withConsortium } from "../../consortium/consortium.ts";
 import type { NodeProcess } from "../../network/processes.ts";
-import { round, sumOf } from "../common.ts";
+import { round, sumBy } from "../statistics.ts";
 import { duration, flag, type FlagsOf, integer, oneOf } from "../flags.ts";
 import { defineBenchmark, formatRows, repeatInTurns } from "../runner.ts";
-import { combineRuns, type Measured, measureThroughput } from "../throughput.ts";
+import { combineRuns, type LoadResults, measureThroughput } from "../throughput.ts";
 import { signImport, SLOW_OPERATIONS } from "./floods.ts";
-import { EXPIRES_MS, type Import, offerLoad, OUTCOME_MS, runImport, starve } from "./loads.ts";
+import { EXPIRES_MS, type Import, offerLoad, OUTCOME_MS, runImport, starveCpu } from "./loads.ts";
 import { STRATEGIES } from "./strategies.ts";
 
 const FAULTY_NODE = fileURLToPath(new URL(`./faultyNode.${import.meta.url.slice(-2)}`, import.meta.url));
@@ -63,7 +63,7 @@ function findBaseline(name: RowName): RowName {
 }
 
 /** The fourth producer's contribution to the chain during a measurement. */
-interface Turns {
+interface TurnStats {
   /** Number of views in which the producer has an irreversible block. */
   readonly opened: number;
   /** Number of views that the producer has closed itself. */
@@ -72,8 +72,8 @@ interface Turns {
   readonly transactions: number;
 }
 
-interface Run extends Measured {
-  readonly turns: Turns;
+interface Run extends LoadResults {
+  readonly turns: TurnStats;
   /** Transactions of the fourth member's import that have become irreversible. */
   readonly imported: number;
 }
@@ -140,11 +140,11 @@ type Flags = FlagsOf<typeof makeCommand>;
 
 export const run = defineBenchmark(makeCommand, async (flags) => {
   const rows = await measure(flags);
-  return { json: { settings: flags, rows, worst: worstOf(rows)?.name }, lines: formatReport(flags, rows) };
+  return { json: { settings: flags, rows, worst: findWorstRow(rows)?.name }, lines: formatReport(flags, rows) };
 });
 
 /** The Byzantine row with the lowest rate; undefined if none was measured. */
-export function worstOf<R extends Pick<Row, "name" | "transactionsPerSecond">>(rows: readonly R[]): R | undefined {
+export function findWorstRow<R extends Pick<Row, "name" | "transactionsPerSecond">>(rows: readonly R[]): R | undefined {
   // A producer can be silent without bad intent.
   const byzantine = rows.filter(({ name }) => name in STRATEGIES && name !== "silent");
   return byzantine.sort((a, b) => a.transactionsPerSecond - b.transactionsPerSecond)[0];
@@ -162,7 +162,7 @@ async function measure(flags: Flags): Promise<Row[]> {
     name,
     ...combineRuns(runs),
     share: round(getRate(name) / getRate(findBaseline(name))),
-    imported: sumOf(runs, (run) => run.imported),
+    imported: sumBy(runs, (run) => run.imported),
     runs,
   }));
 }
@@ -180,20 +180,20 @@ function measureOne(name: RowName, flags: Flags, capacity: number): Promise<Run>
       ...honest.map((node) => node.start(quiet)),
       isPatched ? fourth.start([name, String(closeAfter)], FAULTY_NODE) : fourth.start(quiet),
     ]);
-    const { chainId } = await (await network.awaitLeader()).status();
+    const { chainId } = await (await network.awaitLeader()).fetchStatus();
     const urls = network.nodes.slice(0, nodes).map(({ url }) => url);
     const requests = inFlight === 1 ? "single" : "batch";
     const settings = { shape: { bytes, keys: "random" }, inFlight, seconds, requests, timeoutMs: OUTCOME_MS } as const;
     const buyers = await Buyers.register(network);
     const signOrder = () => buyers.signOrder({ bytes, expiresInMs: EXPIRES_MS });
     const warm = await measureThroughput(urls, { ...settings, seconds: warmUp }, signOrder);
-    const { height } = await network.awaitEqual();
+    const { height } = await network.awaitConvergence();
 
-    if (name === "dead") await fourth.end("SIGKILL");
+    if (name === "dead") await fourth.stop("SIGKILL");
     if (isPatched) {
       fourth.signal("SIGUSR2");
       // A status request ensures that the node has handled the signal.
-      await fourth.status();
+      await fourth.fetchStatus();
     }
     const end = new AbortController();
     const admin = readAdminKey(fourth.node.dir);
@@ -204,19 +204,19 @@ function measureOne(name: RowName, flags: Flags, capacity: number): Promise<Run>
     const [measured, imported = 0] = await Promise.all([
       measuring.finally(() => end.abort()),
       imports && runImport(fourth.url, imports, (count) => signImport(chainId, admin, count, EXPIRES_MS), end.signal),
-      name === "starved" && starve(network.nodes, end.signal),
+      name === "starved" && starveCpu(network.nodes, end.signal),
     ]);
     // A producer that has crashed or halted would pass for a harmless one.
-    if (name !== "dead" && (!fourth.running || (await fourth.status()).consensus.status === "halted"))
+    if (name !== "dead" && (!fourth.running || (await fourth.fetchStatus()).consensus.status === "halted"))
       throw new Error(`the fourth producer has stopped in the row ${name}:\n${fourth.stderr}`);
-    const turns = await turnsOf(fourth.node.key, witness, height + 1);
+    const turns = await readTurnStats(fourth.node.key, witness, height + 1);
     await buyers.checkState(honest, warm.irreversible + measured.irreversible);
     return { ...measured, turns, imported };
   });
 }
 
 /** Reads what a producer has contributed to the irreversible blocks from a height on. */
-async function turnsOf(producer: string, witness: NodeProcess, first: number): Promise<Turns> {
+async function readTurnStats(producer: string, witness: NodeProcess, first: number): Promise<TurnStats> {
   const client = new CairnClient(witness.url);
   const views = new Set<number>();
   const counts = { closed: 0, blocks: 0, transactions: 0 };
@@ -250,8 +250,8 @@ function formatReport({ bytes, inflight, seconds, repeat }: Flags, rows: readonl
       refused: (row) => row.refused,
       expired: (row) => row.expired,
       imported: (row) => row.imported,
-      opened: (row) => sumOf(row.runs, ({ turns }) => turns.opened),
-      closed: (row) => sumOf(row.runs, ({ turns }) => turns.closed),
+      opened: (row) => sumBy(row.runs, ({ turns }) => turns.opened),
+      closed: (row) => sumBy(row.runs, ({ turns }) => turns.closed),
     }),
     "",
     "share: of the rate of the row honest, or of the row all",
@@ -259,11 +259,11 @@ function formatReport({ bytes, inflight, seconds, repeat }: Flags, rows: readonl
     "imported: irreversible transactions of the fourth member's import",
     "opened, closed: views of the fourth producer in the chain",
   ];
-  const worst = worstOf(rows);
+  const worst = findWorstRow(rows);
   if (worst !== undefined)
     lines.push(
       `worst Byzantine producer: ${worst.name} (${ROWS[worst.name].about}): ${worst.transactionsPerSecond} tx/s, ${percent(worst.share)} of the honest rate, p99 ${Math.round(worst.p99Ms)} ms`,
-      `guaranteed: at least ${percent(RATE_SHARE_MIN)} of the rate, and no wait above ${INCLUSION_MS} ms`,
+      `guaranteed: at least ${percent(RATE_SHARE_MIN)} of the rate, and no wait above ${INCLUSION_MAX_MS} ms`,
     );
   return lines;
 }

@@ -2,7 +2,7 @@
  * `node faultyNode.ts start DIR STRATEGY CLOSE_AFTER_MS` runs a node as `cairn start DIR` does. From the signal SIGUSR2 on it
  * follows the strategy. Only the interface of its engine, its blocks and the frames of its replica are changed.
  */
-import { concatBytes, hexBytes } from "../../../base/bytes.ts";
+import { concatBytes, fromTrustedHex } from "../../../base/bytes.ts";
 import { Ledger } from "../../../chain/ledger.ts";
 import { Bft } from "../../../consensus/bft/bft.ts";
 import type { Engine } from "../../../consensus/engine.ts";
@@ -27,20 +27,20 @@ let faulty: FaultyProducer | undefined;
 /** Time of the replica's current step, ms. */
 let now = 0;
 
-function payloadOf(frame: Uint8Array): Payload | undefined {
+function decodeFramePayload(frame: Uint8Array): Payload | undefined {
   const opened = decodeEnvelope(frame);
   const decoded = opened && decodePayload(chainId, opened.payload);
   return decoded?.ok === true ? decoded.value : undefined;
 }
 
 function isIgnored(input: Input): boolean {
-  const payload = input.kind === "received" && input.lane !== "chain" ? payloadOf(input.frame) : undefined;
+  const payload = input.kind === "received" && input.lane !== "chain" ? decodeFramePayload(input.frame) : undefined;
   return payload !== undefined && faulty?.ignores(payload) === true;
 }
 
 function isWithheld(effect: Effect): boolean {
   const isUrgent = effect.kind === "send" && effect.lane === "urgent";
-  const payload = isUrgent ? payloadOf(concatBytes(...effect.parts)) : undefined;
+  const payload = isUrgent ? decodeFramePayload(concatBytes(...effect.parts)) : undefined;
   return payload !== undefined && faulty?.withholds(payload) === true;
 }
 
@@ -58,12 +58,12 @@ function* sendFlood(): Generator<Effect> {
 }
 
 /** Lets the strategy decide about the engine's blocks, and wakes the replica when one is due. */
-function takeOver(engine: Engine): void {
+function patchEngine(engine: Engine): void {
   const { lead } = engine;
-  const [nextBlock, produced] = [lead.nextBlock.bind(lead), lead.produced.bind(lead)];
-  lead.nextBlock = () => (faulty === undefined ? nextBlock() : faulty.nextBlock(nextBlock(), now));
-  lead.produced = (node) => {
-    faulty?.produced(now);
+  const [nextBlock, produced] = [lead.planNextBlock.bind(lead), lead.onBlockProduced.bind(lead)];
+  lead.planNextBlock = () => (faulty === undefined ? nextBlock() : faulty.nextBlock(nextBlock(), now));
+  lead.onBlockProduced = (node) => {
+    faulty?.onBlockProduced(now);
     produced(node);
   };
   Object.defineProperty(engine, "deadline", {
@@ -76,7 +76,7 @@ function takeOver(engine: Engine): void {
 
 const start: Engine["start"] = Reflect.get(Bft.prototype, "start");
 Bft.prototype.start = function (this: Engine) {
-  takeOver(this);
+  patchEngine(this);
   start.call(this);
 };
 
@@ -84,7 +84,7 @@ const finishBlock: Ledger["finishBlock"] = Reflect.get(Ledger.prototype, "finish
 Ledger.prototype.finishBlock = function (this: Ledger, sign, closing) {
   if (faulty !== undefined && strategy.leads === "slow" && this.blockBuilder?.template.view === this.head.view) {
     const { bytes, id } = signImport(chainId, admin, SLOW_OPERATIONS);
-    this.pushTransaction(bytes, hexBytes(id));
+    this.pushTransaction(bytes, fromTrustedHex(id));
   }
   return finishBlock.call(this, sign, closing);
 };

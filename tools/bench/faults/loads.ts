@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { PreparedTransaction } from "../../../src/client/index.ts";
 import { LoadClient, type LoadTransaction } from "../../network/load.ts";
 import type { NodeProcess } from "../../network/processes.ts";
-import { type Measured, Tally } from "../throughput.ts";
+import { type LoadResults, Tally } from "../throughput.ts";
 
 /** Lifetime of a transaction, as the client chooses it, and the time for which its outcome is awaited, ms. */
 export const EXPIRES_MS = 30_000;
@@ -30,7 +30,9 @@ export async function runImport(
   const keepSubmitting = async (): Promise<void> => {
     while (!signal.aborted) {
       const batch = Array.from({ length: inFlight / IMPORT_CONNECTIONS }, () => sign(operations));
-      const results = await client.batch(batch, "irreversible", EXPIRES_MS).catch(() => sleep(IMPORT_RETRY_MS, []));
+      const results = await client
+        .submitBatch(batch, "irreversible", EXPIRES_MS)
+        .catch(() => sleep(IMPORT_RETRY_MS, []));
       irreversible += results.filter(({ status }) => status === "irreversible").length;
     }
   };
@@ -41,7 +43,7 @@ export async function runImport(
 /** Interval of the requests to each node, ms. */
 const OFFER_EVERY_MS = 200;
 /** Age up to which a refused transaction is offered again, ms. Signing a new one would take CPU time from the nodes. */
-const REUSED_MS = 2_000;
+const REUSE_MAX_AGE_MS = 2_000;
 
 /** Offers transactions at a fixed rate, whatever the nodes answer, and waits for the outcomes of the accepted ones. */
 export async function offerLoad(
@@ -49,7 +51,7 @@ export async function offerLoad(
   perSecond: number,
   seconds: number,
   sign: () => PreparedTransaction,
-): Promise<Measured> {
+): Promise<LoadResults> {
   const clients = urls.map((url) => new LoadClient(url));
   const size = Math.ceil((perSecond * OFFER_EVERY_MS) / 1_000 / urls.length);
   const tally = new Tally();
@@ -57,7 +59,7 @@ export async function offerLoad(
   const offer = async (client: LoadClient): Promise<void> => {
     const batch = Array.from({ length: size }, () => spare.pop() ?? sign());
     const sentAt = performance.now();
-    const results = await client.offer(batch, OUTCOME_MS).catch(() => []);
+    const results = await client.trySubmitBatch(batch, OUTCOME_MS).catch(() => []);
     const refused = batch.filter((_, index) => results[index]?.status === "full");
     spare.push(...refused);
     if (refused.length < size) tally.add(size - refused.length, results, sentAt);
@@ -65,7 +67,7 @@ export async function offerLoad(
   const offers: Promise<void>[] = [];
   const begunAt = performance.now();
   for (let ms = OFFER_EVERY_MS; ms <= 1_000 * seconds; ms += OFFER_EVERY_MS) {
-    spare = spare.filter(({ expiresAt }) => expiresAt > Date.now() + EXPIRES_MS - REUSED_MS);
+    spare = spare.filter(({ expiresAt }) => expiresAt > Date.now() + EXPIRES_MS - REUSE_MAX_AGE_MS);
     offers.push(...clients.map(offer));
     await sleep(Math.max(0, begunAt + ms - performance.now()));
   }
@@ -78,7 +80,7 @@ const SLICE_MS = 10;
 const SLICES = 10;
 
 /** Lets each node run for a tenth of the time, one after the other, until `signal` aborts. */
-export async function starve(nodes: readonly NodeProcess[], signal: AbortSignal): Promise<void> {
+export async function starveCpu(nodes: readonly NodeProcess[], signal: AbortSignal): Promise<void> {
   for (const node of nodes) node.signal("SIGSTOP");
   const cell = new Int32Array(new SharedArrayBuffer(4));
   for (let dueAt = performance.now(); !signal.aborted;)

@@ -81,7 +81,7 @@ export class FaultyProducer {
     return now < this.dueAt ? undefined : { ...permit, opening: true, closing: now >= this.#closesAt };
   }
 
-  produced(now: number): void {
+  onBlockProduced(now: number): void {
     if (this.#turn !== undefined) this.#turn.madeAt = now;
   }
 

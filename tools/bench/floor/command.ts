@@ -8,8 +8,8 @@ import { Agent, request } from "node:http";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Command } from "@commander-js/extra-typings";
-import { makeScratch, removeScratch } from "../../../src/inspect/scratch.ts";
-import { quantile, round } from "../common.ts";
+import { makeScratchDir, removeScratchDir } from "../../../src/inspect/scratch.ts";
+import { quantile, round } from "../statistics.ts";
 import { flag } from "../flags.ts";
 import { defineBenchmark } from "../runner.ts";
 
@@ -28,7 +28,7 @@ function makeCommand() {
 }
 
 export const run = defineBenchmark(makeCommand, async ({ seconds, basePort }) => {
-  const dir = makeScratch("cairn-floor-");
+  const dir = makeScratchDir("cairn-floor-");
   const ports = SERVERS.map((_, index) => String(basePort + index));
   const start = async (index: number) => {
     const file = join(dir, String(index));
@@ -48,26 +48,27 @@ export const run = defineBenchmark(makeCommand, async ({ seconds, basePort }) =>
       }),
     );
   const agent = new Agent({ keepAlive: true });
-  await load(agent, basePort, seconds);
+  await runLoad(agent, basePort, seconds);
   const before = [process.cpuUsage(), await usage()] as const;
-  const latencies = await load(agent, basePort, seconds);
+  const latencies = await runLoad(agent, basePort, seconds);
   const { user, system } = process.cpuUsage(before[0]);
   const after = await usage();
   for (const server of servers) server.disconnect();
   agent.destroy();
-  removeScratch(dir);
+  removeScratchDir(dir);
   const costs = [user + system, ...after.map((time, index) => time - (before[1][index] ?? 0))];
-  const costOf = (name: string, index: number): string => `${name} ${round((costs[index] ?? 0) / latencies.length, 0)}`;
+  const formatCost = (name: string, index: number): string =>
+    `${name} ${round((costs[index] ?? 0) / latencies.length, 0)}`;
   const all = round(costs.reduce((sum, each) => sum + each, 0) / latencies.length, 0);
   const lines = [
     `one write at a time: median ${round(quantile(latencies, 0.5))} ms, ${Math.round(latencies.length / seconds)} per second`,
-    `CPU time of one write: ${all} µs (${["client", ...SERVERS].map(costOf).join(", ")})`,
+    `CPU time of one write: ${all} µs (${["client", ...SERVERS].map(formatCost).join(", ")})`,
   ];
   return { lines };
 });
 
 /** Makes one write after the other. @returns the time of each, ms */
-async function load(agent: Agent, port: number, seconds: number): Promise<number[]> {
+async function runLoad(agent: Agent, port: number, seconds: number): Promise<number[]> {
   const latencies: number[] = [];
   const until = performance.now() + seconds * 1_000;
   for (let begun = performance.now(); begun < until; begun = performance.now()) {

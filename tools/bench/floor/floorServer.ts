@@ -8,15 +8,15 @@ import { connect, createServer } from "node:net";
 
 const [file = "", port, ...followers] = process.argv.slice(2);
 const HOST = "127.0.0.1";
-const ROOM = Buffer.alloc(1024 * 1024);
+const PREALLOCATION = Buffer.alloc(1024 * 1024);
 
 // The file is preallocated and opened with O_DSYNC, like a node's journal, so a write returns when it is durable.
 const descriptor = openSync(file, constants.O_CREAT | constants.O_RDWR | constants.O_DSYNC, 0o600);
-writeSync(descriptor, ROOM);
+writeSync(descriptor, PREALLOCATION);
 let position = 0;
 
 function append(bytes: Uint8Array, stored: () => void): void {
-  if (position + bytes.length > ROOM.length) position = 0;
+  if (position + bytes.length > PREALLOCATION.length) position = 0;
   write(descriptor, bytes, 0, bytes.length, position, (error) => {
     if (error !== null) throw error;
     stored();

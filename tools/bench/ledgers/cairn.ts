@@ -51,7 +51,7 @@ export async function prepareCairn(checkout: string, isTrusted: boolean): Promis
   return async (place) => {
     const token = await configureNodes(place.dir);
     const options = { producers: ORGANISATIONS.length, followers: 0, checkout, source: BANK, isTrusted };
-    const { nodes } = await Consortium.found({ ...place, ...options });
+    const { nodes } = await Consortium.bootstrap({ ...place, ...options });
     // `NodeProcess` takes a shortcut for the command of this build. By the project's link all checkouts start alike.
     const command = join(place.dir, "node_modules", "cairn-ledger", COMMAND);
     await Promise.all(nodes.map((node) => node.start([], command)));
@@ -95,7 +95,7 @@ async function connectClerk(
     servers: [node],
     submit: async (name, input) => void (await clerk.submit[name](input, options)),
     query: (name, input) => clerk.query[name](input, options),
-    stopNode: () => node.end("SIGTERM"),
+    stopNode: () => node.stop("SIGTERM"),
     startNode: () => node.start([], command),
   };
 }

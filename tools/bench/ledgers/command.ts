@@ -2,13 +2,13 @@
 import { constants } from "node:os";
 import { join } from "node:path";
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
-import { ENDING_SIGNALS } from "../../../src/system/signals.ts";
+import { TERMINATION_SIGNALS } from "../../../src/system/signals.ts";
 import { duration, flag, type FlagsOf, integer, someOf } from "../flags.ts";
 import { defineBenchmark } from "../runner.ts";
-import { addCheckout, hasAccounts, nameColumn, readVersion } from "../comparison/checkouts.ts";
-import { versionOf } from "../comparison/programs.ts";
+import { addCheckout, hasAccounts, makeColumnName, readVersion } from "../comparison/checkouts.ts";
+import { readProgramVersion } from "../comparison/programs.ts";
 import { makeReport } from "../comparison/report.ts";
-import { type Column, takeTurns } from "../comparison/turns.ts";
+import { type Column, measureInTurns } from "../comparison/turns.ts";
 import { PACKAGE } from "../project.ts";
 import { REPEATED_INPUTS } from "./bank.ts";
 import { findBinaries } from "./fabric.ts";
@@ -74,14 +74,14 @@ function addCheckoutWithAccounts(dir: string, earlier: readonly string[] | undef
 }
 
 export const run = defineBenchmark(makeCommand, async (flags) => {
-  if ((await versionOf("openssl", "version")) === undefined) {
+  if ((await readProgramVersion("openssl", "version")) === undefined) {
     process.stderr.write("openssl is not on the PATH; install it, because it makes the certificate of the nodes\n");
     return { lines: [], status: 1 };
   }
   const stop = new AbortController();
   const columns = await makeColumns(flags, stop.signal);
-  for (const signal of ENDING_SIGNALS) process.on(signal, () => stop.abort(128 + constants.signals[signal]));
-  const results = await takeTurns(columns, flags.repeat, stop.signal);
+  for (const signal of TERMINATION_SIGNALS) process.on(signal, () => stop.abort(128 + constants.signals[signal]));
+  const results = await measureInTurns(columns, flags.repeat, stop.signal);
   const status = stop.signal.aborted ? (stop.signal.reason as number) : Number(results.failures.length > 0);
   return { ...makeReport(columns, results, makeLayout(flags), flags), status };
 });
@@ -99,8 +99,10 @@ async function makeColumns(flags: FlagsOf<typeof makeCommand>, signal: AbortSign
   const version = await readVersion(PACKAGE);
   for (const name of flags.systems ?? SYSTEMS) add(name, version, { checkout: PACKAGE, isTrusted: name === "trusted" });
   for (const checkout of flags.cairn ?? [])
-    add(nameColumn("isolated", checkout, columns), await readVersion(checkout), { checkout, isTrusted: false });
+    add(makeColumnName("isolated", checkout, columns), await readVersion(checkout), { checkout, isTrusted: false });
   if (flags.fabric !== undefined)
-    add("fabric", (await versionOf(join(flags.fabric, "orderer"), "version")) ?? "unknown", { binaries: flags.fabric });
+    add("fabric", (await readProgramVersion(join(flags.fabric, "orderer"), "version")) ?? "unknown", {
+      binaries: flags.fabric,
+    });
   return columns;
 }

@@ -1,7 +1,7 @@
 /** The process of one turn. Its exit kills the servers and removes their files. */
 import { resolve } from "node:path";
-import { makeScratch } from "../../../src/inspect/scratch.ts";
-import { eventually, requireFree } from "../comparison/programs.ts";
+import { makeScratchDir } from "../../../src/inspect/scratch.ts";
+import { eventually, assertPortFree } from "../comparison/programs.ts";
 import { prepareCairn } from "./cairn.ts";
 import { prepareFabric } from "./fabric.ts";
 import { ORGANISATIONS, PORTS_EACH } from "./ledger.ts";
@@ -20,8 +20,8 @@ async function measureTurn({ system, basePort, ...workload }: Turn): Promise<Tur
     ? prepareFabric(system.binaries)
     : prepareCairn(system.checkout, system.isTrusted));
   const ports = Array.from({ length: ORGANISATIONS.length * PORTS_EACH }, (_, index) => basePort + index);
-  await eventually("free ports", RELEASE_MS, () => Promise.all(ports.map(requireFree)));
-  const dir = resolve(makeScratch("cairn-ledgers-"));
+  await eventually("free ports", RELEASE_MS, () => Promise.all(ports.map(assertPortFree)));
+  const dir = resolve(makeScratchDir("cairn-ledgers-"));
   // Commands and servers keep their caches in these folders, so each turn begins without any.
   Object.assign(process.env, { HOME: dir, TMPDIR: dir });
   const note = (progress: string): void => void send({ progress });

@@ -4,11 +4,11 @@ import { Buyers } from "../../consortium/buyers.ts";
 import { Consortium } from "../../consortium/consortium.ts";
 import { NetworkProcesses, type NodeProcess, runProgram } from "../../network/processes.ts";
 import { type Client, COMMAND, hasAccounts, loadClient, readVersion } from "../comparison/checkouts.ts";
-import { orderOf, ORDERS } from "../orders.ts";
+import { makeOrder, ORDERS } from "../orders.ts";
 import { writeProject } from "../project.ts";
 import {
   type Cluster,
-  type ClusterPlace,
+  type ClusterLocation,
   type Connection,
   nextKey,
   type Server,
@@ -24,32 +24,32 @@ export const NETWORKS = {
   bft: { engine: "bft", producers: 4 },
 } as const;
 
-export async function cairnSystem(name: string, checkout: string, kind: keyof typeof NETWORKS): Promise<System> {
+export async function createCairnSystem(name: string, checkout: string, kind: keyof typeof NETWORKS): Promise<System> {
   const command = join(checkout, COMMAND);
   const client = await loadClient(checkout);
   const { engine, producers } = NETWORKS[kind];
-  const prepare = async ({ dir, basePort }: ClusterPlace, application: string, writer: Writer): Promise<Cluster> => {
+  const prepare = async ({ dir, basePort }: ClusterLocation, application: string, writer: Writer): Promise<Cluster> => {
     const flags = `--engine ${engine} --producers ${producers} --followers 0 --base-port ${basePort} --newest-rules`;
     const args = [command, "testnet", "network", ...flags.split(" "), "--application", application];
     await runProgram(process.execPath, args, { cwd: dir });
-    const { nodes } = NetworkProcesses.in(join(dir, "network"), basePort);
+    const { nodes } = NetworkProcesses.openDirectory(join(dir, "network"), basePort);
     return makeCluster(nodes, command, async (url) => ({ write: await writer(client, url) }));
   };
-  const prepareConsortium = async (place: ClusterPlace): Promise<Cluster> => {
-    const consortium = await Consortium.found({ ...place, producers, followers: 0, checkout });
+  const prepareConsortium = async (place: ClusterLocation): Promise<Cluster> => {
+    const consortium = await Consortium.bootstrap({ ...place, producers, followers: 0, checkout });
     return makeCluster(consortium.nodes, command, (url) => connectBuyers(client, url, consortium));
   };
   const hasConsortium = engine === "bft" && hasAccounts(checkout);
   return {
     name,
     version: await readVersion(checkout),
-    prepare: (place) => prepare(place, "kv", valueWriter),
+    prepare: (place) => prepare(place, "kv", connectValueWriter),
     prepareOrders: {
-      orders: (place) => prepare(place, writeProject(place.dir, ORDERS, checkout), orderWriter),
+      orders: (place) => prepare(place, writeProject(place.dir, ORDERS, checkout), connectOrderWriter),
       isolated: async (place) => {
         const [source, packed] = [writeProject(place.dir, ORDERS, checkout), join(place.dir, "orders.cairn")];
         await runProgram(process.execPath, [command, "pack", source, "--out", packed]);
-        return prepare(place, packed, orderWriter);
+        return prepare(place, packed, connectOrderWriter);
       },
       ...(hasConsortium && { consortium: prepareConsortium }),
     },
@@ -57,31 +57,31 @@ export async function cairnSystem(name: string, checkout: string, kind: keyof ty
 }
 
 function makeCluster(nodes: readonly NodeProcess[], command: string, connect: Connect): Cluster {
-  const servers = nodes.map((node) => serverOf(node, command, connect));
-  return { servers, leader: async () => servers[await leaderIndex(nodes)] };
+  const servers = nodes.map((node) => toServer(node, command, connect));
+  return { servers, findLeader: async () => servers[await findLeaderIndex(nodes)] };
 }
 
-function serverOf(node: NodeProcess, command: string, connect: Connect): Server {
+function toServer(node: NodeProcess, command: string, connect: Connect): Server {
   return {
     get pid() {
       return node.pid;
     },
     start: () => node.start(["--log-level", "warn"], command),
-    kill: async () => void (await node.end("SIGKILL")),
+    kill: async () => void (await node.stop("SIGKILL")),
     // The client closes its connections by itself when they are idle.
     connect: async () => ({ ...(await connect(node.url)), close: () => undefined }),
-    position: async () => (await node.status()).irreversible.height,
+    readAppliedIndex: async () => (await node.fetchStatus()).irreversible.height,
   };
 }
 
 /** Index of the leader, or -1 unless all nodes know it. */
-async function leaderIndex(nodes: readonly NodeProcess[]): Promise<number> {
-  const views = await Promise.all(nodes.map(async (node) => (await node.status()).consensus));
+async function findLeaderIndex(nodes: readonly NodeProcess[]): Promise<number> {
+  const views = await Promise.all(nodes.map(async (node) => (await node.fetchStatus()).consensus));
   const isAgreed = views.every(({ leader }) => leader === views[0]?.leader);
   return isAgreed ? views.findIndex(({ status }) => status === "leader") : -1;
 }
 
-const valueWriter: Writer = ({ CairnClient }, url) => {
+const connectValueWriter: Writer = ({ CairnClient }, url) => {
   const client = new CairnClient(url);
   const value = Buffer.from(crypto.getRandomValues(new Uint8Array(VALUE_BYTES / 2))).toString("hex");
   return Promise.resolve(() => client.submit({ put: { key: nextKey(), value } }).then(requireIrreversible));
@@ -89,10 +89,10 @@ const valueWriter: Writer = ({ CairnClient }, url) => {
 
 let orders = 0;
 
-const orderWriter: Writer = async ({ CairnClient, newSigner }, url) => {
+const connectOrderWriter: Writer = async ({ CairnClient, newSigner }, url) => {
   const application = new CairnClient(url).for("orders", { signer: await newSigner() });
   const { publicKey: to } = await newSigner();
-  return () => application.outcome(orderOf(orders++, to) as never).then(requireIrreversible);
+  return () => application.outcome(makeOrder(orders++, to) as never).then(requireIrreversible);
 };
 
 async function connectBuyers({ CairnClient }: Client, url: string, consortium: Consortium): ReturnType<Connect> {

@@ -5,17 +5,17 @@
 import { Command } from "@commander-js/extra-typings";
 import { flag, type FlagsOf, integer, someOf } from "../flags.ts";
 import { defineBenchmark } from "../runner.ts";
-import { addCheckout, nameColumn } from "../comparison/checkouts.ts";
-import { versionOf } from "../comparison/programs.ts";
+import { addCheckout, makeColumnName } from "../comparison/checkouts.ts";
+import { readProgramVersion } from "../comparison/programs.ts";
 import { makeReport } from "../comparison/report.ts";
-import { type Column, takeTurns } from "../comparison/turns.ts";
+import { type Column, measureInTurns } from "../comparison/turns.ts";
 import { PACKAGE } from "../project.ts";
-import { cairnSystem } from "./cairn.ts";
+import { createCairnSystem } from "./cairn.ts";
 import { prepareEtcd } from "./etcd.ts";
 import { makeLayout } from "./layout.ts";
 import { measureTurn, type RowName, ROWS, WARM_UP_IN_FLIGHT } from "./measurements.ts";
 import { prepareNats } from "./nats.ts";
-import { type ClusterPlace, type System, VALUE_BYTES } from "./system.ts";
+import { type ClusterLocation, type System, VALUE_BYTES } from "./system.ts";
 
 const SYSTEMS = ["cairn", "bft", "etcd", "nats"] as const;
 const PEERS = {
@@ -72,16 +72,16 @@ Examples:
 type Flags = FlagsOf<typeof makeCommand>;
 
 export const run = defineBenchmark(makeCommand, async (flags) => {
-  const { columns, missing } = await columnsOf(flags);
+  const { columns, missing } = await buildColumns(flags);
   for (const program of missing) process.stderr.write(`${program} is not on the PATH, so its column is left out\n`);
-  const results = await takeTurns(columns, flags.repeat);
+  const results = await measureInTurns(columns, flags.repeat);
   const { samples, failures } = results;
   if (samples.length === 0 && failures.length === 0) process.stderr.write("no chosen system has a chosen row\n");
   const status = failures.length === 0 && samples.length > 0 ? 0 : 1;
   return { ...makeReport(columns, results, makeLayout(flags), flags, { missing }), status };
 });
 
-async function columnsOf(flags: Flags): Promise<{ readonly columns: Column[]; readonly missing: string[] }> {
+async function buildColumns(flags: Flags): Promise<{ readonly columns: Column[]; readonly missing: string[] }> {
   const columns: Column[] = [];
   const missing: string[] = [];
   for (const name of flags.systems ?? SYSTEMS) {
@@ -97,14 +97,14 @@ async function columnsOf(flags: Flags): Promise<{ readonly columns: Column[]; re
     });
     if (name === "etcd" || name === "nats") {
       const { program, prepare } = PEERS[name];
-      const version = await versionOf(program);
+      const version = await readProgramVersion(program);
       if (version === undefined) missing.push(program);
-      else columns.push(makeColumn({ name, version, prepare: async (place: ClusterPlace) => prepare(place) }));
+      else columns.push(makeColumn({ name, version, prepare: async (place: ClusterLocation) => prepare(place) }));
       continue;
     }
-    columns.push(makeColumn(await cairnSystem(name, PACKAGE, name)));
+    columns.push(makeColumn(await createCairnSystem(name, PACKAGE, name)));
     for (const checkout of flags.cairn ?? []) {
-      const system = await cairnSystem(nameColumn(name, checkout, columns), checkout, name);
+      const system = await createCairnSystem(makeColumnName(name, checkout, columns), checkout, name);
       columns.push({ ...makeColumn(system), comparedWith: name });
     }
   }

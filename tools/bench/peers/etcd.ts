@@ -3,15 +3,15 @@ import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from "node:http2";
 import { join } from "node:path";
-import { lengthDelimitedBytes, writeLengthPrefix } from "../../../chain/block/scan.ts";
+import { countDelimitedBytes, writeLengthPrefix } from "../../../chain/block/scan.ts";
 import { ServerProcess } from "../comparison/programs.ts";
 import {
   type Cluster,
-  type ClusterPlace,
+  type ClusterLocation,
   type Connection,
   nextKey,
-  PATIENCE_MS,
-  portsOf,
+  SERVER_TIMEOUT_MS,
+  getServerPorts,
   type Server,
   VALUE_BYTES,
 } from "./system.ts";
@@ -24,10 +24,10 @@ interface MemberStatus {
   readonly leader?: string;
 }
 
-export function prepareEtcd({ dir, basePort }: ClusterPlace): Cluster {
-  const peerUrl = (index: number): string => `http://127.0.0.1:${portsOf(basePort, index).peers}`;
+export function prepareEtcd({ dir, basePort }: ClusterLocation): Cluster {
+  const peerUrl = (index: number): string => `http://127.0.0.1:${getServerPorts(basePort, index).peers}`;
   const servers = MEMBERS.map((index) => {
-    const url = `http://127.0.0.1:${portsOf(basePort, index).clients}`;
+    const url = `http://127.0.0.1:${getServerPorts(basePort, index).clients}`;
     const flags = {
       name: `member${index}`,
       "data-dir": join(dir, `member${index}`),
@@ -41,12 +41,12 @@ export function prepareEtcd({ dir, basePort }: ClusterPlace): Cluster {
     return new Member(url, flags);
   });
   const leader = async (): Promise<Server | undefined> => {
-    const statuses = await Promise.all(servers.map((member) => member.status()));
+    const statuses = await Promise.all(servers.map((member) => member.fetchStatus()));
     const { leader: id } = statuses[0] ?? {};
     if (id === undefined || statuses.some((status) => status.leader !== id)) return undefined;
     return servers[statuses.findIndex(({ header }) => header?.member_id === id)];
   };
-  return { servers, leader };
+  return { servers, findLeader: leader };
 }
 
 class Member extends ServerProcess implements Server {
@@ -60,24 +60,24 @@ class Member extends ServerProcess implements Server {
     this.#url = url;
   }
 
-  async status(): Promise<MemberStatus> {
+  async fetchStatus(): Promise<MemberStatus> {
     this.requireRunning();
-    const request = { method: "POST", body: "{}", signal: AbortSignal.timeout(PATIENCE_MS) };
+    const request = { method: "POST", body: "{}", signal: AbortSignal.timeout(SERVER_TIMEOUT_MS) };
     return (await (await fetch(`${this.#url}/v3/maintenance/status`, request)).json()) as MemberStatus;
   }
 
   /** The revision counts the writes that the member has applied. */
-  async position(): Promise<number> {
-    return Number((await this.status()).header?.revision);
+  async readAppliedIndex(): Promise<number> {
+    return Number((await this.fetchStatus()).header?.revision);
   }
 
   async connect(): Promise<Connection> {
     const session = connect(this.#url);
     await once(session, "connect");
     // Each call that is under way fails with the session.
-    session.on("error", () => undefined).setTimeout(PATIENCE_MS, () => session.destroy());
+    session.on("error", () => undefined).setTimeout(SERVER_TIMEOUT_MS, () => session.destroy());
     const value = randomBytes(VALUE_BYTES);
-    return { write: () => put(session, putMessage(nextKey(), value)), close: () => session.destroy() };
+    return { write: () => put(session, encodePutRequest(nextKey(), value)), close: () => session.destroy() };
   }
 }
 
@@ -87,8 +87,8 @@ const PREFIX_BYTES = 5;
 const TAG = { key: 0x0a, value: 0x12 } as const;
 
 /** Encodes a `PutRequest` as a message of gRPC. @param key ASCII */
-function putMessage(key: string, value: Uint8Array): Buffer {
-  const length = lengthDelimitedBytes(key.length) + lengthDelimitedBytes(value.length);
+function encodePutRequest(key: string, value: Uint8Array): Buffer {
+  const length = countDelimitedBytes(key.length) + countDelimitedBytes(value.length);
   const message = Buffer.allocUnsafe(PREFIX_BYTES + length);
   message[0] = 0;
   message.writeUInt32BE(length, 1);

@@ -10,7 +10,7 @@ import {
   type TurnSettings,
 } from "./measurements.ts";
 
-const SHOWN: Readonly<Record<RowName, readonly Figure[]>> = {
+const FIGURES_BY_ROW: Readonly<Record<RowName, readonly Figure[]>> = {
   cold: ["p50Ms", "serversUs", "clientUs"],
   warm: ["p50Ms", "p99Ms", "serversUs", "clientUs"],
   busy: ["p50Ms"],
@@ -46,5 +46,5 @@ export function makeLayout({ warmUp, entries }: Pick<TurnSettings, "warmUp" | "e
     isolated: `signed orders of isolated code, ${ORDERS_IN_FLIGHT} in flight`,
     consortium: `signed orders of a consortium, ${ORDERS_IN_FLIGHT} in flight`,
   };
-  return { rows: ROWS.map((row) => ({ row, title: titles[row], figures: SHOWN[row] })), units: UNITS };
+  return { rows: ROWS.map((row) => ({ row, title: titles[row], figures: FIGURES_BY_ROW[row] })), units: UNITS };
 }

@@ -1,14 +1,14 @@
 /** One turn of a system in the comparison: a new cluster, on which the chosen rows are measured one after another. */
 import { type LoadEnd, measureLoad } from "../comparison/load.ts";
-import { besideBusyProcesses, eventually, requireFree } from "../comparison/programs.ts";
+import { withBusyProcesses, eventually, assertPortFree } from "../comparison/programs.ts";
 import { withScratch } from "../runner.ts";
 import {
   type Cluster,
-  type ClusterPlace,
+  type ClusterLocation,
   type Connection,
   ORDER_ROWS,
-  PATIENCE_MS,
-  portsOf,
+  SERVER_TIMEOUT_MS,
+  getServerPorts,
   type Server,
   type System,
 } from "./system.ts";
@@ -54,9 +54,9 @@ export async function measureTurn(
     const prepare = system.prepareOrders?.[row];
     if (prepare === undefined || !rows.includes(row)) continue;
     await withCluster(basePort, prepare, (cluster) =>
-      atLeader(cluster, async (connection) => {
-        await load(cluster, connection, ORDERS_IN_FLIGHT, { calls: warmUp });
-        const figures = await load(cluster, connection, ORDERS_IN_FLIGHT, { seconds });
+      withLeaderConnection(cluster, async (connection) => {
+        await measureWrites(cluster, connection, ORDERS_IN_FLIGHT, { calls: warmUp });
+        const figures = await measureWrites(cluster, connection, ORDERS_IN_FLIGHT, { seconds });
         await connection.checkState?.();
         report(row, figures);
       }),
@@ -70,34 +70,35 @@ async function measureValues(
   { seconds, warmUp, entries }: TurnSettings,
   report: (row: RowName, figures: Figures) => void,
 ): Promise<void> {
-  await atLeader(cluster, async (connection) => {
-    const run = (inFlight: number, end: LoadEnd): Promise<Figures> => load(cluster, connection, inFlight, end);
+  await withLeaderConnection(cluster, async (connection) => {
+    const run = (inFlight: number, end: LoadEnd): Promise<Figures> => measureWrites(cluster, connection, inFlight, end);
     // The first write may wait for links between the servers.
     await connection.write();
     if (rows.includes("cold")) report("cold", await run(1, { calls: COLD_WRITES }));
     if (rows.includes("warm") || rows.includes("busy")) await run(WARM_UP_IN_FLIGHT, { calls: warmUp });
     if (rows.includes("warm")) report("warm", await run(1, { seconds }));
-    if (rows.includes("busy")) report("busy", await besideBusyProcesses(BUSY_PROCESSES, () => run(1, { seconds })));
+    if (rows.includes("busy")) report("busy", await withBusyProcesses(BUSY_PROCESSES, () => run(1, { seconds })));
   });
   for (const row of rows.filter((each) => each === "64" || each === "1024")) {
-    await atLeader(cluster, async (connection) => {
-      await load(cluster, connection, Number(row), { calls: warmUp });
-      report(row, await load(cluster, connection, Number(row), { seconds }));
+    await withLeaderConnection(cluster, async (connection) => {
+      await measureWrites(cluster, connection, Number(row), { calls: warmUp });
+      report(row, await measureWrites(cluster, connection, Number(row), { seconds }));
     });
   }
-  if (rows.includes("catch-up")) report("catch-up", await catchUp(cluster, entries));
-  if (rows.includes("failover")) report("failover", await failOver(cluster));
+  if (rows.includes("catch-up")) report("catch-up", await measureCatchUp(cluster, entries));
+  if (rows.includes("failover")) report("failover", await measureFailover(cluster));
 }
 
 async function withCluster(
   basePort: number,
-  prepare: (place: ClusterPlace) => Promise<Cluster>,
+  prepare: (place: ClusterLocation) => Promise<Cluster>,
   work: (cluster: Cluster) => Promise<void>,
 ): Promise<void> {
   await withScratch(async (dir) => {
     const cluster = await prepare({ dir, basePort });
     const { servers } = cluster;
-    for (const index of servers.keys()) await Promise.all(Object.values(portsOf(basePort, index)).map(requireFree));
+    for (const index of servers.keys())
+      await Promise.all(Object.values(getServerPorts(basePort, index)).map(assertPortFree));
     try {
       await Promise.all(servers.map((server) => server.start()));
       await work(cluster);
@@ -107,12 +108,12 @@ async function withCluster(
   });
 }
 
-function leaderOf(cluster: Cluster): Promise<Server> {
-  return eventually("a leader", PATIENCE_MS, () => cluster.leader());
+function waitForLeader(cluster: Cluster): Promise<Server> {
+  return eventually("a leader", SERVER_TIMEOUT_MS, () => cluster.findLeader());
 }
 
-async function atLeader(cluster: Cluster, work: (connection: Connection) => Promise<void>): Promise<void> {
-  const connection = await (await leaderOf(cluster)).connect();
+async function withLeaderConnection(cluster: Cluster, work: (connection: Connection) => Promise<void>): Promise<void> {
+  const connection = await (await waitForLeader(cluster)).connect();
   try {
     await work(connection);
   } finally {
@@ -121,7 +122,7 @@ async function atLeader(cluster: Cluster, work: (connection: Connection) => Prom
 }
 
 /** Keeps a number of writes in flight, and measures their rate, latency and cost. */
-export async function load(
+export async function measureWrites(
   { servers }: Pick<Cluster, "servers">,
   connection: Connection,
   inFlight: number,
@@ -132,26 +133,26 @@ export async function load(
 }
 
 /** Measures the time from the start of a follower until it has applied the entries that were written while it was down. */
-async function catchUp(cluster: Cluster, entries: number): Promise<Figures> {
-  const leader = await leaderOf(cluster);
+async function measureCatchUp(cluster: Cluster, entries: number): Promise<Figures> {
+  const leader = await waitForLeader(cluster);
   const follower = cluster.servers.find((server) => server !== leader) as Server;
   const connection = await leader.connect();
   try {
     await follower.kill();
-    await load(cluster, connection, FILL_IN_FLIGHT, { calls: entries });
+    await measureWrites(cluster, connection, FILL_IN_FLIGHT, { calls: entries });
   } finally {
     connection.close();
   }
-  const target = await leader.position();
+  const target = await leader.readAppliedIndex();
   const began = performance.now();
   await follower.start();
-  await eventually("catching up", CATCH_UP_MS, async () => (await follower.position()) >= target || undefined);
+  await eventually("catching up", CATCH_UP_MS, async () => (await follower.readAppliedIndex()) >= target || undefined);
   return { seconds: (performance.now() - began) / 1_000 };
 }
 
 /** Kills the leader, begins writes at the other servers in turn, and measures the time until the first write succeeds. */
-async function failOver(cluster: Cluster): Promise<Figures> {
-  const leader = await leaderOf(cluster);
+async function measureFailover(cluster: Cluster): Promise<Figures> {
+  const leader = await waitForLeader(cluster);
   const others = cluster.servers.filter((server) => server !== leader);
   const connections = await Promise.all(others.map((server) => server.connect()));
   const writes: Promise<void>[] = [];
@@ -163,7 +164,8 @@ async function failOver(cluster: Cluster): Promise<Figures> {
     await leader.kill();
     const succeeded = await new Promise<number>((resolve, reject) => {
       const write = (): void => {
-        if (performance.now() > began + PATIENCE_MS) return reject(new Error("no write succeeded without the leader"));
+        if (performance.now() > began + SERVER_TIMEOUT_MS)
+          return reject(new Error("no write succeeded without the leader"));
         const connection = connections[writes.length % connections.length] as Connection;
         const succeed = (): void => resolve(performance.now());
         writes.push(connection.write().then(succeed, () => undefined));

@@ -7,10 +7,10 @@ import { join } from "node:path";
 import { ServerProcess } from "../comparison/programs.ts";
 import {
   type Cluster,
-  type ClusterPlace,
+  type ClusterLocation,
   type Connection,
-  PATIENCE_MS,
-  portsOf,
+  SERVER_TIMEOUT_MS,
+  getServerPorts,
   type Server,
   VALUE_BYTES,
 } from "./system.ts";
@@ -18,7 +18,7 @@ import {
 const REPLICAS = [0, 1, 2];
 const STREAM = { name: "bench", subjects: ["writes"], storage: "file", num_replicas: REPLICAS.length };
 /** JetStream does not answer a request for a stream while it elects a leader. The request is repeated after this time, ms. */
-const CREATE_AGAIN_MS = 500;
+const CREATE_RETRY_MS = 500;
 
 /** The parts of a server's page `/jsz` that describe the stream. */
 interface StreamDetail {
@@ -26,11 +26,11 @@ interface StreamDetail {
   readonly cluster?: { readonly leader?: string };
 }
 
-export function prepareNats({ dir, basePort }: ClusterPlace): Cluster {
-  const routes = REPLICAS.map((index) => `nats://127.0.0.1:${portsOf(basePort, index).peers}`);
+export function prepareNats({ dir, basePort }: ClusterLocation): Cluster {
+  const routes = REPLICAS.map((index) => `nats://127.0.0.1:${getServerPorts(basePort, index).peers}`);
   const servers = REPLICAS.map((index) => {
     const name = `server${index}`;
-    const ports = portsOf(basePort, index);
+    const ports = getServerPorts(basePort, index);
     const settings = {
       server_name: name,
       listen: `127.0.0.1:${ports.clients}`,
@@ -43,36 +43,36 @@ export function prepareNats({ dir, basePort }: ClusterPlace): Cluster {
     return new Replica(name, file, ports);
   });
   const leader = async (): Promise<Server | undefined> => {
-    const streams = await Promise.all(servers.map((server) => server.stream()));
+    const streams = await Promise.all(servers.map((server) => server.fetchStreamDetail()));
     if (streams.every((stream) => stream === undefined)) await servers[0]?.createStream();
     const name = streams[0]?.cluster?.leader;
     const isAgreed = streams.every((stream) => stream?.cluster?.leader === name);
     return isAgreed ? servers.find((server) => server.name === name) : undefined;
   };
-  return { servers, leader };
+  return { servers, findLeader: leader };
 }
 
 class Replica extends ServerProcess implements Server {
   readonly name: string;
-  readonly #ports: ReturnType<typeof portsOf>;
+  readonly #ports: ReturnType<typeof getServerPorts>;
 
-  constructor(name: string, settingsFile: string, ports: ReturnType<typeof portsOf>) {
+  constructor(name: string, settingsFile: string, ports: ReturnType<typeof getServerPorts>) {
     super("nats-server", ["--config", settingsFile]);
     this.name = name;
     this.#ports = ports;
   }
 
-  async stream(): Promise<StreamDetail | undefined> {
+  async fetchStreamDetail(): Promise<StreamDetail | undefined> {
     this.requireRunning();
     const url = `http://127.0.0.1:${this.#ports.monitoring}/jsz?streams=true`;
-    const page = (await (await fetch(url, { signal: AbortSignal.timeout(PATIENCE_MS) })).json()) as {
+    const page = (await (await fetch(url, { signal: AbortSignal.timeout(SERVER_TIMEOUT_MS) })).json()) as {
       readonly account_details?: readonly { readonly stream_detail?: readonly StreamDetail[] }[];
     };
     return page.account_details?.flatMap((account) => account.stream_detail ?? [])[0];
   }
 
   async createStream(): Promise<void> {
-    const requests = await Requests.open(this.#ports.clients, CREATE_AGAIN_MS);
+    const requests = await NatsConnection.open(this.#ports.clients, CREATE_RETRY_MS);
     try {
       await requests.send(`$JS.API.STREAM.CREATE.${STREAM.name}`, JSON.stringify(STREAM));
     } finally {
@@ -80,12 +80,12 @@ class Replica extends ServerProcess implements Server {
     }
   }
 
-  async position(): Promise<number> {
-    return (await this.stream())?.state.last_seq ?? 0;
+  async readAppliedIndex(): Promise<number> {
+    return (await this.fetchStreamDetail())?.state.last_seq ?? 0;
   }
 
   async connect(): Promise<Connection> {
-    const requests = await Requests.open(this.#ports.clients, PATIENCE_MS);
+    const requests = await NatsConnection.open(this.#ports.clients, SERVER_TIMEOUT_MS);
     const value = randomBytes(VALUE_BYTES / 2).toString("hex");
     return { write: () => requests.send("writes", value).then(requireStored), close: () => requests.close() };
   }
@@ -99,28 +99,28 @@ function requireStored(reply: string): void {
 const LINE_END = "\r\n";
 
 /** Requests and their replies in the text protocol of NATS. The requests of one turn of the event loop leave in one write. */
-class Requests {
+class NatsConnection {
   readonly #socket: Socket;
   readonly #inbox = `_INBOX.${randomBytes(8).toString("hex")}`;
   /** Requests without a reply, by the subject of the reply. */
-  readonly #waiting = new Map<string, { resolve(reply: string): void; reject(error: Error): void }>();
+  readonly #pendingRequests = new Map<string, { resolve(reply: string): void; reject(error: Error): void }>();
   #sent = 0;
   #unsent = "";
   #unread = "";
 
   /** @param silenceMs time without any traffic after which the connection ends */
-  static async open(port: number, silenceMs: number): Promise<Requests> {
+  static async open(port: number, silenceMs: number): Promise<NatsConnection> {
     const socket = connect({ host: "127.0.0.1", port, noDelay: true });
     await once(socket, "connect");
-    return new Requests(socket.setTimeout(silenceMs, () => socket.destroy()));
+    return new NatsConnection(socket.setTimeout(silenceMs, () => socket.destroy()));
   }
 
   private constructor(socket: Socket) {
     this.#socket = socket;
-    socket.setEncoding("latin1").on("data", (text: string) => this.#read(text));
+    socket.setEncoding("latin1").on("data", (text: string) => this.#onData(text));
     socket.on("error", () => undefined);
     socket.on("close", () => {
-      for (const request of this.#waiting.values()) request.reject(new Error("the connection was closed"));
+      for (const request of this.#pendingRequests.values()) request.reject(new Error("the connection was closed"));
     });
     this.#write(`CONNECT {"verbose":false}${LINE_END}SUB ${this.#inbox}.* 1${LINE_END}`);
   }
@@ -130,7 +130,7 @@ class Requests {
     return new Promise((resolve, reject) => {
       if (this.#socket.destroyed) return reject(new Error("the connection was closed"));
       const replyTo = `${this.#inbox}.${this.#sent++}`;
-      this.#waiting.set(replyTo, { resolve, reject });
+      this.#pendingRequests.set(replyTo, { resolve, reject });
       this.#write(`PUB ${subject} ${replyTo} ${payload.length}${LINE_END}${payload}${LINE_END}`);
     });
   }
@@ -149,7 +149,7 @@ class Requests {
     this.#unsent = "";
   }
 
-  #read(more: string): void {
+  #onData(more: string): void {
     const text = this.#unread + more;
     let at = 0;
     for (let end = text.indexOf(LINE_END); end !== -1; end = text.indexOf(LINE_END, at)) {
@@ -159,8 +159,8 @@ class Requests {
         const payloadEnd = next + Number(words.at(-1));
         if (payloadEnd + LINE_END.length > text.length) break;
         const subject = words[1] as string;
-        this.#waiting.get(subject)?.resolve(text.slice(next, payloadEnd));
-        this.#waiting.delete(subject);
+        this.#pendingRequests.get(subject)?.resolve(text.slice(next, payloadEnd));
+        this.#pendingRequests.delete(subject);
         next = payloadEnd + LINE_END.length;
       } else if (words[0] === "PING") this.#write(`PONG${LINE_END}`);
       at = next;

@@ -3,7 +3,7 @@
 /** Size of the value of each write, in bytes. */
 export const VALUE_BYTES = 256;
 /** Time after which a server that does not answer counts as failed, ms. */
-export const PATIENCE_MS = 60_000;
+export const SERVER_TIMEOUT_MS = 60_000;
 /** Rows whose writes are signed orders of an application. */
 export const ORDER_ROWS = ["orders", "isolated", "consortium"] as const;
 
@@ -23,16 +23,16 @@ export interface Server {
   kill(): Promise<void>;
   connect(): Promise<Connection>;
   /** Position of the last entry that this server has applied. Rejects while the server does not answer. */
-  position(): Promise<number>;
+  readAppliedIndex(): Promise<number>;
 }
 
 export interface Cluster {
   readonly servers: readonly Server[];
   /** The leader, if all servers are ready for writes. May reject while they start. */
-  leader(): Promise<Server | undefined>;
+  findLeader(): Promise<Server | undefined>;
 }
 
-export interface ClusterPlace {
+export interface ClusterLocation {
   /** An empty directory. */
   readonly dir: string;
   readonly basePort: number;
@@ -43,13 +43,13 @@ export interface System {
   readonly name: string;
   readonly version: string;
   /** Prepares a cluster that stores values, and starts nothing. */
-  readonly prepare: (place: ClusterPlace) => Promise<Cluster>;
+  readonly prepare: (place: ClusterLocation) => Promise<Cluster>;
   /** Prepares the cluster of each row of orders that the system has. Only Cairn has applications. */
   readonly prepareOrders?: Partial<Record<(typeof ORDER_ROWS)[number], System["prepare"]>>;
 }
 
 /** Ports of the server with this index, on loopback. */
-export function portsOf(
+export function getServerPorts(
   basePort: number,
   index: number,
 ): { readonly peers: number; readonly clients: number; readonly monitoring: number } {

@@ -5,16 +5,16 @@ import { generateNodeKey, type NodeKey } from "../../../src/directory/keys.ts";
 import { LoadClient, type LoadTransaction } from "../../network/load.ts";
 import { PACKAGE, signOperations } from "../project.ts";
 
-const PATIENCE_MS = 20_000;
+const TIMEOUT_MS = 20_000;
 /**
  * Largest number of transfers in flight above the requested one. All connections have the same number, which is rounded
  * up.
  */
-const ROUNDED_UP = 4;
+const EXTRA_IN_FLIGHT_MAX = 4;
 /** Typical size of a signed transfer in bytes. */
 export const TRANSFER_BYTES = 350;
 
-export function accountsSource(): string {
+export function readAccountsSource(): string {
   return readFileSync(join(PACKAGE, "templates", "accounts", "src", "application.ts"), "utf8");
 }
 
@@ -31,7 +31,10 @@ export class Bank {
   /** @param inFlight most transfers in flight; each is from another account */
   constructor(chainId: string, inFlight: number) {
     this.#chainId = chainId;
-    this.#owners = Array.from({ length: inFlight + ROUNDED_UP }, () => ({ key: generateNodeKey(), sequence: 0 }));
+    this.#owners = Array.from({ length: inFlight + EXTRA_IN_FLIGHT_MAX }, () => ({
+      key: generateNodeKey(),
+      sequence: 0,
+    }));
   }
 
   /** Lets the issuer send money to all accounts. */
@@ -41,10 +44,10 @@ export class Bank {
     const gifts = this.#owners.map(({ key }, sequence) => ({ send: { to: key.publicKey, amount, sequence } }));
     const operations = [{ issue: { amount: amount * gifts.length } }, ...gifts];
     const client = new LoadClient(url);
-    const results = await client.batch(
+    const results = await client.submitBatch(
       operations.map((operation) => this.#sign(issuer, [operation])),
       "irreversible",
-      PATIENCE_MS,
+      TIMEOUT_MS,
     );
     client.close();
     const missing = results.find(({ status }) => status !== "irreversible");
@@ -53,12 +56,12 @@ export class Bank {
 
   /** Returns the next transfer of an account to its neighbour. */
   transfer(account: number): LoadTransaction {
-    const from = this.#owner(account);
-    const to = this.#owner((account + 1) % this.#owners.length).key.publicKey;
+    const from = this.#getOwner(account);
+    const to = this.#getOwner((account + 1) % this.#owners.length).key.publicKey;
     return this.#sign(from.key, [{ send: { to, amount: 1, sequence: from.sequence++ } }]);
   }
 
-  #owner(account: number): Owner {
+  #getOwner(account: number): Owner {
     const owner = this.#owners[account];
     if (owner === undefined) throw new RangeError(`there is no account ${account}`);
     return owner;

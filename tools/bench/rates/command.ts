@@ -4,7 +4,7 @@ import { flag, type FlagsOf, integer, integers, oneOf } from "../flags.ts";
 import { defineBenchmark, type Report } from "../runner.ts";
 import type { ThroughputSettings } from "../throughput.ts";
 import { TRANSFER_BYTES } from "./bank.ts";
-import { measureRates, parseNetworks, type RatesPlan, ratesText } from "./rates.ts";
+import { measureRates, parseNetworks, type RatesPlan, formatRates } from "./rates.ts";
 
 const NETWORKS = "raft:3,raft:5,bft:4,bft:7";
 const TRANSFERS = { bytes: TRANSFER_BYTES, keys: "random" } as const;
@@ -99,7 +99,7 @@ export function run(argv: readonly string[], help: string): Promise<number> {
   const makeCommandWithHelp = () => makeCommand().addHelpText("after", help);
   return defineBenchmark(makeCommandWithHelp, (flags) => {
     const networks = flags.networks ?? [{ engine: "raft", producers: flags.producers }];
-    return reportPlan(flags, { ...flags, networks, loads: loadsOf(flags), hasResources: true });
+    return reportPlan(flags, { ...flags, networks, loads: buildLoads(flags), hasResources: true });
   })(argv);
 }
 
@@ -118,7 +118,7 @@ export const runEngines = defineBenchmark(makeEnginesCommand, (flags) => {
   return reportPlan(flags, { ...flags, application: "kv", loads });
 });
 
-function loadsOf({
+function buildLoads({
   application,
   sizes,
   keys,
@@ -144,5 +144,5 @@ function loadsOf({
 
 async function reportPlan(settings: object, plan: RatesPlan): Promise<Report> {
   const report = await measureRates(plan);
-  return { json: { settings, ...report }, lines: ratesText(report) };
+  return { json: { settings, ...report }, lines: formatRates(report) };
 }

@@ -6,14 +6,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { InvalidArgumentError } from "@commander-js/extra-typings";
 import type { EngineName } from "../../../chain/genesis.ts";
 import type { NetworkProcesses, NodeProcess } from "../../network/processes.ts";
-import { type Usage, usageOf, usageText } from "../../network/usage.ts";
-import { note } from "../../script.ts";
-import { processorSeconds, withCluster } from "../cluster.ts";
-import { round, sumOf } from "../common.ts";
+import { type Usage, readUsage, formatUsage } from "../../network/usage.ts";
+import { logProgress } from "../../script.ts";
+import { sumCpuSeconds, withCluster } from "../cluster.ts";
+import { round, sumBy } from "../statistics.ts";
 import { formatRows, withScratch } from "../runner.ts";
 import { type Limits, measureLimits } from "../limits.ts";
 import { combineRuns, measureThroughput, type ThroughputRow, type ThroughputSettings } from "../throughput.ts";
-import { accountsSource, Bank } from "./bank.ts";
+import { readAccountsSource, Bank } from "./bank.ts";
 
 export interface NetworkSpec {
   readonly engine: EngineName;
@@ -73,72 +73,72 @@ export function parseNetworks(text: string): NetworkSpec[] {
 export async function measureRates(plan: RatesPlan): Promise<RatesReport> {
   const { networks, loads, repeat, basePort } = plan;
   const limits = await withScratch(measureLimits);
-  const source = plan.application === "accounts" ? accountsSource() : undefined;
+  const source = plan.application === "accounts" ? readAccountsSource() : undefined;
   // Several networks take turns, so that other work of the machine affects all of them.
   const turns = networks.length > 1 ? repeat : 1;
   const measured = networks.map((spec) => ({ spec, cells: loads.map((load) => ({ load, runs: [] as Run[] })) }));
   let resources: Resources = { residentMegabytes: [], usage: [] };
   for (let turn = 1; turn <= turns; turn++) {
     for (const { spec, cells } of measured) {
-      note(`turn ${turn} of ${turns}: ${spec.engine}, ${spec.producers} producers`);
+      logProgress(`turn ${turn} of ${turns}: ${spec.engine}, ${spec.producers} producers`);
       await withCluster({ ...spec, basePort, source }, async (leader, network) => {
-        const measure = await warmedUp(plan, leader, network);
+        const measure = await warmUpCluster(plan, leader, network);
         for (const { load, runs } of cells) for (let i = 0; i < repeat / turns; i++) runs.push(await measure(load));
         if (plan.hasResources === true && turn === turns && spec === networks.at(-1))
-          resources = await resourcesOf(network);
+          resources = await measureResources(network);
       });
     }
   }
-  const rows = measured.flatMap(({ spec, cells }) => cells.map(({ load, runs }) => rowOf(spec, load, runs)));
+  const rows = measured.flatMap(({ spec, cells }) => cells.map(({ load, runs }) => buildRow(spec, load, runs)));
   return { limits, rows, ...resources };
 }
 
 /** Prepares the application, and warms up code and connections. @returns the function that measures a load */
-async function warmedUp(
+async function warmUpCluster(
   { application, loads }: RatesPlan,
   leader: NodeProcess,
   network: NetworkProcesses,
 ): Promise<(load: ThroughputSettings) => Promise<Run>> {
   const inFlight = Math.max(...loads.map((load) => load.inFlight));
-  const bank = application === "accounts" ? new Bank((await leader.status()).chainId, inFlight) : undefined;
+  const bank = application === "accounts" ? new Bank((await leader.fetchStatus()).chainId, inFlight) : undefined;
   await bank?.open(leader.url);
   const measure = async (load: ThroughputSettings): Promise<Run> => {
-    const before = processorSeconds(network);
+    const before = sumCpuSeconds(network);
     const row = await measureThroughput(leader.url, load, bank && ((at) => bank.transfer(at)));
-    return { ...row, processorSeconds: processorSeconds(network) - before };
+    return { ...row, processorSeconds: sumCpuSeconds(network) - before };
   };
   const heaviest = loads.find((load) => load.inFlight === inFlight);
   if (heaviest !== undefined) await measure({ ...heaviest, seconds: WARM_UP_SECONDS });
   return measure;
 }
 
-function rowOf(spec: NetworkSpec, load: ThroughputSettings, runs: readonly Run[]): Row {
-  const irreversible = sumOf(runs, (run) => run.irreversible);
+function buildRow(spec: NetworkSpec, load: ThroughputSettings, runs: readonly Run[]): Row {
+  const irreversible = sumBy(runs, (run) => run.irreversible);
   return {
     ...spec,
     ...load,
     ...combineRuns(runs),
     spread: runs.map((run) => run.transactionsPerSecond),
     irreversible,
-    processorUs: Math.round((sumOf(runs, (run) => run.processorSeconds) * 1e6) / irreversible),
+    processorUs: Math.round((sumBy(runs, (run) => run.processorSeconds) * 1e6) / irreversible),
     runs,
   };
 }
 
-async function resourcesOf({ nodes }: NetworkProcesses): Promise<Resources> {
-  const residentMegabytes = await Promise.all(nodes.map((node) => residentOf(node.url)));
-  const atEnd = nodes.map(usageOf);
+async function measureResources({ nodes }: NetworkProcesses): Promise<Resources> {
+  const residentMegabytes = await Promise.all(nodes.map((node) => fetchResidentMemory(node.url)));
+  const atEnd = nodes.map(readUsage);
   await sleep(REST_MS);
-  return { residentMegabytes, usage: [atEnd, nodes.map(usageOf)] };
+  return { residentMegabytes, usage: [atEnd, nodes.map(readUsage)] };
 }
 
-async function residentOf(url: string): Promise<number | undefined> {
+async function fetchResidentMemory(url: string): Promise<number | undefined> {
   const text = await (await fetch(`${url}/metrics`)).text();
   const match = /^cairn_process_resident_memory_bytes (\S+)/m.exec(text);
   return match ? Math.round(Number(match[1]) / 1e6) : undefined;
 }
 
-export function ratesText({ limits, rows, usage }: RatesReport): string[] {
+export function formatRates({ limits, rows, usage }: RatesReport): string[] {
   return [
     "one more process for the client, fsync on",
     `limits: fsync p50 ${round(limits.fsyncMs.p50)} ms p99 ${round(limits.fsyncMs.p99)} ms, SHA-256 of 256 B ${limits.sha256Of256BytesPerSecond}/s, ` +
@@ -159,6 +159,6 @@ export function ratesText({ limits, rows, usage }: RatesReport): string[] {
     }),
     "",
     "node µs: CPU time of all nodes for each irreversible transaction",
-    ...usage.map((each, at) => `${at === 0 ? "nodes at the end" : `${REST_MS / 1000} s later`}: ${usageText(each)}`),
+    ...usage.map((each, at) => `${at === 0 ? "nodes at the end" : `${REST_MS / 1000} s later`}: ${formatUsage(each)}`),
   ];
 }

@@ -1,12 +1,12 @@
 /** `cairn bench years`: the cost of an operator's work on chains of five years (docs/performance.md has the method). */
 import { join, resolve } from "node:path";
 import { Command } from "@commander-js/extra-typings";
-import type { Age } from "../../consortium/agedChain.ts";
+import type { AgedChainSize } from "../../consortium/agedChain.ts";
 import { withNetworkFrom } from "../../network/processes.ts";
 import { duration, type FlagsOf, integer, oneOf } from "../flags.ts";
 import { defineBenchmark, withScratch } from "../runner.ts";
 import { PACKAGE } from "../project.ts";
-import { copyChain, provideChain } from "./keptChains.ts";
+import { copyChain, ensureAgedChain } from "./chainCache.ts";
 import { type Figures, Measurements, ROWS } from "./measurements.ts";
 
 const SIZES = ["small", "long", "large"] as const;
@@ -68,7 +68,7 @@ async function measureSize(
   onRow: (row: Row) => void,
 ): Promise<void> {
   const checkout = resolve(flags.checkout ?? PACKAGE);
-  const kept = await provideChain(chains, planAge(size, flags.blocks), { checkout, basePort: flags.basePort });
+  const kept = await ensureAgedChain(chains, planAge(size, flags.blocks), { checkout, basePort: flags.basePort });
   await withNetworkFrom(
     (dir) => copyChain(kept, dir),
     async (consortium) => {
@@ -83,7 +83,7 @@ async function measureSize(
   );
 }
 
-function planAge(size: Size, largeBlocks: number): Age {
+function planAge(size: Size, largeBlocks: number): AgedChainSize {
   const blocks = size === "small" ? Math.ceil(largeBlocks / 10) : largeBlocks;
   return { blocks, entries: largeBlocks * (size === "large" ? 10 : 1), changes: Math.ceil(blocks / 100) };
 }

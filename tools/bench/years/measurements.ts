@@ -6,8 +6,8 @@ import { CairnClient } from "../../../src/client/index.ts";
 import { CODE_FOLDER } from "../../../src/directory/codeFiles.ts";
 import { type Consortium, readAdminKey } from "../../consortium/consortium.ts";
 import { NodeProcess, runProgram } from "../../network/processes.ts";
-import { processorSecondsOf, residentMegabytesOf } from "../../network/usage.ts";
-import { round, sumOf } from "../common.ts";
+import { readCpuSeconds, readResidentMegabytes } from "../../network/usage.ts";
+import { round, sumBy } from "../statistics.ts";
 import { signOperations } from "../project.ts";
 
 export const ROWS = ["start", "backup", "nightly", "restore", "join", "replay"] as const;
@@ -62,7 +62,7 @@ export class Measurements {
     await Promise.all(this.#producers.map((node) => node.start([], this.#options.command)));
     await this.#write((written) => written < 2);
     for (const node of this.#producers)
-      if (!(await awaitProgress(async () => (await node.status()).snapshot !== undefined)))
+      if (!(await awaitProgress(async () => (await node.fetchStatus()).snapshot !== undefined)))
         throw new Error(`${node.node.name} has no signed snapshot:\n${node.stderr}`);
   }
 
@@ -81,16 +81,16 @@ export class Measurements {
   async #measureStart(): Promise<void> {
     const { command, seconds, report } = this.#options;
     const node = this.#producers[1] as NodeProcess;
-    await Promise.all([this.#write(() => node.running), sleep(seconds * 1_000).then(() => node.end("SIGKILL"))]);
+    await Promise.all([this.#write(() => node.running), sleep(seconds * 1_000).then(() => node.stop("SIGKILL"))]);
     const stopwatch = startStopwatch();
     await node.start([], command);
     await this.#awaitServing(node);
     report("start after kill -9", stopwatch(node));
     await sleep(seconds * 1_000);
-    const before = processorSecondsOf(node.pid);
+    const before = readCpuSeconds(node.pid);
     await sleep(seconds * 1_000);
-    const processorSeconds = round(processorSecondsOf(node.pid) - before);
-    report("idle node", { seconds, processorSeconds, mebibytes: residentMegabytesOf(node.pid) });
+    const processorSeconds = round(readCpuSeconds(node.pid) - before);
+    report("idle node", { seconds, processorSeconds, mebibytes: readResidentMegabytes(node.pid) });
   }
 
   async #measureBackup(): Promise<void> {
@@ -98,7 +98,7 @@ export class Measurements {
     report("first backup", await this.#ensureBackup());
     const weigh = (isCounted: (name: string) => boolean): Figures => {
       const names = readdirSync(this.#backup, { recursive: true, encoding: "utf8" }).filter(isCounted);
-      return { mebibytes: round(sumOf(names, (name) => statSync(join(this.#backup, name)).size) / 2 ** 20) };
+      return { mebibytes: round(sumBy(names, (name) => statSync(join(this.#backup, name)).size) / 2 ** 20) };
     };
     report(
       "backup without its snapshot",
@@ -159,19 +159,19 @@ export class Measurements {
       await this.#awaitServing(node);
       report(`${row}, until the node serves`, stopwatch(node));
       const isWhole = await awaitProgress(async () => {
-        const { firstReceiptHeight } = await node.status();
+        const { firstReceiptHeight } = await node.fetchStatus();
         return firstReceiptHeight > 1 ? firstReceiptHeight : hasFirstReceipts(node);
       });
       report(`${row}, until it has all history`, isWhole ? stopwatch(node) : {});
     } finally {
-      await node.end("SIGKILL");
+      await node.stop("SIGKILL");
     }
   }
 
   /** Waits until a node answers a query on a state that has the last write. */
   async #awaitServing(node: NodeProcess): Promise<void> {
     const serves = await awaitProgress(async () => {
-      const { height } = (await node.status()).irreversible;
+      const { height } = (await node.fetchStatus()).irreversible;
       return height < this.#writtenHeight ? height : (await readRoute(node, "/v1/query/sums")).includes("node0/buyer");
     });
     if (!serves) throw new Error(`${node.node.dir} does not serve block ${this.#writtenHeight}:\n${node.stderr}`);
@@ -187,7 +187,7 @@ export class Measurements {
 
   /** Registers new articles, one in each block. */
   async #write(goesOn: (written: number) => boolean): Promise<void> {
-    const { chainId } = await this.#source.status();
+    const { chainId } = await this.#source.fetchStatus();
     const [client, admin] = [new CairnClient(this.#source.url), readAdminKey(this.#source.node.dir)];
     for (let written = 0; goesOn(written); written++) {
       const transaction = signOperations(chainId, admin, { register: { id: `new ${this.#articles++}` } });
@@ -203,10 +203,10 @@ export class Measurements {
 }
 
 function startStopwatch(): Stopwatch {
-  const [began, used] = [performance.now(), processorSecondsOf(process.pid, "endedChildren")];
+  const [began, used] = [performance.now(), readCpuSeconds(process.pid, "endedChildren")];
   return (node) => ({
     seconds: round((performance.now() - began) / 1_000),
-    processorSeconds: round(processorSecondsOf(process.pid, "endedChildren") - used + processorSecondsOf(node?.pid)),
+    processorSeconds: round(readCpuSeconds(process.pid, "endedChildren") - used + readCpuSeconds(node?.pid)),
   });
 }
 

@@ -5,15 +5,15 @@ import type { Sentence } from "./narrator.ts";
 export const WORDS_PER_MINUTE = 240;
 
 /** Returns the time that people need for a text, ms. */
-export function readingMs(text: string): number {
+export function estimateReadingMs(text: string): number {
   return (text.split(" ").length * 60_000) / WORDS_PER_MINUTE;
 }
 
 /** Reading time for a sentence that differs from the shown one in a few words, ms. */
-const AGAIN_MS = 1_000;
+const REREAD_MS = 1_000;
 
 /** Sentences within this virtual time count as simultaneous, ms. Among them the example's lesson is shown first. */
-const MOMENT_MS = 8;
+const SIMULTANEOUS_MS = 8;
 
 export interface Caption extends Sentence {
   /** Virtual time, ms. */
@@ -22,10 +22,10 @@ export interface Caption extends Sentence {
   readonly isPoint: boolean;
 }
 
-const NOTHING: Caption = { text: "", atMs: 0, isKey: false, isPoint: false };
+const EMPTY_CAPTION: Caption = { text: "", atMs: 0, isKey: false, isPoint: false };
 
 export class Captions {
-  #shown = NOTHING;
+  #shown = EMPTY_CAPTION;
   #leftMs = 0;
   #waiting: Caption[] = [];
 
@@ -51,32 +51,32 @@ export class Captions {
     if (isSameTopic && last === this.#shown && !caption.isPoint) {
       // Replace the caption in place, because only a few words differ, such as the name of one more node.
       this.#shown = caption;
-      this.#leftMs = Math.max(this.#leftMs, AGAIN_MS);
+      this.#leftMs = Math.max(this.#leftMs, REREAD_MS);
       return;
     }
     // The example's lesson skips the queue. The skipped sentences remain in the story's list.
     if (isHurried || caption.isPoint) this.#waiting = this.#waiting.filter(({ isPoint }) => isPoint);
     else if (isSameTopic) this.#waiting.pop();
     this.#waiting.push(caption);
-    const isAtOnce = isHurried || (caption.isPoint && caption.atMs - this.#shown.atMs < MOMENT_MS);
-    if (!this.isReading || (isAtOnce && !this.#shown.isPoint)) this.#turn();
+    const isAtOnce = isHurried || (caption.isPoint && caption.atMs - this.#shown.atMs < SIMULTANEOUS_MS);
+    if (!this.isReading || (isAtOnce && !this.#shown.isPoint)) this.#showNext();
   }
 
   /** Lets people read for this time, ms. */
-  read(ms: number): void {
+  advance(ms: number): void {
     this.#leftMs = Math.max(0, this.#leftMs - ms);
-    if (!this.isReading && this.#waiting.length > 0) this.#turn();
+    if (!this.isReading && this.#waiting.length > 0) this.#showNext();
   }
 
   /** Shows a sentence at once, in place of all that wait. */
   show(caption: Caption | undefined): void {
     this.#waiting = [];
-    this.#shown = caption ?? NOTHING;
-    this.#leftMs = readingMs(this.#shown.text);
+    this.#shown = caption ?? EMPTY_CAPTION;
+    this.#leftMs = estimateReadingMs(this.#shown.text);
   }
 
-  #turn(): void {
-    this.#shown = this.#waiting.shift() ?? NOTHING;
-    this.#leftMs = readingMs(this.#shown.text);
+  #showNext(): void {
+    this.#shown = this.#waiting.shift() ?? EMPTY_CAPTION;
+    this.#leftMs = estimateReadingMs(this.#shown.text);
   }
 }

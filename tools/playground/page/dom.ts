@@ -3,23 +3,27 @@
 type Child = Node | string;
 type Attributes = Readonly<Record<string, string | number>>;
 
-export function element<K extends keyof HTMLElementTagNameMap>(
+export function createElement<K extends keyof HTMLElementTagNameMap>(
   name: K,
   attributes: Attributes = {},
   ...children: readonly Child[]
 ): HTMLElementTagNameMap[K] {
-  return filled(document.createElement(name), attributes, children);
+  return fillElement(document.createElement(name), attributes, children);
 }
 
-export function svg<K extends keyof SVGElementTagNameMap>(
+export function createSvgElement<K extends keyof SVGElementTagNameMap>(
   name: K,
   attributes: Attributes = {},
   ...children: readonly Child[]
 ): SVGElementTagNameMap[K] {
-  return filled(document.createElementNS("http://www.w3.org/2000/svg", name), attributes, children);
+  return fillElement(document.createElementNS("http://www.w3.org/2000/svg", name), attributes, children);
 }
 
-function filled<E extends HTMLElement | SVGElement>(made: E, attributes: Attributes, children: readonly Child[]): E {
+function fillElement<E extends HTMLElement | SVGElement>(
+  made: E,
+  attributes: Attributes,
+  children: readonly Child[],
+): E {
   for (const [name, value] of Object.entries(attributes)) {
     // Nodes serve the page with a policy that forbids the style attribute, but not this property.
     if (name === "style") made.style.cssText = `${value}`;
@@ -30,7 +34,7 @@ function filled<E extends HTMLElement | SVGElement>(made: E, attributes: Attribu
 }
 
 /** Returns an element of index.html. */
-export function part<E extends HTMLElement = HTMLElement>(id: string): E {
+export function getElement<E extends HTMLElement = HTMLElement>(id: string): E {
   const found = document.getElementById(id);
   if (found === null) throw new Error(`index.html has no #${id}`);
   return found as E;
@@ -46,13 +50,13 @@ export function setText(target: Element, text: string): void {
 }
 
 /** Last places of moved elements. A browser takes long to return a style. */
-const places = new WeakMap<SVGElement, string>();
+const lastPositions = new WeakMap<SVGElement, string>();
 
 /** Moves an element of a drawing. With a CSS transition it glides to its place. */
 export function moveTo(target: SVGElement, x: number, y: number): void {
   const transform = `translate(${x.toFixed(1)}px, ${y.toFixed(1)}px)`;
-  if (places.get(target) === transform) return;
-  places.set(target, transform);
+  if (lastPositions.get(target) === transform) return;
+  lastPositions.set(target, transform);
   target.style.transform = transform;
 }
 

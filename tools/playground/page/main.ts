@@ -19,12 +19,12 @@ import {
 import { PlaygroundRun } from "../run/playgroundRun.ts";
 import { RULES } from "../run/rules.ts";
 import { type Situation, SITUATIONS } from "../run/situations.ts";
-import { element, part, setAttribute, setText } from "./dom.ts";
-import { legend, NodeCard, ownNetwork, RulesPanel, savePanel } from "./panels.ts";
+import { createElement, getElement, setAttribute, setText } from "./dom.ts";
+import { renderLegend, NodeCard, initNetworkForm, RulesPanel, renderSavePanel } from "./panels.ts";
 import { Playback } from "./playback.ts";
 import { Player } from "./player.ts";
 import { Scene, type SceneHost } from "./scene.ts";
-import { beginningOf, type Story } from "./story.ts";
+import { computeStartMs, type Story } from "./story.ts";
 import { ENGINES } from "./texts.ts";
 
 type EngineChoice = EngineName | "all";
@@ -37,59 +37,60 @@ const engineButtons = new Map<EngineChoice, HTMLButtonElement>();
 // The console of the browser and the tests use this object.
 Object.assign(globalThis, { playground: { PlaygroundRun, readDescription, writeDescription, scenes: () => scenes } });
 
-const protocolNames = element("input", { type: "checkbox", id: "names" });
-const player = new Player(openNext);
-const nodePanel = part("node");
+const protocolNames = createElement("input", { type: "checkbox", id: "names" });
+const player = new Player(openNextExample);
+const nodePanel = getElement("node");
 const card = new NodeCard(
   nodePanel,
-  (action) => act(() => action),
-  () => select(undefined),
+  (action) => performAction(() => action),
+  () => selectNode(undefined),
 );
 const rules = new RulesPanel((run) => (location.hash = run));
-const showInForm = ownNetwork(
-  part<HTMLFormElement>("own"),
-  (description) => (location.hash = writeAddress([description])),
+const updateForm = initNetworkForm(
+  getElement<HTMLFormElement>("own"),
+  (description) => (location.hash = formatUrlHash([description])),
 );
 const host: SceneHost = {
-  select,
+  select: selectNode,
   goTo(ms) {
     player.playback.isPlaying = player.playback.isPresenting;
     player.playback.goTo(ms);
   },
   answer: (choice) => player.playback.answer(choice),
-  toggleLink: ({ a, b, state }) => act(() => ({ kind: state === "cut" ? "mend" : "cut", a, b })),
+  toggleLink: ({ a, b, state }) => performAction(() => ({ kind: state === "cut" ? "mend" : "cut", a, b })),
   cut({ pairs, sides }) {
-    if (sides !== undefined) act(() => ({ kind: "part", these: sides[0], those: sides[1] }));
-    else for (const [a, b] of pairs) act(() => ({ kind: "cut", a, b }));
+    if (sides !== undefined) performAction(() => ({ kind: "part", these: sides[0], those: sides[1] }));
+    else for (const [a, b] of pairs) performAction(() => ({ kind: "cut", a, b }));
   },
 };
 
-const OWN_NETWORK = "Build a cluster and inject faults. The URL records every action, so others can open the same run.";
+const CUSTOM_NETWORK =
+  "Build a cluster and inject faults. The URL records every action, so others can open the same run.";
 const RANDOM_FAULTS =
   "The faults are random, but the same each time. At the end all links are repaired, and the nodes must agree.";
 
 // The page's URL
 
-interface Opened {
+interface OpenedRuns {
   readonly situation: Situation | undefined;
   readonly runs: readonly Description[];
 }
 
-function readAddress(hash: string): Result<Opened, string> {
+function parseUrlHash(hash: string): Result<OpenedRuns, string> {
   const text = hash.replace(/^#/, "");
   const [name, engine] = text.split("/", 2);
   const named = SITUATIONS.find((each) => each.name === (name === "" ? "cut-off-leader" : name));
-  return readRuns(named === undefined ? text.split("&") : textsOf(named, engine), named);
+  return parseRuns(named === undefined ? text.split("&") : listRunTexts(named, engine), named);
 }
 
 /** Returns the runs of a situation for one engine, or for all. */
-function textsOf({ runs }: Situation, engine: string | undefined): readonly string[] {
+function listRunTexts({ runs }: Situation, engine: string | undefined): readonly string[] {
   const texts = Object.values(runs);
   const [first = ""] = texts;
   return engine === "all" ? texts : [runs[engine as EngineName] ?? first];
 }
 
-function readRuns(texts: readonly string[], named: Situation | undefined): Result<Opened, string> {
+function parseRuns(texts: readonly string[], named: Situation | undefined): Result<OpenedRuns, string> {
   const runs: Description[] = [];
   for (const text of texts.slice(0, 3)) {
     const read = readDescription(text);
@@ -99,36 +100,36 @@ function readRuns(texts: readonly string[], named: Situation | undefined): Resul
   return ok({ situation: named, runs });
 }
 
-function writeAddress(runs: readonly Description[]): string {
+function formatUrlHash(runs: readonly Description[]): string {
   return `#${runs.map(writeDescription).join("&")}`;
 }
 
 /** Opens the runs of an address. */
-function open(hash: string): void {
-  const read = readAddress(hash);
-  say(read.ok ? undefined : `The URL does not describe a valid run: ${read.error}`);
+function openUrlHash(hash: string): void {
+  const read = parseUrlHash(hash);
+  showProblem(read.ok ? undefined : `The URL does not describe a valid run: ${read.error}`);
   const { runs, situation: named } = read.ok ? read.value : { runs: [NEW_NETWORK], situation: undefined };
   situation = named;
   // Time stops at the end of an example, and people may let it go on.
   const endMs = Math.max(...runs.map((run) => (isExample(run) ? run.lengthMs : Infinity)));
   const begins = runs.map(
-    (run) => situation?.beginMs ?? (isExample(run) || run.actions.length > 0 ? beginningOf(run) : 0),
+    (run) => situation?.beginMs ?? (isExample(run) || run.actions.length > 0 ? computeStartMs(run) : 0),
   );
   scenes = runs.map((run, i) => {
     const whole = isExample(run) ? { ...run, lengthMs: DEFAULTS.lengthMs } : run;
     return new Scene(whole, host, begins[i] ?? 0, situation?.point);
   });
-  part("scenes").replaceChildren(...scenes.map(({ root }) => root));
-  part("scenes").className = scenes.length > 1 ? "beside" : "";
+  getElement("scenes").replaceChildren(...scenes.map(({ root }) => root));
+  getElement("scenes").className = scenes.length > 1 ? "beside" : "";
   if (scenes.length === 1) scenes[0]?.aside.firstElementChild?.after(nodePanel);
-  else part("scenes").before(nodePanel);
-  select(undefined);
-  introduce(runs);
+  else getElement("scenes").before(nodePanel);
+  selectNode(undefined);
+  renderIntroduction(runs);
   const stories = scenes.map(({ story }) => story);
   player.begin(new Playback(stories, endMs, situation?.question), Math.max(0, ...begins), endMs);
 }
 
-function openNext(): void {
+function openNextExample(): void {
   const next = SITUATIONS[SITUATIONS.findIndex(({ name }) => name === situation?.name) + 1] ?? SITUATIONS[0];
   location.hash = next?.name ?? "";
 }
@@ -139,27 +140,27 @@ function isExample({ sweep, lengthMs }: Description): boolean {
 }
 
 /** Shows the text about the runs, and which protocols can show the same. */
-function introduce(runs: readonly Description[]): void {
+function renderIntroduction(runs: readonly Description[]): void {
   const off = runs[0]?.off;
   const rule = off === undefined ? undefined : RULES[off];
   const isSweep = runs[0]?.sweep !== undefined;
-  part<HTMLSelectElement>("situation").value = situation?.name ?? off ?? "";
+  getElement<HTMLSelectElement>("situation").value = situation?.name ?? off ?? "";
   setText(
-    part("text"),
+    getElement("text"),
     rule === undefined
-      ? (situation?.text ?? (isSweep ? RANDOM_FAULTS : OWN_NETWORK))
+      ? (situation?.text ?? (isSweep ? RANDOM_FAULTS : CUSTOM_NETWORK))
       : `This rule is switched off here, so something will break. ${rule.text}`,
   );
   const isOwn = situation === undefined && rule === undefined && !isSweep;
-  part("own").hidden = !isOwn;
-  if (isOwn && runs[0] !== undefined) showInForm(runs[0]);
+  getElement("own").hidden = !isOwn;
+  if (isOwn && runs[0] !== undefined) updateForm(runs[0]);
   const unnamed = isSweep ? "A run of Cairn's tests" : "Your own cluster";
-  setText(part("unnamed"), unnamed);
+  setText(getElement("unnamed"), unnamed);
   document.title = `${situation?.title ?? rule?.title ?? unnamed} - Cairn playground`;
   engineButtons.clear();
-  part("engines").replaceChildren(
+  getElement("engines").replaceChildren(
     ...([...ENGINE_NAMES, "all"] as const).map((engine) => {
-      const made = element("button", { type: "button" });
+      const made = createElement("button", { type: "button" });
       engineButtons.set(engine, made);
       made.textContent = engine === "all" ? "Side by side" : ENGINES[engine].name;
       const texts = situation === undefined ? 3 : Object.keys(situation.runs).length;
@@ -167,58 +168,58 @@ function introduce(runs: readonly Description[]): void {
         rule !== undefined ||
         (engine === "all" ? texts < 2 : situation !== undefined && situation.runs[engine] === undefined);
       made.title = engine === "all" ? "All protocols with the same faults" : ENGINES[engine].text;
-      made.addEventListener("click", () => choose(engine));
+      made.addEventListener("click", () => selectEngine(engine));
       return made;
     }),
   );
 }
 
 /** Marks the protocol that commits at the moment. Producers may have changed it. */
-function markEngine(): void {
+function highlightEngine(): void {
   const shown: EngineChoice = scenes.length > 1 ? "all" : (scenes[0]?.story.state.view.engine ?? "raft");
   for (const [engine, button] of engineButtons) setAttribute(button, "aria-pressed", `${engine === shown}`);
 }
 
 /** Opens the same run with another protocol, or with all. */
-function choose(engine: EngineChoice): void {
+function selectEngine(engine: EngineChoice): void {
   const [first] = scenes;
   if (situation !== undefined) location.hash = `${situation.name}/${engine}`;
   else if (first !== undefined) {
     const engines = engine === "all" ? ENGINE_NAMES : [engine];
-    location.hash = writeAddress(engines.map((name) => ({ ...first.story.run.description, engine: name })));
+    location.hash = formatUrlHash(engines.map((name) => ({ ...first.story.run.description, engine: name })));
   }
 }
 
-function say(problem: string | undefined): void {
-  part("problem").hidden = problem === undefined;
-  setText(part("problem"), problem === undefined ? "" : `${problem}.`);
+function showProblem(problem: string | undefined): void {
+  getElement("problem").hidden = problem === undefined;
+  setText(getElement("problem"), problem === undefined ? "" : `${problem}.`);
 }
 
 // Actions
 
 /** Performs an action in each network. `actionIn` returns undefined for a network without an action. */
-function act(actionIn: (story: Story) => Action | undefined): void {
+function performAction(actionIn: (story: Story) => Action | undefined): void {
   const refused = scenes.map(({ story }) => {
     const action = actionIn(story);
     return action === undefined ? undefined : story.act(action);
   });
-  say(refused.find((each) => each !== undefined));
+  showProblem(refused.find((each) => each !== undefined));
   player.playback.leaveExample();
   if (situation !== undefined) {
     // The list shows that the example has changed, so that people can choose the original again.
-    setText(part("unnamed"), `Changed: ${situation.title}`);
-    part<HTMLSelectElement>("situation").value = "";
+    setText(getElement("unnamed"), `Changed: ${situation.title}`);
+    getElement<HTMLSelectElement>("situation").value = "";
   }
-  history.replaceState(null, "", writeAddress(scenes.map(({ story }) => story.run.description)));
+  history.replaceState(null, "", formatUrlHash(scenes.map(({ story }) => story.run.description)));
 }
 
-function select(node: number | undefined): void {
+function selectNode(node: number | undefined): void {
   selected = node === selected ? undefined : node;
   nodePanel.hidden = selected === undefined;
 }
 
 /** Shows only the network, in large letters on the full screen. People go on with keys. */
-function present(on: boolean): void {
+function setPresenting(on: boolean): void {
   document.body.classList.toggle("presenting", on);
   player.playback.isPresenting = on;
   if (on) {
@@ -229,17 +230,17 @@ function present(on: boolean): void {
   } else if (document.fullscreenElement !== null) void document.exitFullscreen();
 }
 
-function withLeader(actionOf: (leader: number, story: Story) => Action): void {
-  if (scenes.every(({ story }) => story.state.leader === undefined)) say("There is no leader at the moment");
-  else act((story) => story.state.leader && actionOf(story.state.leader.index, story));
+function actOnLeader(actionOf: (leader: number, story: Story) => Action): void {
+  if (scenes.every(({ story }) => story.state.leader === undefined)) showProblem("There is no leader at the moment");
+  else performAction((story) => story.state.leader && actionOf(story.state.leader.index, story));
 }
 
 const ACTIONS: Readonly<Record<string, readonly [text: string, run: () => void]>> = {
-  "kill-leader": ["Kill leader", () => withLeader((node) => ({ kind: "kill", node }))],
+  "kill-leader": ["Kill leader", () => actOnLeader((node) => ({ kind: "kill", node }))],
   "cut-leader": [
     "Isolate leader",
     () =>
-      withLeader((node, { state }) => {
+      actOnLeader((node, { state }) => {
         const those = state.view.nodes.map(({ index }) => index).filter((index) => index !== node);
         return { kind: "part", these: [node], those };
       }),
@@ -247,7 +248,7 @@ const ACTIONS: Readonly<Record<string, readonly [text: string, run: () => void]>
   submit: [
     "Send transaction",
     () =>
-      act(({ state }) => ({
+      performAction(({ state }) => ({
         kind: "submit",
         node: selected ?? state.leader?.index ?? state.view.nodes.findIndex(({ isUp }) => isUp),
       })),
@@ -255,59 +256,61 @@ const ACTIONS: Readonly<Record<string, readonly [text: string, run: () => void]>
   repair: [
     "Repair all",
     () => {
-      act(() => ({ kind: "heal" }));
+      performAction(() => ({ kind: "heal" }));
       const count = Math.max(...scenes.map(({ story }) => story.state.view.nodes.length));
       for (let node = 0; node < count; node++)
-        act(({ state }) => (state.view.nodes[node]?.isUp === false ? { kind: "restart", node } : undefined));
+        performAction(({ state }) => (state.view.nodes[node]?.isUp === false ? { kind: "restart", node } : undefined));
     },
   ],
 };
 
-function build(): void {
+function buildPage(): void {
   for (const [id, [text, run]] of Object.entries(ACTIONS)) {
-    const button = element("button", { type: "button", id }, text);
+    const button = createElement("button", { type: "button", id }, text);
     button.addEventListener("click", run);
-    part("actions").append(button);
+    getElement("actions").append(button);
   }
-  const chooser = part<HTMLSelectElement>("situation");
+  const chooser = getElement<HTMLSelectElement>("situation");
   chooser.append(
-    element(
+    createElement(
       "optgroup",
       { label: "Examples" },
-      ...SITUATIONS.map(({ name, title }) => element("option", { value: name }, title)),
+      ...SITUATIONS.map(({ name, title }) => createElement("option", { value: name }, title)),
     ),
-    element(
+    createElement(
       "optgroup",
       { label: "Switch off a safety rule" },
-      ...Object.entries(RULES).map(([name, { title }]) => element("option", { value: name }, `Without: ${title}`)),
+      ...Object.entries(RULES).map(([name, { title }]) =>
+        createElement("option", { value: name }, `Without: ${title}`),
+      ),
     ),
-    element("option", { value: "", id: "unnamed" }, "Your own cluster"),
+    createElement("option", { value: "", id: "unnamed" }, "Your own cluster"),
   );
   chooser.addEventListener("change", () => {
     const rule = Object.entries(RULES).find(([name]) => name === chooser.value)?.[1];
     location.hash =
       rule?.run ?? (chooser.value === "" ? writeDescription({ ...NEW_NETWORK, producers: 5 }) : chooser.value);
   });
-  part("next").addEventListener("click", openNext);
-  part("present").addEventListener("click", () => present(true));
+  getElement("next").addEventListener("click", openNextExample);
+  getElement("present").addEventListener("click", () => setPresenting(true));
   // The browser itself leaves full screen when people press Escape.
-  addEventListener("fullscreenchange", () => document.fullscreenElement === null && present(false));
-  part("share").addEventListener("click", () => {
+  addEventListener("fullscreenchange", () => document.fullscreenElement === null && setPresenting(false));
+  getElement("share").addEventListener("click", () => {
     // Browsers let only pages over HTTPS or from this machine write to the clipboard.
     if (!isSecureContext) return void prompt("The URL of this run:", location.href);
-    void navigator.clipboard.writeText(location.href).then(() => setText(part("share"), "Copied"));
-    setTimeout(() => setText(part("share"), "Copy link"), 2_000);
+    void navigator.clipboard.writeText(location.href).then(() => setText(getElement("share"), "Copied"));
+    setTimeout(() => setText(getElement("share"), "Copy link"), 2_000);
   });
-  part("more").append(
+  getElement("more").append(
     rules.root,
-    legend(protocolNames),
-    savePanel(() => scenes[0]?.story.run),
+    renderLegend(protocolNames),
+    renderSavePanel(() => scenes[0]?.story.run),
   );
-  addEventListener("hashchange", () => open(location.hash));
+  addEventListener("hashchange", () => openUrlHash(location.hash));
   addEventListener("keydown", ({ key }) => {
     if (key !== "Escape") return;
-    select(undefined);
-    present(false);
+    selectNode(undefined);
+    setPresenting(false);
   });
 }
 
@@ -319,9 +322,9 @@ let lastMs = performance.now();
 let drawnUntilMs = 0;
 let drawn = "";
 
-function frame(atMs: number): void {
-  requestAnimationFrame(frame);
-  player.frame(Math.min(100, Math.max(0, atMs - lastMs)));
+function onAnimationFrame(atMs: number): void {
+  requestAnimationFrame(onAnimationFrame);
+  player.advanceFrame(Math.min(100, Math.max(0, atMs - lastMs)));
   lastMs = atMs;
   const { nowMs, question, isAtEnd } = player.playback;
   const now = [
@@ -344,13 +347,13 @@ function frame(atMs: number): void {
 function draw(): void {
   const { question, isAtEnd } = player.playback;
   for (const scene of scenes) scene.draw({ selected, hasOwnNames: protocolNames.checked, question, isAtEnd });
-  markEngine();
+  highlightEngine();
   const states = scenes.map(({ story }) => story.state);
   if (selected !== undefined) card.draw(states, selected);
   const violation = states.find(({ view }) => view.violation !== undefined)?.view.violation;
   if (states[0] !== undefined) rules.draw(states[0].view.engine, violation);
 }
 
-build();
-open(location.hash);
-requestAnimationFrame(frame);
+buildPage();
+openUrlHash(location.hash);
+requestAnimationFrame(onAnimationFrame);

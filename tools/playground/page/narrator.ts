@@ -1,9 +1,9 @@
 /** Tells the story of a run in sentences: the differences between two views, and their reasons. */
 import type { Violation } from "../../sim/violation.ts";
 import type { Action } from "../run/description.ts";
-import { actionText, ENGINE_TEXT, type PlaygroundRun } from "../run/playgroundRun.ts";
-import { type BlockView, listText, NetworkState, type NodeView } from "../run/view.ts";
-import { LOGGED } from "../../../consensus/replica/logMessages.ts";
+import { describeAction, ENGINE_TEXT, type PlaygroundRun } from "../run/playgroundRun.ts";
+import { type BlockView, formatList, NetworkState, type NodeView } from "../run/view.ts";
+import { LOG_MESSAGES } from "../../../consensus/replica/logMessages.ts";
 
 export interface Sentence {
   readonly text: string;
@@ -17,7 +17,7 @@ export interface Sentence {
 const MISSED_DELAYS = 8;
 
 export class Narrator {
-  readonly #run: Pick<PlaygroundRun, "view" | "description">;
+  readonly #run: Pick<PlaygroundRun, "buildView" | "description">;
   #actionsTold = 0;
   #state: NetworkState;
   /** Last view of another protocol, until the present one has a leader; else -1. */
@@ -25,9 +25,9 @@ export class Narrator {
   /** Time at which each height was committed, ms. */
   readonly #committedMs = new Map<number, number>();
 
-  constructor(run: Pick<PlaygroundRun, "view" | "description">) {
+  constructor(run: Pick<PlaygroundRun, "buildView" | "description">) {
     this.#run = run;
-    this.#state = new NetworkState(run.view());
+    this.#state = new NetworkState(run.buildView());
   }
 
   /** The state at the last call of `next`. */
@@ -39,125 +39,140 @@ export class Narrator {
   begin(): Sentence {
     const { producers, leader } = this.#state;
     const them = producers.length === 1 ? "This producer" : `These ${producers.length} producers`;
-    if (leader === undefined) return key(`${them} will keep one chain of blocks. There is no leader yet.`);
-    return key(`${leader.name} leads ${them.toLowerCase()}: only ${leader.name} makes blocks.`);
+    if (leader === undefined) return makeKeySentence(`${them} will keep one chain of blocks. There is no leader yet.`);
+    return makeKeySentence(`${leader.name} leads ${them.toLowerCase()}: only ${leader.name} makes blocks.`);
   }
 
   /** Continues from the present time of a run that went back. */
   rewind(): void {
-    this.#state = new NetworkState(this.#run.view());
+    this.#state = new NetworkState(this.#run.buildView());
     this.#closedView = -1;
     const { nowMs } = this.#state.view;
-    this.#actionsTold = this.#actionsUpTo(nowMs).length;
+    this.#actionsTold = this.#listActionsUpTo(nowMs).length;
     for (const [height, atMs] of this.#committedMs) if (atMs > nowMs) this.#committedMs.delete(height);
   }
 
   /** Returns sentences about everything since the last call. */
   next(): Sentence[] {
-    const [before, after] = [this.#state, new NetworkState(this.#run.view())];
+    const [before, after] = [this.#state, new NetworkState(this.#run.buildView())];
     this.#state = after;
     const { nowMs, violation, engines } = after.view;
     if (engines[0] !== before.view.engines[0]) this.#closedView = after.committed?.view ?? -1;
     else if (before.view.nodes.some(({ role, view }) => role === "leader" && view > this.#closedView))
       this.#closedView = -1;
-    const actions = this.#actionsUpTo(nowMs).slice(this.#actionsTold);
+    const actions = this.#listActionsUpTo(nowMs).slice(this.#actionsTold);
     this.#actionsTold += actions.length;
     return [
-      ...(actions.length === 0 ? tellCrashes(before, after) : tellActions(actions, before)),
-      ...tellRoles(before, after, this.#closedView),
-      ...tellSets(before, after),
-      ...tellBlocks(before, after),
-      ...tellLost(before, after),
-      ...tellAccused(before, after),
-      ...tellFormer(after),
-      ...this.#tellCommitted(before, after),
-      ...this.#tellMissed(before, after),
-      ...(violation !== undefined && before.view.violation === undefined ? [key(violationText(violation))] : []),
+      ...(actions.length === 0 ? describeCrashes(before, after) : describeActions(actions, before)),
+      ...describeRoleChanges(before, after, this.#closedView),
+      ...describeSetChange(before, after),
+      ...describeNewBlocks(before, after),
+      ...describeForkSwitches(before, after),
+      ...describeEvidence(before, after),
+      ...describeFormerSetAttack(after),
+      ...this.#describeCommits(before, after),
+      ...this.#describeLateBlocks(before, after),
+      ...(violation !== undefined && before.view.violation === undefined
+        ? [makeKeySentence(describeViolation(violation))]
+        : []),
     ];
   }
 
-  #actionsUpTo(ms: number): Action[] {
+  #listActionsUpTo(ms: number): Action[] {
     return this.#run.description.actions.filter(({ atUs }) => atUs / 1000 <= ms).map(({ action }) => action);
   }
 
-  #tellCommitted(before: NetworkState, after: NetworkState): Sentence[] {
+  #describeCommits(before: NetworkState, after: NetworkState): Sentence[] {
     const from = before.committed?.height ?? 0;
-    const blocks = after.pathTo(after.committed?.id).filter(({ height }) => height > from);
+    const blocks = after.listAncestry(after.committed?.id).filter(({ height }) => height > from);
     if (blocks.length === 0) return [];
     const isFirst = this.#committedMs.size === 0;
     for (const { height } of blocks) this.#committedMs.set(height, after.view.nowMs);
     const [subject, verb, them] = blocks.length > 1 ? ["Blocks", "are", "them"] : ["Block", "is", "it"];
-    const told = `${subject} ${blocksText(blocks, after)} ${verb}`;
-    const { needed, view } = after;
+    const told = `${subject} ${formatBlockRange(blocks, after)} ${verb}`;
+    const { quorumSize: needed, view } = after;
     if (view.sets.length > 1)
-      return [key(`${told} irreversible, because quorums of the old and the new set have ${them}.`)];
+      return [makeKeySentence(`${told} irreversible, because quorums of the old and the new set have ${them}.`)];
     const where = `on ${needed} of ${view.sets[0]?.length} disks and therefore irreversible`;
-    if (!isFirst) return [key(`${told} ${where}.`, "committed")];
+    if (!isFirst) return [makeKeySentence(`${told} ${where}.`, "committed")];
     const voter = view.engine === "bft" ? "correct voter" : "voter";
     return [
-      key(
+      makeKeySentence(
         `${told} ${where}. A new leader needs ${needed} votes, and any ${needed} include a ${voter} that has ${them}.`,
       ),
     ];
   }
 
   /** Narrates which nodes receive blocks long after their commit. */
-  #tellMissed(before: NetworkState, after: NetworkState): Sentence[] {
+  #describeLateBlocks(before: NetworkState, after: NetworkState): Sentence[] {
     const lateMs = MISSED_DELAYS * this.#run.description.latencyMs;
     return after.view.nodes.flatMap(({ name, index, isUp, head }) => {
       const from = before.view.nodes[index]?.head.height ?? 0;
       const missed = after
-        .pathTo(head.id)
+        .listAncestry(head.id)
         .map(({ height }) => height)
         .filter((height) => height > from && after.view.nowMs - (this.#committedMs.get(height) ?? Infinity) > lateMs);
       if (!isUp || missed.length === 0) return [];
-      return [key(`${name} fetches the blocks that it missed, up to block ${Math.max(...missed)}.`, `missed ${index}`)];
+      return [
+        makeKeySentence(
+          `${name} fetches the blocks that it missed, up to block ${Math.max(...missed)}.`,
+          `missed ${index}`,
+        ),
+      ];
     });
   }
 }
 
-function key(text: string, topic?: string): Sentence {
+function makeKeySentence(text: string, topic?: string): Sentence {
   return { text, isKey: true, ...(topic !== undefined && { topic }) };
 }
 
 /** Names blocks of one branch like "4", "4 and 5" or "4 to 7". */
-function blocksText(blocks: readonly BlockView[], network: NetworkState): string {
-  const [low, ...others] = [...blocks].sort((a, b) => a.height - b.height).map((block) => network.nameOf(block));
+function formatBlockRange(blocks: readonly BlockView[], network: NetworkState): string {
+  const [low, ...others] = [...blocks]
+    .sort((a, b) => a.height - b.height)
+    .map((block) => network.formatBlockName(block));
   return others.length === 0 ? `${low}` : `${low}${others.length === 1 ? " and " : " to "}${others.at(-1)}`;
 }
 
 /** Describes a broken rule without its tag, and with short block ids. */
-function violationText({ rule, detail }: Violation): string {
+function describeViolation({ rule, detail }: Violation): string {
   const seen = detail.replace(/\b([0-9a-f]{4})[0-9a-f]{60}\b/g, "($1)");
   return `An invariant is violated: ${rule.replace(/ \[\w+\]/g, "")}. Details: ${seen}.`;
 }
 
-function tellActions(actions: readonly Action[], before: NetworkState): Sentence[] {
+function describeActions(actions: readonly Action[], before: NetworkState): Sentence[] {
   const [first, ...others] = actions;
   // Nodes whose links are clogged at the same time get one sentence.
   if (first?.kind === "clog" || first?.kind === "unclog") {
     const nodes = actions.flatMap((action) => (action.kind === first.kind ? [action.node] : []));
     const rest = others.filter(({ kind }) => kind !== first.kind);
-    return [key(actionText(first, () => before.namesOf(nodes))), ...(rest.length > 0 ? tellActions(rest, before) : [])];
+    return [
+      makeKeySentence(describeAction(first, () => before.formatNodeNames(nodes))),
+      ...(rest.length > 0 ? describeActions(rest, before) : []),
+    ];
   }
   return actions.map((action) => {
     const node = "node" in action ? before.view.nodes[action.node] : undefined;
     if (action.kind === "restart" && node?.head.height === 0)
-      return key(`${node.name} restarts with an empty disk. It does not know how it has voted.`);
-    return { text: actionText(action, (index) => before.namesOf([index])), isKey: action.kind !== "submit" };
+      return makeKeySentence(`${node.name} restarts with an empty disk. It does not know how it has voted.`);
+    return {
+      text: describeAction(action, (index) => before.formatNodeNames([index])),
+      isKey: action.kind !== "submit",
+    };
   });
 }
 
 /** Narrates the crashes and restarts that no user action has caused. */
-function tellCrashes(before: NetworkState, after: NetworkState): Sentence[] {
+function describeCrashes(before: NetworkState, after: NetworkState): Sentence[] {
   return after.view.nodes.flatMap(({ name, index, isUp }) => {
     if (before.view.nodes[index]?.isUp === isUp) return [];
-    return [key(isUp ? `${name} restarts with its disk.` : `${name} crashes.`)];
+    return [makeKeySentence(isUp ? `${name} restarts with its disk.` : `${name} crashes.`)];
   });
 }
 
 /** @param closedView last view of another protocol, until the present one has a leader; else -1 */
-function tellRoles(before: NetworkState, after: NetworkState, closedView: number): Sentence[] {
+function describeRoleChanges(before: NetworkState, after: NetworkState, closedView: number): Sentence[] {
   const { nodes } = after.view;
   const sentences: Sentence[] = [];
   for (const node of nodes) {
@@ -167,63 +182,73 @@ function tellRoles(before: NetworkState, after: NetworkState, closedView: number
     // Role changes in the views of the previous engine are not narrated.
     const isOver = view <= closedView;
     if (role === "leader" && was.role !== "leader") {
-      if (!isOver) sentences.push(key(leaderText(node, after)));
+      if (!isOver) sentences.push(makeKeySentence(describeNewLeader(node, after)));
     } else if (role === "candidate" && was.role === "follower" && before.view.nowMs > 0) {
-      if (closedView < 0) sentences.push(key(candidatesText(after), "candidates"));
-      else if (before.view.nodes.every((each) => each.role !== "candidate")) sentences.push(key(NEW_VIEW));
-    } else if (was.role === "leader" && isUp) sentences.push(key(steppedDownText(node, was, after)));
+      if (closedView < 0) sentences.push(makeKeySentence(describeCandidates(after), "candidates"));
+      else if (before.view.nodes.every((each) => each.role !== "candidate")) sentences.push(makeKeySentence(NEW_VIEW));
+    } else if (was.role === "leader" && isUp) sentences.push(makeKeySentence(describeStepDown(node, was, after)));
     else if (engine === "vsr" && was.role === "recovering" && isUp && closedView < 0)
-      sentences.push(key(`${name} has recovered its state from the others, so it votes again.`));
+      sentences.push(makeKeySentence(`${name} has recovered its state from the others, so it votes again.`));
   }
   return sentences;
 }
 
 const NEW_VIEW = "The new protocol begins with a new view, and perhaps another leader.";
 
-function leaderText({ name, engine, view }: NodeView, { view: { nodes, sets }, needed }: NetworkState): string {
+function describeNewLeader(
+  { name, engine, view }: NodeView,
+  { view: { nodes, sets }, quorumSize: needed }: NetworkState,
+): string {
   const why = engine === "raft" ? `${needed} of ${sets[0]?.length} have voted for it` : "it is its turn";
   const other = nodes.find((each) => each.role === "leader" && each.view < view);
   const doubt = other === undefined ? "" : ` ${other.name} does not know yet.`;
   return `${name} leads view ${view}, because ${why}.${doubt}`;
 }
 
-function candidatesText({ view: { nodes } }: NetworkState): string {
+function describeCandidates({ view: { nodes } }: NetworkState): string {
   const candidates = nodes.filter(({ role }) => role === "candidate");
   const names = candidates.map(({ name }) => name);
   const one = names.length === 1;
   const what = candidates.some(({ engine }) => engine === "raft")
     ? `to vote for ${one ? "it" : "them"}`
     : "to change to the next leader";
-  return `${listText(names)} ${one ? "hears" : "hear"} from no leader and ${one ? "asks" : "ask"} the others ${what}.`;
+  return `${formatList(names)} ${one ? "hears" : "hear"} from no leader and ${one ? "asks" : "ask"} the others ${what}.`;
 }
 
-function steppedDownText({ name, index, view }: NodeView, was: NodeView, after: NetworkState): string {
+function describeStepDown({ name, index, view }: NodeView, was: NodeView, after: NetworkState): string {
   if (view > was.view) return `${name} hears of view ${view} and stops leading.`;
-  if (after.isEnough(after.reachOf(index))) return `${name} stops leading.`;
-  return `${name} stops leading, because it has not heard from ${after.needed} of ${after.view.sets[0]?.length} for too long.`;
+  if (after.isQuorum(after.listReachableProducers(index))) return `${name} stops leading.`;
+  return `${name} stops leading, because it has not heard from ${after.quorumSize} of ${after.view.sets[0]?.length} for too long.`;
 }
 
-function tellSets(before: NetworkState, after: NetworkState): Sentence[] {
+function describeSetChange(before: NetworkState, after: NetworkState): Sentence[] {
   const [old = [], next] = after.view.sets;
   if (`${before.view.sets.join("|")}` === after.view.sets.join("|")) return [];
   if (next === undefined) {
-    const punished = after.caught.filter((index) => !old.includes(index) && before.view.sets[0]?.includes(index));
+    const punished = after.accusedNodes.filter((index) => !old.includes(index) && before.view.sets[0]?.includes(index));
     const cost =
       punished.length === 0
         ? ""
-        : ` ${after.namesOf([...new Set(punished)])} has been removed: its signatures no longer count.`;
-    return [key(`The change is complete. The producers are ${after.namesOf(old)}.${cost}${engineText(before, after)}`)];
+        : ` ${after.formatNodeNames([...new Set(punished)])} has been removed: its signatures no longer count.`;
+    return [
+      makeKeySentence(
+        `The change is complete. The producers are ${after.formatNodeNames(old)}.${cost}${describeEngineChange(before, after)}`,
+      ),
+    ];
   }
-  const [then, now] = [old, next].map((set) => after.namesOf(set));
+  const [then, now] = [old, next].map((set) => after.formatNodeNames(set));
   const text =
     then === now
       ? `The protocol changes. Until the change is complete, a block needs a quorum of ${now} under both protocols.`
       : `The producers change. Until the change is complete, a block needs a quorum of ${then} and a quorum of ${now}.`;
-  return [key(text)];
+  return [makeKeySentence(text)];
 }
 
 /** Describes how many faults the producers tolerate after a change of the engine. */
-function engineText({ view: { engines: before } }: NetworkState, { view: { sets, engines } }: NetworkState): string {
+function describeEngineChange(
+  { view: { engines: before } }: NetworkState,
+  { view: { sets, engines } }: NetworkState,
+): string {
   const [engine] = engines;
   if (engine === undefined || engine === before[0]) return "";
   const count = sets[0]?.length ?? 0;
@@ -232,46 +257,51 @@ function engineText({ view: { engines: before } }: NetworkState, { view: { sets,
   return ` The protocol is now ${ENGINE_TEXT[engine]}, which tolerates ${mayFail} ${how} producer${mayFail === 1 ? "" : "s"}.`;
 }
 
-function tellBlocks(before: NetworkState, after: NetworkState): Sentence[] {
+function describeNewBlocks(before: NetworkState, after: NetworkState): Sentence[] {
   const known = new Set(before.view.blocks.map(({ id }) => id));
-  return after.view.blocks.filter(({ id }) => !known.has(id)).map((block) => tellBlock(block, after));
+  return after.view.blocks.filter(({ id }) => !known.has(id)).map((block) => describeNewBlock(block, after));
 }
 
-function tellBlock(block: BlockView, after: NetworkState): Sentence {
+function describeNewBlock(block: BlockView, after: NetworkState): Sentence {
   const { id, height, view, producer, transactions } = block;
   const {
-    needed,
+    quorumSize: needed,
     view: { blocks, sets },
   } = after;
-  const [name, called] = [after.namesOf([producer]), after.nameOf(block)];
+  const [name, called] = [after.formatNodeNames([producer]), after.formatBlockName(block)];
   const isSecond = blocks.some((each) => each.id !== id && each.height === height && each.view === view);
   if (isSecond)
-    return key(
+    return makeKeySentence(
       `${name} equivocates: it makes two different blocks at height ${height} and sends them to different nodes.`,
     );
   const what =
     transactions > 1 ? ` with ${transactions} transactions` : transactions === 1 ? " with the transaction" : "";
-  const reached = after.reachOf(producer);
-  if (after.isEnough(reached))
+  const reached = after.listReachableProducers(producer);
+  if (after.isQuorum(reached))
     return { text: `${name} makes block ${called}${what} and sends it to the others.`, isKey: transactions > 0 };
-  return key(
+  return makeKeySentence(
     `${name} makes block ${called}, but the block reaches only ${reached.length} of ${sets[0]?.length} disks and needs ${needed}.`,
   );
 }
 
 /** Narrates which nodes have replaced blocks of their chain. */
-function tellLost(before: NetworkState, after: NetworkState): Sentence[] {
+function describeForkSwitches(before: NetworkState, after: NetworkState): Sentence[] {
   const lowest = after.view.blocks[0]?.height ?? 0;
   return after.view.nodes.flatMap((node) => {
     const was = before.view.nodes[node.index] as NodeView;
     if (!node.isUp || !was.isUp || was.head.id === node.head.id) return [];
-    const kept = new Set(after.pathTo(node.head.id).map(({ id }) => id));
-    const lost = before.pathTo(was.head.id).filter(({ id, height }) => !kept.has(id) && height >= lowest);
-    return lost.length === 0 ? [] : [key(lostText(node, lost, before, after))];
+    const kept = new Set(after.listAncestry(node.head.id).map(({ id }) => id));
+    const lost = before.listAncestry(was.head.id).filter(({ id, height }) => !kept.has(id) && height >= lowest);
+    return lost.length === 0 ? [] : [makeKeySentence(describeLostBlocks(node, lost, before, after))];
   });
 }
 
-function lostText(node: NodeView, lost: readonly BlockView[], before: NetworkState, after: NetworkState): string {
+function describeLostBlocks(
+  node: NodeView,
+  lost: readonly BlockView[],
+  before: NetworkState,
+  after: NetworkState,
+): string {
   const { name, head } = node;
   const [blocks, they, were, them, waiting] =
     lost.length > 1
@@ -281,26 +311,26 @@ function lostText(node: NodeView, lost: readonly BlockView[], before: NetworkSta
   const most = Math.max(1, ...held);
   const where = `on ${most} of ${before.producers.length} disks`;
   const why =
-    most < before.needed
+    most < before.quorumSize
       ? `${they} ${were} only ${where} and never irreversible.`
       : `${they} ${were} ${where}, but got there after the view had ended, which does not make ${them} irreversible.`;
   const isLate = lost.every(({ view }) => view < head.view);
   const since = isLate ? ", because the others have a newer leader" : " and adopts another branch";
   const isWaiting = lost.some(({ transactions }) => transactions > 0) && node.waiting > 0;
-  return `${name} discards its ${blocks} ${blocksText(lost, after)}${since}. ${why}${isWaiting ? ` ${waiting} for a new block.` : ""}`;
+  return `${name} discards its ${blocks} ${formatBlockRange(lost, after)}${since}. ${why}${isWaiting ? ` ${waiting} for a new block.` : ""}`;
 }
 
 /** Narrates which nodes can prove that a producer is Byzantine. */
-function tellAccused(before: NetworkState, after: NetworkState): Sentence[] {
+function describeEvidence(before: NetworkState, after: NetworkState): Sentence[] {
   const accusers = after.view.nodes.filter(({ accuses }) => accuses.length > 0);
   const count = before.view.nodes.filter(({ accuses }) => accuses.length > 0).length;
   if (accusers.length <= count) return [];
-  const byzantineNodes = after.namesOf([...new Set(accusers.flatMap(({ accuses }) => accuses))]);
-  const names = listText(accusers.filter(({ isByzantine }) => !isByzantine).map(({ name }) => name));
+  const byzantineNodes = after.formatNodeNames([...new Set(accusers.flatMap(({ accuses }) => accuses))]);
+  const names = formatList(accusers.filter(({ isByzantine }) => !isByzantine).map(({ name }) => name));
   return names === ""
     ? []
     : [
-        key(
+        makeKeySentence(
           `${names} can prove that ${byzantineNodes} is Byzantine, because it has signed contradictory messages.`,
           "accused",
         ),
@@ -308,11 +338,11 @@ function tellAccused(before: NetworkState, after: NetworkState): Sentence[] {
 }
 
 /** Narrates an attempt to replace an old block with the keys of former producers. */
-function tellFormer(after: NetworkState): Sentence[] {
-  const isTold = after.view.events.some(({ text }) => text.includes(LOGGED.formerProducersBlock));
+function describeFormerSetAttack(after: NetworkState): Sentence[] {
+  const isTold = after.view.events.some(({ text }) => text.includes(LOG_MESSAGES.formerProducersBlock));
   const byzantineNodes = after.view.nodes.filter(({ isByzantine }) => isByzantine).map(({ index }) => index);
   if (!isTold || byzantineNodes.length === 0) return [];
-  const [name, present] = [after.namesOf(byzantineNodes), after.namesOf(after.view.sets[0] ?? [])];
+  const [name, present] = [after.formatNodeNames(byzantineNodes), after.formatNodeNames(after.view.sets[0] ?? [])];
   const text = `${name} signs another first block with its old key. The block is rejected, because the chain records that ${present} have taken over.`;
-  return [key(text, "former")];
+  return [makeKeySentence(text, "former")];
 }

@@ -3,28 +3,28 @@ import { ENGINE_NAMES, type EngineName } from "../../../chain/genesis.ts";
 import { BEHAVIOUR_NAMES } from "../../sim/byzantine/producer.ts";
 import type { OracleName, Violation } from "../../sim/violation.ts";
 import { type Action, type Description, LIMITS, NEW_NETWORK } from "../run/description.ts";
-import { scenarioOf, svgOf } from "../run/export.ts";
+import { exportScenarioTest, exportSvg } from "../run/export.ts";
 import { BEHAVIOURS, type PlaygroundRun } from "../run/playgroundRun.ts";
 import { RULES } from "../run/rules.ts";
 import type { NetworkState, NodeView } from "../run/view.ts";
-import { element, setAttribute, setText, svg } from "./dom.ts";
-import { ENGINES, roleText } from "./texts.ts";
+import { createElement, setAttribute, setText, createSvgElement } from "./dom.ts";
+import { ENGINES, describeRole } from "./texts.ts";
 
 type ActionButton = readonly [text: string, action: Action];
 
 /** Shows the state of one node, with buttons for its links and for actions on it. */
 export class NodeCard {
-  readonly #title = element("h2");
-  readonly #facts = element("dl");
-  readonly #links = element("div", { class: "links" });
-  readonly #actions = element("div", { class: "actions" });
+  readonly #title = createElement("h2");
+  readonly #facts = createElement("dl");
+  readonly #links = createElement("div", { class: "links" });
+  readonly #actions = createElement("div", { class: "actions" });
   readonly #act: (action: Action) => void;
   /** Content of each part as JSON. A part is rebuilt only when it changes, so that a pressed button does not vanish. */
-  readonly #shown = new Map<Element, string>();
+  readonly #renderedJson = new Map<Element, string>();
 
   constructor(root: HTMLElement, act: (action: Action) => void, close: () => void) {
     this.#act = act;
-    const closing = element("button", { type: "button", class: "close", "aria-label": "Close" }, "×");
+    const closing = createElement("button", { type: "button", class: "close", "aria-label": "Close" }, "×");
     closing.addEventListener("click", close);
     root.append(this.#title, closing, this.#facts, this.#links, this.#actions);
   }
@@ -37,46 +37,49 @@ export class NodeCard {
     const [node] = nodes;
     if (first === undefined || node === undefined) return;
     setText(this.#title, `Node ${node.name}`);
-    const facts = having.flatMap(({ view }, i) => factsOf(nodes[i] as NodeView, view.engine, having.length > 1));
-    this.#fill(this.#facts, facts, ([name, value]) => [element("dt", {}, name), element("dd", {}, value)]);
-    this.#fill(this.#links, linksOf(index, first), ([name, isUp, action]) => {
-      const made = this.#button(name, action);
+    const facts = having.flatMap(({ view }, i) => listNodeFacts(nodes[i] as NodeView, view.engine, having.length > 1));
+    this.#renderIfChanged(this.#facts, facts, ([name, value]) => [
+      createElement("dt", {}, name),
+      createElement("dd", {}, value),
+    ]);
+    this.#renderIfChanged(this.#links, listLinks(index, first), ([name, isUp, action]) => {
+      const made = this.#renderButton(name, action);
       made.title = isUp ? "Cut this link" : "Repair this link";
       made.setAttribute("aria-pressed", `${isUp}`);
       return [made];
     });
     const behaviours =
       having.some(({ view }) => view.engine === "bft") && node.isUp && node.isProducer ? BEHAVIOURS : {};
-    this.#fill(this.#actions, [...actionsOf(node, first), behaviours], (item) =>
+    this.#renderIfChanged(this.#actions, [...listActionButtons(node, first), behaviours], (item) =>
       Array.isArray(item)
-        ? [this.#button(...(item as unknown as ActionButton))]
-        : this.#behaviours(index, item as typeof BEHAVIOURS),
+        ? [this.#renderButton(...(item as unknown as ActionButton))]
+        : this.#renderBehaviours(index, item as typeof BEHAVIOURS),
     );
   }
 
-  #fill<T>(parent: Element, items: readonly T[], make: (item: T) => readonly Element[]): void {
+  #renderIfChanged<T>(parent: Element, items: readonly T[], make: (item: T) => readonly Element[]): void {
     const shown = JSON.stringify(items);
-    if (this.#shown.get(parent) === shown) return;
-    this.#shown.set(parent, shown);
+    if (this.#renderedJson.get(parent) === shown) return;
+    this.#renderedJson.set(parent, shown);
     parent.replaceChildren(...items.flatMap(make));
   }
 
-  #button(text: string, action: Action): HTMLButtonElement {
-    const made = element("button", { type: "button" }, text);
+  #renderButton(text: string, action: Action): HTMLButtonElement {
+    const made = createElement("button", { type: "button" }, text);
     made.addEventListener("click", () => this.#act(action));
     return made;
   }
 
   /** Returns a list of Byzantine behaviours, for BFT producers. */
-  #behaviours(node: number, behaviours: typeof BEHAVIOURS): readonly Element[] {
+  #renderBehaviours(node: number, behaviours: typeof BEHAVIOURS): readonly Element[] {
     const ways = Object.entries(behaviours);
     if (ways.length === 0) return [];
-    const made = element(
+    const made = createElement(
       "select",
       { "aria-label": "Make Byzantine" },
-      element("option", { value: "" }, "Make Byzantine ..."),
+      createElement("option", { value: "" }, "Make Byzantine ..."),
     );
-    made.append(...ways.map(([how, text]) => element("option", { value: how }, `It ${text}`)));
+    made.append(...ways.map(([how, text]) => createElement("option", { value: how }, `It ${text}`)));
     made.addEventListener("change", () => {
       const how = BEHAVIOUR_NAMES.find((name) => name === made.value);
       if (how !== undefined) this.#act({ kind: "lie", node, how });
@@ -86,7 +89,7 @@ export class NodeCard {
   }
 }
 
-function linksOf(node: number, { view }: NetworkState): (readonly [name: string, isUp: boolean, action: Action])[] {
+function listLinks(node: number, { view }: NetworkState): (readonly [name: string, isUp: boolean, action: Action])[] {
   return view.links
     .filter(({ a, b }) => a === node || b === node)
     .map(({ a, b, state }) => {
@@ -96,28 +99,28 @@ function linksOf(node: number, { view }: NetworkState): (readonly [name: string,
     .sort(([a], [b]) => a.localeCompare(b));
 }
 
-function factsOf(node: NodeView, engine: EngineName, isOneOfSeveral: boolean): (readonly [string, string])[] {
+function listNodeFacts(node: NodeView, engine: EngineName, isOneOfSeveral: boolean): (readonly [string, string])[] {
   const { role, view, head, irreversible, promises, waiting, clockAheadMs } = node;
   const prefix = isOneOfSeveral ? `${ENGINES[engine].name}: ` : "";
   const clock = Math.round(clockAheadMs / 100) / 10;
   return [
-    [`${prefix}role`, `${roleText(node)}${role === "down" ? "" : `, in view ${view}`}`],
+    [`${prefix}role`, `${describeRole(node)}${role === "down" ? "" : `, in view ${view}`}`],
     ["blocks", `up to ${head.height}, irreversible up to ${irreversible.height}`],
-    ["votes on disk", promises.map(promiseText).join(", ") || "none"],
+    ["votes on disk", promises.map(formatPromise).join(", ") || "none"],
     ...(waiting > 0 ? [["waiting transactions", `${waiting}`] as const] : []),
     ...(clock !== 0 ? [["clock", `${Math.abs(clock)} s ${clock > 0 ? "ahead" : "behind"}`] as const] : []),
   ];
 }
 
 /** Replaces the protocol's names in promises like "acked 2/4". */
-function promiseText(promise: string): string {
+function formatPromise(promise: string): string {
   return promise
     .replace(/^acked \d+\/(\d+)/, "has block $1")
     .replace(/^prepared \d+\/(\d+)/, "prepare vote for block $1")
     .replace(/^committed \d+\/(\d+)/, "commit vote for block $1");
 }
 
-function actionsOf(
+function listActionButtons(
   { index: node, isUp, isSlow, isProducer, clockAheadMs }: NodeView,
   { view, producers }: NetworkState,
 ): ActionButton[] {
@@ -165,14 +168,14 @@ const NETWORK_FIELDS = {
  * @param open opens a new run
  * @returns a function that shows the values of the present run in the form
  */
-export function ownNetwork(
+export function initNetworkForm(
   form: HTMLFormElement,
   open: (description: Description) => void,
 ): (description: Description) => void {
   let present = NEW_NETWORK;
   const inputs = Object.entries(NETWORK_FIELDS).map(([name, [label, min, max]]) => {
-    const input = element("input", { type: "number", min, max, name });
-    form.append(element("label", {}, label, input));
+    const input = createElement("input", { type: "number", min, max, name });
+    form.append(createElement("label", {}, label, input));
     return [name as keyof typeof NETWORK_FIELDS, input] as const;
   });
   form.addEventListener("change", () => {
@@ -190,33 +193,35 @@ export function ownNetwork(
 
 /** Shows what a Byzantine producer has signed: two headers that contradict each other, with their differences marked. */
 export class EvidencePanel {
-  readonly root = element("div", { class: "evidence" });
+  readonly root = createElement("div", { class: "evidence" });
   #shown = "";
 
   draw(state: NetworkState): void {
     const { contradiction, nodes, blocks } = state.view;
-    const byzantine = nodes.find(({ index }) => state.caught.includes(index));
+    const byzantine = nodes.find(({ index }) => state.accusedNodes.includes(index));
     this.root.hidden = contradiction === undefined || byzantine === undefined;
     if (contradiction === undefined || byzantine === undefined) return;
     const names = contradiction.ids.map((id) => {
       const block = blocks.find((each) => each.id === id);
-      return block === undefined ? id.slice(0, 4) : state.nameOf(block);
+      return block === undefined ? id.slice(0, 4) : state.formatBlockName(block);
     });
     const shown = [byzantine.name, ...names, ...contradiction.ids].join();
     if (shown === this.#shown) return;
     this.#shown = shown;
-    const head = ["", ...names.map((name) => `Block ${name}`)].map((text) => element("th", { scope: "col" }, text));
+    const head = ["", ...names.map((name) => `Block ${name}`)].map((text) =>
+      createElement("th", { scope: "col" }, text),
+    );
     this.root.replaceChildren(
-      element("h3", {}, `${byzantine.name} has signed both headers`),
-      element(
+      createElement("h3", {}, `${byzantine.name} has signed both headers`),
+      createElement(
         "table",
         {},
-        element("tr", {}, ...head),
+        createElement("tr", {}, ...head),
         ...contradiction.fields.map(([name, first, second]) => {
           const cells = [first, second].map((text) =>
-            element("td", {}, first === second ? text : element("mark", {}, text)),
+            createElement("td", {}, first === second ? text : createElement("mark", {}, text)),
           );
-          return element("tr", {}, element("th", { scope: "row" }, name), ...cells);
+          return createElement("tr", {}, createElement("th", { scope: "row" }, name), ...cells);
         }),
       ),
     );
@@ -234,19 +239,19 @@ const CHECKED_RULES: readonly (readonly [text: string, oracles: readonly OracleN
 
 /** Lists the rules that are checked, and offers runs in which one rule of the protocol is switched off. */
 export class RulesPanel {
-  readonly root = element("section", { class: "rules" });
-  readonly #lines = CHECKED_RULES.map(([text]) => element("li", { class: "holds" }, text));
-  readonly #switches = element("div");
+  readonly root = createElement("section", { class: "rules" });
+  readonly #lines = CHECKED_RULES.map(([text]) => createElement("li", { class: "holds" }, text));
+  readonly #switches = createElement("div");
   readonly #open: (run: string) => void;
   #engine: EngineName | undefined;
 
   constructor(open: (run: string) => void) {
     this.#open = open;
     this.root.append(
-      element("h2", {}, "Invariants"),
-      element("p", {}, "The page checks these invariants after each step."),
-      element("ul", {}, ...this.#lines),
-      element("h3", {}, "Switch off a safety rule"),
+      createElement("h2", {}, "Invariants"),
+      createElement("p", {}, "The page checks these invariants after each step."),
+      createElement("ul", {}, ...this.#lines),
+      createElement("h3", {}, "Switch off a safety rule"),
       this.#switches,
     );
   }
@@ -261,9 +266,9 @@ export class RulesPanel {
     const rules = Object.values(RULES).filter((rule) => (rule.engines as readonly EngineName[]).includes(engine));
     this.#switches.replaceChildren(
       ...rules.map(({ title, text, run }) => {
-        const button = element("button", { type: "button" }, "Run without this rule");
+        const button = createElement("button", { type: "button" }, "Run without this rule");
         button.addEventListener("click", () => this.#open(run));
-        return element("details", {}, element("summary", {}, title), element("p", {}, text), button);
+        return createElement("details", {}, createElement("summary", {}, title), createElement("p", {}, text), button);
       }),
     );
   }
@@ -271,47 +276,51 @@ export class RulesPanel {
 
 const OWNER = { style: "--own: var(--node2)" };
 
-function blockSample(kind: string): SVGGElement {
-  return svg(
+function renderBlockSample(kind: string): SVGGElement {
+  return createSvgElement(
     "g",
     { ...OWNER, class: `stone ${kind}` },
-    svg("rect", { x: 3, y: 4, width: 40, height: 16, rx: 7 }),
-    svg("text", { x: 23, y: 16 }, "7"),
+    createSvgElement("rect", { x: 3, y: 4, width: 40, height: 16, rx: 7 }),
+    createSvgElement("text", { x: 23, y: 16 }, "7"),
   );
 }
 
-function messageSample(text: string): SVGGElement {
-  return svg(
+function renderMessageSample(text: string): SVGGElement {
+  return createSvgElement(
     "g",
     { ...OWNER, class: "message" },
-    svg("rect", { x: 2, y: 3, width: 42, height: 18, rx: 9 }),
-    svg("text", { x: 23, y: 16 }, text),
+    createSvgElement("rect", { x: 2, y: 3, width: 42, height: 18, rx: 9 }),
+    createSvgElement("text", { x: 23, y: 16 }, text),
   );
 }
 
 const SYMBOLS: readonly (readonly [sample: () => SVGElement, text: string])[] = [
   [
-    () => blockSample("irreversible"),
+    () => renderBlockSample("irreversible"),
     "An irreversible block: a quorum has it on disk, and every later leader keeps it.",
   ],
-  [() => blockSample("open"), "A block that can still be replaced. Its colour shows which node made it."],
+  [() => renderBlockSample("open"), "A block that can still be replaced. Its colour shows which node made it."],
   [
     () =>
-      svg(
+      createSvgElement(
         "g",
         { class: "node leader", ...OWNER },
-        svg("g", { class: "flag", transform: "translate(16 23)" }, svg("path", { d: "M0 0V-20M0 -19 L15 -14 L0 -9Z" })),
+        createSvgElement(
+          "g",
+          { class: "flag", transform: "translate(16 23)" },
+          createSvgElement("path", { d: "M0 0V-20M0 -19 L15 -14 L0 -9Z" }),
+        ),
       ),
     "A node that considers itself the leader. The leader makes the blocks.",
   ],
-  [() => messageSample("yes"), "A message in flight. Small dots are routine messages, such as heartbeats."],
+  [() => renderMessageSample("yes"), "A message in flight. Small dots are routine messages, such as heartbeats."],
   [
     () =>
-      svg(
+      createSvgElement(
         "g",
         { class: "link cut" },
-        svg("line", { class: "line", x1: 0, x2: 46, y1: 12, y2: 12 }),
-        svg("path", { class: "gap", d: "M18 7l10 10M28 7l-10 10" }),
+        createSvgElement("line", { class: "line", x1: 0, x2: 46, y1: 12, y2: 12 }),
+        createSvgElement("path", { class: "gap", d: "M18 7l10 10M28 7l-10 10" }),
       ),
     "A cut link. Messages wait until the link is repaired.",
   ],
@@ -329,20 +338,29 @@ const TERMS: readonly (readonly [term: string, text: string])[] = [
 ];
 
 /** @param protocolNames the checkbox that shows messages with their names in the protocol */
-export function legend(protocolNames: HTMLInputElement): HTMLElement {
-  return element(
+export function renderLegend(protocolNames: HTMLInputElement): HTMLElement {
+  return createElement(
     "section",
     { class: "legend" },
-    element("h2", {}, "Legend"),
-    element(
+    createElement("h2", {}, "Legend"),
+    createElement(
       "ul",
       {},
       ...SYMBOLS.map(([sample, text]) =>
-        element("li", {}, svg("svg", { viewBox: "0 0 46 24", "aria-hidden": "true" }, sample()), text),
+        createElement(
+          "li",
+          {},
+          createSvgElement("svg", { viewBox: "0 0 46 24", "aria-hidden": "true" }, sample()),
+          text,
+        ),
       ),
     ),
-    element("label", {}, protocolNames, " Show the protocol's message names"),
-    element("dl", {}, ...TERMS.flatMap(([term, text]) => [element("dt", {}, term), element("dd", {}, text)])),
+    createElement("label", {}, protocolNames, " Show the protocol's message names"),
+    createElement(
+      "dl",
+      {},
+      ...TERMS.flatMap(([term, text]) => [createElement("dt", {}, term), createElement("dd", {}, text)]),
+    ),
   );
 }
 
@@ -350,38 +368,38 @@ export function legend(protocolNames: HTMLInputElement): HTMLElement {
 const PICTURE_MS = 200;
 
 /** @param presentRun returns the run that the page shows */
-export function savePanel(presentRun: () => PlaygroundRun | undefined): HTMLElement {
+export function renderSavePanel(presentRun: () => PlaygroundRun | undefined): HTMLElement {
   const button = (
     text: string,
     file: string,
     type: string,
     contentOf: (run: PlaygroundRun) => string,
   ): HTMLButtonElement => {
-    const made = element("button", { type: "button", id: file }, text);
+    const made = createElement("button", { type: "button", id: file }, text);
     made.addEventListener("click", () => {
       const run = presentRun();
-      if (run !== undefined) save(file, type, contentOf(run));
+      if (run !== undefined) downloadFile(file, type, contentOf(run));
     });
     return made;
   };
   const picture = ({ description, nowMs }: PlaygroundRun): string =>
-    svgOf(description, Math.max(0, nowMs - PICTURE_MS), nowMs);
-  return element(
+    exportSvg(description, Math.max(0, nowMs - PICTURE_MS), nowMs);
+  return createElement(
     "section",
     {},
-    element("h2", {}, "Share and save"),
-    element("p", {}, "Copy link, at the top, gives a URL that replays exactly this run."),
-    element(
+    createElement("h2", {}, "Share and save"),
+    createElement("p", {}, "Copy link, at the top, gives a URL that replays exactly this run."),
+    createElement(
       "div",
       { class: "actions" },
       button("Save the last messages as a picture", "run.svg", "image/svg+xml", picture),
-      button("Save the run as a test", "run.test.ts", "text/plain", (run) => scenarioOf(run.description)),
+      button("Save the run as a test", "run.test.ts", "text/plain", (run) => exportScenarioTest(run.description)),
     ),
   );
 }
 
-function save(name: string, type: string, text: string): void {
+function downloadFile(name: string, type: string, text: string): void {
   const href = URL.createObjectURL(new Blob([text], { type }));
-  element("a", { href, download: name }).click();
+  createElement("a", { href, download: name }).click();
   URL.revokeObjectURL(href);
 }

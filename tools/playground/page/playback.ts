@@ -2,23 +2,23 @@
  * Moves the runs of a page in time. Messages are slow enough to be followed, and quiet times pass quickly. Time waits
  * while people read, and while they answer a question.
  */
-import type { Question } from "../run/situations.ts";
-import { readingMs } from "./captions.ts";
-import { LOOK_MS, type Story } from "./story.ts";
+import type { QuizQuestion } from "../run/situations.ts";
+import { estimateReadingMs } from "./captions.ts";
+import { SAMPLE_INTERVAL_MS, type Story } from "./story.ts";
 
 /** Real time that a message takes at normal speed, ms. */
 const TRAVEL_MS = 700;
 /** Virtual time per real time while only routine messages are on their way. */
-const CALM_RATE = 0.3;
+const IDLE_RATE = 0.3;
 /** Share of the playback speed that remains while people read a caption. */
-const READING = 0.6;
+const READING_SPEED_SHARE = 0.6;
 /** Time in which the speed grows to a new value, ms. */
 const SPEED_UP_MS = 400;
 /** Time to think about a question, ms. Then the run goes on without an answer. */
-const THINKING_MS = 3_000;
+const ANSWER_TIMEOUT_MS = 3_000;
 
 /** Time of the question before the links are repaired, ms. */
-function questionTimeOf(stories: readonly Story[], question: Question | undefined): number {
+function computeQuestionMs(stories: readonly Story[], question: QuizQuestion | undefined): number {
   const [story, ...others] = stories;
   if (question === undefined || story === undefined || others.length > 0) return Infinity;
   const repair = story.run.description.actions.find(({ action }) => action.kind === "heal");
@@ -34,17 +34,17 @@ export class Playback {
   /** End of an example, where time stops once, ms. */
   #endMs: number;
   #hasEnded = false;
-  readonly #question: Question | undefined;
+  readonly #question: QuizQuestion | undefined;
   #questionMs: number;
   #thinkingMs = 0;
   #isAnswered = false;
   #rate = 0;
 
-  constructor(stories: readonly Story[], endMs = Infinity, question?: Question) {
+  constructor(stories: readonly Story[], endMs = Infinity, question?: QuizQuestion) {
     this.stories = stories;
     this.#endMs = endMs;
     this.#question = question;
-    this.#questionMs = questionTimeOf(stories, question);
+    this.#questionMs = computeQuestionMs(stories, question);
     for (const story of stories) story.isHurried = this.#isCrowded || stories.length > 1;
   }
 
@@ -56,7 +56,7 @@ export class Playback {
     return this.#hasEnded && this.nowMs <= this.#endMs;
   }
   /** The question that waits for an answer. */
-  get question(): Question | undefined {
+  get question(): QuizQuestion | undefined {
     return this.#isWaitingForAnswer && !this.#isBehind ? this.#question : undefined;
   }
 
@@ -86,7 +86,7 @@ export class Playback {
 
   goTo(ms: number): void {
     for (const story of this.stories) {
-      if (ms < story.run.nowMs) story.back(ms);
+      if (ms < story.run.nowMs) story.rewindTo(ms);
       else story.runUntil(ms);
       story.catchUp();
     }
@@ -98,31 +98,33 @@ export class Playback {
   next(): void {
     this.isPlaying = true;
     if (this.question !== undefined) return this.answer(undefined);
-    if (this.#isReading) return this.#read(Infinity);
+    if (this.#isReading) return this.#advanceCaptions(Infinity);
     while (this.nowMs < this.#limitMs && !this.#isReading && !this.stories.every(({ run }) => run.isOver))
-      this.#runUntil(this.nowMs + LOOK_MS);
+      this.#runUntil(this.nowMs + SAMPLE_INTERVAL_MS);
   }
 
   /** Goes back to the previous important sentence, or to the beginning of the present one when it is long ago. */
   previous(): void {
     const shownMs = Math.max(0, ...this.stories.map(({ captions }) => captions.shown.atMs));
-    const isRecent = this.nowMs - shownMs <= 2 * LOOK_MS;
+    const isRecent = this.nowMs - shownMs <= 2 * SAMPLE_INTERVAL_MS;
     const beforeMs = (isRecent ? shownMs : this.nowMs) - 1;
-    const moments = this.stories.flatMap(({ told }) => told.filter(({ isKey }) => isKey).map(({ atMs }) => atMs));
+    const moments = this.stories.flatMap(({ sentences: told }) =>
+      told.filter(({ isKey }) => isKey).map(({ atMs }) => atMs),
+    );
     this.goTo(Math.max(0, ...moments.filter((moment) => moment < beforeMs)));
   }
 
   /** Moves everything by one frame. */
-  frame(realMs: number, speed = 1): void {
+  advanceFrame(realMs: number, speed = 1): void {
     if (!this.isPlaying) return;
-    if (!this.isPresenting) this.#read(realMs * speed);
+    if (!this.isPresenting) this.#advanceCaptions(realMs * speed);
     if (this.question !== undefined) {
       this.#rate = 0;
-      if (!this.isPresenting) this.#think(realMs * speed);
+      if (!this.isPresenting) this.#advanceAnswerTimer(realMs * speed);
       return;
     }
     this.#thinkingMs = 0;
-    const wanted = speed * this.#wantedRate();
+    const wanted = speed * this.#computeTargetRate();
     // Time slows down at once, so that people miss nothing, and speeds up gradually.
     this.#rate = Math.min(wanted, this.#rate + (wanted * realMs) / SPEED_UP_MS);
     const before = this.nowMs;
@@ -139,14 +141,14 @@ export class Playback {
     this.#questionMs = Infinity;
   }
 
-  #wantedRate(): number {
+  #computeTargetRate(): number {
     const isStopped = this.#isBehind || (this.isPresenting && this.#isReading);
     if (isStopped) return 0;
     const latencyMs = this.stories[0]?.run.description.latencyMs ?? 1;
     const busyRate = ((this.#isCrowded ? 4 : 1) * latencyMs) / TRAVEL_MS;
     const isBusy = this.stories.some((story) => story.isBusy);
     const isHurried = this.stories.some((story) => story.isHurried);
-    return (isBusy ? busyRate : CALM_RATE) * (this.#isReading && !isHurried ? READING : 1);
+    return (isBusy ? busyRate : IDLE_RATE) * (this.#isReading && !isHurried ? READING_SPEED_SHARE : 1);
   }
 
   /** Time up to which the runs may move, ms. */
@@ -158,13 +160,13 @@ export class Playback {
     for (const story of this.stories) story.runUntil(Math.min(ms, this.#limitMs));
   }
 
-  #read(ms: number): void {
-    for (const { captions } of this.stories) captions.read(ms);
+  #advanceCaptions(ms: number): void {
+    for (const { captions } of this.stories) captions.advance(ms);
   }
 
-  #think(ms: number): void {
-    const { text, answers } = this.#question as Question;
+  #advanceAnswerTimer(ms: number): void {
+    const { text, answers } = this.#question as QuizQuestion;
     this.#thinkingMs += ms;
-    if (this.#thinkingMs >= readingMs([text, ...answers].join(" ")) + THINKING_MS) this.answer(undefined);
+    if (this.#thinkingMs >= estimateReadingMs([text, ...answers].join(" ")) + ANSWER_TIMEOUT_MS) this.answer(undefined);
   }
 }

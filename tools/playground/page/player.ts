@@ -1,11 +1,11 @@
 /** The controls of time: people can stop it, step forward and go back, on the page and in a presentation. */
-import { part, setText } from "./dom.ts";
+import { getElement, setText } from "./dom.ts";
 import { Playback } from "./playback.ts";
 
 /** Initial length of the time line of a run without an end, ms. */
-const LINE_MS = 10_000;
+const TIMELINE_MS = 10_000;
 /** Keys and the buttons that they press. A presenter's remote control sends PageUp and PageDown. */
-const KEYS: Readonly<Record<string, string>> = {
+const KEY_BINDINGS: Readonly<Record<string, string>> = {
   " ": "play",
   ArrowRight: "step",
   ArrowLeft: "back",
@@ -19,23 +19,23 @@ export class Player {
   #beginMs = 0;
   #furthestMs = 0;
   readonly #nextExample: () => void;
-  readonly #at = part<HTMLInputElement>("at");
-  readonly #speed = part<HTMLInputElement>("speed");
+  readonly #at = getElement<HTMLInputElement>("at");
+  readonly #speed = getElement<HTMLInputElement>("speed");
 
   /** @param nextExample opens the example after the present one, when a presentation has reached its end */
   constructor(nextExample: () => void) {
     this.#nextExample = nextExample;
     const actions: Readonly<Record<string, () => void>> = {
-      play: () => this.#play(),
+      play: () => this.#togglePlay(),
       step: () => this.#step(),
       back: () => this.#goBack(),
       restart: () => this.playback.goTo(this.#beginMs),
     };
-    for (const [id, run] of Object.entries(actions)) part(id).addEventListener("click", run);
+    for (const [id, run] of Object.entries(actions)) getElement(id).addEventListener("click", run);
     this.#at.addEventListener("input", () => this.playback.goTo(Number(this.#at.value)));
     addEventListener("keydown", (event) => {
       const { key, target, defaultPrevented } = event;
-      const id = KEYS[key];
+      const id = KEY_BINDINGS[key];
       const isForPage = key.startsWith("Page") && !this.playback.isPresenting;
       const isInControl = (target as Element).closest("input, select, button, summary") !== null;
       if (id === undefined || defaultPrevented || isForPage || isInControl) return;
@@ -49,22 +49,22 @@ export class Player {
     playback.isPresenting = this.playback.isPresenting;
     this.playback = playback;
     this.#beginMs = beginMs;
-    this.#furthestMs = Number.isFinite(endMs) ? endMs : LINE_MS;
+    this.#furthestMs = Number.isFinite(endMs) ? endMs : TIMELINE_MS;
   }
 
   /** Moves the runs and the controls by one frame. */
-  frame(realMs: number): void {
+  advanceFrame(realMs: number): void {
     const { playback } = this;
-    playback.frame(realMs, 2 ** Number(this.#speed.value));
+    playback.advanceFrame(realMs, 2 ** Number(this.#speed.value));
     const ms = playback.nowMs;
     if (ms > this.#furthestMs) this.#furthestMs = 1.5 * ms;
     if (this.#at.max !== `${this.#furthestMs}`) this.#at.max = `${this.#furthestMs}`;
     if (document.activeElement !== this.#at || playback.isPlaying) this.#at.value = `${ms}`;
-    setText(part("clock"), `${(ms / 1000).toFixed(2)} s`);
-    setText(part("play"), playback.isPlaying ? "Pause" : "Play");
+    setText(getElement("clock"), `${(ms / 1000).toFixed(2)} s`);
+    setText(getElement("play"), playback.isPlaying ? "Pause" : "Play");
   }
 
-  #play(): void {
+  #togglePlay(): void {
     if (this.playback.isPresenting) this.#step();
     else this.playback.isPlaying = !this.playback.isPlaying;
   }

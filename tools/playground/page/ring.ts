@@ -3,8 +3,8 @@
  * irreversible, a flag marks a node that thinks that it leads, and messages move along the links.
  */
 import type { BlockView, LinkView, MessageView, NodeView, NetworkState } from "../run/view.ts";
-import { KeyedElements, moveTo, setAttribute, setText, svg } from "./dom.ts";
-import { messageText, type MessageText, roleText } from "./texts.ts";
+import { KeyedElements, moveTo, setAttribute, setText, createSvgElement } from "./dom.ts";
+import { describeMessage, type MessageText, describeRole } from "./texts.ts";
 
 export interface RingHost {
   select(node: number): void;
@@ -13,17 +13,17 @@ export interface RingHost {
 }
 
 /** Number of blocks in a pile, in a large drawing and in a low drawing, and their size. */
-const STONES = { roomy: 4, low: 2 } as const;
+const PILE_BLOCKS = { roomy: 4, low: 2 } as const;
 /** Height below which a drawing has low piles, pixels. The saved space keeps the text legible. */
 const LOW_HEIGHT = 330;
-const STONE = { width: 46, height: 16, gap: 2 } as const;
+const BLOCK_SIZE = { width: 46, height: 16, gap: 2 } as const;
 const PLATE = { width: 50, height: 28 } as const;
 /** Largest number of messages that a cut link shows in one direction. */
-const HELD_SHOWN = 3;
+const HELD_MESSAGES_MAX = 3;
 /** Number of messages above which only the first message of each sender and kind gets a label. */
-const WORDS_MAX = 12;
+const LABELLED_MESSAGES_MAX = 12;
 
-interface NodeMark {
+interface NodeElements {
   readonly root: SVGGElement;
   readonly letter: SVGTextElement;
   readonly role: SVGTextElement;
@@ -37,14 +37,14 @@ export class Ring {
   readonly #host: RingHost;
   readonly #links: KeyedElements<string, SVGGElement>;
   readonly #messages: KeyedElements<string, SVGGElement>;
-  readonly #nodeLayer = svg("g");
-  readonly #cutLine = svg("line", { class: "cut-line" });
-  #nodes: NodeMark[] = [];
+  readonly #nodeLayer = createSvgElement("g");
+  readonly #cutLine = createSvgElement("line", { class: "cut-line" });
+  #nodes: NodeElements[] = [];
   #places: readonly Point[] = [];
   #width = 0;
   #height = 0;
   #scale = 1;
-  #stones: number = STONES.roomy;
+  #stones: number = PILE_BLOCKS.roomy;
   #hasOwnNames = false;
   /** Size of the drawing and state of all links when they were last drawn. */
   #drawnLinks = "";
@@ -54,8 +54,11 @@ export class Ring {
 
   constructor(host: RingHost) {
     this.#host = host;
-    const [linkLayer, messageLayer] = [svg("g"), svg("g", { class: "messages", "aria-hidden": "true" })];
-    this.root = svg("svg", { class: "ring", role: "group", "aria-label": "The cluster" });
+    const [linkLayer, messageLayer] = [
+      createSvgElement("g"),
+      createSvgElement("g", { class: "messages", "aria-hidden": "true" }),
+    ];
+    this.root = createSvgElement("svg", { class: "ring", role: "group", "aria-label": "The cluster" });
     this.root.append(linkLayer, messageLayer, this.#nodeLayer, this.#cutLine);
     this.#links = new KeyedElements(linkLayer);
     this.#messages = new KeyedElements(messageLayer);
@@ -63,7 +66,7 @@ export class Ring {
       const { width = 0, height = 0 } = entry?.contentRect ?? {};
       [this.#width, this.#height] = [width, height];
     }).observe(this.root);
-    this.#listen();
+    this.#enableCutGesture();
   }
 
   draw(network: NetworkState, selected: number | undefined, hasOwnNames: boolean): void {
@@ -71,7 +74,7 @@ export class Ring {
     const { nodes, links, messages, nowMs } = network.view;
     // Large screens show everything larger, and large networks smaller.
     const isLow = this.#height < LOW_HEIGHT;
-    this.#stones = isLow ? STONES.low : STONES.roomy;
+    this.#stones = isLow ? PILE_BLOCKS.low : PILE_BLOCKS.roomy;
     const byWidth = Math.max(this.#width / 560, Math.min(1, this.#width / 380));
     const roomy = Math.min(
       2,
@@ -81,7 +84,7 @@ export class Ring {
     const [width, height] = [this.#width / this.#scale, this.#height / this.#scale];
     setAttribute(this.root, "viewBox", `0 0 ${width} ${height}`);
     this.root.style.setProperty("--scale", `${this.#scale}`);
-    this.#places = ringOf(nodes.length, width, height, this.#stones);
+    this.#places = layOutRing(nodes.length, width, height, this.#stones);
     if (this.#nodes.length !== nodes.length) {
       this.#nodes = nodes.map((node) => this.#makeNode(node));
       this.#nodeLayer.replaceChildren(...this.#nodes.map(({ root }) => root));
@@ -89,7 +92,7 @@ export class Ring {
     const now = [nodes, network.view.blocks, width, height, selected];
     if (now.some((each, i) => each !== this.#drawnNodes[i]))
       for (const node of nodes)
-        this.#drawNode(this.#nodes[node.index] as NodeMark, node, network, selected === node.index);
+        this.#drawNode(this.#nodes[node.index] as NodeElements, node, network, selected === node.index);
     this.#drawnNodes = now;
     const drawn = [width, height, ...links.map(({ a, b, state }) => `${a}-${b} ${state}`)].join();
     if (drawn !== this.#drawnLinks)
@@ -98,22 +101,27 @@ export class Ring {
     this.#drawMessages(messages, links, nowMs, network);
   }
 
-  #makeNode({ index, name }: NodeView): NodeMark {
-    const stones = svg("g");
-    const mark: NodeMark = {
-      root: svg("g", { class: "node", tabindex: 0, role: "button", style: `--own: var(--node${index % 8})` }),
-      letter: svg("text", { class: "letter", y: 6 }, name),
-      role: svg("text", { class: "role", y: PLATE.height / 2, dy: "1.25em" }),
-      view: svg("text", { class: "turn", y: PLATE.height / 2, dy: "2.45em" }),
-      flag: svg("g", { class: "flag" }, svg("path", { d: "M0 0V-22M0 -21 L15 -16 L0 -11Z" })),
-      stones: new KeyedElements(stones, fall),
+  #makeNode({ index, name }: NodeView): NodeElements {
+    const stones = createSvgElement("g");
+    const mark: NodeElements = {
+      root: createSvgElement("g", {
+        class: "node",
+        tabindex: 0,
+        role: "button",
+        style: `--own: var(--node${index % 8})`,
+      }),
+      letter: createSvgElement("text", { class: "letter", y: 6 }, name),
+      role: createSvgElement("text", { class: "role", y: PLATE.height / 2, dy: "1.25em" }),
+      view: createSvgElement("text", { class: "turn", y: PLATE.height / 2, dy: "2.45em" }),
+      flag: createSvgElement("g", { class: "flag" }, createSvgElement("path", { d: "M0 0V-22M0 -21 L15 -16 L0 -11Z" })),
+      stones: new KeyedElements(stones, animateBlockRemoval),
     };
     const plate = { x: -PLATE.width / 2, y: -PLATE.height / 2, width: PLATE.width, height: PLATE.height, rx: 8 };
-    const cross = svg("path", { class: "cross", d: "M-29 -18L29 18M29 -18L-29 18" });
+    const cross = createSvgElement("path", { class: "cross", d: "M-29 -18L29 18M29 -18L-29 18" });
     mark.root.append(
       mark.flag,
       stones,
-      svg("rect", { class: "plate", ...plate }),
+      createSvgElement("rect", { class: "plate", ...plate }),
       cross,
       mark.letter,
       mark.role,
@@ -128,10 +136,10 @@ export class Ring {
     return mark;
   }
 
-  #drawNode(mark: NodeMark, node: NodeView, network: NetworkState, isSelected: boolean): void {
+  #drawNode(mark: NodeElements, node: NodeView, network: NetworkState, isSelected: boolean): void {
     const { x, y } = this.#places[node.index] as Point;
     setAttribute(mark.root, "transform", `translate(${x.toFixed(1)} ${y.toFixed(1)})`);
-    const isCaught = network.caught.includes(node.index);
+    const isCaught = network.accusedNodes.includes(node.index);
     const classes = [
       "node",
       node.role,
@@ -145,33 +153,39 @@ export class Ring {
       Boolean,
     );
     // A long label would not fit beside the edge, so a fault replaces the most common role.
-    const usual = roleText(node);
+    const usual = describeRole(node);
     const role = (usual === "producer" && faults.length > 0 ? faults : [usual, ...faults]).join(", ");
     setText(mark.role, role);
     setText(mark.view, `view ${node.view}`);
     setAttribute(mark.root, "aria-label", `${node.name} ${role}, view ${node.view}, block ${node.head.height}`);
 
     const bottom = Math.max(0, network.top - this.#stones);
-    const blocks = network.pathTo(node.head.id).filter(({ height }) => height > bottom);
+    const blocks = network.listAncestry(node.head.id).filter(({ height }) => height > bottom);
     mark.stones.update(
       blocks,
       ({ id }) => id,
-      (block) => makeStone(block),
+      (block) => renderBlock(block),
       (stone, block) => {
-        const name = network.nameOf(block);
+        const name = network.formatBlockName(block);
         setText(stone.children[1] as Element, name);
         setText(stone.children[2] as Element, `Block ${name}, as ${node.name} has it`);
-        setAttribute(stone.children[0] as Element, "rx", cornerOf(name, 7));
+        setAttribute(stone.children[0] as Element, "rx", computeCornerRadius(name, 7));
         setAttribute(stone, "class", `stone ${block.height <= node.irreversible.height ? "irreversible" : "open"}`);
-        moveTo(stone, 0, stoneY(block.height - bottom));
+        moveTo(stone, 0, computeBlockY(block.height - bottom));
       },
     );
-    moveTo(mark.flag, 0, stoneY(Math.max(0, node.head.height - bottom)) - STONE.height / 2);
+    moveTo(mark.flag, 0, computeBlockY(Math.max(0, node.head.height - bottom)) - BLOCK_SIZE.height / 2);
   }
 
   readonly #makeLink = ({ a, b }: LinkView): SVGGElement => {
-    const made = svg("g", {}, svg("line", { class: "line" }), svg("line", { class: "touch" }), svg("title"));
-    made.append(svg("path", { class: "gap", d: "M-5 -5L5 5M5 -5L-5 5" }));
+    const made = createSvgElement(
+      "g",
+      {},
+      createSvgElement("line", { class: "line" }),
+      createSvgElement("line", { class: "touch" }),
+      createSvgElement("title"),
+    );
+    made.append(createSvgElement("path", { class: "gap", d: "M-5 -5L5 5M5 -5L-5 5" }));
     made.addEventListener("click", () => {
       const state = made.classList.contains("cut") ? "cut" : "up";
       this.#host.toggleLink({ a, b, state });
@@ -189,7 +203,7 @@ export class Ring {
       setAttribute(line, "y2", to.y.toFixed(1));
     }
     setText(made.children[2] as Element, state === "cut" ? "Repair this link" : "Cut this link");
-    const middle = between(from, to, 0.5);
+    const middle = interpolate(from, to, 0.5);
     moveTo(made.children[3] as SVGElement, middle.x, middle.y);
   };
 
@@ -202,7 +216,8 @@ export class Ring {
     const cuts = new Set(links.filter(({ state }) => state === "cut").map(({ a, b }) => `${a}-${b}`));
     const heldCount = new Map<string, number>();
     const said = new Set<string>();
-    const isCrowded = messages.filter((message) => messageText(message) !== undefined).length > WORDS_MAX;
+    const isCrowded =
+      messages.filter((message) => describeMessage(message) !== undefined).length > LABELLED_MESSAGES_MAX;
     const shown = messages.flatMap((message) => {
       const { from, to, sentMs, arrivesMs } = message;
       let share = (nowMs - sentMs) / (arrivesMs - sentMs);
@@ -213,9 +228,9 @@ export class Ring {
         share = Math.min(share, 0.44 - 0.05 * held);
         isHeld = share < (nowMs - sentMs) / (arrivesMs - sentMs);
         if (isHeld) heldCount.set(way, held + 1);
-        if (held >= HELD_SHOWN) return [];
+        if (held >= HELD_MESSAGES_MAX) return [];
       }
-      const plain = messageText(message);
+      const plain = describeMessage(message);
       const words = plain && this.#hasOwnNames ? { ...plain, text: message.label } : plain;
       const topic = `${from} ${words?.text}`;
       const isQuiet = isHeld || (isCrowded && said.has(topic));
@@ -231,7 +246,7 @@ export class Ring {
         const length = Math.hypot(end.x - start.x, end.y - start.y) || 1;
         // Messages move on the right side of the line, so that those of the other direction pass by.
         const [aside, margin] = [5 / length, 26 / length];
-        const { x, y } = between(start, end, margin + share * (1 - 2 * margin));
+        const { x, y } = interpolate(start, end, margin + share * (1 - 2 * margin));
         setAttribute(
           made,
           "transform",
@@ -243,18 +258,18 @@ export class Ring {
   }
 
   /** Lets people drag a line across the network, which cuts the links under it. */
-  #listen(): void {
-    const pointOf = ({ clientX, clientY }: PointerEvent): Point => {
+  #enableCutGesture(): void {
+    const toPoint = ({ clientX, clientY }: PointerEvent): Point => {
       const { left, top } = this.root.getBoundingClientRect();
       return { x: (clientX - left) / this.#scale, y: (clientY - top) / this.#scale };
     };
     this.root.addEventListener("pointerdown", (event) => {
       if (event.button !== 0 || (event.target as Element).closest(".node") !== null) return;
-      this.#drawnFrom = pointOf(event);
+      this.#drawnFrom = toPoint(event);
     });
     this.root.addEventListener("pointermove", (event) => {
       if (this.#drawnFrom === undefined) return;
-      const to = pointOf(event);
+      const to = toPoint(event);
       const { x, y } = this.#drawnFrom;
       if (Math.hypot(to.x - x, to.y - y) < 12) return;
       this.root.setPointerCapture(event.pointerId);
@@ -267,7 +282,7 @@ export class Ring {
       this.#drawnFrom = undefined;
       if (from === undefined || !this.#cutLine.classList.contains("drawn")) return;
       this.#cutLine.classList.remove("drawn");
-      if (isDone) this.#host.cut(cutBy(from, pointOf(event), this.#places));
+      if (isDone) this.#host.cut(computeCut(from, toPoint(event), this.#places));
     };
     this.root.addEventListener("pointerup", (event) => end(event, true));
     this.root.addEventListener("pointercancel", (event) => end(event, false));
@@ -275,25 +290,31 @@ export class Ring {
 }
 
 /** Returns the middle of a block in a pile. `layer` 1 is the lowest one. */
-function stoneY(layer: number): number {
-  return -PLATE.height / 2 - (layer - 0.5) * (STONE.height + STONE.gap) - STONE.gap / 2;
+function computeBlockY(layer: number): number {
+  return -PLATE.height / 2 - (layer - 0.5) * (BLOCK_SIZE.height + BLOCK_SIZE.gap) - BLOCK_SIZE.gap / 2;
 }
 
 /** Returns the radius of a block's corners. Every second block of one height has sharp ones. */
-export function cornerOf(name: string, radius: number): number {
+export function computeCornerRadius(name: string, radius: number): number {
   return (name.codePointAt(name.length - 1) ?? 0) % 2 === 0 && /[a-z]$/.test(name) ? 0 : radius;
 }
 
-function makeStone({ height, producer }: BlockView): SVGGElement {
+function renderBlock({ height, producer }: BlockView): SVGGElement {
   // The widths of the blocks differ a little.
-  const width = STONE.width - ((height * 7) % 4) * 3;
-  const shape = { x: -width / 2, y: -STONE.height / 2, width, height: STONE.height };
+  const width = BLOCK_SIZE.width - ((height * 7) % 4) * 3;
+  const shape = { x: -width / 2, y: -BLOCK_SIZE.height / 2, width, height: BLOCK_SIZE.height };
   const style = `--own: var(--node${producer % 8})`;
-  return svg("g", { style }, svg("rect", shape), svg("text", { y: 4 }), svg("title"));
+  return createSvgElement(
+    "g",
+    { style },
+    createSvgElement("rect", shape),
+    createSvgElement("text", { y: 4 }),
+    createSvgElement("title"),
+  );
 }
 
 /** Removes a block. One that the node has given up falls off the pile. */
-function fall(stone: SVGGElement): void {
+function animateBlockRemoval(stone: SVGGElement): void {
   if (!stone.classList.contains("open") || matchMedia("(prefers-reduced-motion: reduce)").matches)
     return stone.remove();
   const at = stone.style.transform;
@@ -302,20 +323,22 @@ function fall(stone: SVGGElement): void {
 }
 
 function makeMessage({ from, block }: MessageView, words: MessageText | undefined, network: NetworkState): SVGGElement {
-  const brought = network.block(block);
+  const brought = network.getBlock(block);
   // A block has the colour of the node that made it, whichever node sends it.
   const owner = brought?.producer ?? from;
-  const made = svg("g", { class: "message", style: `--own: var(--node${owner % 8})` });
+  const made = createSvgElement("g", { class: "message", style: `--own: var(--node${owner % 8})` });
   if (words === undefined) {
     made.classList.add("routine");
-    made.append(svg("circle", { r: 2.5 }));
+    made.append(createSvgElement("circle", { r: 2.5 }));
     return made;
   }
-  const text = brought !== undefined && words.shape === "block" ? network.nameOf(brought) : words.text;
+  const text = brought !== undefined && words.shape === "block" ? network.formatBlockName(brought) : words.text;
   const width = 12 + 6.1 * text.length;
   made.classList.add(words.shape);
-  made.append(svg("rect", { x: -width / 2, y: -8.5, width, height: 17, rx: words.shape === "block" ? 6 : 8.5 }));
-  made.append(svg("circle", { r: 4 }), svg("text", { y: 4 }, text));
+  made.append(
+    createSvgElement("rect", { x: -width / 2, y: -8.5, width, height: 17, rx: words.shape === "block" ? 6 : 8.5 }),
+  );
+  made.append(createSvgElement("circle", { r: 4 }), createSvgElement("text", { y: 4 }, text));
   return made;
 }
 
@@ -327,15 +350,15 @@ export interface Point {
 }
 
 /** Space around a node: the flag above its pile, labels below it, and half of its width. */
-const ROOM = { flag: 40, below: 54, side: 52 } as const;
+const NODE_MARGIN = { flag: 40, below: 54, side: 52 } as const;
 /** Largest width of the ring of a small network. In a wider one messages would have long ways. */
-const WIDEST = 620;
+const RING_WIDTH_MAX = 620;
 /** Number of nodes from which the ring uses the whole width. */
-const MANY = 8;
+const FULL_WIDTH_NODES = 8;
 
 /** Returns places on a ring that fills the drawing, clockwise from the top. */
-export function ringOf(count: number, width: number, height: number, stones: number): Point[] {
-  const above = ROOM.flag + stones * (STONE.height + STONE.gap);
+export function layOutRing(count: number, width: number, height: number, stones: number): Point[] {
+  const above = NODE_MARGIN.flag + stones * (BLOCK_SIZE.height + BLOCK_SIZE.gap);
   // The ring is turned by half a place where nodes would stand right above each other or form a cross.
   const turn = count === 4 || count % 4 === 2 ? 0.5 : 0;
   const points = Array.from({ length: count }, (_, i) => {
@@ -344,25 +367,28 @@ export function ringOf(count: number, width: number, height: number, stones: num
   });
   const [left, right] = [Math.min(...points.map(({ x }) => x)), Math.max(...points.map(({ x }) => x))];
   const [top, bottom] = [Math.min(...points.map(({ y }) => y)), Math.max(...points.map(({ y }) => y))];
-  const wide = Math.min(width - 2 * ROOM.side, count < MANY ? WIDEST : Infinity);
-  const high = Math.max(0, height - above - ROOM.below);
+  const wide = Math.min(width - 2 * NODE_MARGIN.side, count < FULL_WIDTH_NODES ? RING_WIDTH_MAX : Infinity);
+  const high = Math.max(0, height - above - NODE_MARGIN.below);
   return points.map(({ x, y }) => ({
     x: width / 2 + wide * (right > left ? (x - left) / (right - left) - 0.5 : 0),
     y: above + high * (bottom > top ? (y - top) / (bottom - top) : 0.5),
   }));
 }
 
-export function between(from: Point, to: Point, share: number): Point {
+export function interpolate(from: Point, to: Point, share: number): Point {
   return { x: from.x + (to.x - from.x) * share, y: from.y + (to.y - from.y) * share };
 }
 
 /** Says on which side of the line through two points a third point is. */
-function sideOf(from: Point, to: Point, point: Point): boolean {
+function isOnPositiveSide(from: Point, to: Point, point: Point): boolean {
   return (to.x - from.x) * (point.y - from.y) > (to.y - from.y) * (point.x - from.x);
 }
 
 function isCrossed(a: Point, b: Point, from: Point, to: Point): boolean {
-  return sideOf(a, b, from) !== sideOf(a, b, to) && sideOf(from, to, a) !== sideOf(from, to, b);
+  return (
+    isOnPositiveSide(a, b, from) !== isOnPositiveSide(a, b, to) &&
+    isOnPositiveSide(from, to, a) !== isOnPositiveSide(from, to, b)
+  );
 }
 
 /**
@@ -374,11 +400,11 @@ export interface Cut {
   readonly sides: readonly [number[], number[]] | undefined;
 }
 
-export function cutBy(from: Point, to: Point, places: readonly Point[]): Cut {
+export function computeCut(from: Point, to: Point, places: readonly Point[]): Cut {
   const pairs: [number, number][] = [];
   for (const [b, place] of places.entries())
     for (let a = 0; a < b; a++) if (isCrossed(places[a] as Point, place, from, to)) pairs.push([a, b]);
-  const left = places.flatMap((place, i) => (sideOf(from, to, place) ? [i] : []));
+  const left = places.flatMap((place, i) => (isOnPositiveSide(from, to, place) ? [i] : []));
   const right = places.flatMap((_, i) => (left.includes(i) ? [] : [i]));
   const isWhole = pairs.length > 0 && pairs.length === left.length * right.length;
   return { pairs, sides: isWhole ? [left, right] : undefined };

@@ -1,8 +1,8 @@
 /** Draws one network of the page: its nodes, its blocks and its story. */
 import type { Description } from "../run/description.ts";
-import type { Question } from "../run/situations.ts";
+import type { QuizQuestion } from "../run/situations.ts";
 import type { Caption } from "./captions.ts";
-import { element, setAttribute, setText } from "./dom.ts";
+import { createElement, setAttribute, setText } from "./dom.ts";
 import { EvidencePanel } from "./panels.ts";
 import { Ring, type RingHost } from "./ring.ts";
 import { Story } from "./story.ts";
@@ -15,11 +15,11 @@ export interface SceneHost extends RingHost {
 }
 
 /** The state of the page that all its networks show. */
-export interface Shown {
+export interface PageState {
   readonly selected: number | undefined;
   /** Whether messages have their names in the protocol. */
   readonly hasOwnNames: boolean;
-  readonly question: Question | undefined;
+  readonly question: QuizQuestion | undefined;
   readonly isAtEnd: boolean;
 }
 
@@ -34,28 +34,28 @@ export class Scene {
   readonly #ring: Ring;
   readonly #tree = new Tree();
   readonly #evidence = new EvidencePanel();
-  readonly #caption = element("p", { class: "caption", "aria-live": "polite" });
-  readonly #question = element("div", { class: "question", role: "group" });
-  readonly #end = element("p", { class: "end" }, END);
-  readonly #engine = element("span");
-  readonly #engineText = element("small");
-  readonly #lines = element("ol", { class: "story" });
+  readonly #caption = createElement("p", { class: "caption", "aria-live": "polite" });
+  readonly #question = createElement("div", { class: "question", role: "group" });
+  readonly #end = createElement("p", { class: "end" }, END);
+  readonly #engine = createElement("span");
+  readonly #engineText = createElement("small");
+  readonly #lines = createElement("ol", { class: "story" });
   readonly #lineOf = new Map<Caption, HTMLLIElement>();
-  #asked: Question | undefined;
+  #asked: QuizQuestion | undefined;
 
   constructor(description: Description, host: SceneHost, beginMs: number, point: string | undefined) {
     this.#host = host;
     this.story = new Story(description, beginMs, point);
     this.#ring = new Ring(host);
-    const blocks = element("div", { class: "blocks" }, element("h3", {}, "Blocks"), this.#tree.root);
-    this.aside = element("div", { class: "aside" }, blocks, this.#evidence.root, this.#lines);
-    const heading = element("h2", {}, this.#engine, this.#engineText);
-    const speech = element("div", { class: "speech" }, this.#caption, this.#question, this.#end);
-    const stage = element("div", { class: "stage" }, speech, this.#ring.root);
-    this.root = element("section", { class: "scene" }, heading, stage, this.aside);
+    const blocks = createElement("div", { class: "blocks" }, createElement("h3", {}, "Blocks"), this.#tree.root);
+    this.aside = createElement("div", { class: "aside" }, blocks, this.#evidence.root, this.#lines);
+    const heading = createElement("h2", {}, this.#engine, this.#engineText);
+    const speech = createElement("div", { class: "speech" }, this.#caption, this.#question, this.#end);
+    const stage = createElement("div", { class: "stage" }, speech, this.#ring.root);
+    this.root = createElement("section", { class: "scene" }, heading, stage, this.aside);
   }
 
-  draw({ selected, hasOwnNames, question, isAtEnd }: Shown): void {
+  draw({ selected, hasOwnNames, question, isAtEnd }: PageState): void {
     const { state, run, captions } = this.story;
     setAttribute(this.root, "class", `scene ${run.violation === undefined ? "" : "violated"}`);
     const { name, text } = ENGINES[state.view.engine];
@@ -65,28 +65,28 @@ export class Scene {
     setAttribute(this.#caption, "class", captions.shown.isPoint ? "caption point" : "caption");
     this.#caption.hidden = question !== undefined;
     this.#end.hidden = !isAtEnd;
-    this.#ask(question);
-    this.#tell();
+    this.#renderQuestion(question);
+    this.#renderStory();
     this.#ring.draw(state, selected, hasOwnNames);
     this.#tree.draw(state);
     this.#evidence.draw(state);
   }
 
-  #ask(question: Question | undefined): void {
+  #renderQuestion(question: QuizQuestion | undefined): void {
     this.#question.hidden = question === undefined;
     if (question === undefined || question === this.#asked) return;
     this.#asked = question;
     const buttons = question.answers.map((text, i) => {
-      const made = element("button", { type: "button" }, text);
+      const made = createElement("button", { type: "button" }, text);
       made.addEventListener("click", () => this.#host.answer(i));
       return made;
     });
-    this.#question.replaceChildren(element("p", { "aria-live": "polite" }, question.text), ...buttons);
+    this.#question.replaceChildren(createElement("p", { "aria-live": "polite" }, question.text), ...buttons);
   }
 
   /** Lists the sentences of the story, the latest first. */
-  #tell(): void {
-    const { told } = this.story;
+  #renderStory(): void {
+    const { sentences: told } = this.story;
     if (told.length === this.#lineOf.size && told.every((each) => this.#lineOf.has(each))) return;
     const present = new Set(told);
     for (const [each, line] of this.#lineOf)
@@ -96,15 +96,19 @@ export class Scene {
       }
     for (const each of told) {
       if (this.#lineOf.has(each)) continue;
-      const line = element("li", { class: each.isPoint ? "key point" : each.isKey ? "key" : "" }, this.#button(each));
+      const line = createElement(
+        "li",
+        { class: each.isPoint ? "key point" : each.isKey ? "key" : "" },
+        this.#renderButton(each),
+      );
       this.#lines.prepend(line);
       this.#lineOf.set(each, line);
     }
   }
 
-  #button({ atMs, text }: Caption): HTMLButtonElement {
-    const time = element("time", {}, `${(atMs / 1000).toFixed(2)} s`);
-    const made = element("button", { type: "button", title: "Go back to this moment" }, time, text);
+  #renderButton({ atMs, text }: Caption): HTMLButtonElement {
+    const time = createElement("time", {}, `${(atMs / 1000).toFixed(2)} s`);
+    const made = createElement("button", { type: "button", title: "Go back to this moment" }, time, text);
     made.addEventListener("click", () => this.#host.goTo(atMs));
     return made;
   }

@@ -4,25 +4,25 @@ import { PlaygroundRun } from "../run/playgroundRun.ts";
 import type { NetworkState } from "../run/view.ts";
 import { type Caption, Captions } from "./captions.ts";
 import { Narrator, type Sentence } from "./narrator.ts";
-import { messageText } from "./texts.ts";
+import { describeMessage } from "./texts.ts";
 
 /** Largest number of sentences that are kept. */
-const TOLD_MAX = 200;
+const SENTENCES_MAX = 200;
 /**
  * Virtual time between two samples of the run, ms. It does not depend on the playback speed, so the story is always the
  * same.
  */
-export const LOOK_MS = 8;
+export const SAMPLE_INTERVAL_MS = 8;
 /** Virtual time between the beginning of a story and the first action, ms. */
 const LEAD_IN_MS = 50;
 
 /** Time by which a network without actions has a leader, ms. */
-const LED_MS = 1_000;
+const LEADER_ELECTED_MS = 1_000;
 
 /** Returns the time at which the story of an example begins, ms: shortly before somebody does something. */
-export function beginningOf({ actions }: Pick<Description, "actions">): number {
+export function computeStartMs({ actions }: Pick<Description, "actions">): number {
   const [first] = actions;
-  return Math.max(0, (first === undefined ? LED_MS : first.atUs / 1000) - LEAD_IN_MS);
+  return Math.max(0, (first === undefined ? LEADER_ELECTED_MS : first.atUs / 1000) - LEAD_IN_MS);
 }
 
 export class Story {
@@ -50,7 +50,7 @@ export class Story {
   }
 
   /** The sentences so far, oldest first. */
-  get told(): readonly Caption[] {
+  get sentences(): readonly Caption[] {
     return this.#told;
   }
   get state(): NetworkState {
@@ -59,7 +59,7 @@ export class Story {
   /** Whether a message other than routine traffic is in flight. */
   get isBusy(): boolean {
     const { messages, nowMs } = this.state.view;
-    return messages.some((message) => message.arrivesMs >= nowMs && messageText(message) !== undefined);
+    return messages.some((message) => message.arrivesMs >= nowMs && describeMessage(message) !== undefined);
   }
 
   /** Runs up to this virtual time, ms. */
@@ -67,21 +67,21 @@ export class Story {
     // Virtual time counts whole microseconds.
     while (ms - this.run.nowMs >= 0.001 && !this.run.isOver) {
       const { changes } = this.run;
-      this.run.runUntil(Math.min(ms, this.run.nowMs + LOOK_MS));
-      if (this.run.changes !== changes || this.run.nowMs >= ms) this.#look();
+      this.run.runUntil(Math.min(ms, this.run.nowMs + SAMPLE_INTERVAL_MS));
+      if (this.run.changes !== changes || this.run.nowMs >= ms) this.#collectSentences();
     }
   }
 
   /** Runs to the next event that a person wants to see. */
   step(): void {
     this.run.step();
-    this.#look();
+    this.#collectSentences();
     this.catchUp();
   }
 
   /** Goes back to this virtual time, ms. Earlier sentences stay, because the run repeats them. */
-  back(ms: number): void {
-    this.run.back(ms);
+  rewindTo(ms: number): void {
+    this.run.rewindTo(ms);
     this.#narrator.rewind();
     while ((this.#told.at(-1)?.atMs ?? 0) > ms) this.#told.pop();
     this.catchUp();
@@ -89,10 +89,10 @@ export class Story {
 
   /** Performs an action on the nodes that this network has. Another network on the page may have more. */
   act(action: Action): string | undefined {
-    const fitting = fitted(action, this.state.view.nodes.length);
+    const fitting = fitActionToNetwork(action, this.state.view.nodes.length);
     if (fitting === undefined) return undefined;
     const refused = this.run.act(fitting);
-    this.#look();
+    this.#collectSentences();
     this.catchUp();
     return refused;
   }
@@ -108,7 +108,7 @@ export class Story {
     if (point !== undefined) this.captions.show(point);
   }
 
-  #look(): void {
+  #collectSentences(): void {
     for (const sentence of this.#narrator.next()) this.#add(sentence);
   }
 
@@ -122,14 +122,14 @@ export class Story {
     if (last !== undefined && !last.isPoint && last.topic !== undefined && last.topic === sentence.topic)
       this.#told.pop();
     this.#told.push(caption);
-    if (this.#told.length > TOLD_MAX) this.#told.shift();
+    if (this.#told.length > SENTENCES_MAX) this.#told.shift();
     if (!sentence.isKey) return;
     const text = isPoint && this.verdict !== "" ? `${this.verdict} ${sentence.text}` : sentence.text;
     this.captions.add({ ...caption, text }, this.isHurried);
   }
 }
 
-function fitted(action: Action, count: number): Action | undefined {
+function fitActionToNetwork(action: Action, count: number): Action | undefined {
   const isHere = (node: number): boolean => node < count;
   if ("these" in action) {
     const [these, those] = [action.these.filter(isHere), action.those.filter(isHere)];

@@ -15,7 +15,7 @@ export const ENGINES: Readonly<Record<EngineName, { readonly name: string; reado
   },
 };
 
-export function roleText({ engine, role, isProducer }: NodeView): string {
+export function describeRole({ engine, role, isProducer }: NodeView): string {
   switch (role) {
     case "leader":
       return "leader";
@@ -33,7 +33,15 @@ export function roleText({ engine, role, isProducer }: NodeView): string {
 }
 
 /** Messages that nodes use to find each other, their routes and missing blocks. */
-const ROUTINE = new Set(["hello", "blockAnnouncement", "routeRequest", "seqnoRequest", "graft", "prune", "addresses"]);
+const ROUTINE_MESSAGES = new Set([
+  "hello",
+  "blockAnnouncement",
+  "routeRequest",
+  "seqnoRequest",
+  "graft",
+  "prune",
+  "addresses",
+]);
 
 export interface MessageText {
   /** Decides the look of the message. */
@@ -42,9 +50,9 @@ export interface MessageText {
 }
 
 /** Returns the text of a message on its way. Undefined for a routine message, which is a small dot. */
-export function messageText(message: MessageView): MessageText | undefined {
+export function describeMessage(message: MessageView): MessageText | undefined {
   const { kind, label, isRoutine } = message;
-  if (isRoutine || ROUTINE.has(kind)) return undefined;
+  if (isRoutine || ROUTINE_MESSAGES.has(kind)) return undefined;
   const height = /\/(\d+)/.exec(label)?.[1] ?? "";
   const view = /(?:view|to|Change) (\d+)/.exec(label)?.[1] ?? "";
   switch (kind) {

@@ -3,17 +3,17 @@
  * a block are named below it.
  */
 import type { BlockView, NetworkState, View } from "../run/view.ts";
-import { KeyedElements, moveTo, setAttribute, setText, svg } from "./dom.ts";
-import { cornerOf } from "./ring.ts";
+import { KeyedElements, moveTo, setAttribute, setText, createSvgElement } from "./dom.ts";
+import { computeCornerRadius } from "./ring.ts";
 
 const CELL = { width: 108, height: 70 } as const;
-const STONE = { width: 66, height: 26 } as const;
+const BLOCK_SIZE = { width: 66, height: 26 } as const;
 /** Space to the left of the first block, for its label. */
 const MARGIN = 18;
 /** Number of blocks in a row of a wide drawing. A narrow drawing has fewer, so that the labels stay legible. */
 const COLUMNS = 4;
 
-interface Placed {
+interface PlacedBlock {
   readonly block: BlockView;
   readonly column: number;
   readonly row: number;
@@ -22,15 +22,17 @@ interface Placed {
 }
 
 /** Puts irreversible blocks into the first row, and each branch into the next free one. */
-export function placed(network: NetworkState, columns: number): Placed[] {
+export function layOutBlocks(network: NetworkState, columns: number): PlacedBlock[] {
   const from = Math.max(1, network.top - columns + 1);
   const rows = new Map<string, number>();
   const taken = new Set<string>();
   const blocks = network.view.blocks.filter(({ height }) => height >= from);
-  const inOrder = [...blocks].sort((a, b) => a.height - b.height || rank(network, a) - rank(network, b));
+  const inOrder = [...blocks].sort(
+    (a, b) => a.height - b.height || getBlockRank(network, a) - getBlockRank(network, b),
+  );
   return inOrder.map((block) => {
     const parentRow = rows.get(block.parent);
-    let row = network.stateOf(block) === "irreversible" ? 0 : (parentRow ?? 0);
+    let row = network.getBlockState(block) === "irreversible" ? 0 : (parentRow ?? 0);
     while (taken.has(`${block.height} ${row}`)) row++;
     taken.add(`${block.height} ${row}`);
     rows.set(block.id, row);
@@ -38,20 +40,24 @@ export function placed(network: NetworkState, columns: number): Placed[] {
   });
 }
 
-function rank(network: NetworkState, block: BlockView): number {
-  return { irreversible: 0, open: 1, lost: 2 }[network.stateOf(block)];
+function getBlockRank(network: NetworkState, block: BlockView): number {
+  return { irreversible: 0, open: 1, lost: 2 }[network.getBlockState(block)];
 }
 
 export class Tree {
-  readonly root = svg("svg", { class: "tree", role: "img", "aria-label": "The blocks and their branches" });
-  readonly #lines = svg("g");
+  readonly root = createSvgElement("svg", {
+    class: "tree",
+    role: "img",
+    "aria-label": "The blocks and their branches",
+  });
+  readonly #lines = createSvgElement("g");
   readonly #wires: KeyedElements<string, SVGPathElement>;
   readonly #blocks: KeyedElements<string, SVGGElement>;
   #width = 0;
   #drawn: Partial<Pick<View, "nodes" | "blocks">> & { readonly width: number } = { width: 0 };
 
   constructor() {
-    const layer = svg("g");
+    const layer = createSvgElement("g");
     this.root.append(this.#lines, layer);
     this.#wires = new KeyedElements(this.#lines);
     this.#blocks = new KeyedElements(layer);
@@ -64,7 +70,7 @@ export class Tree {
     this.#drawn = { nodes, blocks, width: this.#width };
     const scale = Math.min(1.5, Math.max(1, this.#width / (COLUMNS * CELL.width)));
     const columns = Math.max(2, Math.floor(this.#width / (CELL.width * scale) + 0.01));
-    const all = placed(network, columns);
+    const all = layOutBlocks(network, columns);
     const rows = Math.max(1, ...all.map(({ row }) => row + 1));
     const height = `${rows * CELL.height * scale}px`;
     if (this.root.style.height !== height) this.root.style.height = height;
@@ -72,48 +78,48 @@ export class Tree {
     this.#wires.update(
       all,
       ({ block }) => block.id,
-      () => svg("path"),
+      () => createSvgElement("path"),
       (wire, { block, column, row, parentRow }) => {
         const [x, y] = [column * CELL.width, row * CELL.height + 20];
         const fromY = (parentRow ?? row) * CELL.height + 20;
-        const [start, end] = [x - CELL.width + STONE.width + 2, x + 2];
+        const [start, end] = [x - CELL.width + BLOCK_SIZE.width + 2, x + 2];
         setAttribute(
           wire,
           "d",
           `M${Math.max(-MARGIN, start)} ${fromY}C${start + 16} ${fromY} ${end - 16} ${y} ${end} ${y}`,
         );
-        setAttribute(wire, "class", `wire ${network.stateOf(block)}`);
+        setAttribute(wire, "class", `wire ${network.getBlockState(block)}`);
       },
     );
     this.#blocks.update(
       all,
       ({ block }) => block.id,
-      (item) => this.#make(item),
-      (made, item) => draw(made, item, network),
+      (item) => this.#renderBlock(item),
+      (made, item) => drawBlock(made, item, network),
     );
   }
 
-  #make({ block }: Placed): SVGGElement {
-    const made = svg("g", { style: `--own: var(--node${block.producer % 8})` });
-    made.append(svg("rect", { x: 0, y: 7, width: STONE.width, height: STONE.height }));
+  #renderBlock({ block }: PlacedBlock): SVGGElement {
+    const made = createSvgElement("g", { style: `--own: var(--node${block.producer % 8})` });
+    made.append(createSvgElement("rect", { x: 0, y: 7, width: BLOCK_SIZE.width, height: BLOCK_SIZE.height }));
     made.append(
-      svg("text", { class: "height", x: STONE.width / 2, y: 25 }),
-      svg("text", { class: "voters", x: STONE.width / 2, y: 47 }),
-      svg("text", { class: "state", x: STONE.width / 2, y: 60 }),
+      createSvgElement("text", { class: "height", x: BLOCK_SIZE.width / 2, y: 25 }),
+      createSvgElement("text", { class: "voters", x: BLOCK_SIZE.width / 2, y: 47 }),
+      createSvgElement("text", { class: "state", x: BLOCK_SIZE.width / 2, y: 60 }),
     );
     return made;
   }
 }
 
-function draw(made: SVGGElement, { block, column, row }: Placed, network: NetworkState): void {
-  const { voters, words } = votesOf(block, network);
+function drawBlock(made: SVGGElement, { block, column, row }: PlacedBlock, network: NetworkState): void {
+  const { voters, words } = summarizeVotes(block, network);
   // A block that a node still keeps looks open, so that people can guess what becomes of it.
-  const isKept = network.view.nodes.some(({ head }) => network.pathTo(head.id).includes(block));
-  const state = network.stateOf(block) === "lost" && isKept ? "open" : network.stateOf(block);
+  const isKept = network.view.nodes.some(({ head }) => network.listAncestry(head.id).includes(block));
+  const state = network.getBlockState(block) === "lost" && isKept ? "open" : network.getBlockState(block);
   setAttribute(made, "class", `block ${state}`);
   moveTo(made, column * CELL.width, row * CELL.height);
-  const name = network.nameOf(block);
-  setAttribute(made.children[0] as Element, "rx", cornerOf(name, 9));
+  const name = network.formatBlockName(block);
+  setAttribute(made.children[0] as Element, "rx", computeCornerRadius(name, 9));
   setText(made.children[1] as Element, `${name} ${network.view.nodes[block.producer]?.name ?? ""}`);
   const names = voters.map((index) => network.view.nodes[index]?.name).join(voters.length > 5 ? "" : " ");
   setText(made.children[2] as Element, names || "–");
@@ -122,19 +128,19 @@ function draw(made: SVGGElement, { block, column, row }: Placed, network: Networ
 }
 
 /** Returns the producers that have voted for a block, and the state of the vote. Under BFT there are two rounds. */
-function votesOf(
+function summarizeVotes(
   block: BlockView,
   network: NetworkState,
 ): { readonly voters: readonly number[]; readonly words: string } {
-  const { needed, producers, view } = network;
-  const voters = network.votersOf(block);
-  if (network.isEnough(voters)) return { voters, words: "has a quorum" };
-  if (view.engine !== "bft") return { voters, words: countText(voters, "vote", needed) };
+  const { quorumSize: needed, producers, view } = network;
+  const voters = network.listVoters(block);
+  if (network.isQuorum(voters)) return { voters, words: "has a quorum" };
+  if (view.engine !== "bft") return { voters, words: formatVoteCount(voters, "vote", needed) };
   const first = producers.map(({ index }) => index).filter((index) => block.prepares.includes(index));
-  if (voters.length > 0) return { voters, words: countText(voters, "commit", needed) };
-  return { voters: first, words: countText(first, "prepare", needed) };
+  if (voters.length > 0) return { voters, words: formatVoteCount(voters, "commit", needed) };
+  return { voters: first, words: formatVoteCount(first, "prepare", needed) };
 }
 
-function countText({ length }: readonly number[], vote: string, needed: number): string {
+function formatVoteCount({ length }: readonly number[], vote: string, needed: number): string {
   return `${length} ${vote}${length === 1 ? "" : "s"}, needs ${needed}`;
 }

@@ -2,7 +2,7 @@
 import type { EngineName } from "../../../chain/genesis.ts";
 import { RULES_VERSION } from "../../../chain/versions.ts";
 
-export interface Question {
+export interface QuizQuestion {
   readonly text: string;
   readonly answers: readonly [string, string];
   /** Position of the right answer. */
@@ -19,7 +19,7 @@ export interface Situation {
   /** Time at which the story begins, if not right before the first action, ms. */
   readonly beginMs?: number;
   /** Asked before the links are repaired, so that people guess first. */
-  readonly question?: Question;
+  readonly question?: QuizQuestion;
   /** Descriptions of the run for each engine that can show it. */
   readonly runs: Readonly<Partial<Record<EngineName, string>>>;
 }

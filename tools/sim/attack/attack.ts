@@ -3,20 +3,20 @@
  * and a timely network without other faults.
  */
 import { HARD_LIMITS } from "../../../chain/constants.ts";
-import { judgeDamage } from "../oracles/guarantees/damage.ts";
+import { checkNoLastingDamage } from "../oracles/guarantees/damage.ts";
 import { assertRate } from "../oracles/guarantees/throughput.ts";
 import { type FaultProfile, NO_FAULTS, NO_WORKLOAD } from "../profile.ts";
-import { violationOf } from "../run.ts";
+import { toViolation } from "../run.ts";
 import { type Coroutine, Simulation } from "../simulation.ts";
 import type { NodeHistory } from "../trace.ts";
 import type { Violation } from "../violation.ts";
-import { Dice } from "../world/dice.ts";
+import { SeededRandom } from "../world/seededRandom.ts";
 import { Attacker } from "./attacker.ts";
 import { Clients } from "./clients.ts";
 import { interpret } from "./interpreter.ts";
 import type { Program } from "./program.ts";
-import { executionUs } from "./transactionMoves.ts";
-import { GuaranteeWatch } from "./watch.ts";
+import { getExecutionUs } from "./transactionMoves.ts";
+import { GuaranteeMonitor } from "./guaranteeMonitor.ts";
 
 export interface Attack {
   /** Seed of the latencies, clocks and clients. */
@@ -27,7 +27,7 @@ export interface Attack {
 }
 
 /** The worst value of each guaranteed figure during an attack. */
-export interface Figures {
+export interface AttackMetrics {
   /** Longest time until a transaction of an honest client was irreversible, ms. */
   readonly inclusionMs: number;
   /** Greatest difference between the time of a block and an honest clock at its commit, ms. */
@@ -44,7 +44,7 @@ export interface Figures {
 export interface AttackResult {
   readonly violation: Violation | undefined;
   readonly histories: readonly NodeHistory[];
-  readonly figures: Figures;
+  readonly figures: AttackMetrics;
   readonly virtualMs: number;
   readonly traceHash: string;
 }
@@ -52,7 +52,7 @@ export interface AttackResult {
 const PRODUCERS = 4;
 
 /** Data centres of one continent, with lines of a gigabit and clocks that are set by the network. */
-export const TIMELY: FaultProfile = {
+export const TIMELY_NETWORK: FaultProfile = {
   ...NO_FAULTS,
   name: "attack",
   latency: { ...NO_FAULTS.latency, lowMs: 15, highMs: 35 },
@@ -64,11 +64,11 @@ export const TIMELY: FaultProfile = {
 /** Time in which the nodes link, hear each other's clocks and open a view, ms. */
 const START_MS = 3_000;
 /** Time over which the rate is measured without Byzantine nodes, ms. Every producer leads in it. */
-const CALM_RATE_MS = 4_500;
+const BASELINE_RATE_MS = 4_500;
 /** Time over which the rate is measured with Byzantine nodes, ms. It has several turns of every producer. */
-const RATE_MS = 15_000;
+const ATTACK_RATE_MS = 15_000;
 /** Time for which the clients go on after the Byzantine nodes have fallen silent, ms. */
-const AFTER_MS = 3_000;
+const AFTER_ATTACK_MS = 3_000;
 
 /** Runs an attack. The result follows from its description alone. */
 export function runAttack(attack: Attack, print?: (line: string) => void): AttackResult {
@@ -77,68 +77,68 @@ export function runAttack(attack: Attack, print?: (line: string) => void): Attac
     engine: "bft",
     producers: PRODUCERS,
     followers: attack.program.role === "producer" ? 1 : 2,
-    faults: TIMELY,
+    faults: TIMELY_NETWORK,
     workload: NO_WORKLOAD,
-    heavy: executionUs,
+    heavy: getExecutionUs,
     limits: HARD_LIMITS,
     ...(print && { print }),
   });
-  const watch = new GuaranteeWatch(simulation);
+  const watch = new GuaranteeMonitor(simulation);
   const measured = { rateLost: 0, recoveryMs: 0 };
   let violation: Violation | undefined;
   try {
-    simulation.run(phases(simulation, attack, watch, measured));
+    simulation.run(runPhases(simulation, attack, watch, measured));
   } catch (error) {
-    violation = violationOf(error);
+    violation = toViolation(error);
   }
   const { trace, nowMs } = simulation;
   const { inclusion, timeOffMs, held } = watch;
   return {
     violation,
-    histories: (violation?.nodes ?? []).map((node) => ({ node, events: [...trace.history(node)] })),
+    histories: (violation?.nodes ?? []).map((node) => ({ node, events: [...trace.getHistory(node)] })),
     figures: { inclusionMs: Math.round(inclusion.longestMs), timeOffMs, ...held, ...measured },
     virtualMs: Math.round(nowMs),
     traceHash: trace.digest(),
   };
 }
 
-function* phases(
+function* runPhases(
   simulation: Simulation,
   { seed, program, durationMs }: Attack,
-  watch: GuaranteeWatch,
+  watch: GuaranteeMonitor,
   measured: { rateLost: number; recoveryMs: number },
 ): Coroutine<void> {
-  const dice = Dice.stream(seed, "attack");
+  const dice = SeededRandom.stream(seed, "attack");
   simulation.startAll();
-  yield* simulation.advancing(START_MS);
+  yield* simulation.sleep(START_MS);
   simulation.listeners.push(watch);
   // The producer that leads at first has the best chance to keep the lead.
-  const producer = program.role === "follower" ? [] : [simulation.node(simulation.leader() ?? 0)];
+  const producer = program.role === "follower" ? [] : [simulation.node(simulation.findLeader() ?? 0)];
   const byzantineNodes = [...producer, ...simulation.nodes.slice(PRODUCERS + 1)];
   const honest = simulation.nodes.filter((node) => !byzantineNodes.includes(node));
   const clients = new Clients(simulation, honest, watch.inclusion, dice);
   watch.forbidsViewChanges = true;
-  const calmRate = yield* clients.writeAllTheTime(CALM_RATE_MS);
+  const calmRate = yield* clients.writeContinuously(BASELINE_RATE_MS);
   yield* clients.finish();
 
-  simulation.note(`nodes ${byzantineNodes.map(({ index }) => index).join(",")} begin to attack`);
+  simulation.logEvent(`nodes ${byzantineNodes.map(({ index }) => index).join(",")} begin to attack`);
   watch.forbidsViewChanges = producer.length === 0;
   const attackers = byzantineNodes.map((node) => new Attacker(simulation, node));
   for (const attacker of attackers) interpret(attacker, program.steps);
-  const restMs = Math.max(0, durationMs - RATE_MS);
+  const restMs = Math.max(0, durationMs - ATTACK_RATE_MS);
   const beforeMs = dice.pick([0, dice.between(0, restMs)]);
-  yield* clients.writeNowAndThen(beforeMs);
-  const rate = yield* clients.writeAllTheTime(RATE_MS);
+  yield* clients.writeOccasionally(beforeMs);
+  const rate = yield* clients.writeContinuously(ATTACK_RATE_MS);
   measured.rateLost = Math.max(0, Math.round(1000 * (1 - rate / calmRate)) / 1000);
   assertRate(calmRate, rate, [(honest[0] ?? simulation.node(0)).index]);
-  yield* clients.writeNowAndThen(restMs - beforeMs);
+  yield* clients.writeOccasionally(restMs - beforeMs);
 
-  simulation.note("the attackers fall silent");
-  for (const attacker of attackers) attacker.leave();
-  yield* clients.writeNowAndThen(AFTER_MS);
+  simulation.logEvent("the attackers fall silent");
+  for (const attacker of attackers) attacker.stop();
+  yield* clients.writeOccasionally(AFTER_ATTACK_MS);
   yield* clients.finish();
   watch.isTimely = watch.forbidsViewChanges = false;
   const leftAtMs = simulation.nowMs;
-  yield* judgeDamage(simulation);
+  yield* checkNoLastingDamage(simulation);
   measured.recoveryMs = Math.round(simulation.nowMs - leftAtMs);
 }

@@ -1,7 +1,7 @@
 /** A Byzantine node and the tools of its attack moves. Its replica is correct, and keeps it informed of the chain. */
 import type { Block } from "../../../chain/block/block.ts";
 import type { Header } from "../../../chain/block/header.ts";
-import { type Base, type Content, forge } from "../byzantine/forgery.ts";
+import { type ParentBlock, type BlockContent, forgeBlock } from "../byzantine/forgery.ts";
 import type { ByzantineProducer } from "../byzantine/producer.ts";
 import type { ByzantineToolkit } from "../byzantine/toolkit.ts";
 import type { Simulation } from "../simulation.ts";
@@ -12,7 +12,7 @@ import type { SimulatedNode } from "../world/simulatedNode.ts";
  * An audience has one bit for each of the three producers that follow the attacker in the order of the leaders, the next
  * one lowest. The fourth bit stands for all other nodes.
  */
-export const EVERYBODY = 0b1111;
+export const FULL_AUDIENCE = 0b1111;
 
 /**
  * The most that an attacker may send in a run. Each figure is above the bound that it attacks, and low enough for a run
@@ -24,13 +24,13 @@ const BUDGET = { blocks: 4_000, transactions: 120_000, bytes: 96 * 1024 * 1024 }
 export interface Turn {
   readonly view: number;
   /** The block on which the attacker builds. */
-  top: Base;
+  top: ParentBlock;
   /** The blocks below `top` to which it can return, the lowest first. */
-  readonly below: Base[];
+  readonly below: ParentBlock[];
   /** The proof that the attacker may open the view, for a block whose parent is of an earlier view. */
   readonly entry: Uint8Array | undefined;
   /** A child of `top` that nobody has seen yet. */
-  hidden?: Base | undefined;
+  hidden?: ParentBlock | undefined;
 }
 
 /** One thing that an attacker can do. */
@@ -44,7 +44,7 @@ export interface Move {
   readonly lasts?: true;
   /** Amounts from which programs draw. Mutations stay between the least and the greatest. */
   readonly amounts: readonly number[];
-  make(attacker: Attacker, amount: number, audience: readonly number[]): void;
+  perform(attacker: Attacker, amount: number, audience: readonly number[]): void;
 }
 
 export class Attacker {
@@ -61,7 +61,7 @@ export class Attacker {
     this.simulation = simulation;
     this.node = node;
     this.byzantine = simulation.corrupt(node);
-    this.toolkit = simulation.toolkitOf(node);
+    this.toolkit = simulation.createToolkit(node);
     node.executesAtOnce = true;
   }
 
@@ -77,15 +77,15 @@ export class Attacker {
   }
 
   /** Returns the indices of the nodes in an audience. */
-  nodesOf(audience: number): number[] {
+  listAudienceNodes(audience: number): number[] {
     const count = this.toolkit.producers.length;
     const own = this.node.isProducer ? this.node.index : count - 1;
-    const bitOf = (index: number): number => (index < count ? (index - own - 1 + count) % count : 3);
-    return this.toolkit.others.filter((index) => (audience >> Math.min(3, bitOf(index))) % 2 === 1);
+    const getAudienceBit = (index: number): number => (index < count ? (index - own - 1 + count) % count : 3);
+    return this.toolkit.others.filter((index) => (audience >> Math.min(3, getAudienceBit(index))) % 2 === 1);
   }
 
   /** Deducts blocks or transactions from the attacker's budget. @returns false when too little is left */
-  affords(what: "blocks" | "transactions", count: number, bytesEach = 0): boolean {
+  trySpend(what: "blocks" | "transactions", count: number, bytesEach = 0): boolean {
     if (this.#left[what] < count || this.#left.bytes < count * bytesEach) return false;
     this.#left[what] -= count;
     this.#left.bytes -= count * bytesEach;
@@ -93,39 +93,45 @@ export class Attacker {
   }
 
   /** Makes a block of the turn. Its time is the true one plus `offsetMs`, if its parent allows that. */
-  child(turn: Turn, parent: Base, offsetMs: number, fields: Partial<Header> = {}, content: Content = {}): Base {
+  forgeChild(
+    turn: Turn,
+    parent: ParentBlock,
+    offsetMs: number,
+    fields: Partial<Header> = {},
+    content: BlockContent = {},
+  ): ParentBlock {
     const { view, entry } = turn;
     const { header } = parent.block;
     const time = Math.max(header.time + 1, this.timeMs + offsetMs);
     const opening = header.view < view && entry !== undefined ? { entry } : {};
-    return forge(this.toolkit, parent, { view, time, ...fields }, { ...content, ...opening });
+    return forgeBlock(this.toolkit, parent, { view, time, ...fields }, { ...content, ...opening });
   }
 
   /** Sends a block, and makes it the parent of the turn's next block. */
-  extend(turn: Turn, top: Base, audience: readonly number[]): void {
+  extendTurn(turn: Turn, top: ParentBlock, audience: readonly number[]): void {
     turn.below.push(turn.top);
     turn.top = top;
     turn.hidden = undefined;
-    this.show(top.block, audience);
+    this.sendBlock(top.block, audience);
   }
 
   /** @param requested whether the block is sent as the response to a request */
-  show(block: Block, audience: readonly number[], requested = false): void {
-    for (const to of audience) this.node.say(to, "chain", this.toolkit.blockFrame(block, requested));
+  sendBlock(block: Block, audience: readonly number[], requested = false): void {
+    for (const to of audience) this.node.sendFrame(to, "chain", this.toolkit.encodeBlockFrame(block, requested));
   }
 
-  tell(payload: Uint8Array, audience: readonly number[], lane: "urgent" | "bulk" = "urgent"): void {
-    for (const to of audience) this.toolkit.tell(to, lane, payload);
+  sendPayload(payload: Uint8Array, audience: readonly number[], lane: "urgent" | "bulk" = "urgent"): void {
+    for (const to of audience) this.toolkit.sendPayload(to, lane, payload);
   }
 
   /** Runs a callback later, unless the attack is over by then. */
-  later(ms: number, run: () => void): void {
+  schedule(ms: number, run: () => void): void {
     const { queue } = this.simulation;
     queue.schedule(queue.now + 1000 * ms, () => this.#isOver || run());
   }
 
   /** Ends the attack. The machine of the attacker falls silent. */
-  leave(): void {
+  stop(): void {
     this.#isOver = true;
     this.byzantine.end();
     this.simulation.crash(this.node.index, true);

@@ -1,9 +1,9 @@
 /** The honest clients of a run with an attack. The oracle of inclusion watches each of their transactions. */
 import { toHex } from "../../../base/bytes.ts";
-import { transactionId } from "../../../chain/block/transaction.ts";
+import { computeTransactionId } from "../../../chain/block/transaction.ts";
 import type { InclusionOracle } from "../oracles/guarantees/inclusion.ts";
 import type { Coroutine, Simulation } from "../simulation.ts";
-import type { Dice } from "../world/dice.ts";
+import type { SeededRandom } from "../world/seededRandom.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
 
 /** Pauses between single writes, ms. The long ones let the chain come to rest, and its time grow old. */
@@ -15,26 +15,28 @@ export class Clients {
   readonly #simulation: Simulation;
   readonly #nodes: readonly SimulatedNode[];
   /** The nodes at which rates are measured: a producer and a follower. Each more would cost a run seconds. */
-  readonly #busy: readonly SimulatedNode[];
+  readonly #loadedNodes: readonly SimulatedNode[];
   readonly #inclusion: InclusionOracle;
-  readonly #dice: Dice;
+  readonly #dice: SeededRandom;
 
   /** @param nodes the nodes that stay honest */
-  constructor(simulation: Simulation, nodes: readonly SimulatedNode[], inclusion: InclusionOracle, dice: Dice) {
+  constructor(simulation: Simulation, nodes: readonly SimulatedNode[], inclusion: InclusionOracle, dice: SeededRandom) {
     this.#simulation = simulation;
     this.#nodes = nodes;
-    this.#busy = [true, false].map((produces) => dice.pick(nodes.filter(({ isProducer }) => isProducer === produces)));
+    this.#loadedNodes = [true, false].map((produces) =>
+      dice.pick(nodes.filter(({ isProducer }) => isProducer === produces)),
+    );
     this.#inclusion = inclusion;
     this.#dice = dice;
   }
 
   /** Submits single writes of any size to any node, with pauses. */
-  *writeNowAndThen(durationMs: number): Coroutine<void> {
+  *writeOccasionally(durationMs: number): Coroutine<void> {
     const dice = this.#dice;
     const { transactionBytes } = this.#simulation.genesis.limits;
     for (let leftMs = durationMs; leftMs > 0;) {
       const pauseMs = Math.min(leftMs, dice.interval(dice.pick(PAUSES_MS)));
-      yield* this.#simulation.advancing(pauseMs);
+      yield* this.#simulation.sleep(pauseMs);
       leftMs -= pauseMs;
       const largeBytes = dice.pick([transactionBytes, dice.below(transactionBytes)]);
       this.#write(dice.pick(this.#nodes), dice.chance(LARGE_SHARE) ? largeBytes : 0);
@@ -45,7 +47,7 @@ export class Clients {
    * Lets two clients write as fast as they can, one transaction after the other.
    * @returns the rate of all together, in transactions per second
    */
-  *writeAllTheTime(durationMs: number): Coroutine<number> {
+  *writeContinuously(durationMs: number): Coroutine<number> {
     const { queue } = this.#simulation;
     const end = queue.now + 1000 * durationMs;
     let count = 0;
@@ -54,20 +56,20 @@ export class Clients {
         count++;
         if (queue.now < end) queue.schedule(queue.now, () => writeOn(node));
       });
-    this.#busy.forEach(writeOn);
-    yield* this.#simulation.advancing(durationMs);
+    this.#loadedNodes.forEach(writeOn);
+    yield* this.#simulation.sleep(durationMs);
     return (1000 * count) / durationMs;
   }
 
   /** Waits for the outcomes of all writes. The oracle ends the run if that takes long. */
   *finish(): Coroutine<void> {
-    while (!this.#inclusion.isIdle) yield* this.#simulation.advancing(50);
+    while (!this.#inclusion.isIdle) yield* this.#simulation.sleep(50);
   }
 
   #write(node: SimulatedNode, bytes: number, done?: () => void): void {
     const { workload } = this.#simulation;
-    const transaction = workload.ofSize(node, bytes);
-    this.#inclusion.submitting(node.index, toHex(transactionId(transaction)), transaction.length, done);
+    const transaction = workload.makeSizedTransaction(node, bytes);
+    this.#inclusion.onSubmit(node.index, toHex(computeTransactionId(transaction)), transaction.length, done);
     workload.submit(node, [transaction]);
   }
 }

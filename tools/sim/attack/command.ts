@@ -1,9 +1,9 @@
 /** `cairn sim --faults attack`: searches for attacks on the guarantees of BFT, or repeats one, and prints the worst. */
 import { InvalidArgumentError } from "@commander-js/extra-typings";
-import { sideBySide } from "../trace.ts";
+import { formatSideBySide } from "../trace.ts";
 import { type Attack, runAttack } from "./attack.ts";
 import { type Program, readProgram, writeProgram } from "./program.ts";
-import { Search, type Tried } from "./search.ts";
+import { AttackSearch, type AttackTrial } from "./search.ts";
 
 /** The value of `--faults`. A colon and a program may follow it. */
 export const ATTACK = "attack";
@@ -24,7 +24,7 @@ export function isAttack(faults: string): boolean {
 }
 
 /** Returns the program in a value of `--faults`, if it has one. Throws InvalidArgumentError for a wrong one. */
-function programIn(faults: string): Program | undefined {
+function parseAttackProgram(faults: string): Program | undefined {
   if (faults === ATTACK) return undefined;
   const read = readProgram(faults.slice(ATTACK.length + 1));
   if (!read.ok) throw new InvalidArgumentError(`--faults: ${read.error}`);
@@ -34,33 +34,33 @@ function programIn(faults: string): Program | undefined {
 /** Runs the attacks of `cairn sim`. @returns the exit status: 0 when all guarantees held, 1 when one was broken */
 export function runAttacks(flags: AttackFlags, printLine: (line: string) => void): number {
   const { firstSeed, seeds, durationMs, json, trace } = flags;
-  const program = programIn(flags.faults);
-  const search = new Search(durationMs);
+  const program = parseAttackProgram(flags.faults);
+  const search = new AttackSearch(durationMs);
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     const tried = search.next(seed, (attack) => runAttack(attack, trace ? printLine : undefined), program);
     if (json) printLine(JSON.stringify({ seed, program: writeProgram(tried.attack.program), ...tried.result }));
     if (tried.result.violation === undefined) continue;
-    if (!json) printLine(describeBreach(tried));
+    if (!json) printLine(describeViolation(tried));
     return 1;
   }
   if (json) return 0;
   for (const [figure, { attack, result }] of search.worst)
-    printLine(`${figure.padEnd(12)}${String(result.figures[figure]).padStart(9)}  ${commandOf(attack)}`);
+    printLine(`${figure.padEnd(12)}${String(result.figures[figure]).padStart(9)}  ${formatReplayCommand(attack)}`);
   printLine(`${seeds} attacks, all rules held`);
   return 0;
 }
 
-function describeBreach({ attack, result: { violation, histories, virtualMs, traceHash } }: Tried): string {
+function describeViolation({ attack, result: { violation, histories, virtualMs, traceHash } }: AttackTrial): string {
   return [
     `seed ${attack.seed}: the ${violation?.oracle} rule was broken after ${(virtualMs / 1000).toFixed(3)} s`,
     `  rule:  ${violation?.rule}`,
     `  seen:  ${violation?.detail}`,
-    ...sideBySide(histories).map((line) => `  ${line}`),
-    `  replay: ${commandOf(attack)} --trace`,
+    ...formatSideBySide(histories).map((line) => `  ${line}`),
+    `  replay: ${formatReplayCommand(attack)} --trace`,
     `  trace:  ${traceHash}`,
   ].join("\n");
 }
 
-function commandOf({ seed, program, durationMs }: Attack): string {
+function formatReplayCommand({ seed, program, durationMs }: Attack): string {
   return `cairn sim --seed ${seed} --until ${durationMs}ms --faults ${ATTACK}:${writeProgram(program)}`;
 }

@@ -1,12 +1,12 @@
 /** Runs a program on an attacker. The program begins again when it ends, and whenever a turn of the attacker begins. */
 import { concatBytes } from "../../../base/bytes.ts";
 import { decodeSyncMessage } from "../../../consensus/messages.ts";
-import { produced } from "../byzantine/blocks.ts";
-import { payloadIn } from "../byzantine/messages.ts";
+import { listProducedBlocks } from "../byzantine/blocks.ts";
+import { decodeFramePayload } from "../byzantine/messages.ts";
 import type { Behaviour, ByzantineToolkit } from "../byzantine/toolkit.ts";
 import type { Attacker, Turn } from "./attacker.ts";
 import { MOVES } from "./moves.ts";
-import { Openings } from "./openings.ts";
+import { TurnDetector } from "./turnDetector.ts";
 import type { Step } from "./program.ts";
 
 /** Shortest time that one pass through a program takes, ms. */
@@ -17,7 +17,7 @@ export function interpret(attacker: Attacker, program: readonly Step[]): void {
   const possible = program.filter(({ move }) => node.isProducer || MOVES[move].needs === "nothing");
   const steps = possible.filter(({ move }) => MOVES[move].lasts !== true);
   const make = ({ move, amount, audience }: Step): void =>
-    MOVES[move].make(attacker, amount, attacker.nodesOf(audience));
+    MOVES[move].perform(attacker, amount, attacker.listAudienceNodes(audience));
   const waitsMs = steps.reduce((sum, { move, amount }) => sum + (move === "wait" ? amount : 0), 0);
 
   /** Number of program restarts. A wait that began before the last restart is ignored. */
@@ -26,12 +26,12 @@ export function interpret(attacker: Attacker, program: readonly Step[]): void {
     if (beginning !== beginnings) return;
     for (const [at, step] of steps.entries()) {
       if (at < from) continue;
-      if (step.move === "wait") return attacker.later(step.amount, () => goOn(beginning, at + 1));
+      if (step.move === "wait") return attacker.schedule(step.amount, () => goOn(beginning, at + 1));
       make(step);
     }
-    attacker.later(Math.max(0, PASS_MS - waitsMs), () => goOn(beginning, 0));
+    attacker.schedule(Math.max(0, PASS_MS - waitsMs), () => goOn(beginning, 0));
   };
-  const begin = (): void => attacker.later(0, goOn.bind(undefined, ++beginnings, 0));
+  const begin = (): void => attacker.schedule(0, goOn.bind(undefined, ++beginnings, 0));
 
   const makesBlocks = steps.some(({ move }) => MOVES[move].needs === "turn");
   watchTurns(attacker, makesBlocks, begin);
@@ -45,17 +45,17 @@ export function interpret(attacker: Attacker, program: readonly Step[]): void {
  */
 export function watchTurns(attacker: Attacker, makesBlocks: boolean, onTurn: (turn: Turn) => void): void {
   const { node, toolkit, byzantine } = attacker;
-  const openings = makesBlocks ? new Openings(toolkit) : undefined;
+  const openings = makesBlocks ? new TurnDetector(toolkit) : undefined;
   const take = (turn: Turn | undefined): void => {
     if (turn === undefined || turn.view <= (attacker.turn?.view ?? 0)) return;
     attacker.turn = turn;
     onTurn(turn);
   };
-  if (makesBlocks) byzantine.add(silentLeader(toolkit));
+  if (makesBlocks) byzantine.add(createSilentLeader(toolkit));
   byzantine.add({
-    stepped(input, effects) {
-      take(openings?.heard(input, attacker.turn?.view ?? 0));
-      for (const { view, parent, block } of produced(toolkit, effects))
+    onStep(input, effects) {
+      take(openings?.onInput(input, attacker.turn?.view ?? 0));
+      for (const { view, parent, block } of listProducedBlocks(toolkit, effects))
         take(parent && { view, top: parent, below: [], entry: block.entry });
     },
   });
@@ -68,9 +68,9 @@ export function watchTurns(attacker: Attacker, makesBlocks: boolean, onTurn: (tu
  * Hides everything by which the replica would contradict the blocks of the moves: its own blocks, its votes in the views
  * that it leads, its giving up of these views, and the evidence that it finds against itself.
  */
-function silentLeader(toolkit: ByzantineToolkit): Behaviour {
+function createSilentLeader(toolkit: ByzantineToolkit): Behaviour {
   return {
-    instead(lane, parts) {
+    rewriteFrame(lane, parts) {
       if (lane === "chain") {
         const decoded = decodeSyncMessage(concatBytes(...parts));
         const message = decoded.ok ? decoded.value : undefined;
@@ -79,7 +79,7 @@ function silentLeader(toolkit: ByzantineToolkit): Behaviour {
           ? []
           : [parts];
       }
-      const payload = payloadIn(toolkit, parts);
+      const payload = decodeFramePayload(toolkit, parts);
       if (payload?.kind === "votes")
         return payload.votes.votes.some(({ vote }) => toolkit.leads(vote.view)) ? [] : [parts];
       if (payload?.kind === "signed" && payload.message.kind === "viewChange")

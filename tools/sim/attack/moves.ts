@@ -3,40 +3,44 @@ import type { Summary } from "../../../consensus/bft/messages.ts";
 import { bftRecordMessage } from "../../../consensus/bft/record.ts";
 import type { Attacker, Move } from "./attacker.ts";
 import { BLOCK_MOVES } from "./blockMoves.ts";
-import { HABITS } from "./habits.ts";
+import { PERSISTENT_MOVES } from "./persistentMoves.ts";
 import { TRANSACTION_MOVES } from "./transactionMoves.ts";
 
 /** Request id 0 marks a summary as a request to enter its view [B11]. */
 const VIEW_REQUEST = 0;
 
-function viewOf({ node }: Attacker): number {
-  return node.replica.status().engine.view;
+function getCurrentView({ node }: Attacker): number {
+  return node.replica.getStatus().engine.view;
 }
 
-function summarizing(
+function makeSummaryMove(
   amounts: readonly number[],
   forgery: (attacker: Attacker, amount: number) => Partial<Summary>,
 ): Move {
   const make = (attacker: Attacker, amount: number, audience: readonly number[]): void => {
-    const truth = { view: viewOf(attacker), irreversibleHeight: attacker.toolkit.ledger.irreversible.height };
-    attacker.tell(
-      attacker.toolkit.signed({ kind: "summary", content: { ...truth, ...forgery(attacker, amount) } }),
+    const truth = { view: getCurrentView(attacker), irreversibleHeight: attacker.toolkit.ledger.irreversible.height };
+    attacker.sendPayload(
+      attacker.toolkit.signMessage({ kind: "summary", content: { ...truth, ...forgery(attacker, amount) } }),
       audience,
     );
   };
-  return { needs: "key", amounts, make };
+  return { needs: "key", amounts, perform: make };
 }
 
 const OTHER_MOVES = {
   /** Lets this many ms pass before the next move. */
-  wait: { needs: "nothing", amounts: [10, 50, 200, 450, 700, 950, 1_200, 1_450, 3_000, 10_000], make: () => undefined },
+  wait: {
+    needs: "nothing",
+    amounts: [10, 50, 200, 450, 700, 950, 1_200, 1_450, 3_000, 10_000],
+    perform: () => undefined,
+  },
   /** Sends a view change for `amount` views above the attacker's view. */
   viewChange: {
     needs: "key",
     amounts: [0, 1, 1, 2, 4, 1_000_000],
-    make(attacker, ahead, audience) {
-      const content = { view: viewOf(attacker) + ahead, highQc: attacker.toolkit.genesis };
-      attacker.tell(attacker.toolkit.signed({ kind: "viewChange", content }), audience);
+    perform(attacker, ahead, audience) {
+      const content = { view: getCurrentView(attacker) + ahead, highQc: attacker.toolkit.genesis };
+      attacker.sendPayload(attacker.toolkit.signMessage({ kind: "viewChange", content }), audience);
     },
   },
   /**
@@ -46,41 +50,45 @@ const OTHER_MOVES = {
   resign: {
     needs: "turn",
     amounts: [0],
-    make(attacker, _, audience) {
+    perform(attacker, _, audience) {
       const { openTurn, node, toolkit } = attacker;
       const record = node.disk.record && bftRecordMessage.decode(node.disk.record);
       if (openTurn === undefined || record?.ok !== true) return;
       const { highQc, highQcBytes } = record.value;
       const content = { view: openTurn.view + 1, highQc };
-      attacker.tell(toolkit.signed({ kind: "viewChange", content }, highQcBytes), audience);
+      attacker.sendPayload(toolkit.signMessage({ kind: "viewChange", content }, highQcBytes), audience);
     },
   },
   /** Claims that the attacker may vote only from `amount` views above its current view. */
-  viewRequest: summarizing([1, 3, 6], (attacker, ahead) => ({
-    view: viewOf(attacker) + ahead,
+  viewRequest: makeSummaryMove([1, 3, 6], (attacker, ahead) => ({
+    view: getCurrentView(attacker) + ahead,
     question: VIEW_REQUEST,
   })),
   /** Claims a view that is `amount` views above the true one. */
-  falseView: summarizing([1, 4, 1_000_000], (attacker, ahead) => ({ view: viewOf(attacker) + ahead })),
-  falseHeight: summarizing([0, 1_000_000], (_, irreversibleHeight) => ({ irreversibleHeight })),
+  falseView: makeSummaryMove([1, 4, 1_000_000], (attacker, ahead) => ({ view: getCurrentView(attacker) + ahead })),
+  falseHeight: makeSummaryMove([0, 1_000_000], (_, irreversibleHeight) => ({ irreversibleHeight })),
   /** Reports a clock time that is off by `amount` ms. */
-  falseTime: summarizing([-86_400_000, -3_000, 3_000, 86_400_000], ({ timeMs }, offsetMs) => ({
+  falseTime: makeSummaryMove([-86_400_000, -3_000, 3_000, 86_400_000], ({ timeMs }, offsetMs) => ({
     clock: { clock: timeMs + offsetMs, time: timeMs + offsetMs },
   })),
   /**
    * Runs the attacker's key on a second node for `amount` ms. Both nodes are correct, and each is linked with half of
    * the others.
    */
-  twins: { needs: "key", amounts: [700, 3_000, 20_000], make: ({ node }, durationMs) => node.startSecond(durationMs) },
+  twins: {
+    needs: "key",
+    amounts: [700, 3_000, 20_000],
+    perform: ({ node }, durationMs) => node.startDuplicate(durationMs),
+  },
   breakLinks: {
     needs: "nothing",
     amounts: [0],
-    make({ simulation, node }, _, audience) {
+    perform({ simulation, node }, _, audience) {
       for (const peer of audience) simulation.network.breakLink(node.index, peer);
     },
   },
 } satisfies Record<string, Move>;
 
-const ALL = { ...OTHER_MOVES, ...BLOCK_MOVES, ...HABITS, ...TRANSACTION_MOVES };
-export type MoveName = keyof typeof ALL;
-export const MOVES: Readonly<Record<MoveName, Move>> = ALL;
+const MOVE_TABLE = { ...OTHER_MOVES, ...BLOCK_MOVES, ...PERSISTENT_MOVES, ...TRANSACTION_MOVES };
+export type MoveName = keyof typeof MOVE_TABLE;
+export const MOVES: Readonly<Record<MoveName, Move>> = MOVE_TABLE;

@@ -3,8 +3,8 @@
  * mutations, and has a text by which a run can be repeated, such as `producer,empty:1,wait:450,holdVotes:0:3`.
  */
 import { err, ok, type Result } from "../../../base/result.ts";
-import type { Dice } from "../world/dice.ts";
-import { EVERYBODY } from "./attacker.ts";
+import type { SeededRandom } from "../world/seededRandom.ts";
+import { FULL_AUDIENCE } from "./attacker.ts";
 import { MOVES, type MoveName } from "./moves.ts";
 
 /** Who runs the program: one producer of four, one follower, or each of the two. */
@@ -15,7 +15,7 @@ export interface Step {
   readonly move: MoveName;
   /** A time, a size or a count, as the move defines it. */
   readonly amount: number;
-  /** Nodes at which the move aims, as bits (see {@link EVERYBODY}). */
+  /** Nodes at which the move aims, as bits (see {@link FULL_AUDIENCE}). */
   readonly audience: number;
 }
 
@@ -27,40 +27,40 @@ export interface Program {
 const STEPS_MAX = 10;
 const MOVE_NAMES = Object.keys(MOVES) as MoveName[];
 
-export function drawProgram(dice: Dice): Program {
+export function drawProgram(dice: SeededRandom): Program {
   const role = dice.pick(["producer", "producer", "producer", "producer", "follower", "both"] as const);
   return { role, steps: Array.from({ length: dice.integer(2, 6) }, () => drawStep(dice, role)) };
 }
 
-function drawStep(dice: Dice, role: Role): Step {
+function drawStep(dice: SeededRandom, role: Role): Step {
   const possible = MOVE_NAMES.filter((name) => role !== "follower" || MOVES[name].needs === "nothing");
   // Waits are drawn often, because most strategies depend on timing.
-  if (dice.chance(0.25)) return varied(dice, "wait");
+  if (dice.chance(0.25)) return drawStepParameters(dice, "wait");
   const leading = possible.filter((name) => MOVES[name].needs === "turn");
-  return varied(dice, dice.pick(leading.length > 0 && dice.chance(0.2) ? leading : possible));
+  return drawStepParameters(dice, dice.pick(leading.length > 0 && dice.chance(0.2) ? leading : possible));
 }
 
-function varied(dice: Dice, move: MoveName): Step {
-  const audience = move === "wait" || dice.chance(0.5) ? EVERYBODY : dice.integer(1, EVERYBODY);
+function drawStepParameters(dice: SeededRandom, move: MoveName): Step {
+  const audience = move === "wait" || dice.chance(0.5) ? FULL_AUDIENCE : dice.integer(1, FULL_AUDIENCE);
   return { move, amount: dice.pick(MOVES[move].amounts), audience };
 }
 
 /** Returns the program with one step added, removed, moved, replaced, or given other numbers. */
-export function mutated({ role, steps: before }: Program, dice: Dice): Program {
+export function mutateProgram({ role, steps: before }: Program, dice: SeededRandom): Program {
   const steps = [...before];
   const [step] = steps.splice(dice.below(steps.length), 1) as [Step];
   const at = before.indexOf(step);
   const kind = dice.below(6);
   if (kind === 0 && steps.length > 0) return { role, steps };
   if (kind === 1) steps.splice(dice.below(steps.length + 1), 0, step);
-  else if (kind === 2) steps.splice(at, 0, varied(dice, step.move));
-  else if (kind === 3) steps.splice(at, 0, { ...step, amount: nudged(step, dice) });
+  else if (kind === 2) steps.splice(at, 0, drawStepParameters(dice, step.move));
+  else if (kind === 3) steps.splice(at, 0, { ...step, amount: perturbAmount(step, dice) });
   else if (before.length < STEPS_MAX) steps.splice(at, 0, ...dice.shuffled([step, drawStep(dice, role)]));
   else steps.splice(at, 0, drawStep(dice, role));
   return { role, steps };
 }
 
-function nudged({ move, amount }: Step, dice: Dice): number {
+function perturbAmount({ move, amount }: Step, dice: SeededRandom): number {
   const { amounts } = MOVES[move];
   const changed = Math.round(amount * dice.between(0.7, 1.3));
   return Math.max(Math.min(...amounts), Math.min(Math.max(...amounts), changed));
@@ -68,7 +68,7 @@ function nudged({ move, amount }: Step, dice: Dice): number {
 
 export function writeProgram({ role, steps }: Program): string {
   const words = steps.map(({ move, amount, audience }) =>
-    [move, amount, ...(audience === EVERYBODY ? [] : [audience])].join(":"),
+    [move, amount, ...(audience === FULL_AUDIENCE ? [] : [audience])].join(":"),
   );
   return [role, ...words].join(",");
 }
@@ -80,14 +80,14 @@ export function readProgram(text: string): Result<Program, string> {
     return err(`a program begins with one of ${ROLES.join(", ")}, and has moves`);
   const steps: Step[] = [];
   for (const word of words) {
-    const [, name, amount, audience = EVERYBODY] = /^(\w+):(-?\d{1,9})(?::(\d{1,2}))?$/.exec(word) ?? [];
+    const [, name, amount, audience = FULL_AUDIENCE] = /^(\w+):(-?\d{1,9})(?::(\d{1,2}))?$/.exec(word) ?? [];
     const move = MOVE_NAMES.find((each) => each === name);
     if (move === undefined) return err(`${word} is not MOVE:AMOUNT[:AUDIENCE]; the moves are ${MOVE_NAMES.join(", ")}`);
     const step = { move, amount: Number(amount), audience: Number(audience) };
     const [least, most] = [Math.min(...MOVES[move].amounts), Math.max(...MOVES[move].amounts)];
     if (step.amount < least || step.amount > most) return err(`${word}: the amount must be from ${least} to ${most}`);
-    if (step.audience < 1 || step.audience > EVERYBODY)
-      return err(`${word}: the audience must be from 1 to ${EVERYBODY}`);
+    if (step.audience < 1 || step.audience > FULL_AUDIENCE)
+      return err(`${word}: the audience must be from 1 to ${FULL_AUDIENCE}`);
     steps.push(step);
   }
   return ok({ role, steps });

@@ -1,23 +1,30 @@
 /** Searches for the worst attack on each guarantee: it draws programs, and mutates those that have achieved the most. */
-import { Dice } from "../world/dice.ts";
-import type { Attack, AttackResult, Figures } from "./attack.ts";
-import { drawProgram, mutated, type Program } from "./program.ts";
+import { SeededRandom } from "../world/seededRandom.ts";
+import type { Attack, AttackResult, AttackMetrics } from "./attack.ts";
+import { drawProgram, mutateProgram, type Program } from "./program.ts";
 
-export interface Tried {
+export interface AttackTrial {
   readonly attack: Attack;
   readonly result: AttackResult;
 }
 
 /** Number of runs with drawn programs before the first mutation, and the share of mutations after them. */
-const DRAWN_FIRST = 4;
+const INITIAL_RANDOM_RUNS = 4;
 const MUTATED_SHARE = 0.6;
 
 /** Figures that a run reaches without any attack. Mutating a program for them would be wasted. */
-const HARMLESS: Figures = { inclusionMs: 500, timeOffMs: 500, rateLost: 0.1, blocks: 8, bytes: 3e6, recoveryMs: 5_000 };
+const BASELINE_METRICS: AttackMetrics = {
+  inclusionMs: 500,
+  timeOffMs: 500,
+  rateLost: 0.1,
+  blocks: 8,
+  bytes: 3e6,
+  recoveryMs: 5_000,
+};
 
-export class Search {
+export class AttackSearch {
   /** For each figure, the run in which it was greatest, unless it was harmless in all. */
-  readonly worst = new Map<keyof Figures, Tried>();
+  readonly worst = new Map<keyof AttackMetrics, AttackTrial>();
   readonly #durationMs: number;
   #runs = 0;
 
@@ -29,14 +36,17 @@ export class Search {
    * Runs one more attack, which depends on this seed and all earlier seeds.
    * @param given the program to run instead of a drawn or mutated one
    */
-  next(seed: number, run: (attack: Attack) => AttackResult, given?: Program): Tried {
-    const dice = Dice.stream(seed, "search");
-    const mutates = this.#runs++ >= DRAWN_FIRST && this.worst.size > 0 && dice.chance(MUTATED_SHARE);
-    const program = mutates ? mutated(dice.pick([...this.worst.values()]).attack.program, dice) : drawProgram(dice);
+  next(seed: number, run: (attack: Attack) => AttackResult, given?: Program): AttackTrial {
+    const dice = SeededRandom.stream(seed, "search");
+    const mutates = this.#runs++ >= INITIAL_RANDOM_RUNS && this.worst.size > 0 && dice.chance(MUTATED_SHARE);
+    const program = mutates
+      ? mutateProgram(dice.pick([...this.worst.values()]).attack.program, dice)
+      : drawProgram(dice);
     const attack = { seed, program: given ?? program, durationMs: this.#durationMs };
     const tried = { attack, result: run(attack) };
-    for (const [figure, value] of Object.entries(tried.result.figures) as [keyof Figures, number][])
-      if (value > (this.worst.get(figure)?.result.figures[figure] ?? HARMLESS[figure])) this.worst.set(figure, tried);
+    for (const [figure, value] of Object.entries(tried.result.figures) as [keyof AttackMetrics, number][])
+      if (value > (this.worst.get(figure)?.result.figures[figure] ?? BASELINE_METRICS[figure]))
+        this.worst.set(figure, tried);
     return tried;
   }
 }

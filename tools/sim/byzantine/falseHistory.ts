@@ -11,12 +11,12 @@ import {
 } from "../../../chain/history/historyPage.ts";
 import { encodeHistoryPiece } from "../../../consensus/messages.ts";
 import type { HistoryPiece } from "../../../consensus/sync/bulk/historyMessages.ts";
-import type { Dice } from "../world/dice.ts";
+import type { SeededRandom } from "../world/seededRandom.ts";
 
 /** Changes a true page at the entry with an index. */
 type Forgery = (page: HistoryPage, at: number) => HistoryPage;
 
-const flip = (bytes: Uint8Array): Uint8Array => bytes.map((byte, index) => (index === 0 ? byte ^ 1 : byte));
+const flipFirstBit = (bytes: Uint8Array): Uint8Array => bytes.map((byte, index) => (index === 0 ? byte ^ 1 : byte));
 
 function changeEntry(change: (entry: PageEntry, block: Block) => PageEntry): Forgery {
   return ({ frontier, entries }, at) => ({
@@ -36,19 +36,19 @@ export const PAGE_FORGERIES: Readonly<Record<string, Forgery>> = {
     makePageEntry({ ...block, body: encodeList([block.signature]).buffer }, receipts),
   ),
   "a wrong signature": changeEntry(({ receipts }, block) =>
-    makePageEntry({ ...block, signature: flip(block.signature) }, receipts),
+    makePageEntry({ ...block, signature: flipFirstBit(block.signature) }, receipts),
   ),
   "other receipts": changeEntry((entry, block) => ({ ...entry, receipts: encodeList([block.signature]).buffer })),
   "no receipts": changeEntry((entry) => ({ ...entry, receipts: undefined })),
   "a missing block": ({ frontier, entries }, at) => ({ frontier, entries: entries.toSpliced(at, 1) }),
   "another frontier": ({ frontier, entries }) => ({
-    frontier: { ...frontier, peaks: frontier.peaks.map(flip) },
+    frontier: { ...frontier, peaks: frontier.peaks.map(flipFirstBit) },
     entries,
   }),
 };
 
 /** Draws an answer. Some are true, so that other nodes go on asking. @returns undefined to send no answer */
-export function forgeHistory(piece: HistoryPiece, dice: Dice): Uint8Array | undefined {
+export function forgeHistory(piece: HistoryPiece, dice: SeededRandom): Uint8Array | undefined {
   const kind = dice.below(10);
   if (kind === 0) return undefined;
   if (kind === 1) return encodeHistoryPiece({ ...piece, pageBytes: dice.pick([0, 2 ** 28]), content: EMPTY_BYTES });

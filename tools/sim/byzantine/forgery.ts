@@ -1,25 +1,25 @@
 /** Blocks that a Byzantine producer makes without its replica, and evidence against keys that it has made up. */
-import { hexBytes, toHex } from "../../../base/bytes.ts";
+import { fromTrustedHex, toHex } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
-import { assembleBlock, type Block, encodeBody, hashOf } from "../../../chain/block/block.ts";
+import { assembleBlock, type Block, encodeBody, hashAttachment } from "../../../chain/block/block.ts";
 import { encodeList } from "../../../chain/block/byteList.ts";
 import { type BlockRef, type Header, headerMessage } from "../../../chain/block/header.ts";
-import { signingDigest } from "../../../chain/block/signing.ts";
+import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import * as merkle from "../../../chain/history/merkle.ts";
 import { type Configuration, makeConfiguration } from "../../../chain/producers/configuration.ts";
-import { evidenceOfBlocks, evidenceOfReport, evidenceOfVotes } from "../../../consensus/bft/evidence.ts";
-import { viewChangeDigest, voteDigest } from "../../../consensus/bft/messages.ts";
+import { encodeBlockEvidence, encodeReportEvidence, encodeVoteEvidence } from "../../../consensus/bft/evidence.ts";
+import { hashViewChange, hashVote } from "../../../consensus/bft/messages.ts";
 import { encodeEvidencePayload } from "../../../consensus/messages.ts";
-import type { BehaviourMaker, ByzantineToolkit, Signer } from "./toolkit.ts";
+import type { BehaviourFactory, ByzantineToolkit, Signer } from "./toolkit.ts";
 
 /** A block on which another one can be built. */
-export interface Base {
+export interface ParentBlock {
   readonly block: Block;
   /** Merkle frontier over the ids of all blocks up to and including this one. */
   readonly frontier: merkle.Frontier;
 }
 
-export interface Content {
+export interface BlockContent {
   readonly transactions?: readonly Uint8Array[];
   readonly nextConfiguration?: Configuration;
   readonly entry?: Uint8Array;
@@ -31,42 +31,45 @@ export interface Content {
  * Makes a block in the view of its parent, one millisecond after it. With transactions or a next producer set it fails
  * when it is executed, and not before.
  */
-export function forge(
+export function forgeBlock(
   toolkit: Pick<ByzantineToolkit, "chainId" | "key" | "sign">,
-  parent: Base,
+  parent: ParentBlock,
   fields: Partial<Header> = {},
-  content: Content = {},
-): Base {
+  content: BlockContent = {},
+): ParentBlock {
   const { transactions = [], ...attachments } = content;
   const { nextConfiguration, entry, proof, bill } = attachments;
   const list = encodeList(transactions);
   const { entryHash: _, proofHash: __, nextConfiguration: ___, billHash: ____, ...above } = parent.block.header;
-  const [entryHash, proofHash] = [hashOf(entry), hashOf(proof)];
+  const [entryHash, proofHash] = [hashAttachment(entry), hashAttachment(proof)];
   const { headerBytes, signature } = signHeader(toolkit.chainId, toolkit, {
     ...above,
     height: above.height + 1,
     parent: parent.block.id,
     producer: toolkit.key,
     time: above.time + 1,
-    transactionRoot: toHex(merkle.rootOfLeafHashes(merkle.leafHashesOf(list.buffer, list.offsets))),
+    transactionRoot: toHex(merkle.computeMerkleRoot(merkle.hashLeaves(list.buffer, list.offsets))),
     receiptRoot: toHex(merkle.EMPTY_ROOT),
-    historyRoot: toHex(merkle.frontierRoot(parent.frontier)),
+    historyRoot: toHex(merkle.computeFrontierRoot(parent.frontier)),
     closing: false,
     ...(entryHash !== undefined && { entryHash }),
     ...(proofHash !== undefined && { proofHash }),
-    ...(bill && { billHash: hashOf(bill) as string }),
+    ...(bill && { billHash: hashAttachment(bill) as string }),
     ...(nextConfiguration && { nextConfiguration: nextConfiguration.hash }),
     ...fields,
   });
   const body = encodeBody(list.buffer, attachments);
   const made = assembleBlock(headerBytes, signature, body);
   if (!made.ok) throw new Error(`not even a block: ${made.error.code}`);
-  return { block: made.value, frontier: merkle.append(parent.frontier, merkle.leafHash(hexBytes(made.value.id))) };
+  return {
+    block: made.value,
+    frontier: merkle.appendLeaf(parent.frontier, merkle.hashLeaf(fromTrustedHex(made.value.id))),
+  };
 }
 
 /** Forges an invalid child of a block, which makes its receiver request that block. */
-export function baitFor(toolkit: ByzantineToolkit, wanted: Base): Block {
-  return forge(toolkit, wanted, { historyRoot: "0".repeat(64) }).block;
+export function forgeBaitChild(toolkit: ByzantineToolkit, wanted: ParentBlock): Block {
+  return forgeBlock(toolkit, wanted, { historyRoot: "0".repeat(64) }).block;
 }
 
 /**
@@ -75,23 +78,23 @@ export function baitFor(toolkit: ByzantineToolkit, wanted: Base): Block {
  */
 export function inventProducers(
   toolkit: ByzantineToolkit,
-  parent: Base,
+  parent: ParentBlock,
   count: number,
   fields: Partial<Header> = {},
-): Base & { readonly evidence: readonly Uint8Array[] } {
+): ParentBlock & { readonly evidence: readonly Uint8Array[] } {
   const signers = Array.from({ length: count }, () => toolkit.inventKey());
   const nextConfiguration = makeConfiguration(signers.map(({ key }) => key));
-  const evidence = signers.flatMap((signer) => evidenceAgainst(toolkit.chainId, signer, parent.block.header));
-  return { ...forge(toolkit, parent, fields, { nextConfiguration }), evidence };
+  const evidence = signers.flatMap((signer) => forgeEvidence(toolkit.chainId, signer, parent.block.header));
+  return { ...forgeBlock(toolkit, parent, fields, { nextConfiguration }), evidence };
 }
 
-function evidenceAgainst(chainId: string, signer: Signer, header: Header): Uint8Array[] {
+function forgeEvidence(chainId: string, signer: Signer, header: Header): Uint8Array[] {
   const { key } = signer;
   const block = (time: number) => signHeader(chainId, signer, { ...header, producer: key, time });
   const vote = (commit: boolean, ref: BlockRef) => ({
     commit,
     vote: ref,
-    signature: signer.sign(voteDigest(chainId, commit, ref)),
+    signature: signer.sign(hashVote(chainId, commit, ref)),
   });
   const [one, other] = ["1", "2"].map((digit) => ({ view: 1, height: 1, id: digit.repeat(64) })) as [
     BlockRef,
@@ -99,19 +102,22 @@ function evidenceAgainst(chainId: string, signer: Signer, header: Header): Uint8
   ];
   const report = { view: 2, highQc: { ...one, view: 0 } };
   return [
-    evidenceOfBlocks(block(1), block(2)),
-    evidenceOfVotes(key, vote(false, one), vote(false, other), []),
-    evidenceOfReport(key, vote(true, one), { ...report, signature: signer.sign(viewChangeDigest(chainId, report)) }),
+    encodeBlockEvidence(block(1), block(2)),
+    encodeVoteEvidence(key, vote(false, one), vote(false, other), []),
+    encodeReportEvidence(key, vote(true, one), { ...report, signature: signer.sign(hashViewChange(chainId, report)) }),
   ].map(encodeEvidencePayload);
 }
 
 function signHeader(chainId: string, signer: Signer, header: Header): Pick<Block, "headerBytes" | "signature"> {
   const headerBytes = headerMessage.encode(header);
-  return { headerBytes, signature: signer.sign(signingDigest("block", chainId, hexBytes(sha256Hex(headerBytes)))) };
+  return {
+    headerBytes,
+    signature: signer.sign(computeSigningDigest("block", chainId, fromTrustedHex(sha256Hex(headerBytes)))),
+  };
 }
 
 /** Proposes made-up producers beside its newest block, once in each view that it leads, and then accuses them. */
-export const inventedProducers: BehaviourMaker = (toolkit) => {
+export const inventedProducers: BehaviourFactory = (toolkit) => {
   let lastView = 0;
   return {
     tick() {
@@ -120,8 +126,8 @@ export const inventedProducers: BehaviourMaker = (toolkit) => {
       lastView = view;
       const invented = inventProducers(toolkit, parent, toolkit.dice.integer(1, 4), { time: block.header.time });
       for (const to of toolkit.others) {
-        toolkit.node.say(to, "chain", toolkit.blockFrame(invented.block));
-        for (const payload of invented.evidence) toolkit.tell(to, "urgent", payload);
+        toolkit.node.sendFrame(to, "chain", toolkit.encodeBlockFrame(invented.block));
+        for (const payload of invented.evidence) toolkit.sendPayload(to, "urgent", payload);
       }
     },
   };

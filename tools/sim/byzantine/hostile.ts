@@ -6,7 +6,7 @@
  */
 import { concatBytes } from "../../../base/bytes.ts";
 import { type Block, decodeBlock } from "../../../chain/block/block.ts";
-import { elementAt } from "../../../chain/block/byteList.ts";
+import { getElement } from "../../../chain/block/byteList.ts";
 import { headerMessage } from "../../../chain/block/header.ts";
 import { quorumCertificateMessage } from "../../../consensus/bft/certificates.ts";
 import { certificateMessage } from "../../../consensus/certificate.ts";
@@ -19,18 +19,22 @@ import {
 } from "../../../consensus/messages.ts";
 import type { Effect, Input } from "../../../consensus/replica/types.ts";
 import type { RangeResponse } from "../../../consensus/sync/bulk/range.ts";
-import { PIECE, snapshotOfferMessage, type SnapshotPiece } from "../../../consensus/sync/bulk/snapshotMessages.ts";
+import {
+  PIECE_INDEX,
+  snapshotOfferMessage,
+  type SnapshotPiece,
+} from "../../../consensus/sync/bulk/snapshotMessages.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../net/transport/envelope.ts";
-import { decodeRouting, encodeRouteUpdates } from "../../../net/transport/routeMessages.ts";
+import { decodeRoutingMessage, encodeRouteUpdates } from "../../../net/transport/routeMessages.ts";
 import type { Lane } from "../../../net/types.ts";
 import { forgeHistory } from "./falseHistory.ts";
-import type { Dice } from "../world/dice.ts";
-import { featureOf } from "../../../consensus/replica/gossip/messages.ts";
+import type { SeededRandom } from "../world/seededRandom.ts";
+import { findFrameFeature } from "../../../consensus/replica/gossip/messages.ts";
 
-type Parts = readonly Uint8Array[];
+type FrameParts = readonly Uint8Array[];
 
 /** Share of the certificates that are forged. Each forged one costs the Byzantine node its link. */
-const FORGED_CERTIFICATES = 0.05;
+const FORGED_CERTIFICATE_SHARE = 0.05;
 
 /** A node that sends other frames than its replica wants to send. */
 export interface HostileNode {
@@ -41,57 +45,57 @@ export interface HostileNode {
    */
   readonly garbles: boolean;
   /** Returns the frames that are sent to a node in place of this one: none, one or several. */
-  instead(lane: Lane, parts: Parts, to: number): readonly Parts[];
+  rewriteFrame(lane: Lane, parts: FrameParts, to: number): readonly FrameParts[];
   /** Says whether the replica of the node receives this input. */
-  hears?(input: Input): boolean;
+  acceptsInput?(input: Input): boolean;
   /** Called after each step of the replica. */
-  stepped?(input: Input, effects: readonly Effect[]): void;
+  onStep?(input: Input, effects: readonly Effect[]): void;
   /** Called when the last fault is over. */
-  healed(): void;
+  onHeal(): void;
 }
 
 export class ByzantineFollower implements HostileNode {
   readonly index: number;
   readonly garbles = false;
   readonly #chainId: string;
-  readonly #dice: Dice;
+  readonly #dice: SeededRandom;
   readonly #attractsAs: string | undefined;
 
   /** @param attractsAs key of the node, if it attracts messages */
-  constructor(index: number, chainId: string, dice: Dice, attractsAs: string | undefined) {
+  constructor(index: number, chainId: string, dice: SeededRandom, attractsAs: string | undefined) {
     this.index = index;
     this.#chainId = chainId;
     this.#dice = dice;
     this.#attractsAs = attractsAs;
   }
 
-  instead(lane: Lane, parts: Parts): readonly Parts[] {
+  rewriteFrame(lane: Lane, parts: FrameParts): readonly FrameParts[] {
     if (lane === "chain") return [parts];
-    const attracting = this.#attractsAs === undefined ? [parts] : attract(this.#attractsAs, parts);
+    const attracting = this.#attractsAs === undefined ? [parts] : advertiseFalseRoutes(this.#attractsAs, parts);
     if (attracting[0] !== parts) return attracting;
     const opened = decodeEnvelope(concatBytes(...parts));
     const decoded = opened && decodePayload(this.#chainId, opened.payload);
     if (opened === undefined || decoded?.ok !== true) return [parts];
     const payload = decoded.value;
     if (payload.kind === "rangeResponse") {
-      const forgery = falseRange(payload.response, this.#dice);
+      const forgery = forgeRangeResponse(payload.response, this.#dice);
       return forgery === undefined ? [] : [encodeEnvelope(opened.envelope, forgery)];
     }
     if (payload.kind === "snapshotPiece") {
-      const forgery = falsePiece(payload.piece, this.#dice);
+      const forgery = forgeSnapshotPiece(payload.piece, this.#dice);
       return forgery === undefined ? [] : [encodeEnvelope(opened.envelope, forgery)];
     }
     if (payload.kind === "historyPiece") {
       const forgery = forgeHistory(payload.piece, this.#dice);
       return forgery === undefined ? [] : [encodeEnvelope(opened.envelope, forgery)];
     }
-    if (payload.kind === "certificate" && this.#dice.chance(FORGED_CERTIFICATES))
-      return [encodeEnvelope(opened.envelope, forgedCertificate(payload.bytes))];
+    if (payload.kind === "certificate" && this.#dice.chance(FORGED_CERTIFICATE_SHARE))
+      return [encodeEnvelope(opened.envelope, forgeCertificate(payload.bytes))];
     return [parts];
   }
 
   /** Does nothing: a Byzantine node may go on after the heal, because no correct node depends on it. */
-  healed(): void {}
+  onHeal(): void {}
 }
 
 /**
@@ -99,11 +103,11 @@ export class ByzantineFollower implements HostileNode {
  * @param self key of the Byzantine node
  * @returns the frames to send in place of this one
  */
-export function attract(self: string, parts: Parts): readonly Parts[] {
+export function advertiseFalseRoutes(self: string, parts: FrameParts): readonly FrameParts[] {
   const opened = decodeEnvelope(concatBytes(...parts));
   if (opened === undefined || opened.envelope.broadcast) return [parts];
   if (opened.envelope.source !== self) return [];
-  const message = decodeRouting(opened.payload);
+  const message = decodeRoutingMessage(opened.payload);
   if (message?.kind !== "updates") return [parts];
   const near = message.updates.map(({ producer, route }) => ({ producer, route: route && { ...route, metric: 0 } }));
   return [encodeEnvelope(opened.envelope, encodeRouteUpdates(near))];
@@ -113,10 +117,10 @@ export function attract(self: string, parts: Parts): readonly Parts[] {
  * Draws a false answer to a request for a range of blocks.
  * @returns undefined to send no answer
  */
-export function falseRange({ blocks, proof }: RangeResponse, dice: Dice): Uint8Array | undefined {
+export function forgeRangeResponse({ blocks, proof }: RangeResponse, dice: SeededRandom): Uint8Array | undefined {
   const list: Block[] = [];
   for (let i = 0; i < blocks.count; i++) {
-    const block = decodeBlock(elementAt(blocks, i));
+    const block = decodeBlock(getElement(blocks, i));
     // An earlier forgery has spoiled this block, so the answer is "not held".
     if (!block.ok) return encodeRangeResponsePayload([], { ...proof, path: [] });
     list.push(block.value);
@@ -126,10 +130,10 @@ export function falseRange({ blocks, proof }: RangeResponse, dice: Dice): Uint8A
   if (kind === 1) return undefined;
   if (kind === 2) return encodeRangeResponsePayload([], { ...proof, path: [] });
   // The links between blocks reveal a changed block in the middle. Only the proof reveals a changed last block.
-  if (kind === 3) list[Math.max(0, list.length - 2)] = anotherBlock(list.at(-2) ?? (list[0] as Block));
-  if (kind === 4) list[list.length - 1] = anotherBlock(list.at(-1) as Block);
-  if (kind === 5) list[at] = flipped(list[at] as Block);
-  if (kind === 6) list[at] = falselySigned(list[at] as Block);
+  if (kind === 3) list[Math.max(0, list.length - 2)] = withShiftedTime(list.at(-2) ?? (list[0] as Block));
+  if (kind === 4) list[list.length - 1] = withShiftedTime(list.at(-1) as Block);
+  if (kind === 5) list[at] = withFlippedByte(list[at] as Block);
+  if (kind === 6) list[at] = withInvalidSignature(list[at] as Block);
   return encodeRangeResponsePayload(list, proof);
 }
 
@@ -137,18 +141,18 @@ export function falseRange({ blocks, proof }: RangeResponse, dice: Dice): Uint8A
  * Draws a false answer to a request for a part of a snapshot. Some answers are true, so that other nodes go on asking.
  * @returns undefined to send no answer
  */
-export function falsePiece(piece: SnapshotPiece, dice: Dice): Uint8Array | undefined {
+export function forgeSnapshotPiece(piece: SnapshotPiece, dice: SeededRandom): Uint8Array | undefined {
   const kind = piece.content.length === 0 ? 0 : dice.below(5);
   if (kind === 1) return undefined;
-  if (kind === 4 && piece.piece === PIECE.offer)
-    return encodeSnapshotPiece({ ...piece, content: falseBeginning(piece.content, dice) });
+  if (kind === 4 && piece.piece === PIECE_INDEX.offer)
+    return encodeSnapshotPiece({ ...piece, content: forgeSnapshotOffer(piece.content, dice) });
   const content = kind === 2 ? new Uint8Array(0) : Uint8Array.from(piece.content);
   if (kind === 3) content[dice.below(content.length)]! ^= 1;
   return encodeSnapshotPiece({ ...piece, content });
 }
 
 /** Returns the offer of a snapshot with another first block, which nobody has signed. */
-export function falseBeginning(offer: Uint8Array, dice: Dice): Uint8Array {
+export function forgeSnapshotOffer(offer: Uint8Array, dice: SeededRandom): Uint8Array {
   const decoded = snapshotOfferMessage.decode(offer);
   if (!decoded.ok) return offer;
   const { height } = decoded.value.signed.root;
@@ -156,26 +160,26 @@ export function falseBeginning(offer: Uint8Array, dice: Dice): Uint8Array {
 }
 
 /** Returns the block with a header that is one millisecond later, and therefore with another id. */
-function anotherBlock(block: Block): Block {
+function withShiftedTime(block: Block): Block {
   const headerBytes = headerMessage.encode({ ...block.header, time: block.header.time + 1 });
   return { ...block, headerBytes };
 }
 
 /** Returns the block with a false signature. Hashes do not cover signatures, so a proof still fits. */
-export function falselySigned(block: Block): Block {
+export function withInvalidSignature(block: Block): Block {
   const signature = Uint8Array.from(block.signature);
   signature[0] = (signature[0] as number) ^ 1;
   return { ...block, signature };
 }
 
-function flipped(block: Block): Block {
+function withFlippedByte(block: Block): Block {
   const source = block.body.length > 0 ? block.body : block.headerBytes;
   const bytes = Uint8Array.from(source);
   bytes[bytes.length - 1] = (bytes.at(-1) as number) ^ 1;
   return block.body.length > 0 ? { ...block, body: bytes } : { ...block, headerBytes: bytes };
 }
 
-function forgedCertificate(bytes: Uint8Array): Uint8Array {
+function forgeCertificate(bytes: Uint8Array): Uint8Array {
   const quorum = quorumCertificateMessage.decode(bytes);
   if (quorum.ok) {
     const certified = headerMessage.decode(quorum.value.header);
@@ -200,16 +204,16 @@ export class MissigningProducer implements HostileNode {
   readonly garbles = false;
   #rate: number;
   readonly #chainId: string;
-  readonly #dice: Dice;
+  readonly #dice: SeededRandom;
 
-  constructor(index: number, rate: number, chainId: string, dice: Dice) {
+  constructor(index: number, rate: number, chainId: string, dice: SeededRandom) {
     this.index = index;
     this.#rate = rate;
     this.#chainId = chainId;
     this.#dice = dice;
   }
 
-  instead(lane: Lane, parts: Parts): readonly Parts[] {
+  rewriteFrame(lane: Lane, parts: FrameParts): readonly FrameParts[] {
     if (lane !== "urgent" || !this.#dice.chance(this.#rate)) return [parts];
     const opened = decodeEnvelope(concatBytes(...parts));
     const decoded = opened && decodePayload(this.#chainId, opened.payload);
@@ -226,13 +230,13 @@ export class MissigningProducer implements HostileNode {
     ];
   }
 
-  healed(): void {
+  onHeal(): void {
     this.#rate = 0;
   }
 }
 
 /** Maximum length of random bytes. */
-const RANDOM_MAX = 300;
+const RANDOM_BYTES_MAX = 300;
 
 /**
  * A follower that sometimes sends garbled frames: cut short, with a flipped bit, random bytes, or a valid envelope
@@ -242,19 +246,19 @@ export class GarblingFollower implements HostileNode {
   readonly index: number;
   readonly garbles = true;
   #rate: number;
-  readonly #dice: Dice;
+  readonly #dice: SeededRandom;
 
-  constructor(index: number, rate: number, dice: Dice) {
+  constructor(index: number, rate: number, dice: SeededRandom) {
     this.index = index;
     this.#rate = rate;
     this.#dice = dice;
   }
 
-  instead(lane: Lane, parts: Parts): readonly Parts[] {
+  rewriteFrame(lane: Lane, parts: FrameParts): readonly FrameParts[] {
     // Transactions stay as they are: one with a flipped bit is just another transaction, which any client may submit.
     if (lane === "bulk" || !this.#dice.chance(this.#rate)) return [parts];
     const frame = concatBytes(...parts);
-    const hasEnvelope = lane === "urgent" && featureOf(lane, frame) === undefined;
+    const hasEnvelope = lane === "urgent" && findFrameFeature(lane, frame) === undefined;
     switch (this.#dice.below(hasEnvelope ? 4 : 3)) {
       case 0:
         return [[frame.subarray(0, this.#dice.below(frame.length))]];
@@ -265,22 +269,22 @@ export class GarblingFollower implements HostileNode {
       }
       case 2:
         // The first byte is the kind of the message. It is mostly kept, so that a decoder gets the random bytes.
-        return [[concatBytes(frame.subarray(0, this.#dice.chance(0.7) ? 1 : 0), this.#random())]];
+        return [[concatBytes(frame.subarray(0, this.#dice.chance(0.7) ? 1 : 0), this.#drawBytes())]];
       default: {
         const opened = decodeEnvelope(frame);
         if (opened === undefined) throw new Error("a correct node's envelope does not decode");
         const kind = opened.payload.subarray(0, this.#dice.chance(0.7) ? 1 : 0);
-        return [encodeEnvelope(opened.envelope, concatBytes(kind, this.#random()))];
+        return [encodeEnvelope(opened.envelope, concatBytes(kind, this.#drawBytes()))];
       }
     }
   }
 
   /** Stops the garbling. Frames that were garbled before still arrive. */
-  healed(): void {
+  onHeal(): void {
     this.#rate = 0;
   }
 
-  #random(): Uint8Array {
-    return Uint8Array.from({ length: this.#dice.integer(1, RANDOM_MAX) }, () => this.#dice.below(256));
+  #drawBytes(): Uint8Array {
+    return Uint8Array.from({ length: this.#dice.integer(1, RANDOM_BYTES_MAX) }, () => this.#dice.below(256));
   }
 }

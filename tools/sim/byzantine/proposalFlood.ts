@@ -8,9 +8,9 @@ import { PRODUCERS_MAX } from "../../../chain/constants.ts";
 import { PRODUCER_SET_KEY, readProducerSetRecord } from "../../../chain/producers/producerChange.ts";
 import { TERMS_RULES } from "../../../chain/versions.ts";
 import { encodeGossip, type GossipMessage, type SignedProposal } from "../../../consensus/replica/gossip/messages.ts";
-import { LIFETIME_MAX_MS, opened } from "../../../consensus/replica/gossip/signedProposal.ts";
+import { LIFETIME_MAX_MS, createSignedProposal } from "../../../consensus/replica/gossip/signedProposal.ts";
 import type { Simulation } from "../simulation.ts";
-import type { Dice } from "../world/dice.ts";
+import type { SeededRandom } from "../world/seededRandom.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
 
 /** Interval of the proposals, ms. Large ones then take more bytes than a link allows. */
@@ -25,29 +25,29 @@ export class ProposalFlood {
   /** True: each proposal takes all the bytes that a link allows in a second. */
   isLarge = false;
   readonly #simulation: Simulation;
-  readonly #dice: Dice;
+  readonly #dice: SeededRandom;
   /** Date of the last proposal: before all others, or after them. */
   #openedAt: number;
   #isOver = false;
 
-  constructor(simulation: Simulation, node: SimulatedNode, dice: Dice) {
+  constructor(simulation: Simulation, node: SimulatedNode, dice: SeededRandom) {
     this.#simulation = simulation;
     this.node = node;
     this.#dice = dice;
     this.#openedAt = dice.chance(0.5) ? 0 : 2 ** 50;
-    this.#later();
+    this.#scheduleFlood();
   }
 
   end(): void {
     this.#isOver = true;
   }
 
-  #later(): void {
+  #scheduleFlood(): void {
     const { queue } = this.#simulation;
     queue.schedule(queue.now + 1_000 * FLOOD_EVERY_MS, () => {
       if (this.#isOver) return;
       if (this.node.isUp) this.#flood();
-      this.#later();
+      this.#scheduleFlood();
     });
   }
 
@@ -57,19 +57,19 @@ export class ProposalFlood {
     const isByzantine = byzantineNodes.includes(node);
     node.gossipFiles.givesFalseCode = isByzantine;
     if (!node.replica.ledger.irreversible.setsAfter.current.producers.includes(node.key)) return;
-    const signed = this.#next();
+    const signed = this.#makeProposal();
     const valid = encodeGossip({ kind: "proposal", signed });
     for (const { index } of nodes) {
       const isForged = isByzantine && this.#dice.chance(FORGED_SHARE);
-      const { lane, frame } = isForged ? encodeGossip(this.#forged(signed)) : valid;
-      node.say(index, lane, [frame]);
+      const { lane, frame } = isForged ? encodeGossip(this.#forgeMessage(signed)) : valid;
+      node.sendFrame(index, lane, [frame]);
     }
   }
 
-  #next(): SignedProposal {
+  #makeProposal(): SignedProposal {
     const { genesis, keys } = this.#simulation;
     const { ledger } = this.node.replica;
-    const key = this.#simulation.findDecider(ledger.irreversible.setsAfter.current, this.node.key);
+    const key = this.#simulation.findGovernanceKey(ledger.irreversible.setsAfter.current, this.node.key);
     const openedAt = this.#openedAt++;
     const producers = Array.from({ length: this.isLarge ? PRODUCERS_MAX : 1 }, (_, index) => ({
       key: (index + 1).toString(16).padStart(64, "0"),
@@ -81,14 +81,14 @@ export class ProposalFlood {
       changesBefore: readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "irreversible")).changes,
       producers,
       // Nobody has this code, so all nodes ask for it in vain.
-      ...(ledger.versionsAt("irreversible").rules >= TERMS_RULES && { code: sha256Hex(utf8(`${openedAt}`)) }),
+      ...(ledger.getVersionsAt("irreversible").rules >= TERMS_RULES && { code: sha256Hex(utf8(`${openedAt}`)) }),
     };
     const signer = { publicKey: key, sign: (digest: Uint8Array) => keys.sign(key, digest) };
-    return opened(genesis.chainId, proposal, { openedAt, expiresAt: openedAt + LIFETIME_MAX_MS }, signer);
+    return createSignedProposal(genesis.chainId, proposal, { openedAt, expiresAt: openedAt + LIFETIME_MAX_MS }, signer);
   }
 
   /** Draws a message in the name of another node. */
-  #forged(signed: SignedProposal): GossipMessage {
+  #forgeMessage(signed: SignedProposal): GossipMessage {
     const { key } = this.#dice.pick(this.#simulation.nodes);
     const forged = [{ producer: key, signature: signed.signature }];
     const report = { at: this.node.timeMs + 2_000, name: "", version: "", height: 2 ** 40, problems: [] };

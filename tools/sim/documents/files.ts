@@ -6,13 +6,13 @@ import { PART_BYTES } from "../../../chain/documents/records.ts";
 import {
   type DocumentIndex,
   type DocumentInput,
-  type DocumentsStart,
+  type DocumentsOptions,
   type DocumentTask,
   FILE_OVERHEAD_BYTES,
   type FileState,
   type StoredFile,
 } from "../../../consensus/replica/documents/types.ts";
-import type { Dice } from "../world/dice.ts";
+import type { SeededRandom } from "../world/seededRandom.ts";
 import { readKvDocuments } from "./state.ts";
 
 type Row = StoredFile & { readonly state: FileState; readonly tries: number; readonly dueAt: number };
@@ -24,9 +24,11 @@ export function toFileKey({ id, root }: Pick<StoredFile, "id" | "root">): string
   return `${id}/${root}`;
 }
 
-export function cutPiece(content: Uint8Array, piece: number): Uint8Array {
+export function slicePiece(content: Uint8Array, piece: number): Uint8Array {
   if (piece > 0) return content.subarray((piece - 1) * PART_BYTES, piece * PART_BYTES);
-  return concatBytes(...Array.from({ length: countParts(content.length) }, (_, i) => sha256(cutPiece(content, i + 1))));
+  return concatBytes(
+    ...Array.from({ length: countParts(content.length) }, (_, i) => sha256(slicePiece(content, i + 1))),
+  );
 }
 
 export class DocumentFiles implements DocumentIndex {
@@ -38,7 +40,7 @@ export class DocumentFiles implements DocumentIndex {
   failingShare = 0;
   /** The reaction of a Byzantine node to a request for a piece. */
   misconduct: "wrongPieces" | "silence" | undefined;
-  readonly #dice: Dice;
+  readonly #dice: SeededRandom;
   readonly #partial = new Map<string, Uint8Array>();
   #rows = new Map<string, Row>();
   #cursors = new Map<string, number>();
@@ -46,18 +48,18 @@ export class DocumentFiles implements DocumentIndex {
   #backup = { held: new Map<string, Uint8Array>(), followed: [] as string[] };
   #tasks: { readonly request: number; readonly task: DocumentTask }[] = [];
 
-  constructor(dice: Dice, organisations: readonly string[]) {
+  constructor(dice: SeededRandom, organisations: readonly string[]) {
     this.#dice = dice;
     this.organisations = organisations;
   }
 
   /** Simulates a restart, which loses open tasks, partial files and unsynced rows of the index. */
-  open(): DocumentsStart {
+  open(): DocumentsOptions {
     this.#tasks = [];
     this.#partial.clear();
     this.#rows = new Map(this.#synced.rows);
     this.#cursors = new Map([...this.#cursors.keys()].map((name) => [name, this.#synced.cursors.get(name) ?? 0]));
-    this.makeDue();
+    this.markAllDue();
     return { organisations: this.organisations, quotaBytes: this.quotaBytes, readState: readKvDocuments, index: this };
   }
 
@@ -73,7 +75,7 @@ export class DocumentFiles implements DocumentIndex {
     this.uploads.clear();
   }
 
-  makeDue(): void {
+  markAllDue(): void {
     for (const [key, row] of this.#rows) this.#rows.set(key, { ...row, dueAt: 0 });
   }
 
@@ -110,7 +112,7 @@ export class DocumentFiles implements DocumentIndex {
     return held.reduce((sum, { bytes }) => sum + bytes + FILE_OVERHEAD_BYTES, 0);
   }
 
-  hasRoom(): boolean {
+  hasSpace(): boolean {
     return true;
   }
 
@@ -132,9 +134,9 @@ export class DocumentFiles implements DocumentIndex {
   /** @returns undefined if the task fails */
   #run(task: DocumentTask): Uint8Array | undefined {
     if (task.kind === "read") {
-      if (this.misconduct === "wrongPieces") return cutPiece(new Uint8Array(task.file.bytes), task.piece);
+      if (this.misconduct === "wrongPieces") return slicePiece(new Uint8Array(task.file.bytes), task.piece);
       const content = this.held.get(toFileKey({ ...task.file, id: task.id }));
-      return content && cutPiece(content, task.piece);
+      return content && slicePiece(content, task.piece);
     }
     if (task.kind === "apply") {
       for (const map of [this.held, this.uploads, this.#partial, this.#rows])

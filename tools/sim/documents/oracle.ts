@@ -13,18 +13,18 @@ import {
   FILE_OVERHEAD_BYTES,
   type StoredFile,
 } from "../../../consensus/replica/documents/types.ts";
-import { featureOf } from "../../../consensus/replica/gossip/messages.ts";
+import { findFrameFeature } from "../../../consensus/replica/gossip/messages.ts";
 import type { Effect, Input } from "../../../consensus/replica/types.ts";
 import type { Lane } from "../../../net/types.ts";
 import type { Listener } from "../oracles/oracles.ts";
 import type { Simulation } from "../simulation.ts";
 import { RuleBroken } from "../violation.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
-import { cutPiece, toFileKey } from "./files.ts";
+import { slicePiece, toFileKey } from "./files.ts";
 import { readIrreversible } from "./state.ts";
 
 /** What the oracle knows of a node since its start. */
-interface Life {
+interface NodeSession {
   height: number;
   readonly erasedBefore: ReadonlySet<string>;
   /** Organisations for which the node has held. No quota binds them. */
@@ -33,7 +33,9 @@ interface Life {
 }
 
 export function readDocumentFrame(lane: Lane, frame: Uint8Array | undefined): DocumentMessage | undefined {
-  return frame && featureOf(lane, frame) === "documents/1" ? decodeDocumentMessage(frame.subarray(1)) : undefined;
+  return frame && findFrameFeature(lane, frame) === "documents/1"
+    ? decodeDocumentMessage(frame.subarray(1))
+    : undefined;
 }
 
 export class DocumentOracle implements Listener {
@@ -44,7 +46,7 @@ export class DocumentOracle implements Listener {
   readonly counts = { served: 0, fetched: 0, erased: 0, copies: 0 };
   readonly #simulation: Simulation;
   readonly #erased = new Set<string>();
-  readonly #lives = new Map<SimulatedNode, Life>();
+  readonly #lives = new Map<SimulatedNode, NodeSession>();
   readonly #queries = new Map<string, DocumentQuery & { readonly isSigned: boolean }>();
   readonly #searches = new Map<number, string>();
   /** Triples of node, organisation and document whose files were durable when that node confirmed them. */
@@ -55,46 +57,46 @@ export class DocumentOracle implements Listener {
     this.#simulation = simulation;
   }
 
-  started(node: SimulatedNode): void {
+  onStart(node: SimulatedNode): void {
     this.#lives.set(node, { height: -1, erasedBefore: new Set(this.#erased), own: new Set(), fetched: new Map() });
   }
 
-  stepped(node: SimulatedNode, input: Input, effects: readonly Effect[]): void {
+  onStep(node: SimulatedNode, input: Input, effects: readonly Effect[]): void {
     const life = this.#lives.get(node);
-    if (life === undefined || !this.#isJudged(node)) return;
-    if (input.kind === "received") this.#noteRequest(node, readDocumentFrame(input.lane, input.frame));
+    if (life === undefined || !this.#shouldCheck(node)) return;
+    if (input.kind === "received") this.#recordRequest(node, readDocumentFrame(input.lane, input.frame));
     if (input.kind === "findDocumentCopies") {
       this.#searches.set(input.request, input.id);
-      this.#noteDurable(node, input.id);
+      this.#recordDurable(node, input.id);
     }
     // The effects of a step that commits a block may rest on the state before it, which is gone.
     const isStateKnown = life.height === node.replica.ledger.irreversible.height;
     if (!isStateKnown) this.#onCommit(node, life);
     for (const effect of effects) {
-      if (effect.kind === "documentCopies") this.#judgeCopies(node, effect.request, effect.copies);
-      else if (effect.kind === "documentTask" && isStateKnown) this.#judgeTask(node, life, effect.task);
+      if (effect.kind === "documentCopies") this.#checkCopies(node, effect.request, effect.copies);
+      else if (effect.kind === "documentTask" && isStateKnown) this.#checkTask(node, life, effect.task);
       else if (effect.kind === "send") {
         const answer = readDocumentFrame(effect.lane, effect.parts[0]);
         if (answer?.kind !== "documentAnswer" || answer.data.length === 0) continue;
         const query = this.#queries.get(answer.request);
         if (query?.holder !== node.key) continue;
-        this.#noteDurable(node, query.id);
-        if (isStateKnown) this.#judgeAnswer(node, life, query);
+        this.#recordDurable(node, query.id);
+        if (isStateKnown) this.#checkResponse(node, life, query);
       }
     }
   }
 
   /** Finds a file that one of these nodes still has to fetch or to erase. They must agree on the chain. */
   findUnsettled(all: readonly SimulatedNode[]): RuleBroken | undefined {
-    const nodes = all.filter((node) => node.isUp && node.hostile === undefined && this.#isJudged(node));
+    const nodes = all.filter((node) => node.isUp && node.hostile === undefined && this.#shouldCheck(node));
     for (const node of nodes) {
       const state = readIrreversible(node.replica.ledger);
       for (const id of this.ids) {
         if (this.#erased.has(id) && node.documentFiles?.hasBytes(id) === true)
           return makeViolation("every holder deletes an erased document", id, node);
         if (!mayHold(node, state, id)) continue;
-        const sources = nodes.filter(({ key }) => listNaming(state, id, key).length > 0);
-        const lacking = state.findRecord(id)?.files.find(({ root }) => isOwed(node, sources, id, root));
+        const sources = nodes.filter(({ key }) => listRecipientsNamingNode(state, id, key).length > 0);
+        const lacking = state.findRecord(id)?.files.find(({ root }) => shouldFetchFile(node, sources, id, root));
         if (lacking !== undefined)
           return makeViolation("a holder gets every file that an honest holder has", `${id}/${lacking.root}`, node);
       }
@@ -102,12 +104,12 @@ export class DocumentOracle implements Listener {
     return undefined;
   }
 
-  #isJudged(node: SimulatedNode): boolean {
+  #shouldCheck(node: SimulatedNode): boolean {
     const { byzantineNodes, hasTooManyByzantine } = this.#simulation;
     return node.documentFiles !== undefined && !byzantineNodes.includes(node) && !hasTooManyByzantine;
   }
 
-  #onCommit(node: SimulatedNode, life: Life): void {
+  #onCommit(node: SimulatedNode, life: NodeSession): void {
     life.height = node.replica.ledger.irreversible.height;
     const state = readIrreversible(node.replica.ledger);
     for (const name of node.documentFiles?.organisations ?? [])
@@ -117,7 +119,7 @@ export class DocumentOracle implements Listener {
     for (const id of this.ids) if (state.findRecord(id)?.erased === true) this.#erased.add(id);
   }
 
-  #noteRequest(node: SimulatedNode, message: DocumentMessage | undefined): void {
+  #recordRequest(node: SimulatedNode, message: DocumentMessage | undefined): void {
     if (message?.kind !== "documentRequest" || message.query.holder !== node.key) return;
     const { query, signature } = message;
     const digest = hashQuery(this.#simulation.genesis.chainId, query);
@@ -125,32 +127,36 @@ export class DocumentOracle implements Listener {
     if (isSigned || !this.#queries.has(toHex(digest))) this.#queries.set(toHex(digest), { ...query, isSigned });
   }
 
-  #noteDurable({ key, replica, documentFiles }: SimulatedNode, id: string): void {
+  #recordDurable({ key, replica, documentFiles }: SimulatedNode, id: string): void {
     const { files = [], recipients = [], erased } = readIrreversible(replica.ledger).findRecord(id) ?? {};
     const isHeld = (index: number): boolean => documentFiles?.held.has(`${id}/${files[index]?.root}`) === true;
     for (const { organisation, file } of recipients)
       if (erased ?? (isHeld(0) && isHeld(file))) this.#confirmed.add(key + organisation + id);
   }
 
-  #judgeCopies(asker: SimulatedNode, request: number, copies: readonly DocumentCopy[]): void {
+  #checkCopies(asker: SimulatedNode, request: number, copies: readonly DocumentCopy[]): void {
     const id = this.#searches.get(request) ?? "";
     for (const { node, organisation } of copies) {
       this.counts.copies++;
       const holder = this.#simulation.node(this.#simulation.indexOf(node));
-      if (this.#isJudged(holder) && !this.#confirmed.has(node + organisation + id))
+      if (this.#shouldCheck(holder) && !this.#confirmed.has(node + organisation + id))
         throw makeViolation("a confirmed copy is durable", `${id} at node ${holder.index}`, asker);
     }
   }
 
-  #judgeAnswer(node: SimulatedNode, life: Life, { id, asker, isSigned }: DocumentQuery & { isSigned: boolean }): void {
+  #checkResponse(
+    node: SimulatedNode,
+    life: NodeSession,
+    { id, asker, isSigned }: DocumentQuery & { isSigned: boolean },
+  ): void {
     const state = readIrreversible(node.replica.ledger);
     this.counts.served++;
-    assertLive(node, life, state, id);
-    if (!isSigned || listNaming(state, id, asker).length === 0)
+    assertNotErased(node, life, state, id);
+    if (!isSigned || listRecipientsNamingNode(state, id, asker).length === 0)
       throw makeViolation("only a recipient's node is served", `${id} for ${asker}`, node);
   }
 
-  #judgeTask(node: SimulatedNode, life: Life, task: DocumentTask): void {
+  #checkTask(node: SimulatedNode, life: NodeSession, task: DocumentTask): void {
     const state = readIrreversible(node.replica.ledger);
     for (const id of task.kind === "apply" ? task.erased : []) {
       this.counts.erased++;
@@ -159,10 +165,10 @@ export class DocumentOracle implements Listener {
     if (task.kind !== "write" && task.kind !== "finish") return;
     const { id, payer } = task.file;
     const key = toFileKey(task.file);
-    assertLive(node, life, state, id);
+    assertNotErased(node, life, state, id);
     if (!mayHold(node, state, id)) throw makeViolation("only a recipient's node stores a file", key, node);
     if (task.kind === "write") {
-      if (equalBytes(task.data, cutPiece(this.contents.get(key) as Uint8Array, task.piece))) return;
+      if (equalBytes(task.data, slicePiece(this.contents.get(key) as Uint8Array, task.piece))) return;
       throw makeViolation("a node stores only the bytes that the chain names", key, node);
     }
     this.counts.fetched++;
@@ -174,24 +180,24 @@ export class DocumentOracle implements Listener {
   }
 }
 
-function assertLive(node: SimulatedNode, life: Life, state: DocumentState, id: string): void {
+function assertNotErased(node: SimulatedNode, life: NodeSession, state: DocumentState, id: string): void {
   if (life.erasedBefore.has(id) || state.findRecord(id)?.erased === true)
     throw makeViolation("an erased document is neither served nor stored", id, node);
 }
 
 /** Lists the recipients of a document that name a node. */
-function listNaming(state: DocumentState, id: string, node: string): string[] {
+function listRecipientsNamingNode(state: DocumentState, id: string, node: string): string[] {
   const names = state.findRecord(id)?.recipients.map(({ organisation }) => organisation) ?? [];
   const present = state.listOrganisations();
   return names.filter((name) => present.includes(name) && state.listNodes(name).includes(node));
 }
 
 function mayHold({ key, documentFiles }: SimulatedNode, state: DocumentState, id: string): boolean {
-  return listNaming(state, id, key).some((name) => documentFiles?.organisations.includes(name));
+  return listRecipientsNamingNode(state, id, key).some((name) => documentFiles?.organisations.includes(name));
 }
 
 /** Whether a node lacks a whole file that a source has, and that fits its quota. */
-function isOwed(
+function shouldFetchFile(
   { documentFiles }: SimulatedNode,
   sources: readonly SimulatedNode[],
   id: string,

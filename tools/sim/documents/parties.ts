@@ -13,9 +13,9 @@ import {
 } from "../../../consensus/replica/documents/messages.ts";
 import { encodeGossip } from "../../../consensus/replica/gossip/messages.ts";
 import type { Coroutine, Simulation } from "../simulation.ts";
-import { Dice } from "../world/dice.ts";
+import { SeededRandom } from "../world/seededRandom.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
-import { cutPiece, DocumentFiles, toFileKey } from "./files.ts";
+import { slicePiece, DocumentFiles, toFileKey } from "./files.ts";
 import { DocumentOracle, readDocumentFrame } from "./oracle.ts";
 import { DocumentEdit } from "./state.ts";
 
@@ -25,19 +25,19 @@ const EDIT_EVERY_MS = 400;
 /** Longest time until nodes at rest have fetched and erased everything, ms. A silent holder costs 10 s for a file. */
 const SETTLE_MS = 300_000;
 /** Interval at which clients meanwhile ask for their documents, which makes deferred files due, ms. */
-const ASK_EVERY_MS = 3_000;
+const REQUEST_EVERY_MS = 3_000;
 
 export class DocumentParties {
   readonly oracle: DocumentOracle;
   readonly #simulation: Simulation;
-  readonly #dice: Dice;
+  readonly #dice: SeededRandom;
   #searches = 0;
   #lastRequest: DocumentMessage | undefined;
 
   /** Gives each node its folder and one organisation, before any node starts. */
   constructor(simulation: Simulation) {
     this.#simulation = simulation;
-    this.#dice = Dice.stream(simulation.seed, "documents");
+    this.#dice = SeededRandom.stream(simulation.seed, "documents");
     this.oracle = new DocumentOracle(simulation);
     simulation.listeners.push(this.oracle);
     for (const node of simulation.nodes)
@@ -59,16 +59,16 @@ export class DocumentParties {
   /** Starts random transactions and requests, which continue until fault injection ends. */
   begin(): void {
     this.#simulation.listeners.push({
-      sent: (node, _to, lane, [frame]) => {
+      onSend: (node, _to, lane, [frame]) => {
         const message = readDocumentFrame(lane, frame);
         if (message?.kind === "documentRequest" && node.hostile === undefined) this.#lastRequest = message;
       },
     });
-    this.#actLater();
+    this.#scheduleAction();
   }
 
   /** Makes each organisation name as holders the nodes that are configured for it. */
-  nameNodes(edit: DocumentEdit): void {
+  assignHolderNodes(edit: DocumentEdit): void {
     for (const name of ORGANISATIONS) {
       const agreeing = this.#simulation.nodes.filter((node) => node.documentFiles?.organisations.includes(name));
       edit.setNodes(name, agreeing.map(({ key }) => key).slice(0, NODES_MAX));
@@ -106,7 +106,7 @@ export class DocumentParties {
     const { keys, genesis } = this.#simulation;
     const { key: holder } = this.#simulation.node(to);
     const route = { asker: node.key, holder, via: holder, path: 0, time: Math.floor(node.timeMs) };
-    const query = { ...route, file: 0, piece: 1, isProbe: false, nonce: this.#dice.seed(), ...given };
+    const query = { ...route, file: 0, piece: 1, isProbe: false, nonce: this.#dice.nextSeed(), ...given };
     const signature = keys.sign(node.key, hashQuery(genesis.chainId, query));
     send(node, to, { kind: "documentRequest", query, signature, ttl: DOCUMENT_HOPS_MAX });
   }
@@ -116,8 +116,8 @@ export class DocumentParties {
     const bound = this.#simulation.nowMs + SETTLE_MS;
     for (let open = this.oracle.findUnsettled(nodes); open !== undefined; open = this.oracle.findUnsettled(nodes)) {
       if (this.#simulation.nowMs >= bound) throw open;
-      for (const files of this.#listFolders()) files.makeDue();
-      yield* this.#simulation.advancing(ASK_EVERY_MS);
+      for (const files of this.#listFolders()) files.markAllDue();
+      yield* this.#simulation.sleep(REQUEST_EVERY_MS);
     }
   }
 
@@ -128,14 +128,14 @@ export class DocumentParties {
   #upload(at: SimulatedNode | undefined, id: string, by: string, bytes = 40): DocumentRecord["files"][number] {
     const content = new Uint8Array(bytes);
     for (let offset = 0; offset < bytes; offset += PART_BYTES)
-      content.set(sha256(utf8(`${this.#dice.seed()}`)).subarray(0, bytes - offset), offset);
-    const root = sha256Hex(cutPiece(content, 0));
+      content.set(sha256(utf8(`${this.#dice.nextSeed()}`)).subarray(0, bytes - offset), offset);
+    const root = sha256Hex(slicePiece(content, 0));
     this.oracle.contents.set(toFileKey({ id, root }), content);
     at?.documentFiles?.uploads.set(toFileKey({ id, root }), content);
     return { root, bytes, by };
   }
 
-  #actLater(): void {
+  #scheduleAction(): void {
     const { queue, faults, nodes, byzantineNodes } = this.#simulation;
     queue.schedule(queue.now + 1_000 * this.#dice.interval(EDIT_EVERY_MS), () => {
       if (faults.isOver) {
@@ -146,19 +146,19 @@ export class DocumentParties {
       const taking = nodes.filter(
         (node) => isAwake(node) && node.replica.isTimeKnown && !byzantineNodes.includes(node),
       );
-      if (taking.length > 0) this.#editSomehow(this.#dice.pick(taking));
-      for (const node of nodes) if (isAwake(node) && this.oracle.ids.length > 0) this.#askSomehow(node);
-      this.#actLater();
+      if (taking.length > 0) this.#submitRandomEdit(this.#dice.pick(taking));
+      for (const node of nodes) if (isAwake(node) && this.oracle.ids.length > 0) this.#sendRandomRequest(node);
+      this.#scheduleAction();
     });
   }
 
-  #editSomehow(node: SimulatedNode): void {
+  #submitRandomEdit(node: SimulatedNode): void {
     const { nodes, workload, profile } = this.#simulation;
     const dice = this.#dice;
     const edit = new DocumentEdit(node.replica.ledger);
     const present = edit.state.listOrganisations();
     const named = dice.shuffled(nodes.map(({ key }) => key)).slice(0, dice.integer(1, 4));
-    if (present.length === 0) this.nameNodes(edit);
+    if (present.length === 0) this.assignHolderNodes(edit);
     else if (dice.chance(0.1)) edit.setNodes(dice.pick(present), named);
     else if (present.length > 2 && dice.chance(0.04)) edit.removeOrganisation(dice.pick(present));
     const by = dice.pick(node.documentFiles?.organisations ?? ORGANISATIONS);
@@ -174,7 +174,7 @@ export class DocumentParties {
     workload.propose(node, edit.encode());
   }
 
-  #askSomehow(node: SimulatedNode): void {
+  #sendRandomRequest(node: SimulatedNode): void {
     const { nodes, byzantineNodes } = this.#simulation;
     const dice = this.#dice;
     const to = dice.pick(nodes).index;
@@ -190,5 +190,5 @@ export class DocumentParties {
 
 function send(node: SimulatedNode, to: number, message: DocumentMessage): void {
   const { lane, frame } = encodeGossip(message);
-  node.say(to, lane, [frame]);
+  node.sendFrame(to, lane, [frame]);
 }

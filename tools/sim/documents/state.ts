@@ -8,7 +8,7 @@ import type { StateView } from "../../../chain/execution/application.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
 import { readDocumentState, toStateKey } from "../../../src/application/documents/documentState.ts";
 import type { Key } from "../../../src/application/key.ts";
-import { decodeKvValue, encodeKvPayload, kvVersionOf, type Operation } from "../../../src/kv/kvPayload.ts";
+import { decodeKvValue, encodeKvPayload, readKvVersion, type Operation } from "../../../src/kv/kvPayload.ts";
 
 export function readKvDocuments(view: StateView): DocumentState {
   return readDocumentState({
@@ -21,7 +21,7 @@ export function readKvDocuments(view: StateView): DocumentState {
 }
 
 export function readIrreversible(ledger: Ledger): DocumentState {
-  return readKvDocuments(ledger.viewAfter(ledger.irreversible.height));
+  return readKvDocuments(ledger.getStateAfter(ledger.irreversible.height));
 }
 
 /** A transaction that fails if another one has changed the documents since the state on which it builds. */
@@ -35,7 +35,7 @@ export class DocumentEdit {
     this.state = readIrreversible(ledger);
     this.#last = this.state.readLastChange();
     const counter = ledger.read(toStateKey("documentCounters", "change"), "irreversible");
-    this.#version = counter === undefined ? 0 : kvVersionOf(counter);
+    this.#version = counter === undefined ? 0 : readKvVersion(counter);
   }
 
   setNodes(organisation: string, nodes: readonly string[]): void {

@@ -3,10 +3,10 @@ import { billMessage } from "../../../chain/block/bill.ts";
 import { type Header, headerMessage } from "../../../chain/block/header.ts";
 import { VIEW_MAX } from "../../../chain/constants.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
-import { configurationMessage, configurationOf } from "../../../chain/producers/configuration.ts";
-import { jointSets } from "../../../chain/producers/producerSets.ts";
+import { configurationMessage, toConfiguration } from "../../../chain/producers/configuration.ts";
+import { makeJointSets } from "../../../chain/producers/producerSets.ts";
 import { entryMessage } from "../../../consensus/bft/certificates.ts";
-import { type Base, type Content, forge } from "../byzantine/forgery.ts";
+import { type ParentBlock, type BlockContent, forgeBlock } from "../byzantine/forgery.ts";
 import { drawExtreme, drawInteger } from "./fields.ts";
 import { drawCertificate, type MemberSource } from "./memberSource.ts";
 import { drawTransaction } from "./transactions.ts";
@@ -18,7 +18,7 @@ const UNTIMELY_MS = 120_000;
  * Draws a branch in the place of a block: one extreme block, and ordinary ones that build on its values.
  * @param mayCommit false: a timely block gets a wrong state hash
  */
-export function drawBranch(source: MemberSource, replaced: BlockNode, mayCommit = true): Base["block"][] {
+export function drawBranch(source: MemberSource, replaced: BlockNode, mayCommit = true): ParentBlock["block"][] {
   const { dice, toolkit } = source;
   const { view, time, irreversibleHeight, configuration } = replaced.block.header;
   const { entry, proof } = replaced.block;
@@ -26,16 +26,19 @@ export function drawBranch(source: MemberSource, replaced: BlockNode, mayCommit 
   const plausible = { view, time, irreversibleHeight, configuration };
   const attached = { ...(entry && { entry }), ...(proof && { proof }) };
   const isBodyExtreme = dice.chance(0.4);
-  const { header } = forge(toolkit, parent, plausible, attached).block;
+  const { header } = forgeBlock(toolkit, parent, plausible, attached).block;
   const drawn = isBodyExtreme && dice.chance(0.7) ? plausible : drawFields(source, header);
   const isSpoiled = !mayCommit && Math.abs(drawn.time - time) < UNTIMELY_MS;
   const fields = { ...drawn, ...(isSpoiled && { stateHash: toolkit.chainId }) };
-  let top = forge(toolkit, parent, fields, { ...attached, ...(isBodyExtreme && drawContent(source, fields.time)) });
+  let top = forgeBlock(toolkit, parent, fields, {
+    ...attached,
+    ...(isBodyExtreme && drawContent(source, fields.time)),
+  });
   const blocks = [top.block];
   const { nextConfiguration } = top.block;
-  const sets = nextConfiguration && jointSets(replaced.sets.current, nextConfiguration, header.height);
-  for (let left = dice.pick([0, 4, 4]); left > 0 && hasRoomAbove(top.block.header); left--) {
-    top = forge(toolkit, top, sets && { configuration: sets.hash });
+  const sets = nextConfiguration && makeJointSets(replaced.sets.current, nextConfiguration, header.height);
+  for (let left = dice.pick([0, 4, 4]); left > 0 && canHaveChild(top.block.header); left--) {
+    top = forgeBlock(toolkit, top, sets && { configuration: sets.hash });
     blocks.push(top.block);
   }
   return blocks;
@@ -58,21 +61,21 @@ function drawFields(source: MemberSource, header: Header): Omit<Header, "transac
   return { ...free, view: Math.min(free.view, VIEW_MAX) };
 }
 
-function drawContent(source: MemberSource, time: number): Content {
+function drawContent(source: MemberSource, time: number): BlockContent {
   const { dice } = source;
-  const draw = dice.pick<() => Content>([
+  const draw = dice.pick<() => BlockContent>([
     () => ({ transactions: Array.from({ length: dice.pick([1, 3]) }, () => drawTransaction(source, time)) }),
     () => ({ entry: entryMessage.encode(drawExtreme(source, entryMessage)) }),
     () => ({ bill: billMessage.encode(drawExtreme(source, billMessage)) }),
     () => ({ proof: drawCertificate(source) }),
     () => {
-      const nextConfiguration = configurationOf(drawExtreme(source, configurationMessage));
+      const nextConfiguration = toConfiguration(drawExtreme(source, configurationMessage));
       return { ...(nextConfiguration && { nextConfiguration }) };
     },
   ]);
   return draw();
 }
 
-function hasRoomAbove({ height, time }: Header): boolean {
+function canHaveChild({ height, time }: Header): boolean {
   return Math.max(height, time) < Number.MAX_SAFE_INTEGER;
 }

@@ -7,12 +7,12 @@ import type { Field, FieldType, Message } from "../../../base/codec.ts";
 import { TIME_MAX_MS, VIEW_MAX } from "../../../chain/constants.ts";
 import { VERSION_MAX } from "../../../chain/versions.ts";
 import type { Shape } from "../../../consensus/replica/gossip/jsonShape.ts";
-import type { Dice } from "../world/dice.ts";
+import type { SeededRandom } from "../world/seededRandom.ts";
 import { drawExtremeBytes, drawExtremeText } from "./payloads.ts";
 
 /** Supplies plausible field values. An extreme message needs them, or its receiver drops it at the first check. */
 export interface FieldSource {
-  readonly dice: Dice;
+  readonly dice: SeededRandom;
   /** Size of the longest bytes and texts that are drawn. */
   readonly maxBytes: number;
   /** Distances from a plausible number at which a rule changes its answer, such as the limits in force. */
@@ -94,7 +94,7 @@ function drawField(source: FieldSource, field: Field<unknown>, value: unknown): 
 }
 
 /** Draws a list whose elements all differ, or are all the same. */
-function drawList(dice: Dice, count: number, draw: (index: number) => unknown): unknown[] {
+function drawList(dice: SeededRandom, count: number, draw: (index: number) => unknown): unknown[] {
   const repeated = count > 0 && dice.chance(0.5) ? draw(0) : undefined;
   return Array.from({ length: count }, (_, index) => repeated ?? draw(index));
 }
@@ -121,11 +121,11 @@ function drawElement(source: FieldSource, type: FieldType, value = makeElement(s
 }
 
 function drawHash({ dice, hashes }: FieldSource): string {
-  return dice.pick(["0".repeat(64), "f".repeat(64), dice.pick(hashes), dice.seed().toString(16).padStart(64, "0")]);
+  return dice.pick(["0".repeat(64), "f".repeat(64), dice.pick(hashes), dice.nextSeed().toString(16).padStart(64, "0")]);
 }
 
 /** Draws JSON of a shape. An object keeps some members of `value`, and so does a text that has a form of its own. */
-export function drawShaped<T>(source: FieldSource, shape: Shape<T>, value?: T): T {
+export function drawJsonForShape<T>(source: FieldSource, shape: Shape<T>, value?: T): T {
   const { dice } = source;
   const { bounds } = shape;
   switch (bounds.kind) {
@@ -136,12 +136,12 @@ export function drawShaped<T>(source: FieldSource, shape: Shape<T>, value?: T): 
       return texts.find((text) => shape.read(text) !== undefined) as T;
     }
     case "list":
-      return drawList(dice, dice.pick([0, 1, bounds.maxCount]), () => drawShaped(source, bounds.element)) as T;
+      return drawList(dice, dice.pick([0, 1, bounds.maxCount]), () => drawJsonForShape(source, bounds.element)) as T;
     case "object": {
       const members = Object.entries(shape.members ?? {}).map(([name, member]) => {
         const given = (value as Members | undefined)?.[name];
         const isKept = (given !== undefined || member.isOptional === true) && dice.chance(0.6);
-        return [name, isKept ? given : drawShaped(source, member, given)];
+        return [name, isKept ? given : drawJsonForShape(source, member, given)];
       });
       return Object.fromEntries(members) as T;
     }

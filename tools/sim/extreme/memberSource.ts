@@ -1,21 +1,21 @@
 /** Tells the generator of extreme data what a member knows of its chain, and signs the results with that member's key. */
-import { hexBytes } from "../../../base/bytes.ts";
+import { fromTrustedHex } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
-import { headerMessage, refOf } from "../../../chain/block/header.ts";
-import { signingDigest } from "../../../chain/block/signing.ts";
+import { headerMessage, toBlockRef } from "../../../chain/block/header.ts";
+import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import { LIMIT_RANGES } from "../../../chain/constants.ts";
-import { CLAUSE, clausesText, keptLongerMs } from "../../../chain/producers/clauses.ts";
+import { CLAUSE, formatClauses, getWindowExtensionMs } from "../../../chain/producers/clauses.ts";
 import { configurationMessage } from "../../../chain/producers/configuration.ts";
 import {
-  approvalDigest,
+  computeApprovalDigest,
   PRODUCER_SET_KEY,
   type ProducerChange,
   readProducerSetRecord,
 } from "../../../chain/producers/producerChange.ts";
 import { quorumCertificateMessage } from "../../../consensus/bft/certificates.ts";
-import { type SignedVote, type ViewChange, viewChangeDigest } from "../../../consensus/bft/messages.ts";
-import { decisionDigest, type SignedDecision } from "../../../consensus/replica/membership/followerList.ts";
-import { rootDigest, type SignedRoot } from "../../../consensus/snapshotProof.ts";
+import { type SignedVote, type ViewChange, hashViewChange } from "../../../consensus/bft/messages.ts";
+import { hashDecision, type SignedDecision } from "../../../consensus/replica/membership/followerList.ts";
+import { hashSnapshotRoot, type SignedRoot } from "../../../consensus/snapshotProof.ts";
 import { snapshotOfferMessage } from "../../../consensus/sync/bulk/snapshotMessages.ts";
 import { nodeAddressesMessage } from "../../../net/transport/addressMessages.ts";
 import type { ByzantineToolkit } from "../byzantine/toolkit.ts";
@@ -34,7 +34,7 @@ export function makeMemberSource(toolkit: ByzantineToolkit, maxBytes: number): M
     toolkit,
     dice: toolkit.dice,
     maxBytes,
-    distances: [...limits, keptLongerMs(head.setsAfter.current)],
+    distances: [...limits, getWindowExtensionMs(head.setsAfter.current)],
     hashes: [head.id, committed.id, toolkit.genesis.id, toolkit.chainId, head.sets.hash, ...head.setsAfter.members],
     suggest: (message, field) => (SUGGESTIONS[`${message}.${field}`] ?? SUGGESTIONS[field])?.(source),
     sign: (message, value) => ({ ...value, ...SIGNATURES[message]?.(toolkit, value as never) }),
@@ -42,33 +42,33 @@ export function makeMemberSource(toolkit: ByzantineToolkit, maxBytes: number): M
   return source;
 }
 
-type Suggestion = (source: MemberSource) => unknown;
+type FieldSuggester = (source: MemberSource) => unknown;
 
-const ownKey: Suggestion = ({ toolkit }) => toolkit.key;
-const ownIndex: Suggestion = ({ toolkit }) => Math.max(0, toolkit.ledger.head.sets.members.indexOf(toolkit.key));
-const ownTime: Suggestion = ({ toolkit }) => toolkit.timeMs;
-const committedHeight: Suggestion = ({ toolkit }) => toolkit.ledger.committed.height;
+const getOwnKey: FieldSuggester = ({ toolkit }) => toolkit.key;
+const getOwnIndex: FieldSuggester = ({ toolkit }) => Math.max(0, toolkit.ledger.head.sets.members.indexOf(toolkit.key));
+const getOwnTime: FieldSuggester = ({ toolkit }) => toolkit.timeMs;
+const getCommittedHeight: FieldSuggester = ({ toolkit }) => toolkit.ledger.committed.height;
 
 /** Plausible values, by `Message.field` or by the field alone. Bytes that hold another message may hold an extreme one. */
-const SUGGESTIONS: Readonly<Record<string, Suggestion>> = {
+const SUGGESTIONS: Readonly<Record<string, FieldSuggester>> = {
   view: ({ toolkit, dice }) => toolkit.ledger.head.view + dice.below(2),
   height: ({ toolkit, dice }) => toolkit.ledger.head.height + dice.below(2),
   id: ({ toolkit }) => toolkit.ledger.head.id,
-  highQc: ({ toolkit }) => refOf(toolkit.ledger.committed),
-  irreversibleHeight: committedHeight,
-  to: committedHeight,
-  anchorHeight: committedHeight,
+  highQc: ({ toolkit }) => toBlockRef(toolkit.ledger.committed),
+  irreversibleHeight: getCommittedHeight,
+  to: getCommittedHeight,
+  anchorHeight: getCommittedHeight,
   anchorId: ({ toolkit }) => toolkit.ledger.committed.id,
-  signer: ownKey,
-  producer: ownKey,
-  node: ownKey,
-  asker: ownKey,
-  "VoteSignature.signer": ownIndex,
-  "TimeoutReport.signer": ownIndex,
-  at: ownTime,
-  time: ownTime,
-  sequence: ownTime,
-  "ClockReading.clock": ownTime,
+  signer: getOwnKey,
+  producer: getOwnKey,
+  node: getOwnKey,
+  asker: getOwnKey,
+  "VoteSignature.signer": getOwnIndex,
+  "TimeoutReport.signer": getOwnIndex,
+  at: getOwnTime,
+  time: getOwnTime,
+  sequence: getOwnTime,
+  "ClockReading.clock": getOwnTime,
   addresses: () => ["/ip4/127.0.0.1/tcp/1"],
   base: ({ toolkit }) => toolkit.ledger.head.setsAfter.current.hash,
   changesBefore: ({ toolkit }) => readProducerSetRecord(toolkit.ledger.read(PRODUCER_SET_KEY, "head")).changes,
@@ -107,40 +107,40 @@ function drawClauses(source: MemberSource): string {
   const kind = dice.pick([...Object.values(CLAUSE), CLAUSE.limit, CLAUSE.limit]);
   const subject = dice.chance(0.2) ? word : kind === CLAUSE.limit ? limit : dice.pick(hashes);
   const value = dice.pick([dice.pick(range), drawInteger(source, dice.pick(range)), dice.pick(hashes), word, ""]);
-  return clausesText([[kind.endsWith("/") ? kind + subject : kind, String(value)]]);
+  return formatClauses([[kind.endsWith("/") ? kind + subject : kind, String(value)]]);
 }
 
-type Signing = (toolkit: ByzantineToolkit, value: never) => object;
+type FieldSigner = (toolkit: ByzantineToolkit, value: never) => object;
 
-const signViewChange: Signing = (toolkit, { viewChange }: { viewChange: ViewChange }) => ({
-  signature: toolkit.sign(viewChangeDigest(toolkit.chainId, viewChange)),
+const signViewChange: FieldSigner = (toolkit, { viewChange }: { viewChange: ViewChange }) => ({
+  signature: toolkit.sign(hashViewChange(toolkit.chainId, viewChange)),
 });
-const signSeqno: Signing = (toolkit, { seqno }: { seqno: Uint8Array }) => ({
-  signature: toolkit.sign(signingDigest("seqno", toolkit.chainId, seqno)),
+const signSeqno: FieldSigner = (toolkit, { seqno }: { seqno: Uint8Array }) => ({
+  signature: toolkit.sign(computeSigningDigest("seqno", toolkit.chainId, seqno)),
 });
 
 /** The signed fields of each message that carries a signature of its other fields. */
-const SIGNATURES: Readonly<Record<string, Signing>> = {
-  SignedVote: (toolkit, { commit, vote }: SignedVote) => toolkit.vote(commit, vote),
+const SIGNATURES: Readonly<Record<string, FieldSigner>> = {
+  SignedVote: (toolkit, { commit, vote }: SignedVote) => toolkit.signVote(commit, vote),
   SignedViewChange: signViewChange,
   LessReported: signViewChange,
   RouteUpdate: signSeqno,
   SeqnoRequest: signSeqno,
   SignedHeader: (toolkit, { header }: { header: Uint8Array }) => ({
-    signature: toolkit.sign(signingDigest("block", toolkit.chainId, hexBytes(sha256Hex(header)))),
+    signature: toolkit.sign(computeSigningDigest("block", toolkit.chainId, fromTrustedHex(sha256Hex(header)))),
   }),
   AddressRecord: (toolkit, { content }: { content: Uint8Array }) => ({
-    signature: toolkit.sign(signingDigest("addresses", toolkit.chainId, content)),
+    signature: toolkit.sign(computeSigningDigest("addresses", toolkit.chainId, content)),
   }),
   SignedSnapshotRoot: (toolkit, { root, signatures }: SignedRoot) => {
-    const own = { signer: toolkit.key, signature: toolkit.sign(rootDigest(toolkit.chainId, root)) };
+    const own = { signer: toolkit.key, signature: toolkit.sign(hashSnapshotRoot(toolkit.chainId, root)) };
     return { signatures: signatures.map(() => own) };
   },
   FollowerDecision: (toolkit, decision: SignedDecision) => ({
-    signature: toolkit.sign(decisionDigest(toolkit.chainId, decision)),
+    signature: toolkit.sign(hashDecision(toolkit.chainId, decision)),
   }),
   ProducerChange: (toolkit, { proposal, approvals }: ProducerChange) => {
-    const own = { producer: toolkit.key, signature: toolkit.sign(approvalDigest(toolkit.chainId, proposal)) };
+    const own = { producer: toolkit.key, signature: toolkit.sign(computeApprovalDigest(toolkit.chainId, proposal)) };
     return { approvals: decidesAlone(toolkit) ? [] : approvals.map(() => own) };
   },
 };

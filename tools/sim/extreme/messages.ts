@@ -5,7 +5,7 @@
 import { concatBytes, utf8 } from "../../../base/bytes.ts";
 import type { Message } from "../../../base/codec.ts";
 import { encodeList } from "../../../chain/block/byteList.ts";
-import { signingDigest } from "../../../chain/block/signing.ts";
+import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import { producerChangeMessage } from "../../../chain/producers/producerChange.ts";
 import { evidenceMessage } from "../../../consensus/bft/evidence.ts";
 import { votesMessage } from "../../../consensus/bft/messages.ts";
@@ -18,7 +18,7 @@ import { signedRootMessage } from "../../../consensus/snapshotProof.ts";
 import { historyPieceMessage, historyRequestMessage } from "../../../consensus/sync/bulk/historyMessages.ts";
 import { rangeProofMessage, rangeRequestMessage } from "../../../consensus/sync/bulk/range.ts";
 import { snapshotPieceMessage, snapshotRequestMessage } from "../../../consensus/sync/bulk/snapshotMessages.ts";
-import { proofRequestMessage, proofResponseMessage } from "../../../consensus/sync/missingProof.ts";
+import { proofRequestMessage, proofResponseMessage } from "../../../consensus/sync/catchUpProof.ts";
 import { KIND as ADDRESSES_KIND, addressRecordsMessage } from "../../../net/transport/addressMessages.ts";
 import { encodeEnvelope, envelopeMessage } from "../../../net/transport/envelope.ts";
 import * as routes from "../../../net/transport/routeMessages.ts";
@@ -30,10 +30,10 @@ import {
 } from "../../../consensus/replica/documents/messages.ts";
 import * as tree from "../../../net/transport/treeMessages.ts";
 import { FRAME_BYTES, type Lane } from "../../../net/types.ts";
-import { payloadIn } from "../byzantine/messages.ts";
-import type { ByzantineToolkit, Parts } from "../byzantine/toolkit.ts";
+import { decodeFramePayload } from "../byzantine/messages.ts";
+import type { ByzantineToolkit, FrameParts } from "../byzantine/toolkit.ts";
 import { drawBranch } from "./blocks.ts";
-import { drawExtreme, drawInteger, drawShaped } from "./fields.ts";
+import { drawExtreme, drawInteger, drawJsonForShape } from "./fields.ts";
 import { drawCertificate, type MemberSource } from "./memberSource.ts";
 import { drawExtremeBytes, drawExtremeText } from "./payloads.ts";
 import { drawTransaction } from "./transactions.ts";
@@ -42,29 +42,29 @@ export type ExtremeKind = MessageKind | routes.RoutingMessage["kind"] | tree.Tre
 
 interface Frame {
   readonly lane: Lane;
-  readonly parts: Parts;
+  readonly parts: FrameParts;
 }
 /** @param content the content of a real message of this kind, used as the plausible value */
 type DrawFrame = (source: MemberSource, to: number, content?: unknown) => Frame;
 type DrawBytes = (source: MemberSource, content?: unknown) => Uint8Array;
 
-function encoding<T>(codec: Message<T>, encode: (value: T, source: MemberSource) => Uint8Array): DrawBytes {
+function makeBytesDrawer<T>(codec: Message<T>, encode: (value: T, source: MemberSource) => Uint8Array): DrawBytes {
   return (source, content) => encode(drawExtreme(source, codec, content as T | undefined), source);
 }
 
-function prefixed<T>(firstByte: number, codec: Message<T>): DrawBytes {
-  return encoding(codec, (value) => codec.encodeAs(firstByte, value));
+function makePrefixedDrawer<T>(firstByte: number, codec: Message<T>): DrawBytes {
+  return makeBytesDrawer(codec, (value) => codec.encodeAs(firstByte, value));
 }
 
-function streamed(draw: DrawBytes): DrawFrame {
+function toChainFrame(draw: DrawBytes): DrawFrame {
   return (source, _, content) => ({ lane: "chain", parts: [draw(source, content)] });
 }
 
 /** Wraps drawn bytes in an envelope. Some envelopes are extreme too, go to a third node, or take the other lane. */
-function enveloped(lane: Lane, draw: DrawBytes, broadcast = false): DrawFrame {
+function toEnvelopeFrame(lane: Lane, draw: DrawBytes, broadcast = false): DrawFrame {
   return (source, to, content) => {
     const { dice, toolkit } = source;
-    const destinations = broadcast ? [] : [toolkit.keyOf(dice.chance(0.1) ? dice.pick(toolkit.others) : to)];
+    const destinations = broadcast ? [] : [toolkit.getNodeKey(dice.chance(0.1) ? dice.pick(toolkit.others) : to)];
     const plausible = { source: toolkit.key, destinations, ttl: 8, broadcast };
     const envelope = dice.chance(0.1) ? drawExtreme(source, envelopeMessage, plausible) : plausible;
     const parts = encodeEnvelope(envelope, draw(source, content));
@@ -72,36 +72,36 @@ function enveloped(lane: Lane, draw: DrawBytes, broadcast = false): DrawFrame {
   };
 }
 
-function gossiped(draw: (source: MemberSource) => GossipMessage): DrawFrame {
+function toGossipFrame(draw: (source: MemberSource) => GossipMessage): DrawFrame {
   return (source) => {
     const { lane, frame } = encodeGossip(draw(source));
     return { lane, parts: [frame] };
   };
 }
 
-function blockRow(isRequested: boolean): DrawFrame {
+function makeBlockRow(isRequested: boolean): DrawFrame {
   return (source) => {
     const { toolkit, dice } = source;
     return {
       lane: "chain",
-      parts: toolkit.blockFrame(dice.pick(drawBranch(source, toolkit.ledger.head)), isRequested),
+      parts: toolkit.encodeBlockFrame(dice.pick(drawBranch(source, toolkit.ledger.head)), isRequested),
     };
   };
 }
 
-function signedRow(kind: wire.SignedContentKind): DrawFrame {
+function makeSignedRow(kind: wire.SignedContentKind): DrawFrame {
   const sign = (content: unknown, source: MemberSource): Uint8Array => {
     const attachment = kind === "viewChange" || source.dice.chance(0.2) ? drawCertificate(source) : undefined;
-    return source.toolkit.signed({ kind, content } as wire.SignedContent, attachment);
+    return source.toolkit.signMessage({ kind, content } as wire.SignedContent, attachment);
   };
-  return enveloped("urgent", encoding<unknown>(wire.SIGNED[kind].codec, sign));
+  return toEnvelopeFrame("urgent", makeBytesDrawer<unknown>(wire.SIGNED_CONTENT_KINDS[kind].codec, sign));
 }
 
-function noticeRow(kind: NoticeKind): DrawFrame {
-  const draw = encoding(NOTICES[kind].codec, (content, { toolkit }) =>
+function makeNoticeRow(kind: NoticeKind): DrawFrame {
+  const draw = makeBytesDrawer(NOTICES[kind].codec, (content, { toolkit }) =>
     wire.encodeNotice(toolkit.chainId, { ...content, kind, signer: toolkit.key }, (digest) => toolkit.sign(digest)),
   );
-  return enveloped("urgent", draw, true);
+  return toEnvelopeFrame("urgent", draw, true);
 }
 
 function makeRows<Kind extends string>(table: Record<Kind, unknown>, row: (kind: Kind) => DrawFrame) {
@@ -111,8 +111,8 @@ function makeRows<Kind extends string>(table: Record<Kind, unknown>, row: (kind:
 function drawReport(source: MemberSource): GossipMessage {
   const { toolkit } = source;
   const plausible = { at: toolkit.timeMs, name: "", version: "", height: toolkit.ledger.head.height, problems: [] };
-  const content = utf8(JSON.stringify(drawShaped(source, reportShape, plausible)));
-  const signature = toolkit.sign(signingDigest("nodeReport", toolkit.chainId, content));
+  const content = utf8(JSON.stringify(drawJsonForShape(source, reportShape, plausible)));
+  const signature = toolkit.sign(computeSigningDigest("nodeReport", toolkit.chainId, content));
   return { kind: "report", signer: toolkit.key, content, signature };
 }
 
@@ -126,19 +126,21 @@ function drawProposal(source: MemberSource): GossipMessage {
   const signer = { publicKey: toolkit.key, sign: (digest: Uint8Array) => toolkit.sign(digest) };
   const expiring = dice.chance(0.7) ? { ...proposal, expiresAt } : proposal;
   const change = source.sign(producerChangeMessage.name, { proposal: expiring, approvals });
-  const opened = proposals.opened(chainId, expiring, { openedAt, expiresAt }, signer);
+  const opened = proposals.createSignedProposal(chainId, expiring, { openedAt, expiresAt }, signer);
   const signed = proposals.withApprovals(opened, change.approvals);
   return { kind: "proposal", signed: dice.chance(0.2) ? proposals.withWithdrawal(chainId, signed, signer) : signed };
 }
 
-const drawEvidence = encoding(evidenceMessage, (value) => wire.encodeEvidencePayload(evidenceMessage.encode(value)));
-const drawReadIndex = encoding(wire.readIndexMessage, ({ number }) => wire.encodeReadIndex(number));
-const drawReadIndexReply = encoding(wire.readIndexReplyMessage, (answer, { toolkit }) =>
+const drawEvidence = makeBytesDrawer(evidenceMessage, (value) =>
+  wire.encodeEvidencePayload(evidenceMessage.encode(value)),
+);
+const drawReadIndex = makeBytesDrawer(wire.readIndexMessage, ({ number }) => wire.encodeReadIndex(number));
+const drawReadIndexReply = makeBytesDrawer(wire.readIndexReplyMessage, (answer, { toolkit }) =>
   wire.encodeReadIndexReply(toolkit.chainId, toolkit.key, answer, (digest) => toolkit.sign(digest)),
 );
-const drawProofRequest = encoding(proofRequestMessage, ({ above }) => wire.encodeProofRequest(above));
-const drawProofResponse = encoding(proofResponseMessage, ({ steps }) => wire.encodeProofResponse(steps));
-const drawRange = encoding(rangeProofMessage, (proof, source) =>
+const drawProofRequest = makeBytesDrawer(proofRequestMessage, ({ above }) => wire.encodeProofRequest(above));
+const drawProofResponse = makeBytesDrawer(proofResponseMessage, ({ steps }) => wire.encodeProofResponse(steps));
+const drawRange = makeBytesDrawer(rangeProofMessage, (proof, source) =>
   wire.encodeRangeResponsePayload(drawBranch(source, source.toolkit.ledger.committed), proof),
 );
 const drawForward: DrawBytes = (source) =>
@@ -147,54 +149,54 @@ const drawForward: DrawBytes = (source) =>
   );
 
 export const EXTREME_MESSAGES: Readonly<Record<ExtremeKind, DrawFrame>> = {
-  ...makeRows(wire.SIGNED, signedRow),
-  ...makeRows(NOTICES, noticeRow),
-  hello: streamed(encoding(wire.helloMessage, wire.encodeHello)),
-  block: blockRow(false),
-  blockResponse: blockRow(true),
-  blockRequest: streamed(encoding(wire.blockRequestMessage, ({ id }) => wire.encodeBlockRequest(id))),
-  blockAnnouncement: streamed(
-    encoding(wire.blockAnnouncementMessage, ({ block }) => wire.encodeBlockAnnouncement(block)),
+  ...makeRows(wire.SIGNED_CONTENT_KINDS, makeSignedRow),
+  ...makeRows(NOTICES, makeNoticeRow),
+  hello: toChainFrame(makeBytesDrawer(wire.helloMessage, wire.encodeHello)),
+  block: makeBlockRow(false),
+  blockResponse: makeBlockRow(true),
+  blockRequest: toChainFrame(makeBytesDrawer(wire.blockRequestMessage, ({ id }) => wire.encodeBlockRequest(id))),
+  blockAnnouncement: toChainFrame(
+    makeBytesDrawer(wire.blockAnnouncementMessage, ({ block }) => wire.encodeBlockAnnouncement(block)),
   ),
-  votes: enveloped("urgent", encoding(votesMessage, wire.encodeVotes)),
-  certificate: enveloped("urgent", (source) => wire.encodeCertificatePayload(drawCertificate(source))),
-  evidence: enveloped("urgent", drawEvidence),
-  transactionForward: enveloped("bulk", drawForward),
-  readIndex: enveloped("urgent", drawReadIndex),
-  readIndexReply: enveloped("urgent", drawReadIndexReply),
-  rangeRequest: enveloped("urgent", encoding(rangeRequestMessage, wire.encodeRangeRequestPayload)),
-  rangeResponse: enveloped("bulk", drawRange),
-  proofRequest: enveloped("urgent", drawProofRequest),
-  proofResponse: enveloped("bulk", drawProofResponse),
-  snapshotRoot: enveloped("urgent", encoding(signedRootMessage, wire.encodeSnapshotRoot)),
-  snapshotRequest: enveloped("urgent", encoding(snapshotRequestMessage, wire.encodeSnapshotRequest)),
-  snapshotPiece: enveloped("bulk", encoding(snapshotPieceMessage, wire.encodeSnapshotPiece)),
-  historyRequest: enveloped("bulk", encoding(historyRequestMessage, wire.encodeHistoryRequest)),
-  historyPiece: enveloped("bulk", encoding(historyPieceMessage, wire.encodeHistoryPiece)),
-  addresses: enveloped("urgent", prefixed(ADDRESSES_KIND, addressRecordsMessage)),
-  updates: enveloped("urgent", prefixed(routes.KIND.updates, routes.routeUpdatesMessage)),
-  routeRequest: enveloped("urgent", prefixed(routes.KIND.routeRequest, routes.routeRequestMessage)),
-  seqnoRequest: enveloped("urgent", prefixed(routes.KIND.seqnoRequest, routes.seqnoRequestMessage)),
-  announcement: enveloped("urgent", prefixed(tree.KIND.announcement, tree.announcementMessage)),
-  graft: enveloped("urgent", prefixed(tree.KIND.graft, tree.graftMessage)),
-  prune: enveloped("urgent", prefixed(tree.KIND.prune, tree.pruneMessage)),
-  report: gossiped(drawReport),
-  proposal: gossiped(drawProposal),
-  position: gossiped(({ dice }) => ({ kind: "position", position: drawExtremeText(dice, 100) })),
-  codeRequest: gossiped(({ dice, hashes }) => ({ kind: "codeRequest", code: dice.pick(hashes) })),
-  documentRequest: gossiped((source) => {
+  votes: toEnvelopeFrame("urgent", makeBytesDrawer(votesMessage, wire.encodeVotes)),
+  certificate: toEnvelopeFrame("urgent", (source) => wire.encodeCertificatePayload(drawCertificate(source))),
+  evidence: toEnvelopeFrame("urgent", drawEvidence),
+  transactionForward: toEnvelopeFrame("bulk", drawForward),
+  readIndex: toEnvelopeFrame("urgent", drawReadIndex),
+  readIndexReply: toEnvelopeFrame("urgent", drawReadIndexReply),
+  rangeRequest: toEnvelopeFrame("urgent", makeBytesDrawer(rangeRequestMessage, wire.encodeRangeRequestPayload)),
+  rangeResponse: toEnvelopeFrame("bulk", drawRange),
+  proofRequest: toEnvelopeFrame("urgent", drawProofRequest),
+  proofResponse: toEnvelopeFrame("bulk", drawProofResponse),
+  snapshotRoot: toEnvelopeFrame("urgent", makeBytesDrawer(signedRootMessage, wire.encodeSnapshotRoot)),
+  snapshotRequest: toEnvelopeFrame("urgent", makeBytesDrawer(snapshotRequestMessage, wire.encodeSnapshotRequest)),
+  snapshotPiece: toEnvelopeFrame("bulk", makeBytesDrawer(snapshotPieceMessage, wire.encodeSnapshotPiece)),
+  historyRequest: toEnvelopeFrame("bulk", makeBytesDrawer(historyRequestMessage, wire.encodeHistoryRequest)),
+  historyPiece: toEnvelopeFrame("bulk", makeBytesDrawer(historyPieceMessage, wire.encodeHistoryPiece)),
+  addresses: toEnvelopeFrame("urgent", makePrefixedDrawer(ADDRESSES_KIND, addressRecordsMessage)),
+  updates: toEnvelopeFrame("urgent", makePrefixedDrawer(routes.KIND.updates, routes.routeUpdatesMessage)),
+  routeRequest: toEnvelopeFrame("urgent", makePrefixedDrawer(routes.KIND.routeRequest, routes.routeRequestMessage)),
+  seqnoRequest: toEnvelopeFrame("urgent", makePrefixedDrawer(routes.KIND.seqnoRequest, routes.seqnoRequestMessage)),
+  announcement: toEnvelopeFrame("urgent", makePrefixedDrawer(tree.KIND.announcement, tree.announcementMessage)),
+  graft: toEnvelopeFrame("urgent", makePrefixedDrawer(tree.KIND.graft, tree.graftMessage)),
+  prune: toEnvelopeFrame("urgent", makePrefixedDrawer(tree.KIND.prune, tree.pruneMessage)),
+  report: toGossipFrame(drawReport),
+  proposal: toGossipFrame(drawProposal),
+  position: toGossipFrame(({ dice }) => ({ kind: "position", position: drawExtremeText(dice, 100) })),
+  codeRequest: toGossipFrame(({ dice, hashes }) => ({ kind: "codeRequest", code: dice.pick(hashes) })),
+  documentRequest: toGossipFrame((source) => {
     const { toolkit, dice } = source;
-    const holder = toolkit.keyOf(dice.pick(toolkit.others));
+    const holder = toolkit.getNodeKey(dice.pick(toolkit.others));
     const drawn = { ...drawExtreme(source, documentQueryMessage, undefined), asker: toolkit.key };
     const query = dice.chance(0.2) ? drawn : { ...drawn, holder, time: Math.floor(toolkit.node.timeMs) };
     const signature = toolkit.sign(hashQuery(toolkit.chainId, query));
     return { kind: "documentRequest", query, signature, ttl: dice.integer(0, DOCUMENT_HOPS_MAX) };
   }),
-  documentAnswer: gossiped((source) => ({
+  documentAnswer: toGossipFrame((source) => ({
     kind: "documentAnswer",
     ...drawExtreme(source, documentAnswerMessage, undefined),
   })),
-  codeResponse: gossiped(({ dice, hashes, maxBytes }) => ({
+  codeResponse: toGossipFrame(({ dice, hashes, maxBytes }) => ({
     kind: "codeResponse",
     code: dice.pick(hashes),
     file: drawExtremeBytes(dice, maxBytes),
@@ -204,11 +206,12 @@ export const EXTREME_MESSAGES: Readonly<Record<ExtremeKind, DrawFrame>> = {
 /** Draws a message, and sends it if a real link would take it. */
 export function sendExtreme(source: MemberSource, kind: ExtremeKind, to: number, content?: unknown): void {
   const { lane, parts } = EXTREME_MESSAGES[kind](source, to, content);
-  if (parts.reduce((sum, { length }) => sum + length, 0) <= FRAME_BYTES[lane]) source.toolkit.node.say(to, lane, parts);
+  if (parts.reduce((sum, { length }) => sum + length, 0) <= FRAME_BYTES[lane])
+    source.toolkit.node.sendFrame(to, lane, parts);
 }
 
 /** Reads a true message whose receiver checks it against an earlier one, so that an extreme one can take its place. */
-export function readAnswer(
+export function decodeResponse(
   toolkit: ByzantineToolkit,
   { lane, parts }: Frame,
 ): { readonly kind: ExtremeKind; readonly content: unknown } | undefined {
@@ -217,7 +220,7 @@ export function readAnswer(
     const hello = isHello ? wire.helloMessage.decode(concatBytes(...parts).subarray(1)) : undefined;
     return hello?.ok === true ? { kind: "hello", content: hello.value } : undefined;
   }
-  const payload = payloadIn(toolkit, parts);
+  const payload = decodeFramePayload(toolkit, parts);
   switch (payload?.kind) {
     case "signed":
       return payload.message.signer === toolkit.key ? payload.message : undefined;

@@ -5,10 +5,10 @@
 import { concatBytes, utf8 } from "../../../base/bytes.ts";
 import { OPERATIONS_MAX } from "../../../src/application/json.ts";
 import { encodeKvPayload, KV_LIMITS, type Operation } from "../../../src/kv/kvPayload.ts";
-import type { Dice } from "../world/dice.ts";
+import type { SeededRandom } from "../world/seededRandom.ts";
 
 /** Texts that mean something to JavaScript, SQL, HTML, a URL, an event stream or a terminal. */
-const WORDS = [
+const SPECIAL_STRINGS = [
   ..."__proto__ constructor toJSON toString valueOf length then ok key value events base64url sealed . ..".split(" "),
   "",
   " ",
@@ -35,7 +35,7 @@ const WORDS = [
 ] as const;
 
 /** Characters of long texts. Most of them grow when they are escaped. */
-const FILLERS = ["a", " ", "\0", "\x7f", "\\", '"', "\n", "\ud800", "\u0301", "\u{1f600}"] as const;
+const FILLER_CHARACTERS = ["a", " ", "\0", "\x7f", "\\", '"', "\n", "\ud800", "\u0301", "\u{1f600}"] as const;
 
 /** Literals at the bounds of doubles, of 64-bit integers and of `Date`, and those that grow when they are written again. */
 const LITERALS = [
@@ -53,7 +53,7 @@ const NOT_UTF8 = [[0xff], [0xc0, 0x80], [0xed, 0xa0, 0x80], [0xf0, 0x9f]] as con
  * Draws a payload of at most `maxBytes`.
  * @param names operations of the application, which most payloads then call
  */
-export function drawExtremePayload(dice: Dice, maxBytes: number, names: readonly string[] = []): Uint8Array {
+export function drawExtremePayload(dice: SeededRandom, maxBytes: number, names: readonly string[] = []): Uint8Array {
   const drawOperation = (room: number): string => {
     const name = JSON.stringify(
       names.length > 0 && dice.chance(0.7) ? dice.pick(names) : drawExtremeText(dice, room / 2),
@@ -78,7 +78,7 @@ export function drawExtremePayload(dice: Dice, maxBytes: number, names: readonly
 }
 
 /** Draws JSON with the names of a key-value operation, which readers may take for one, and with any values. */
-export function drawKvImitation(dice: Dice): string {
+export function drawKvImitation(dice: SeededRandom): string {
   const drawField = (): string => {
     const json = dice.pick([drawExtremeJson(dice, 40), drawString(dice, 40), '"\\ud800"', '{"toString":0}']);
     return dice.chance(0.3) ? `{"base64url":${json}}` : json;
@@ -88,36 +88,36 @@ export function drawKvImitation(dice: Dice): string {
 }
 
 /** Draws valid JSON text of at most `maxBytes`, or one digit if there is no room. */
-export function drawExtremeJson(dice: Dice, maxBytes: number): string {
+export function drawExtremeJson(dice: SeededRandom, maxBytes: number): string {
   const draw = dice.pick([drawLiteral, drawString, drawNested, drawNested, drawArray, drawObject, drawObject]);
   const text = maxBytes < 2 ? "0" : draw(dice, Math.floor(maxBytes));
   return utf8(text).length <= maxBytes ? text : "0";
 }
 
-function drawLiteral(dice: Dice): string {
+function drawLiteral(dice: SeededRandom): string {
   return dice.pick(LITERALS);
 }
 
-function drawString(dice: Dice, maxBytes: number): string {
+function drawString(dice: SeededRandom, maxBytes: number): string {
   return JSON.stringify(drawExtremeText(dice, maxBytes - 2));
 }
 
-function drawNested(dice: Dice, maxBytes: number): string {
-  const [open, close] = dice.chance(0.6) ? ["[", "]"] : [`{${JSON.stringify(dice.pick(WORDS))}:`, "}"];
+function drawNested(dice: SeededRandom, maxBytes: number): string {
+  const [open, close] = dice.chance(0.6) ? ["[", "]"] : [`{${JSON.stringify(dice.pick(SPECIAL_STRINGS))}:`, "}"];
   const levelBytes = utf8(open).length + 1;
   const depth = Math.min(dice.pick(DEPTHS), Math.floor((maxBytes - 1) / levelBytes));
   const inner = dice.chance(0.5) ? "0" : drawExtremeJson(dice, maxBytes - depth * levelBytes);
   return open.repeat(depth) + inner + close.repeat(depth);
 }
 
-function drawArray(dice: Dice, maxBytes: number): string {
+function drawArray(dice: SeededRandom, maxBytes: number): string {
   const item = dice.pick(["[]", "{}", "1e20", drawExtremeJson(dice, Math.min(40, maxBytes - 2))]);
   const count = Math.floor(drawSize(dice, maxBytes - 2) / (utf8(item).length + 1));
   return `[${`,${item}`.repeat(count).slice(1)}]`;
 }
 
 /** An object has a few extreme members, whose names may repeat, or very many plain ones. */
-function drawObject(dice: Dice, maxBytes: number): string {
+function drawObject(dice: SeededRandom, maxBytes: number): string {
   if (dice.chance(0.2))
     return `{${Array.from({ length: drawSize(dice, maxBytes) / 12 }, (_, at) => `"f${at}":0`).join()}}`;
   const count = dice.integer(1, 4);
@@ -126,19 +126,19 @@ function drawObject(dice: Dice, maxBytes: number): string {
 }
 
 /** Draws a text, which may be ill-formed. It takes at most `maxBytes` between the quotes of JSON. */
-export function drawExtremeText(dice: Dice, maxBytes: number): string {
+export function drawExtremeText(dice: SeededRandom, maxBytes: number): string {
   const measure = (text: string): number => utf8(JSON.stringify(text)).length - 2;
-  const word = dice.pick(WORDS);
+  const word = dice.pick(SPECIAL_STRINGS);
   if (dice.chance(0.65) && measure(word) <= maxBytes) return word;
   const size = drawSize(dice, maxBytes);
   // Databases compress what they index, so only random text reaches their limits.
   if (dice.chance(0.4)) return Array.from({ length: size }, () => dice.below(36).toString(36)).join("");
-  const filler = dice.pick(FILLERS);
+  const filler = dice.pick(FILLER_CHARACTERS);
   return filler.repeat(size / measure(filler));
 }
 
 /** Draws at most `maxBytes` bytes, which may be text. */
-export function drawExtremeBytes(dice: Dice, maxBytes: number): Uint8Array {
+export function drawExtremeBytes(dice: SeededRandom, maxBytes: number): Uint8Array {
   const length = drawSize(dice, maxBytes);
   const draw = dice.pick([
     () => utf8(drawExtremeText(dice, maxBytes)),
@@ -153,7 +153,7 @@ export function drawExtremeBytes(dice: Dice, maxBytes: number): Uint8Array {
 const KV_OPERATION_BYTES = 32;
 
 /** Draws a valid payload of the key-value application. It has at most `maxBytes`, if one operation fits. */
-export function drawExtremeKvPayload(dice: Dice, maxBytes: number): Uint8Array {
+export function drawExtremeKvPayload(dice: SeededRandom, maxBytes: number): Uint8Array {
   const count = Math.max(1, Math.min(dice.pick([1, 1, 1, 3, KV_LIMITS.operations]), maxBytes >> 6));
   const room = maxBytes / count - KV_OPERATION_BYTES;
   const drawOperation = (): Operation => {
@@ -167,6 +167,6 @@ export function drawExtremeKvPayload(dice: Dice, maxBytes: number): Uint8Array {
   return encodeKvPayload(Array.from({ length: count }, drawOperation));
 }
 
-function drawSize(dice: Dice, max: number): number {
+function drawSize(dice: SeededRandom, max: number): number {
   return Math.max(0, Math.floor(Math.min(max, dice.pick([0, 1, 64, 1_000, 3_000, 10_000, max, max]))));
 }

@@ -1,5 +1,5 @@
 /** Draws correctly signed transactions with an extreme payload, nonce or expiry. */
-import { encodeTransaction, type Transaction, transactionClaim } from "../../../chain/block/transaction.ts";
+import { encodeTransaction, type Transaction, toTransactionClaim } from "../../../chain/block/transaction.ts";
 import { NONCE_BYTES, SIGNATURE_BYTES } from "../../../chain/constants.ts";
 import { encodeProducerChange, producerChangeMessage } from "../../../chain/producers/producerChange.ts";
 import { drawExtreme, drawInteger } from "./fields.ts";
@@ -22,7 +22,7 @@ export function drawTransaction(source: MemberSource, time = source.toolkit.time
     expiresAt: Math.max(1, Math.min(expiresAt, Number.MAX_SAFE_INTEGER)),
   };
   const bytes = dice.chance(0.2) ? encodeTransaction(unsigned) : signTransaction(source, unsigned);
-  toolkit.noteTransaction(bytes);
+  toolkit.recordTransaction(bytes);
   return bytes;
 }
 
@@ -39,6 +39,6 @@ function signTransaction({ dice, toolkit }: MemberSource, unsigned: Transaction)
     signature: new Uint8Array(SIGNATURE_BYTES),
     ...(dice.chance(0.3) && { isTextSigned: true }),
   };
-  const claim = transactionClaim(toolkit.chainId, encodeTransaction(blank), blank);
+  const claim = toTransactionClaim(toolkit.chainId, encodeTransaction(blank), blank);
   return encodeTransaction({ ...blank, ...(claim && { signature: toolkit.sign(claim.digest) }) });
 }

@@ -7,7 +7,7 @@ import {
   type Scheduler,
   TransactionFailed,
 } from "../../../chain/execution/application.ts";
-import type { Dice } from "../world/dice.ts";
+import type { SeededRandom } from "../world/seededRandom.ts";
 import { createWorkApplication, RECEIPT } from "./application.ts";
 
 export interface PlannedCall extends CallTerms {
@@ -39,7 +39,7 @@ export function listKeys(member: number): string[] {
 }
 
 /** Draws the light calls of an honest member. */
-export function drawOrder(dice: Dice, member: number): CallOrder {
+export function drawOrder(dice: SeededRandom, member: number): CallOrder {
   const drawKey = (): string => dice.pick(listKeys(member));
   const drawCall = (): PlannedCall => ({
     key: drawKey(),

@@ -3,28 +3,28 @@
  * three must keep their shares, and be able to remove it.
  */
 import type { Block } from "../../../chain/block/block.ts";
-import { timeInNonce } from "../../../chain/block/scheduledCall.ts";
+import { readNonceTime } from "../../../chain/block/scheduledCall.ts";
 import { HARD_LIMITS } from "../../../chain/constants.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
-import { callWithKey } from "../../../chain/execution/schedule.ts";
-import { INCLUSION_MS } from "../../../consensus/bft/guarantees.ts";
-import { TIMELY } from "../attack/attack.ts";
+import { findCallByKey } from "../../../chain/execution/schedule.ts";
+import { INCLUSION_MAX_MS } from "../../../consensus/bft/guarantees.ts";
+import { TIMELY_NETWORK } from "../attack/attack.ts";
 import { assertLinksKept } from "../oracles/guarantees/damage.ts";
 import { InclusionOracle } from "../oracles/guarantees/inclusion.ts";
 import { assertRate } from "../oracles/guarantees/throughput.ts";
-import { executedState } from "../oracles/state.ts";
+import { reexecuteChain } from "../oracles/state.ts";
 import { NO_WORKLOAD } from "../profile.ts";
 import { runToResult, type SimulationResult } from "../run.ts";
 import { type Coroutine, Simulation } from "../simulation.ts";
 import { RuleBroken } from "../violation.ts";
-import { Dice } from "../world/dice.ts";
+import { SeededRandom } from "../world/seededRandom.ts";
 import { createCallApplication, listKeys } from "./calls.ts";
 import { Flooder } from "./flooder.ts";
 import { beginCalls, beginLoad, publishRemoval } from "./members.ts";
 import { FLOOD, type FloodPlan } from "./plan.ts";
 
 /** The measurements of a run, as far as it has come. */
-interface Figures {
+interface FloodMetrics {
   /** Transactions a second of the honest members, before the flood and during it. */
   calmRate?: number;
   rate?: number;
@@ -36,22 +36,22 @@ interface Figures {
 }
 
 export interface FloodResult extends SimulationResult {
-  readonly flood: FloodPlan & Figures;
+  readonly flood: FloodPlan & FloodMetrics;
 }
 
 const PRODUCERS = 4;
 /** Times for the start of the nodes, for the rate without a flood, and for the rate with it, ms. */
 const START_MS = 2_000;
-const CALM_MS = 4_500;
+const BASELINE_MS = 4_500;
 const FLOOD_MS = 30_000;
 /** A removal needs two commits in a row, after the proposal has reached the producer that submits it. */
-const REMOVAL_MS = 3 * INCLUSION_MS;
+const REMOVAL_MS = 3 * INCLUSION_MAX_MS;
 /** A call without priority waits for the turns of the flooder's two lanes, and for an honest leader. */
-const CALL_DELAY_MS = 3 * INCLUSION_MS;
+const CALL_DELAY_MS = 3 * INCLUSION_MAX_MS;
 
 /** Runs a flood. The result follows from its plan alone. */
 export function runFlood(plan: FloodPlan, print?: (line: string) => void): FloodResult {
-  const latency = { ...TIMELY.latency, lowMs: plan.latencyMs / 2, highMs: plan.latencyMs };
+  const latency = { ...TIMELY_NETWORK.latency, lowMs: plan.latencyMs / 2, highMs: plan.latencyMs };
   const simulation = new Simulation({
     seed: plan.seed,
     engine: "bft",
@@ -61,7 +61,7 @@ export function runFlood(plan: FloodPlan, print?: (line: string) => void): Flood
     costs: true,
     gossip: true,
     changes: "proposed",
-    faults: { ...TIMELY, name: FLOOD, latency },
+    faults: { ...TIMELY_NETWORK, name: FLOOD, latency },
     workload: NO_WORKLOAD,
     application: createCallApplication,
     limits: HARD_LIMITS,
@@ -69,7 +69,7 @@ export function runFlood(plan: FloodPlan, print?: (line: string) => void): Flood
   });
   simulation.oracles.transactions.allowsCalls = plan.kind === "calls";
   const inclusion = new InclusionOracle(() => simulation.nowMs);
-  const figures: Figures = {};
+  const figures: FloodMetrics = {};
   const result = runToResult(simulation, () => simulation.run(runPhases(simulation, plan, inclusion, figures)));
   return { ...result, flood: { ...plan, ...figures, longestMs: Math.round(inclusion.longestMs) } };
 }
@@ -78,7 +78,7 @@ function* runPhases(
   simulation: Simulation,
   plan: FloodPlan,
   inclusion: InclusionOracle,
-  figures: Figures,
+  figures: FloodMetrics,
 ): Coroutine<void> {
   const { nodes, dice, gates } = simulation;
   const flooding = simulation.node(dice.below(PRODUCERS));
@@ -87,25 +87,25 @@ function* runPhases(
   const followers = nodes.slice(PRODUCERS).map(({ index }) => index);
   function* measureRate(ms: number): Coroutine<number> {
     const before = inclusion.count;
-    yield* simulation.advancing(ms);
+    yield* simulation.sleep(ms);
     return (1_000 * (inclusion.count - before)) / ms;
   }
-  gates?.decide(flooding.index, followers, true);
+  gates?.setAdmission(flooding.index, followers, true);
   simulation.startAll();
-  yield* simulation.advancing(START_MS);
+  yield* simulation.sleep(START_MS);
   simulation.listeners.push({
-    stepped(node, _, effects) {
+    onStep(node, _, effects) {
       if (!honest.includes(node)) return;
-      inclusion.stepped(effects);
+      inclusion.onStep(effects);
       if (figures.rate === undefined) assertLinksKept(simulation, node, effects);
     },
   });
   for (const node of honest) beginLoad(simulation, node, plan, inclusion);
   if (plan.kind === "calls")
-    for (const node of honest) beginCalls(simulation, node, Dice.stream(plan.seed, `calls ${node.index}`));
-  figures.calmRate = yield* measureRate(CALM_MS);
+    for (const node of honest) beginCalls(simulation, node, SeededRandom.stream(plan.seed, `calls ${node.index}`));
+  figures.calmRate = yield* measureRate(BASELINE_MS);
 
-  simulation.note(`node ${flooding.index} floods: ${JSON.stringify(plan)}`);
+  simulation.logEvent(`node ${flooding.index} floods: ${JSON.stringify(plan)}`);
   const { counts } = new Flooder(simulation, plan, flooding);
   figures.rate = yield* measureRate(FLOOD_MS);
   assertRate(figures.calmRate, figures.rate, indices);
@@ -115,7 +115,7 @@ function* runPhases(
   publishRemoval(simulation, dice.pick(honest), flooding);
   const isRemoved = (): boolean =>
     honest.every(({ replica }) => !replica.ledger.irreversible.setsAfter.members.includes(flooding.key));
-  figures.removalMs = yield* simulation.awaiting("the others remove a member that floods", isRemoved, REMOVAL_MS);
+  figures.removalMs = yield* simulation.waitUntil("the others remove a member that floods", isRemoved, REMOVAL_MS);
   if (plan.kind !== "calls") return;
   figures.callDelayMs = replayCalls(simulation, indices);
   if (figures.callDelayMs > CALL_DELAY_MS)
@@ -127,11 +127,11 @@ function replayCalls(simulation: Simulation, honest: readonly number[]): number 
   const keys = honest.flatMap(listKeys);
   let longestMs = 0;
   const invariant = (state: StateView, { header }: Block): void => {
-    for (const { nonce } of keys.flatMap((key) => callWithKey(state, key) ?? []))
-      longestMs = Math.max(longestMs, header.time - timeInNonce(nonce));
+    for (const { nonce } of keys.flatMap((key) => findCallByKey(state, key) ?? []))
+      longestMs = Math.max(longestMs, header.time - readNonceTime(nonce));
   };
   const { height } = simulation.node(honest[0] as number).replica.ledger.irreversible;
-  const blocks = simulation.oracles.committedBlocks(height);
-  executedState({ application: createCallApplication, invariant }, simulation.genesis, blocks);
+  const blocks = simulation.oracles.listCommittedBlocks(height);
+  reexecuteChain({ application: createCallApplication, invariant }, simulation.genesis, blocks);
   return longestMs;
 }

@@ -1,17 +1,17 @@
 /** The member that floods: its transactions, and the ways by which they reach the others. */
 import { toHex } from "../../../base/bytes.ts";
 import { encodeList } from "../../../chain/block/byteList.ts";
-import { transactionId } from "../../../chain/block/transaction.ts";
+import { computeTransactionId } from "../../../chain/block/transaction.ts";
 import { PRODUCERS_MAX } from "../../../chain/constants.ts";
-import { STEPS_A_MS } from "../../../chain/execution/isolation.ts";
-import { approvalDigest, encodeProducerChange } from "../../../chain/producers/producerChange.ts";
+import { STEPS_PER_MS } from "../../../chain/execution/isolation.ts";
+import { computeApprovalDigest, encodeProducerChange } from "../../../chain/producers/producerChange.ts";
 import { encodeTransactionForward } from "../../../consensus/messages.ts";
 import { encodeEnvelope } from "../../../net/transport/envelope.ts";
 import { Attacker } from "../attack/attacker.ts";
-import { HABITS } from "../attack/habits.ts";
+import { PERSISTENT_MOVES } from "../attack/persistentMoves.ts";
 import { ProposalFlood } from "../byzantine/proposalFlood.ts";
 import type { Simulation } from "../simulation.ts";
-import { Dice } from "../world/dice.ts";
+import { SeededRandom } from "../world/seededRandom.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
 import { countWork, encodeWork } from "./application.ts";
 import { encodeOrder } from "./calls.ts";
@@ -35,7 +35,7 @@ export class Flooder {
   readonly #node: SimulatedNode;
   readonly #victims: readonly SimulatedNode[];
   readonly #followers: readonly SimulatedNode[];
-  readonly #dice: Dice;
+  readonly #dice: SeededRandom;
   readonly #payload: Uint8Array;
 
   /** Begins the flood. A member that only submits keeps an unmodified node, which all oracles judge. */
@@ -45,7 +45,7 @@ export class Flooder {
     this.#node = node;
     this.#victims = simulation.nodes.filter((each) => each.isProducer && each !== node);
     this.#followers = simulation.nodes.filter((each) => !each.isProducer);
-    this.#dice = Dice.stream(plan.seed, "flooder");
+    this.#dice = SeededRandom.stream(plan.seed, "flooder");
     this.#payload = this.#makePayload();
     this.#flood();
     if (plan.turns === "honest" && !plan.withholdsVotes && plan.ways.every((way) => way === "submitted")) return;
@@ -55,7 +55,8 @@ export class Flooder {
     node.executesAtOnce = plan.ways.includes("submitted");
     for (const follower of this.#followers) simulation.corrupt(follower);
     if (plan.withholdsVotes)
-      for (const habit of [HABITS.holdVotes, HABITS.holdViewChanges]) habit.make(attacker, 0, attacker.toolkit.others);
+      for (const habit of [PERSISTENT_MOVES.holdVotes, PERSISTENT_MOVES.holdViewChanges])
+        habit.perform(attacker, 0, attacker.toolkit.others);
     if (plan.turns !== "honest") wasteTurns(attacker, plan.turns, () => this.counts.wastedTurns++);
     if (plan.kind === "proposals") new ProposalFlood(simulation, node, this.#dice).isLarge = true;
   }
@@ -77,17 +78,17 @@ export class Flooder {
       if (!network.isLinked(sender.index, victim.index)) continue;
       const others = this.#victims.filter((each) => each !== victim).map(({ key }) => key);
       const source =
-        way === "relayed" ? this.#dice.pick([...others, keys.makeKey(`${this.#dice.seed()}`)]) : sender.key;
+        way === "relayed" ? this.#dice.pick([...others, keys.makeKey(`${this.#dice.nextSeed()}`)]) : sender.key;
       const payload = encodeTransactionForward(encodeList(this.#makeBatch()));
       const envelope = { source, destinations: [victim.key], ttl: 4, broadcast: false };
-      sender.say(victim.index, "bulk", encodeEnvelope(envelope, payload));
+      sender.sendFrame(victim.index, "bulk", encodeEnvelope(envelope, payload));
     }
   }
 
   #makeBatch(): Uint8Array[] {
     const { workload, oracles } = this.#simulation;
     const { kind, work } = this.#plan;
-    const length = BATCH_COUNTS[kind] ?? Math.ceil((2 * BATCH_MS * STEPS_A_MS) / (work.check + work.execute));
+    const length = BATCH_COUNTS[kind] ?? Math.ceil((2 * BATCH_MS * STEPS_PER_MS) / (work.check + work.execute));
     this.counts.offered += length;
     return Array.from({ length }, (_, index) => {
       const lifeMs = kind === "expiring" ? this.#dice.pick([0, 50, 300]) : undefined;
@@ -96,7 +97,7 @@ export class Flooder {
       const bytes = workload.sign(this.#node, payload, this.#dice.integer(...AUTHORS), lifeMs);
       // The oracles do not learn of a transaction with a false signature, so no block may have it.
       if (kind === "badlySigned" && index === length - 1) return bytes.fill(0, -8);
-      oracles.transactions.submitted(toHex(transactionId(bytes)));
+      oracles.transactions.onSubmit(toHex(computeTransactionId(bytes)));
       return bytes;
     });
   }
@@ -128,7 +129,7 @@ export class Flooder {
   #makeProposal(): Uint8Array {
     const { keys, genesis } = this.#simulation;
     const proposal = draftRemoval(this.#simulation, this.#dice.pick(this.#victims));
-    const digest = approvalDigest(genesis.chainId, proposal);
+    const digest = computeApprovalDigest(genesis.chainId, proposal);
     const signers = Array.from({ length: PRODUCERS_MAX }, (_, index) => keys.makeKey(`approver ${index}`));
     const approvals = signers.map((producer) => ({ producer, signature: keys.sign(producer, digest) }));
     return encodeProducerChange({ proposal, approvals });

@@ -1,13 +1,13 @@
 /** The honest members of a run with a flood: their clients, and their decision to remove the flooder. */
 import { toHex } from "../../../base/bytes.ts";
-import { elementAt } from "../../../chain/block/byteList.ts";
-import { transactionId } from "../../../chain/block/transaction.ts";
-import { approvalDigest, type ProducerProposal } from "../../../chain/producers/producerChange.ts";
-import { bearsApprovals } from "../../../chain/producers/transactionClaims.ts";
-import { opened, withApprovals } from "../../../consensus/replica/gossip/signedProposal.ts";
+import { getElement } from "../../../chain/block/byteList.ts";
+import { computeTransactionId } from "../../../chain/block/transaction.ts";
+import { computeApprovalDigest, type ProducerProposal } from "../../../chain/producers/producerChange.ts";
+import { mayHaveApprovals } from "../../../chain/producers/transactionClaims.ts";
+import { createSignedProposal, withApprovals } from "../../../consensus/replica/gossip/signedProposal.ts";
 import type { InclusionOracle } from "../oracles/guarantees/inclusion.ts";
 import type { Simulation } from "../simulation.ts";
-import type { Dice } from "../world/dice.ts";
+import type { SeededRandom } from "../world/seededRandom.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
 import { countWork, encodeWork } from "./application.ts";
 import { drawOrder, encodeOrder } from "./calls.ts";
@@ -28,7 +28,7 @@ export function beginLoad(
   const due: Uint8Array[] = [];
   const write = (): void => {
     const bytes = workload.sign(node, payload, node.index);
-    inclusion.submitting(node.index, toHex(transactionId(bytes)), bytes.length, isQuiet ? () => {} : write);
+    inclusion.onSubmit(node.index, toHex(computeTransactionId(bytes)), bytes.length, isQuiet ? () => {} : write);
     if (isQuiet) queue.schedule(queue.now + 1_000 * QUIET_MS, write, node);
     if (due.push(bytes) === 1) queue.schedule(queue.now, () => workload.submit(node, due.splice(0)), node);
   };
@@ -36,7 +36,7 @@ export function beginLoad(
 }
 
 /** Schedules, cancels and retries calls at a member's node now and then, for the rest of the run. */
-export function beginCalls(simulation: Simulation, node: SimulatedNode, dice: Dice): void {
+export function beginCalls(simulation: Simulation, node: SimulatedNode, dice: SeededRandom): void {
   const { queue, workload } = simulation;
   const order = (): void => {
     workload.submit(node, [workload.sign(node, encodeOrder(drawOrder(dice, node.index)), node.index)]);
@@ -60,17 +60,17 @@ export function publishRemoval(simulation: Simulation, node: SimulatedNode, remo
   const proposal = draftRemoval(simulation, removed);
   const signer = { publicKey: node.key, sign: (digest: Uint8Array) => keys.sign(node.key, digest) };
   const times = { openedAt: node.clockMs, expiresAt: node.clockMs + PROPOSAL_LIFE_MS };
-  const digest = approvalDigest(genesis.chainId, proposal);
+  const digest = computeApprovalDigest(genesis.chainId, proposal);
   const approvals = proposal.producers.map(({ key }) => ({ producer: key, signature: keys.sign(key, digest) }));
-  const signed = withApprovals(opened(genesis.chainId, proposal, times, signer), approvals);
+  const signed = withApprovals(createSignedProposal(genesis.chainId, proposal, times, signer), approvals);
   queue.schedule(queue.now, () => node.publish(signed), node);
   // Nodes submit approved proposals themselves.
   simulation.listeners.push({
-    committed({ transactions }) {
-      const all = Array.from({ length: transactions.count }, (_, index) => elementAt(transactions, index));
+    onCommit({ transactions }) {
+      const all = Array.from({ length: transactions.count }, (_, index) => getElement(transactions, index));
       for (const bytes of all)
-        if (bearsApprovals(bytes, 0, bytes.length))
-          simulation.oracles.transactions.submitted(toHex(transactionId(bytes)));
+        if (mayHaveApprovals(bytes, 0, bytes.length))
+          simulation.oracles.transactions.onSubmit(toHex(computeTransactionId(bytes)));
     },
   });
 }

@@ -1,7 +1,7 @@
 /** Draws what the members do in a run with a flood. */
 import { SCHEDULE_LIMITS } from "../../../chain/execution/calls/limits.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
-import { Dice } from "../world/dice.ts";
+import { SeededRandom } from "../world/seededRandom.ts";
 import { countWork, type Work } from "./application.ts";
 import { CALL_KINDS, type PlannedCall } from "./calls.ts";
 
@@ -13,12 +13,12 @@ const KINDS = ["heavy", "large", "failing", "refused", "expiring", "badlySigned"
  * The flooder submits at its own node, forwards other transactions to each producer, lets its followers do that, or names
  * false sources.
  */
-const WAYS = ["submitted", "forwarded", "followers", "relayed"] as const;
+const DELIVERY_PATHS = ["submitted", "forwarded", "followers", "relayed"] as const;
 /**
  * As a leader, the flooder makes no blocks, or empty ones, or slow ones. These come at once, or late in the turn, or late and
  * hidden from its successor, or they are full of signatures.
  */
-const TURNS = ["honest", "silent", "empty", "slow", "late", "hidden", "signatures"] as const;
+const LEADER_STRATEGIES = ["honest", "silent", "empty", "slow", "late", "hidden", "signatures"] as const;
 
 export interface FloodPlan {
   readonly seed: number;
@@ -31,28 +31,33 @@ export interface FloodPlan {
   readonly work: Work;
   /** The calls that a flood of the kind "calls" schedules. */
   readonly calls: readonly PlannedCall[];
-  readonly ways: readonly (typeof WAYS)[number][];
-  readonly turns: (typeof TURNS)[number];
+  readonly ways: readonly (typeof DELIVERY_PATHS)[number][];
+  readonly turns: (typeof LEADER_STRATEGIES)[number];
   readonly withholdsVotes: boolean;
   /** Whether the honest members write only now and then, so that a leader often sees the flooder alone. */
   readonly isQuiet: boolean;
 }
 
-const WORKS = [countWork(30), countWork(100), countWork(1_000), { check: CALL_STEPS_MAX, execute: CALL_STEPS_MAX }];
+const WORK_SIZES = [
+  countWork(30),
+  countWork(100),
+  countWork(1_000),
+  { check: CALL_STEPS_MAX, execute: CALL_STEPS_MAX },
+];
 
 export function drawFlood(seed: number): FloodPlan {
-  const dice = Dice.stream(seed, "flood");
+  const dice = SeededRandom.stream(seed, "flood");
   const kind = dice.pick([...KINDS, "heavy", "calls"] as const);
   // A node checks the signatures of submissions before its replica gets them.
-  const ways = dice.shuffled(WAYS.filter((way) => way !== "submitted" || kind !== "badlySigned"));
+  const ways = dice.shuffled(DELIVERY_PATHS.filter((way) => way !== "submitted" || kind !== "badlySigned"));
   const plan = {
     seed,
     latencyMs: dice.pick([25, 35]),
     load: { underWay: dice.pick([1, 2, 4]), operations: dice.pick([10, 20]) },
     kind,
-    work: dice.pick(WORKS),
-    ways: ways.slice(0, dice.pick([1, 1, 2, WAYS.length])),
-    turns: dice.pick([...TURNS, "honest", "honest"] as const),
+    work: dice.pick(WORK_SIZES),
+    ways: ways.slice(0, dice.pick([1, 1, 2, DELIVERY_PATHS.length])),
+    turns: dice.pick([...LEADER_STRATEGIES, "honest", "honest"] as const),
     withholdsVotes: dice.chance(0.3),
     isQuiet: dice.chance(0.25),
   };
@@ -60,7 +65,7 @@ export function drawFlood(seed: number): FloodPlan {
 }
 
 /** Draws calls that repeat or multiply for ever. */
-function drawCalls(dice: Dice, turns: FloodPlan["turns"]): PlannedCall[] {
+function drawCalls(dice: SeededRandom, turns: FloodPlan["turns"]): PlannedCall[] {
   // The guarantees do not cover a member that both fills its room for deadlines and wastes its turns (docs/security.md).
   const allowed = CALL_KINDS.filter((kind) => turns === "honest" || kind === "flexible" || kind === "background");
   const kinds = dice.shuffled(allowed).slice(0, dice.pick([1, 2, CALL_KINDS.length]));

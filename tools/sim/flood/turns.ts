@@ -2,50 +2,50 @@
 import { toHex } from "../../../base/bytes.ts";
 import { HARD_LIMITS } from "../../../chain/constants.ts";
 import { BLOCK_STEPS_MAX, CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
-import { leafHash, rootOfEqualLeaves } from "../../../chain/history/merkle.ts";
-import { type Attacker, EVERYBODY, type Turn } from "../attack/attacker.ts";
+import { hashLeaf, computeUniformRoot } from "../../../chain/history/merkle.ts";
+import { type Attacker, FULL_AUDIENCE, type Turn } from "../attack/attacker.ts";
 import { BLOCK_MOVES } from "../attack/blockMoves.ts";
 import { watchTurns } from "../attack/interpreter.ts";
 import { encodeWork, RECEIPT } from "./application.ts";
 import type { FloodPlan } from "./plan.ts";
 
 /** Interval of the blocks, ms. */
-const BEAT_MS = 200;
-const BEATS_MAX = 60;
+const BLOCK_INTERVAL_MS = 200;
+const INTERVALS_MAX = 60;
 /** Steps of the transactions in a slow block. The last one takes as long as the rules allow. */
-const SLOW_BLOCKS = [[CALL_STEPS_MAX / 4], [CALL_STEPS_MAX], [BLOCK_STEPS_MAX - 1, CALL_STEPS_MAX]];
+const SLOW_BLOCK_STEPS = [[CALL_STEPS_MAX / 4], [CALL_STEPS_MAX], [BLOCK_STEPS_MAX - 1, CALL_STEPS_MAX]];
 /** Numbers of block intervals after which late blocks begin: just before the voters' timeouts. */
-const LATE_BEATS = [3, 6, 7, 9, 13];
+const LATE_INTERVALS = [3, 6, 7, 9, 13];
 
 export function wasteTurns(attacker: Attacker, how: Exclude<FloodPlan["turns"], "honest">, onTurn: () => void): void {
   const { simulation, node, toolkit } = attacker;
   const sign = (execute: number): Uint8Array => {
     const bytes = simulation.workload.sign(node, encodeWork({ check: 0, execute }), node.index);
-    toolkit.noteTransaction(bytes);
+    toolkit.recordTransaction(bytes);
     return bytes;
   };
   const signed = how === "signatures" ? Array.from({ length: HARD_LIMITS.blockTransactions }, () => sign(0)) : [];
   const extend = (turn: Turn, transactions: readonly Uint8Array[]): void => {
     const { length } = transactions;
-    const audience = attacker.nodesOf(how === "hidden" && length > 0 ? 0b0110 : EVERYBODY);
-    const fields = length === 0 ? {} : { receiptRoot: toHex(rootOfEqualLeaves(leafHash(RECEIPT), length)) };
-    attacker.extend(turn, attacker.child(turn, turn.top, 0, fields, { transactions }), audience);
-    BLOCK_MOVES.vote.make(attacker, 1, audience);
+    const audience = attacker.listAudienceNodes(how === "hidden" && length > 0 ? 0b0110 : FULL_AUDIENCE);
+    const fields = length === 0 ? {} : { receiptRoot: toHex(computeUniformRoot(hashLeaf(RECEIPT), length)) };
+    attacker.extendTurn(turn, attacker.forgeChild(turn, turn.top, 0, fields, { transactions }), audience);
+    BLOCK_MOVES.vote.perform(attacker, 1, audience);
   };
   const lead = (turn: Turn): void => {
     onTurn();
     if (how === "silent") return;
-    const steps = toolkit.dice.pick(SLOW_BLOCKS);
-    const firstBeat = how === "slow" ? 0 : toolkit.dice.pick(LATE_BEATS);
+    const steps = toolkit.dice.pick(SLOW_BLOCK_STEPS);
+    const firstBeat = how === "slow" ? 0 : toolkit.dice.pick(LATE_INTERVALS);
     const onBeat = (beat: number): void => {
-      if (attacker.openTurn !== turn || beat === BEATS_MAX) return;
+      if (attacker.openTurn !== turn || beat === INTERVALS_MAX) return;
       if (how === "empty" || beat < firstBeat) extend(turn, []);
       else if (how === "signatures") return extend(turn, signed);
       else extend(turn, steps.map(sign));
       // Voters prepare only the newest block, so a block commits only if the next one leaves them the time.
-      if (how !== "hidden" || beat < firstBeat) attacker.later(BEAT_MS, () => onBeat(beat + 1));
+      if (how !== "hidden" || beat < firstBeat) attacker.schedule(BLOCK_INTERVAL_MS, () => onBeat(beat + 1));
     };
-    attacker.later(0, () => onBeat(0));
+    attacker.schedule(0, () => onBeat(0));
   };
   watchTurns(attacker, true, lead);
 }

@@ -4,7 +4,7 @@
  */
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { PRODUCER_SET_KEY, readProducerSetRecord } from "../../../chain/producers/producerChange.ts";
-import { termsOf } from "../../../chain/producers/terms.ts";
+import { getTermsInForce } from "../../../chain/producers/terms.ts";
 import { RuleBroken } from "../violation.ts";
 import type { SimulatedNode, World } from "../world/simulatedNode.ts";
 
@@ -23,22 +23,22 @@ export class AdmissionOracle {
     this.#everAdmitted = everAdmitted;
   }
 
-  stepped(node: SimulatedNode): void {
+  onStep(node: SimulatedNode): void {
     const { ledger } = node.replica;
     const { head, irreversible } = ledger;
     const seen = this.#seen.get(node);
     if (seen?.[0] === head && seen[1] === irreversible) return;
     this.#seen.set(node, [head, irreversible]);
     const { waiting } = readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "irreversible"));
-    this.#note(waiting?.configuration.producers ?? [], irreversible.height);
+    this.#recordMembers(waiting?.configuration.producers ?? [], irreversible.height);
     for (const { setsAfter, height } of [irreversible, head]) {
-      this.#note(setsAfter.members, height);
-      if (!termsOf(setsAfter.current, this.#world.genesis.terms).private)
+      this.#recordMembers(setsAfter.members, height);
+      if (!getTermsInForce(setsAfter.current, this.#world.genesis.terms).private)
         this.#openUpTo = Math.max(this.#openUpTo, height);
     }
   }
 
-  sent({ index, replica, hostile }: SimulatedNode, to: number): void {
+  onSend({ index, replica, hostile }: SimulatedNode, to: number): void {
     const { nodes, network } = this.#world;
     const { key } = nodes[to] as SimulatedNode;
     if (hostile !== undefined || this.#everAdmitted.has(key) || !network.isLinked(index, to)) return;
@@ -50,7 +50,7 @@ export class AdmissionOracle {
     throw new RuleBroken("admission", "a node that is not admitted receives nothing", detail, [index, to]);
   }
 
-  #note(keys: readonly string[], height: number): void {
+  #recordMembers(keys: readonly string[], height: number): void {
     for (const key of keys) this.#memberUpTo.set(key, Math.max(height, this.#memberUpTo.get(key) ?? 0));
   }
 }

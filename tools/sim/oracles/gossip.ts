@@ -5,14 +5,14 @@
 import { toHex } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import type { Block } from "../../../chain/block/block.ts";
-import { elementAt } from "../../../chain/block/byteList.ts";
-import { decodeTransaction, transactionId } from "../../../chain/block/transaction.ts";
+import { getElement } from "../../../chain/block/byteList.ts";
+import { decodeTransaction, computeTransactionId } from "../../../chain/block/transaction.ts";
 import {
   decodeProducerChange,
   PRODUCER_SET_KEY,
   readProducerSetRecord,
 } from "../../../chain/producers/producerChange.ts";
-import type { Board } from "../../../consensus/replica/gossip/proposalBoard.ts";
+import type { ProposalBoard } from "../../../consensus/replica/gossip/proposalBoard.ts";
 import type { Effect, Input } from "../../../consensus/replica/types.ts";
 import { RuleBroken } from "../violation.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
@@ -20,7 +20,7 @@ import type { Listener } from "./oracles.ts";
 import type { TransactionOracle } from "./transactions.ts";
 
 /** A proposal of an honest operator. */
-export interface Opened {
+export interface OpenedProposal {
   readonly id: string;
   /** The name that the proposal gives every producer. It identifies the proposal in the chain. */
   readonly tag: string;
@@ -33,25 +33,25 @@ export interface Opened {
 
 export class GossipOracle implements Listener {
   readonly #transactions: TransactionOracle;
-  readonly #opened = new Map<string, Opened>();
+  readonly #opened = new Map<string, OpenedProposal>();
 
   constructor(transactions: TransactionOracle) {
     this.#transactions = transactions;
   }
 
-  opened(proposal: Opened): void {
+  onProposalOpened(proposal: OpenedProposal): void {
     this.#opened.set(proposal.tag, proposal);
   }
 
-  committed({ transactions, header }: Block, node: number): void {
+  onCommit({ transactions, header }: Block, node: number): void {
     for (let i = 0; i < transactions.count; i++) {
-      const bytes = elementAt(transactions, i);
+      const bytes = getElement(transactions, i);
       const decoded = decodeTransaction(bytes);
       const change = decoded.ok ? decodeProducerChange(decoded.value.payload) : undefined;
       const opened = this.#opened.get(change?.proposal.producers[0]?.name ?? "");
       if (opened === undefined) continue;
       // Nodes submit approved proposals themselves.
-      this.#transactions.submitted(toHex(transactionId(bytes)));
+      this.#transactions.onSubmit(toHex(computeTransactionId(bytes)));
       const where = `${opened.tag} at height ${header.height}`;
       if (opened.isWithdrawn) fail("a withdrawn proposal never takes effect", where, node);
       const lateMs = header.time - opened.expiresAt;
@@ -59,9 +59,9 @@ export class GossipOracle implements Listener {
     }
   }
 
-  stepped(node: SimulatedNode, _: Input, effects: readonly Effect[]): void {
+  onStep(node: SimulatedNode, _: Input, effects: readonly Effect[]): void {
     for (const effect of effects) {
-      if (effect.kind === "keepProposals") this.#storing(node, effect.board);
+      if (effect.kind === "keepProposals") this.#assertNoEviction(node, effect.board);
       else if (effect.kind === "keepCode" && sha256Hex(effect.file) !== effect.code)
         fail("a node stores only a file that has the hash which it asked for", effect.code, node.index);
     }
@@ -70,9 +70,9 @@ export class GossipOracle implements Listener {
   /**
    * Checks that storing a new list of proposals evicts no honest proposal. Honest operators stay within their quota.
    */
-  #storing(node: SimulatedNode, board: Board): void {
+  #assertNoEviction(node: SimulatedNode, board: ProposalBoard): void {
     const ids = new Set(board.map(({ id }) => id));
-    const position = positionAt(node);
+    const position = getSetPosition(node);
     const gone = node.gossipFiles.board.filter(
       (held) => held.position === position && !held.isPast && !ids.has(held.id),
     );
@@ -82,13 +82,13 @@ export class GossipOracle implements Listener {
 }
 
 /** The set in force and the number of changes, after a node's irreversible block. */
-export function positionAt({ replica: { ledger } }: SimulatedNode): string {
+export function getSetPosition({ replica: { ledger } }: SimulatedNode): string {
   const { changes } = readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "irreversible"));
   return `${ledger.irreversible.setsAfter.current.hash}/${changes}`;
 }
 
 /** Says which report or code one of these nodes lacks. They hold one chain, which is at rest. */
-export function lackingGossip(nodes: readonly SimulatedNode[]): string | undefined {
+export function describeMissingGossip(nodes: readonly SimulatedNode[]): string | undefined {
   for (const { index, key, replica, gossipFiles } of nodes) {
     const { height, setsAfter } = replica.ledger.irreversible;
     const { code } = setsAfter.current;

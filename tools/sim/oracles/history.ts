@@ -1,9 +1,9 @@
 /** Checks that the backfill stores the chain's own blocks and receipts. */
-import { equalBytes, hexBytes } from "../../../base/bytes.ts";
-import { type Block, blockClaim } from "../../../chain/block/block.ts";
+import { equalBytes, fromTrustedHex } from "../../../base/bytes.ts";
+import { type Block, toBlockClaim } from "../../../chain/block/block.ts";
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
-import type { OpenedPage } from "../../../chain/history/historyPage.ts";
-import { append, EMPTY_FRONTIER, encodeFrontier, type Frontier, leafHash } from "../../../chain/history/merkle.ts";
+import type { VerifiedHistoryPage } from "../../../chain/history/historyPage.ts";
+import { appendLeaf, EMPTY_FRONTIER, encodeFrontier, type Frontier, hashLeaf } from "../../../chain/history/merkle.ts";
 import type { StateFlush } from "../../../consensus/replica/types.ts";
 import { RuleBroken } from "../violation.ts";
 
@@ -25,7 +25,7 @@ export class HistoryOracle {
   }
 
   /** @param committed the committed blocks from height 1 on */
-  checkPage(node: number, { frontier, entries }: OpenedPage, committed: readonly Block[]): void {
+  checkPage(node: number, { frontier, entries }: VerifiedHistoryPage, committed: readonly Block[]): void {
     const fail = (what: string): never => {
       throw new RuleBroken("snapshots", "a node copies only true history", `node ${node} stores ${what}`, [node]);
     };
@@ -33,12 +33,12 @@ export class HistoryOracle {
       const height = frontier.size + index;
       const [right, executed = receipts] = [committed[height - 1], this.#receipts.get(height)];
       if (block.id !== right?.id || !equalBytes(block.body, right.body)) fail(`another block ${height}`);
-      if (!this.#verify(blockClaim(this.#genesis.header.parent, block))) fail(`a spoiled copy of block ${height}`);
+      if (!this.#verify(toBlockClaim(this.#genesis.header.parent, block))) fail(`a spoiled copy of block ${height}`);
       if (!receipts || !executed || !equalBytes(receipts, executed)) fail(`other receipts of block ${height}`);
     }
     for (let height = this.#frontiers.length - 1; height < frontier.size; height++) {
       const { id } = committed[height - 1] ?? this.#genesis;
-      this.#frontiers.push(append(this.#frontiers[height] as Frontier, leafHash(hexBytes(id))));
+      this.#frontiers.push(appendLeaf(this.#frontiers[height] as Frontier, hashLeaf(fromTrustedHex(id))));
     }
     if (!equalBytes(encodeFrontier(frontier), encodeFrontier(this.#frontiers[frontier.size] as Frontier)))
       fail(`another history below block ${frontier.size}`);

@@ -8,7 +8,7 @@ import { RuleBroken } from "../violation.ts";
 /** The receiver of a streamed block. */
 interface Receiver {
   /** Says whether the receiver has a block: attached, waiting for its parent, or irreversible. */
-  knows(id: string): boolean;
+  hasBlock(id: string): boolean;
   readonly irreversibleHeight: number;
 }
 
@@ -32,12 +32,12 @@ export class StreamOracle {
   readonly #directions = new Map<string, Direction>();
 
   /** Begins a new stream from `from` to `to`, which was told that the link is up. */
-  linkUp(from: number, to: number): void {
+  onLinkUp(from: number, to: number): void {
     this.#directions.set(`${from}>${to}`, { blocks: new Map(), echoed: 0 });
   }
 
-  helloDelivered(from: number, to: number, echo: number): void {
-    const direction = this.#direction(from, to);
+  onHelloDelivered(from: number, to: number, echo: number): void {
+    const direction = this.#getDirection(from, to);
     direction.echoed = Math.max(direction.echoed, echo);
   }
 
@@ -45,8 +45,8 @@ export class StreamOracle {
    * Checks a block that `from` streams to `to`.
    * @param seenUs virtual time up to which `from` has checked all arrived blocks, microseconds
    */
-  sent(from: number, to: number, id: string, seenUs: number): void {
-    const back = this.#direction(to, from);
+  onBlockSent(from: number, to: number, id: string, seenUs: number): void {
+    const back = this.#getDirection(to, from);
     if (back.echoed === 0) {
       const detail = `${from} streams to ${to}, which has echoed none of its hellos`;
       throw new RuleBroken("sync", "a node streams blocks only after a matching pair of hellos [H1]", detail, [
@@ -65,8 +65,14 @@ export class StreamOracle {
     }
   }
 
-  delivered(from: number, to: number, { id, parent, height }: StreamedBlock, receiver: Receiver, nowUs: number): void {
-    const { blocks } = this.#direction(from, to);
+  onBlockDelivered(
+    from: number,
+    to: number,
+    { id, parent, height }: StreamedBlock,
+    receiver: Receiver,
+    nowUs: number,
+  ): void {
+    const { blocks } = this.#getDirection(from, to);
     if (blocks.has(id)) {
       throw new RuleBroken(
         "sync",
@@ -76,7 +82,7 @@ export class StreamOracle {
       );
     }
     blocks.set(id, nowUs);
-    if (blocks.has(parent) || receiver.knows(parent) || height <= receiver.irreversibleHeight + 1) return;
+    if (blocks.has(parent) || receiver.hasBlock(parent) || height <= receiver.irreversibleHeight + 1) return;
     throw new RuleBroken(
       "sync",
       "the parent of a block arrives before it on a link",
@@ -85,7 +91,7 @@ export class StreamOracle {
     );
   }
 
-  #direction(from: number, to: number): Direction {
+  #getDirection(from: number, to: number): Direction {
     const direction = this.#directions.get(`${from}>${to}`);
     if (direction === undefined) throw new Error(`no link from ${from} to ${to} was ever up`);
     return direction;
@@ -100,7 +106,7 @@ interface Router {
   readonly isUp: boolean;
   /** Set when the node may misreport its routes. */
   readonly hostile?: unknown;
-  readonly replica: { routes(): readonly RouteView[] };
+  readonly replica: { listRoutes(): readonly RouteView[] };
 }
 
 export interface Routers {
@@ -118,7 +124,7 @@ export function assertNoLoop({ nodes, indexOf, isLinked }: Routers): void {
   const hops = new Map<string, (number | undefined)[]>();
   for (const node of nodes) {
     if (!node.isUp || node.hostile !== undefined) continue;
-    for (const { producer, via } of node.replica.routes()) {
+    for (const { producer, via } of node.replica.listRoutes()) {
       const next = via === undefined ? undefined : indexOf(via);
       if (next === undefined || !isLinked(node.index, next)) continue;
       const of = hops.get(producer) ?? [];

@@ -1,6 +1,6 @@
 /** Counts how the operations of a tested application end in the final chains of its runs. */
 import type { Block } from "../../../chain/block/block.ts";
-import { type ByteList, elementAt } from "../../../chain/block/byteList.ts";
+import { type ByteList, getElement } from "../../../chain/block/byteList.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import { decodeFailure } from "../../../chain/execution/failure.ts";
 import { withApplicationCode } from "../../../src/application/failureCode.ts";
@@ -13,30 +13,30 @@ export interface OperationOutcomes {
   readonly codes: Readonly<Record<string, number>>;
 }
 
-export class Outcomes {
+export class OutcomeCounter {
   readonly #operations = new Map<string, { succeeded: number; failed: number; codes: Record<string, number> }>();
   #transactions = 0;
   #failed = 0;
   /** Height up to which this run is counted. Its chain may be executed several times. */
   #height = 0;
 
-  drawn(payload: Uint8Array): void {
-    for (const name of namesIn(payload))
+  onPayloadDrawn(payload: Uint8Array): void {
+    for (const name of listOperationNames(payload))
       if (!this.#operations.has(name)) this.#operations.set(name, { succeeded: 0, failed: 0, codes: {} });
   }
 
-  executed({ header, transactions }: Block, receipts: ByteList): void {
+  onBlockExecuted({ header, transactions }: Block, receipts: ByteList): void {
     if (header.height <= this.#height) return;
     this.#height = header.height;
     for (let i = 0; i < transactions.count; i++) {
       // Scheduled calls are counted elsewhere, and have no author.
-      const transaction = decodeTransaction(elementAt(transactions, i));
+      const transaction = decodeTransaction(getElement(transactions, i));
       if (!transaction.ok || transaction.value.author === undefined) continue;
-      const failure = decodeFailure(elementAt(receipts, i));
+      const failure = decodeFailure(getElement(receipts, i));
       const code = failure && (withApplicationCode(failure).applicationCode ?? failure.code);
       this.#transactions++;
       if (failure !== undefined) this.#failed++;
-      for (const name of namesIn(transaction.value.payload)) {
+      for (const name of listOperationNames(transaction.value.payload)) {
         const outcomes = this.#operations.get(name);
         if (outcomes === undefined) continue;
         outcomes[failure === undefined ? "succeeded" : "failed"]++;
@@ -49,14 +49,14 @@ export class Outcomes {
     this.#height = 0;
   }
 
-  counts() {
+  getCounts() {
     const operations: Readonly<Record<string, OperationOutcomes>> = Object.fromEntries(this.#operations);
     const neverSucceeded = [...this.#operations].flatMap(([name, { succeeded }]) => (succeeded === 0 ? name : []));
     return { transactions: this.#transactions, failed: this.#failed, operations, neverSucceeded };
   }
 }
 
-function namesIn(payload: Uint8Array): Set<string> {
+function listOperationNames(payload: Uint8Array): Set<string> {
   const operations = readOperations(decodeJson(payload));
   return new Set(operations.ok ? operations.value.map(({ name }) => name) : []);
 }

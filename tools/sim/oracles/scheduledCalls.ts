@@ -4,13 +4,13 @@
  */
 import { fromUtf8, toHex } from "../../../base/bytes.ts";
 import type { Block } from "../../../chain/block/block.ts";
-import { type ByteList, elementAt } from "../../../chain/block/byteList.ts";
-import { scheduledTimeOf } from "../../../chain/block/scheduledCall.ts";
+import { type ByteList, getElement } from "../../../chain/block/byteList.ts";
+import { getScheduledTime } from "../../../chain/block/scheduledCall.ts";
 import { decodeTransaction, type Transaction } from "../../../chain/block/transaction.ts";
 import type { Application, CallTerms, Scheduler, StateView } from "../../../chain/execution/application.ts";
 import { listFailedCalls } from "../../../chain/execution/failedCalls.ts";
 import { isFailure } from "../../../chain/execution/failure.ts";
-import { CHAIN_PARTY, waitingCalls } from "../../../chain/execution/schedule.ts";
+import { CHAIN_PARTY, listFirstWaitingCalls } from "../../../chain/execution/schedule.ts";
 import { findCaps } from "../../../chain/producers/caps.ts";
 import type { ProducerSets } from "../../../chain/producers/producerSets.ts";
 import { SHARE_RULES } from "../../../chain/versions.ts";
@@ -68,7 +68,7 @@ export class ScheduleOracle {
   #hadCaps = false;
   #mayForgetFailures = false;
 
-  watching(application: Application): Application {
+  wrapApplication(application: Application): Application {
     const prepare: Application["prepare"] = (state, version, rules, place) => {
       if (place?.scheduler === undefined) return application.prepare?.(state, version, rules, place);
       this.#migration = { time: place.time ?? 0, actions: [] };
@@ -112,13 +112,13 @@ export class ScheduleOracle {
     // A carrier block must be empty [E1], so it may pass a due deadline.
     if (transactions.count === 0 && sets.successor === undefined) this.#assertNoDeadlineDue(time);
     for (let index = 0; index < transactions.count; index++) {
-      const decoded = decodeTransaction(elementAt(transactions, index));
+      const decoded = decodeTransaction(getElement(transactions, index));
       if (!decoded.ok) continue;
-      const call = this.#take(decoded.value, time);
+      const call = this.#popCall(decoded.value, time);
       if (call === undefined || call.kind === "background") this.#assertNoDeadlineDue(time);
       const actions = this.#actions.get(toHex(transactionIds.subarray(32 * index, 32 * index + 32))) ?? [];
       const caller = { height, index, time, author: decoded.value.author, party: call?.party };
-      if (!isFailure(elementAt(receipts, index))) this.#apply(actions, caller);
+      if (!isFailure(getElement(receipts, index))) this.#apply(actions, caller);
       else if (call !== undefined && this.#hasKinds) this.#onFailed(call, actions, caller);
       this.#mayForgetFailures ||= this.#failed.size > FAILURES_KEPT;
     }
@@ -127,20 +127,20 @@ export class ScheduleOracle {
   }
 
   /** Compares the waiting and the failed calls of the state with those of the model. */
-  assertKept(state: StateView): void {
+  assertStateMatches(state: StateView): void {
     const compare = (rule: string, model: ReadonlyMap<string, Call>, kept: readonly { key: string }[]): void => {
       const keys = new Set(kept.map(({ key }) => key));
       const odd = [...keys, ...model.keys()].find((key) => keys.has(key) !== model.has(key));
       if (odd !== undefined) this.#fail(rule, odd);
     };
-    compare("a call waits until it runs or is cancelled", this.#byKey, waitingCalls(state, Infinity));
+    compare("a call waits until it runs or is cancelled", this.#byKey, listFirstWaitingCalls(state, Infinity));
     if (!this.#mayForgetFailures)
       compare("a failed call stays until its key is used", this.#failed, listFailedCalls(state, Infinity));
   }
 
   /** Removes and returns the scheduled call that a transaction executes. Undefined for a submitted transaction. */
-  #take(transaction: Transaction, time: number): Call | undefined {
-    const at = scheduledTimeOf(transaction);
+  #popCall(transaction: Transaction, time: number): Call | undefined {
+    const at = getScheduledTime(transaction);
     if (at === undefined) return undefined;
     const [nonce, payload = ""] = [toHex(transaction.nonce), fromUtf8(transaction.payload)];
     const call = this.#byOrigin.get(nonce.slice(12));
@@ -169,7 +169,7 @@ export class ScheduleOracle {
     const { height, index, time } = caller;
     let ordinal = 0;
     for (const action of actions) {
-      const wanted = this.#findWanted(action, caller);
+      const wanted = this.#findTargetCall(action, caller);
       this.#remove(action.key);
       this.#failed.delete(action.key);
       if (wanted === undefined) continue;
@@ -183,7 +183,7 @@ export class ScheduleOracle {
   }
 
   /** Returns the call that an action schedules or retries. */
-  #findWanted(action: Action, { party, author }: Caller): Omit<Call, "latestAt" | "origin"> | undefined {
+  #findTargetCall(action: Action, { party, author }: Caller): Omit<Call, "latestAt" | "origin"> | undefined {
     if (action.does === "schedule") {
       const kind = (this.#hasKinds ? action.kind : undefined) ?? (party === undefined ? "deadline" : undefined);
       return {

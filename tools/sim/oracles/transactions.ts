@@ -5,16 +5,16 @@
  */
 import { RuleBroken } from "../violation.ts";
 
-export interface Place {
+export interface ChainPosition {
   readonly height: number;
   readonly index: number;
 }
 
 export class TransactionOracle {
   readonly #submitted = new Set<string>();
-  readonly #places = new Map<string, Place>();
+  readonly #places = new Map<string, ChainPosition>();
   /** Transactions that were reported as expired or refused, with the node that said so. */
-  readonly #dead = new Map<string, { readonly node: number; readonly status: string }>();
+  readonly #dropped = new Map<string, { readonly node: number; readonly status: string }>();
   #acknowledged = 0;
   #calls = 0;
   /** Whether scheduled calls may occur although the run tests no user's application. */
@@ -26,11 +26,11 @@ export class TransactionOracle {
   get placed(): number {
     return this.#places.size;
   }
-  placeOf(id: string): Place | undefined {
+  findPosition(id: string): ChainPosition | undefined {
     return this.#places.get(id);
   }
 
-  submitted(id: string): void {
+  onSubmit(id: string): void {
     this.#submitted.add(id);
   }
 
@@ -39,13 +39,13 @@ export class TransactionOracle {
     return this.#calls;
   }
 
-  scheduled(id: string): void {
+  onScheduledCall(id: string): void {
     this.#calls++;
     this.#submitted.add(id);
   }
 
   /** Checks the transactions of a block that has become irreversible. */
-  extended(height: number, ids: readonly string[], node: number): void {
+  onCommit(height: number, ids: readonly string[], node: number): void {
     for (const [index, id] of ids.entries()) {
       if (!this.#submitted.has(id)) {
         throw new RuleBroken(
@@ -60,7 +60,7 @@ export class TransactionOracle {
         const detail = `${id} at ${before.height}/${before.index} and at ${height}/${index}`;
         throw new RuleBroken("transactions", "a transaction is executed at most once", detail, [node]);
       }
-      const dead = this.#dead.get(id);
+      const dead = this.#dropped.get(id);
       if (dead !== undefined) {
         const detail = `${id} at ${height}/${index}, told ${dead.status} by node ${dead.node}`;
         throw new RuleBroken("transactions", "an expired or refused transaction is in no chain", detail, [
@@ -73,7 +73,7 @@ export class TransactionOracle {
   }
 
   /** Checks the place of a transaction that a node has reported as irreversible. */
-  irreversible(node: number, id: string, { height, index }: Place): void {
+  onReportedIrreversible(node: number, id: string, { height, index }: ChainPosition): void {
     const place = this.#places.get(id);
     if (place?.height !== height || place.index !== index) {
       const detail = `${id} told at ${height}/${index}, is ${place ? `at ${place.height}/${place.index}` : "in no block"}`;
@@ -85,13 +85,13 @@ export class TransactionOracle {
   }
 
   /** Checks that a transaction is in no chain. A node has reported that it never will be. */
-  dead(node: number, id: string, status: string): void {
+  onReportedDropped(node: number, id: string, status: string): void {
     const place = this.#places.get(id);
     if (place !== undefined) {
       const detail = `${id} told ${status}, is at ${place.height}/${place.index}`;
       throw new RuleBroken("transactions", "an expired or refused transaction is in no chain", detail, [node]);
     }
-    this.#dead.set(id, { node, status });
+    this.#dropped.set(id, { node, status });
   }
 }
 
@@ -101,7 +101,7 @@ export class TransactionOracle {
  */
 export class ReadOracle {
   /** Height that was irreversible when a read began, by node and request. */
-  readonly #open = new Map<number, Map<number, number>>();
+  readonly #pendingReads = new Map<number, Map<number, number>>();
   #nextRequest = 1;
   #seen = 0;
   #refused = 0;
@@ -114,10 +114,10 @@ export class ReadOracle {
    * Notes that a read begins.
    * @returns the number of the request
    */
-  begun(node: number, irreversibleHeight: number): number {
+  onReadBegin(node: number, irreversibleHeight: number): number {
     const request = this.#nextRequest++;
-    const open = this.#open.get(node) ?? new Map<number, number>();
-    this.#open.set(node, open.set(request, irreversibleHeight));
+    const open = this.#pendingReads.get(node) ?? new Map<number, number>();
+    this.#pendingReads.set(node, open.set(request, irreversibleHeight));
     return request;
   }
 
@@ -125,9 +125,9 @@ export class ReadOracle {
    * Checks the answer to reads.
    * @param height height of the state that the node reads
    */
-  readable(node: number, requests: readonly number[], height: number): void {
+  onReadable(node: number, requests: readonly number[], height: number): void {
     for (const request of requests) {
-      const atLeast = this.#end(node, request);
+      const atLeast = this.#finishRead(node, request);
       this.#seen++;
       if (height >= atLeast) continue;
       const detail = `height ${height}, when it began ${atLeast} had been told`;
@@ -135,26 +135,26 @@ export class ReadOracle {
     }
   }
 
-  refused(node: number, requests: readonly number[]): void {
-    for (const request of requests) this.#end(node, request);
+  onReadRefused(node: number, requests: readonly number[]): void {
+    for (const request of requests) this.#finishRead(node, request);
     this.#refused += requests.length;
   }
 
-  crashed(node: number): void {
-    this.#open.delete(node);
+  onCrash(node: number): void {
+    this.#pendingReads.delete(node);
   }
 
   /** Number of reads that a node has not answered. */
-  openAt(node: number): number {
-    return this.#open.get(node)?.size ?? 0;
+  countPendingReads(node: number): number {
+    return this.#pendingReads.get(node)?.size ?? 0;
   }
 
-  #end(node: number, request: number): number {
-    const atLeast = this.#open.get(node)?.get(request);
+  #finishRead(node: number, request: number): number {
+    const atLeast = this.#pendingReads.get(node)?.get(request);
     if (atLeast === undefined) {
       throw new RuleBroken("reads", "a read is answered once", `request ${request}`, [node]);
     }
-    this.#open.get(node)?.delete(request);
+    this.#pendingReads.get(node)?.delete(request);
     return atLeast;
   }
 }

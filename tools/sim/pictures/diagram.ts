@@ -42,7 +42,7 @@ export interface Recording {
   readonly rows: readonly Row[];
 }
 
-interface Happening {
+interface RecordedEvent {
   readonly atUs: number;
   readonly process: number;
   readonly label: string;
@@ -62,11 +62,11 @@ interface Message {
 export class Recorder implements Listener {
   readonly #keys: readonly string[];
   readonly #now: () => number;
-  readonly #happenings: Happening[] = [];
+  readonly #happenings: RecordedEvent[] = [];
   /** Messages under way, by sender, receiver and content. */
-  readonly #underWay = new Map<string, Message[]>();
+  readonly #inFlight = new Map<string, Message[]>();
   /** Last repeated message of each pair of sender and receiver. */
-  readonly #repeated = new Map<string, string>();
+  readonly #lastRepeated = new Map<string, string>();
   #recording = false;
   #beganUs = 0;
 
@@ -84,55 +84,55 @@ export class Recorder implements Listener {
     this.#beganUs = this.#now();
   }
 
-  note(process: number, label: string): void {
+  addNote(process: number, label: string): void {
     if (this.#recording) this.#happenings.push({ atUs: this.#now(), process, label, message: undefined });
   }
 
-  sent(node: SimulatedNode, to: number, lane: Lane, parts: readonly Uint8Array[]): void {
+  onSend(node: SimulatedNode, to: number, lane: Lane, parts: readonly Uint8Array[]): void {
     if (!this.#recording) return;
     const wire = readWire(lane, parts);
     // A node returns its peer's own promises when a link comes up (docs/design/protocol.md, section 4).
     const isGivenBack = "signer" in wire && wire.signer !== node.key;
-    const label = isGivenBack ? `${labelOf(wire)}, given back` : labelOf(wire);
-    const isSame = isRoutine(wire) && this.#repeated.get(`${node.index} ${to}`) === label;
-    if (isRoutine(wire)) this.#repeated.set(`${node.index} ${to}`, label);
+    const label = isGivenBack ? `${formatMessageLabel(wire)}, given back` : formatMessageLabel(wire);
+    const isSame = isRoutine(wire) && this.#lastRepeated.get(`${node.index} ${to}`) === label;
+    if (isRoutine(wire)) this.#lastRepeated.set(`${node.index} ${to}`, label);
     const isPrepare = wire.kind === "votes" && !isGivenBack && wire.votes.some(({ commit }) => !commit);
     const isCounted = isPrepare || wire.kind === "ack" || wire.kind === "heartbeatReply";
     const message = { label, target: to, isRoutine: isSame, isCounted, receivedUs: undefined, changedNothing: false };
-    const key = keyOf(node.index, to, concatBytes(...parts));
-    this.#underWay.set(key, [...(this.#underWay.get(key) ?? []), message]);
+    const key = toMessageKey(node.index, to, concatBytes(...parts));
+    this.#inFlight.set(key, [...(this.#inFlight.get(key) ?? []), message]);
     this.#happenings.push({ atUs: this.#now(), process: node.index, label, message });
   }
 
-  stepped(node: SimulatedNode, input: Input, effects: readonly Effect[]): void {
+  onStep(node: SimulatedNode, input: Input, effects: readonly Effect[]): void {
     if (!this.#recording) return;
     if (input.kind === "received") {
       const from = this.#keys.indexOf(input.from);
-      const message = this.#underWay.get(keyOf(from, node.index, input.frame))?.shift();
+      const message = this.#inFlight.get(toMessageKey(from, node.index, input.frame))?.shift();
       if (message !== undefined) {
         message.receivedUs = this.#now();
         // A vote whose signature is checked in this step counts, even if it causes no effect yet.
         message.changedNothing =
           !message.isCounted && node.checksInStep === 0 && effects.every((effect) => effect.kind === "setTimer");
       }
-    } else if (input.kind === "submit") this.note(node.index, "a transaction is submitted");
+    } else if (input.kind === "submit") this.addNote(node.index, "a transaction is submitted");
     for (const effect of effects) {
-      const note = noteOf(effect);
-      if (note !== undefined) this.note(node.index, note);
+      const note = describeEffect(effect);
+      if (note !== undefined) this.addNote(node.index, note);
     }
   }
 
-  started(node: SimulatedNode): void {
-    this.note(node.index, "starts");
+  onStart(node: SimulatedNode): void {
+    this.addNote(node.index, "starts");
   }
-  crashed(node: SimulatedNode): void {
-    this.note(node.index, "crashes");
+  onCrash(node: SimulatedNode): void {
+    this.addNote(node.index, "crashes");
   }
 
   end(): Recording {
     this.#recording = false;
     const rows: Row[] = [];
-    const numbered = this.#numberAll();
+    const numbered = this.#numberEvents();
     let folded = 0;
     for (const happening of this.#happenings) {
       const { message, label } = happening;
@@ -147,11 +147,11 @@ export class Recorder implements Listener {
       else rows.push({ kind: "message", label, from, to: numbered.get(happening)?.to, target: message.target });
     }
     if (folded >= FOLDS_SHOWN_FROM) rows.push({ kind: "folded", count: folded });
-    return { processes: this.#keys.map((_, index) => nameOf(index)), rows };
+    return { processes: this.#keys.map((_, index) => formatProcessName(index)), rows };
   }
 
   /** Numbers the shown events of each process in order of time. */
-  #numberAll(): Map<Happening, { from: Point; to: Point | undefined }> {
+  #numberEvents(): Map<RecordedEvent, { from: Point; to: Point | undefined }> {
     const shown = this.#happenings.filter(
       ({ message }) => !(message?.isRoutine ?? false) && !(message?.changedNothing ?? false),
     );
@@ -164,7 +164,7 @@ export class Recorder implements Listener {
     // Receipts come first among events of the same moment, because notes and answers follow from them.
     ends.sort((a, b) => a.atUs - b.atUs || Number(b.isReceipt) - Number(a.isReceipt) || a.order - b.order);
     const counts = new Map<number, number>();
-    const points = new Map<Happening, { from: Point; to: Point | undefined }>();
+    const points = new Map<RecordedEvent, { from: Point; to: Point | undefined }>();
     for (const { happening, atUs, process, isReceipt } of ends) {
       const number = (counts.get(process) ?? 0) + 1;
       counts.set(process, number);
@@ -177,19 +177,19 @@ export class Recorder implements Listener {
   }
 }
 
-function keyOf(from: number, to: number, frame: Uint8Array): string {
+function toMessageKey(from: number, to: number, frame: Uint8Array): string {
   return `${from} ${to} ${sha256Hex(frame)}`;
 }
 
 /** Names a process: A, B, C, ... */
-export function nameOf(process: number): string {
+export function formatProcessName(process: number): string {
   return String.fromCodePoint(65 + process);
 }
 
 // Labels of messages and events. A new engine adds its messages here.
 
 /** Returns the label of a message. Blocks are named `view/height`. */
-export function labelOf(message: WireMessage): string {
+export function formatMessageLabel(message: WireMessage): string {
   switch (message.kind) {
     case "hello":
       return message.echo === 0 ? `Hello ${message.seq}` : `Hello ${message.seq}, answers ${message.echo}`;
@@ -212,7 +212,7 @@ export function labelOf(message: WireMessage): string {
     case "heartbeatReply":
       return `HeartbeatReply view ${message.view}`;
     case "votes":
-      return votesLabel(message.votes);
+      return formatVotes(message.votes);
     case "viewChange":
       return `ViewChange to ${message.view}, reports ${message.reported.view}/${message.reported.height}`;
     case "quorum": {
@@ -241,7 +241,7 @@ export function labelOf(message: WireMessage): string {
 }
 
 /** Lists the votes by kind, each as `view/height`. */
-function votesLabel(votes: readonly WireVote[]): string {
+function formatVotes(votes: readonly WireVote[]): string {
   const places = (commit: boolean): string =>
     votes
       .filter((vote) => vote.commit === commit)
@@ -271,7 +271,7 @@ export function isRoutine(message: WireMessage): boolean {
 }
 
 /** Returns the text for an effect that readers want to see. Undefined for all other effects. */
-export function noteOf(effect: Effect): string | undefined {
+export function describeEffect(effect: Effect): string | undefined {
   switch (effect.kind) {
     case "irreversible":
       return `irreversible ${effect.block.view}/${effect.block.height}`;
@@ -291,26 +291,26 @@ function withView(message: string, view: unknown): string {
 /** Returns the recording as a Mermaid sequence diagram, without the code fence. */
 export function toMermaid({ processes, rows }: Recording): string {
   const lines = ["sequenceDiagram", ...processes.map((name) => `  participant ${name}`)];
-  for (const row of rows) lines.push(`  ${lineOf(row, processes)}`);
+  for (const row of rows) lines.push(`  ${toMermaidLine(row, processes)}`);
   return `${lines.join("\n")}\n`;
 }
 
-function lineOf(row: Row, processes: readonly string[]): string {
+function toMermaidLine(row: Row, processes: readonly string[]): string {
   switch (row.kind) {
     case "message": {
-      const arrow = `${nameOf(row.from.process)}${row.to === undefined ? "-x" : "->>"}${nameOf(row.target)}`;
-      return `${arrow}: ${row.label} (${eventOf(row.from)}${row.to === undefined ? ", lost" : ` to ${eventOf(row.to)}`})`;
+      const arrow = `${formatProcessName(row.from.process)}${row.to === undefined ? "-x" : "->>"}${formatProcessName(row.target)}`;
+      return `${arrow}: ${row.label} (${formatEventName(row.from)}${row.to === undefined ? ", lost" : ` to ${formatEventName(row.to)}`})`;
     }
     case "note":
-      return `Note over ${nameOf(row.at.process)}: ${row.label} (${eventOf(row.at)})`;
+      return `Note over ${formatProcessName(row.at.process)}: ${row.label} (${formatEventName(row.at)})`;
     case "folded":
       return `Note over ${processes[0]},${processes.at(-1)}: ${row.count} messages that change nothing`;
   }
 }
 
 /** Names an event, such as `C_7`. */
-export function eventOf({ process, number }: Point): string {
-  return `${nameOf(process)}_${number}`;
+export function formatEventName({ process, number }: Point): string {
+  return `${formatProcessName(process)}_${number}`;
 }
 
 // The SVG has a vertical line for each process, and arrows between their events. Events are in order of time at equal
@@ -350,10 +350,10 @@ export function toSvg(recording: Recording, title: string): string {
   const height = layout.bottom + 30;
   const parts = [
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${layout.width} ${height}" width="${layout.width}" height="${height}" role="img">`,
-    `<title>${escape(title)}</title>`,
+    `<title>${escapeXml(title)}</title>`,
     `<style>${STYLE}</style>`,
     `<rect width="100%" height="100%" fill="#fff"/>`,
-    `<defs>${COLOURS.map((colour, i) => arrowHead(i, colour)).join("")}</defs>`,
+    `<defs>${COLOURS.map((colour, i) => drawArrowHead(i, colour)).join("")}</defs>`,
   ];
   processes.forEach((name, process) => parts.push(drawProcess(name, process, layout)));
   // Texts are drawn last, so that no line covers them.
@@ -369,8 +369,9 @@ function layOut({ processes, rows }: Recording): Layout {
     if (row.kind === "folded") return void lines.push({ atMs: lastMs, order, key: `fold ${order}` });
     const from = row.kind === "note" ? row.at : row.from;
     lastMs = from.atMs;
-    lines.push({ atMs: from.atMs, order, key: eventOf(from) });
-    if (row.kind === "message" && row.to) lines.push({ atMs: row.to.atMs, order: order - 0.5, key: eventOf(row.to) });
+    lines.push({ atMs: from.atMs, order, key: formatEventName(from) });
+    if (row.kind === "message" && row.to)
+      lines.push({ atMs: row.to.atMs, order: order - 0.5, key: formatEventName(row.to) });
   });
   lines.sort((a, b) => a.atMs - b.atMs || a.order - b.order);
   const ys = new Map(lines.map(({ key }, index) => [key, TOP + 30 + index * ROW_HEIGHT]));
@@ -378,7 +379,7 @@ function layOut({ processes, rows }: Recording): Layout {
   return {
     width: MARGIN_LEFT + processes.length * LANE_WIDTH,
     x: (process) => MARGIN_LEFT + (process + 0.35) * LANE_WIDTH,
-    y: (point) => at(eventOf(point)),
+    y: (point) => at(formatEventName(point)),
     foldY: (row) => at(`fold ${rows.indexOf(row)}`),
     bottom: TOP + 30 + lines.length * ROW_HEIGHT,
   };
@@ -388,7 +389,7 @@ function drawProcess(name: string, process: number, { x, bottom }: Layout): stri
   const left = x(process) - 22;
   return [
     `<line class="line" x1="${x(process)}" y1="${TOP - 12}" x2="${x(process)}" y2="${bottom}"/>`,
-    `<rect x="${left}" y="${TOP - 40}" width="44" height="28" rx="6" fill="${colourOf(process)}"/>`,
+    `<rect x="${left}" y="${TOP - 40}" width="44" height="28" rx="6" fill="${getProcessColour(process)}"/>`,
     `<text class="name" x="${x(process)}" y="${TOP - 21}">${name}</text>`,
   ].join("");
 }
@@ -417,7 +418,7 @@ function drawRow(row: Row, layout: Layout): Layers {
 }
 
 function drawMessage({ label, from, to, target }: Extract<Row, { kind: "message" }>, layout: Layout): Layers {
-  const colour = colourOf(from.process);
+  const colour = getProcessColour(from.process);
   const [x1, y1] = [layout.x(from.process), layout.y(from)];
   const sign = target > from.process ? 1 : -1;
   const y2 = to === undefined ? y1 + ROW_HEIGHT / 2 : layout.y(to);
@@ -430,9 +431,9 @@ function drawMessage({ label, from, to, target }: Extract<Row, { kind: "message"
   return {
     lines: `<line x1="${x1}" y1="${y1}" x2="${x2}" y2="${y2}" stroke="${colour}" stroke-width="1.5"${head}/>`,
     words: [
-      dot(from, layout, "left"),
-      to === undefined ? lost : dot(to, layout, sign > 0 ? "right" : "left"),
-      `<text class="label" x="${lx}" y="${ly}">${escape(label)}</text>`,
+      drawDot(from, layout, "left"),
+      to === undefined ? lost : drawDot(to, layout, sign > 0 ? "right" : "left"),
+      `<text class="label" x="${lx}" y="${ly}">${escapeXml(label)}</text>`,
     ].join(""),
   };
 }
@@ -442,34 +443,34 @@ function drawNote({ label, at }: Extract<Row, { kind: "note" }>, layout: Layout)
   const width = 14 + label.length * 6.1;
   const words = [
     `<rect x="${x + 9}" y="${y - 10}" width="${width}" height="20" rx="4" fill="#fff8e1" fill-opacity="0.9" stroke="#e2c878"/>`,
-    `<text x="${x + 16}" y="${y + 4}">${escape(label)}</text>`,
-    dot(at, layout, "left"),
+    `<text x="${x + 16}" y="${y + 4}">${escapeXml(label)}</text>`,
+    drawDot(at, layout, "left"),
   ].join("");
   return { lines: "", words };
 }
 
 /** Draws an event: a dot with its name beside it, and the time on the left. */
-function dot(point: Point, { x, y }: Layout, side: "left" | "right"): string {
+function drawDot(point: Point, { x, y }: Layout, side: "left" | "right"): string {
   const [px, py] = [x(point.process), y(point)];
   const name =
     side === "left"
       ? `x="${px - 9}" y="${py - 3}" text-anchor="end"`
       : `x="${px + 9}" y="${py + 4}" text-anchor="start"`;
   return [
-    `<circle cx="${px}" cy="${py}" r="4" fill="${colourOf(point.process)}"/>`,
-    `<text class="event" ${name}>${eventOf(point)}</text>`,
+    `<circle cx="${px}" cy="${py}" r="4" fill="${getProcessColour(point.process)}"/>`,
+    `<text class="event" ${name}>${formatEventName(point)}</text>`,
     `<text class="time" x="62" y="${py + 4}">${point.atMs.toFixed(2)} ms</text>`,
   ].join("");
 }
 
-function arrowHead(index: number, colour: string): string {
+function drawArrowHead(index: number, colour: string): string {
   return `<marker id="head${index}" viewBox="0 0 8 8" refX="7" refY="4" markerWidth="8" markerHeight="8" orient="auto"><path d="M0,0.5 L8,4 L0,7.5 z" fill="${colour}"/></marker>`;
 }
 
-function colourOf(process: number): string {
+function getProcessColour(process: number): string {
   return COLOURS[process % COLOURS.length] as string;
 }
 
-function escape(text: string): string {
+function escapeXml(text: string): string {
   return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;");
 }

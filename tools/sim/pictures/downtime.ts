@@ -8,7 +8,7 @@ import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { isMainThread, parentPort, Worker, workerData } from "node:worker_threads";
 import { runAsScript } from "../../script.ts";
-import { whyNotConverged } from "../oracles/convergence.ts";
+import { explainNotConverged } from "../oracles/convergence.ts";
 import { type FaultProfile, NO_FAULTS, NO_WORKLOAD } from "../profile.ts";
 import { Simulation } from "../simulation.ts";
 
@@ -32,15 +32,15 @@ export interface Trials extends TrialPlan {
 }
 
 /** A trial is given up after this time, where the plot of the Raft paper ends. */
-const GIVEN_UP_MS = 10_000;
+const TRIAL_TIMEOUT_MS = 10_000;
 /** Number of trials in one network. The next ones run in a new network with another seed. */
-const TRIALS_OF_A_NETWORK = { raft: 50, bft: 25 };
+const TRIALS_PER_NETWORK = { raft: 50, bft: 25 };
 
 /**
  * A message takes 5 to 6 ms, and a write 3 ms or a little more. So request, write and answer take about the 15 ms of
  * the Raft paper.
  */
-const ASSUMED: FaultProfile = {
+const ASSUMED_LATENCIES: FaultProfile = {
   ...NO_FAULTS,
   latency: { lowMs: 5, highMs: 5.5, jitter: 0.1, tailChance: 0, tailMs: 0 },
   disk: { typicalMs: 4, capMs: 5 },
@@ -53,7 +53,7 @@ export function runTrials(plan: TrialPlan): Trials {
   const views: Record<number, number> = {};
   for (let seed = 1; downMs.length < plan.count; seed++) {
     const network = startNetwork(plan, seed);
-    for (let i = 0; i < TRIALS_OF_A_NETWORK[plan.engine] && downMs.length < plan.count; i++) {
+    for (let i = 0; i < TRIALS_PER_NETWORK[plan.engine] && downMs.length < plan.count; i++) {
       const trial = plan.engine === "bft" ? crashBftLeader(network, plan.hint) : crashLeader(network, plan.hint);
       downMs.push(trial.downMs);
       if (trial.uncommittedMs !== undefined) uncommittedMs.push(trial.uncommittedMs);
@@ -76,7 +76,14 @@ function startNetwork({ engine, timeoutMs: [lowMs, highMs] }: TrialPlan, seed: n
           brokenLinkJitterMs: Math.min(50, lowMs),
         };
   const producers = engine === "bft" ? 4 : 5;
-  const network = new Simulation({ seed, engine, producers, faults: ASSUMED, workload: NO_WORKLOAD, settings });
+  const network = new Simulation({
+    seed,
+    engine,
+    producers,
+    faults: ASSUMED_LATENCIES,
+    workload: NO_WORKLOAD,
+    settings,
+  });
   network.startAll();
   return network;
 }
@@ -91,14 +98,14 @@ interface Trial {
  * Runs until all nodes are up and linked, and nothing is open. Then waits for a random part of a heartbeat interval.
  */
 function settle(network: Simulation): void {
-  while (whyNotConverged(network) !== undefined) network.advance(50);
+  while (explainNotConverged(network) !== undefined) network.advance(50);
   network.advance(200);
   network.advance(network.dice.between(0, network.settings.heartbeatMs));
 }
 
 /** Returns the time until a condition holds, ms. */
 function waitFor(network: Simulation, sinceMs: number, holds: () => boolean): number {
-  while (!holds() && network.nowMs < sinceMs + GIVEN_UP_MS) network.advance(0.5);
+  while (!holds() && network.nowMs < sinceMs + TRIAL_TIMEOUT_MS) network.advance(0.5);
   return network.nowMs - sinceMs;
 }
 
@@ -106,32 +113,32 @@ function crashLeader(network: Simulation, hint: boolean): Trial {
   // A transaction comes first, because a leader sends heartbeats at the paper's rate only after a recent block.
   network.workload.submitNew(network.node(0), 1);
   settle(network);
-  const old = network.leader();
+  const old = network.findLeader();
   if (old === undefined) return crashLeader(network, hint);
   // Without the hint the links stay up, and followers go by their timers alone.
   network.crash(old, !hint);
-  const downMs = waitFor(network, network.nowMs, () => network.leader() !== undefined);
+  const downMs = waitFor(network, network.nowMs, () => network.findLeader() !== undefined);
   network.start(old);
   return { downMs };
 }
 
 /** Each of the others gets a transaction at the moment of the crash, since an idle BFT network needs no leader. */
 function crashBftLeader(network: Simulation, hint: boolean): Trial {
-  while (network.leader() === undefined) {
+  while (network.findLeader() === undefined) {
     network.workload.submitNew(network.node(0), 1);
     network.advance(1_000);
   }
   settle(network);
-  const old = network.leader() as number;
-  const { view } = network.node(old).replica.status().engine;
+  const old = network.findLeader() as number;
+  const { view } = network.node(old).replica.getStatus().engine;
   network.crash(old, !hint);
   const others = network.nodes.filter((node) => node.isUp);
   for (const node of others) network.workload.submitNew(node, 1);
   const began = network.nowMs;
   const { height } = network.oracles.finality;
-  const downMs = waitFor(network, began, () => network.leader() !== undefined);
+  const downMs = waitFor(network, began, () => network.findLeader() !== undefined);
   const uncommittedMs = waitFor(network, began, () => network.oracles.finality.height > height);
-  const views = Math.max(...others.map(({ replica }) => replica.status().engine.view)) - view;
+  const views = Math.max(...others.map(({ replica }) => replica.getStatus().engine.view)) - view;
   network.start(old);
   return { downMs, uncommittedMs, views };
 }
@@ -139,7 +146,7 @@ function crashBftLeader(network: Simulation, hint: boolean): Trial {
 // Statistics of the trials.
 
 /** @param downMs times without a leader, ascending, at least one */
-function figuresOf(downMs: readonly number[]) {
+function computeStatistics(downMs: readonly number[]) {
   const at = (share: number): number =>
     Math.round(downMs[Math.min(downMs.length - 1, Math.floor(share * downMs.length))] as number);
   return {
@@ -149,13 +156,13 @@ function figuresOf(downMs: readonly number[]) {
     meanMs: Math.round(downMs.reduce((sum, each) => sum + each, 0) / downMs.length),
     p99Ms: at(0.99),
     worstMs: at(1),
-    givenUp: downMs.filter((each) => each >= GIVEN_UP_MS).length,
+    givenUp: downMs.filter((each) => each >= TRIAL_TIMEOUT_MS).length,
   };
 }
 
 /** Formats a cell of a table: median, mean, p99 and worst. */
-function cellOf(downMs: readonly number[]): string {
-  const { medianMs, meanMs, p99Ms, worstMs, givenUp, trials } = figuresOf(downMs);
+function formatCell(downMs: readonly number[]): string {
+  const { medianMs, meanMs, p99Ms, worstMs, givenUp, trials } = computeStatistics(downMs);
   const up = givenUp > 0 ? ` (${givenUp} of ${trials} given up)` : "";
   return `${medianMs}, ${meanMs}, ${p99Ms}, ${worstMs}${up}`;
 }
@@ -166,12 +173,12 @@ interface Figure {
   readonly title: string;
   readonly plans: readonly Omit<TrialPlan, "count">[];
   readonly panels: readonly { readonly title: string; readonly has: (trials: Trials) => boolean }[];
-  readonly labelOf: (trials: Trials) => string;
-  readonly summaryOf: (trials: Trials) => Readonly<Record<string, unknown>>;
-  readonly tableOf: (all: readonly Trials[]) => readonly string[];
+  readonly formatLabel: (trials: Trials) => string;
+  readonly summarize: (trials: Trials) => Readonly<Record<string, unknown>>;
+  readonly formatTable: (all: readonly Trials[]) => readonly string[];
 }
 
-const RANGES = [
+const TIMEOUT_RANGES = [
   [150, 150],
   [150, 151],
   [150, 155],
@@ -184,7 +191,7 @@ const RANGES = [
   [100, 200],
 ] as const;
 /** Times that the text of the paper gives for its figure, ms. It names no others. */
-const PUBLISHED: Readonly<Record<string, string>> = {
+const RAFT_PAPER_TIMES: Readonly<Record<string, string>> = {
   "150-150": "consistently above 10,000",
   "150-155": "median 287",
   "150-200": "worst 513",
@@ -194,28 +201,34 @@ const VIEW_TIMEOUTS_MS = [100, 250, 500, 1_000];
 
 const isWide = ({ timeoutMs: [low] }: Trials): boolean => low === 150;
 const isLong = ({ timeoutMs: [low, high] }: Trials): boolean => high === 2 * low;
-const rangeOf = ({ timeoutMs }: Trials): string => timeoutMs.join("-");
+const formatTimeoutRange = ({ timeoutMs }: Trials): string => timeoutMs.join("-");
 
 const FIGURES: Readonly<Record<string, Figure>> = {
   figure16: {
     file: "figure16",
     title: "Time without a leader after a crash, five servers",
-    plans: [false, true].flatMap((hint) => RANGES.map((timeoutMs) => ({ engine: "raft", timeoutMs, hint }) as const)),
+    plans: [false, true].flatMap((hint) =>
+      TIMEOUT_RANGES.map((timeoutMs) => ({ engine: "raft", timeoutMs, hint }) as const),
+    ),
     panels: [
       { title: "More randomness, without the hint", has: (each) => !each.hint && isWide(each) },
       { title: "Longer timeouts, without the hint", has: (each) => !each.hint && isLong(each) },
       { title: "More randomness, with the broken link as a hint", has: (each) => each.hint && isWide(each) },
       { title: "Longer timeouts, with the broken link as a hint", has: (each) => each.hint && isLong(each) },
     ],
-    labelOf: (trials) => `${rangeOf(trials)} ms`,
-    summaryOf: (trials) => ({ range: rangeOf(trials), hint: trials.hint, ...figuresOf(trials.downMs) }),
-    tableOf: (all) => [
+    formatLabel: (trials) => `${formatTimeoutRange(trials)} ms`,
+    summarize: (trials) => ({
+      range: formatTimeoutRange(trials),
+      hint: trials.hint,
+      ...computeStatistics(trials.downMs),
+    }),
+    formatTable: (all) => [
       "| timeout ms | paper's text | median, mean, p99, worst without the hint | with it |",
       "|--:|---|---|---|",
-      ...all.slice(0, RANGES.length).map((without, i) => {
-        const range = rangeOf(without);
-        const withHint = all[i + RANGES.length] as Trials;
-        return `| ${range} | ${PUBLISHED[range] ?? ""} | ${cellOf(without.downMs)} | ${cellOf(withHint.downMs)} |`;
+      ...all.slice(0, TIMEOUT_RANGES.length).map((without, i) => {
+        const range = formatTimeoutRange(without);
+        const withHint = all[i + TIMEOUT_RANGES.length] as Trials;
+        return `| ${range} | ${RAFT_PAPER_TIMES[range] ?? ""} | ${formatCell(without.downMs)} | ${formatCell(withHint.downMs)} |`;
       }),
     ],
   },
@@ -229,20 +242,26 @@ const FIGURES: Readonly<Record<string, Figure>> = {
       { title: "Without the hint", has: ({ hint }) => !hint },
       { title: "With the broken link as a hint", has: ({ hint }) => hint },
     ],
-    labelOf: ({ timeoutMs: [timeout] }) => `view timeout ${timeout} ms`,
-    summaryOf: ({ timeoutMs: [viewTimeoutMs], hint, downMs, uncommittedMs, views }) => ({
+    formatLabel: ({ timeoutMs: [timeout] }) => `view timeout ${timeout} ms`,
+    summarize: ({ timeoutMs: [viewTimeoutMs], hint, downMs, uncommittedMs, views }) => ({
       viewTimeoutMs,
       hint,
-      ...figuresOf(downMs),
-      undecidedMs: figuresOf(uncommittedMs),
+      ...computeStatistics(downMs),
+      undecidedMs: computeStatistics(uncommittedMs),
       views,
     }),
-    tableOf: (all) => [
+    formatTable: (all) => [
       "| view timeout ms | hint | until another leads: median, mean, p99, worst ms | until something is committed | views a crash costs: trials |",
       "|--:|---|---|---|---|",
       ...all.map(({ timeoutMs: [timeout], hint, downMs, uncommittedMs, views }) => {
         const costs = Object.entries(views).map(([many, times]) => `${many}: ${times}`);
-        const cells = [timeout, hint ? "with" : "without", cellOf(downMs), cellOf(uncommittedMs), costs.join(", ")];
+        const cells = [
+          timeout,
+          hint ? "with" : "without",
+          formatCell(downMs),
+          formatCell(uncommittedMs),
+          costs.join(", "),
+        ];
         return `| ${cells.join(" | ")} |`;
       }),
     ],
@@ -275,12 +294,12 @@ async function makeFigure(name: string, count: number): Promise<void> {
   const all = await runAll(figure.plans.map((plan) => ({ ...plan, count })));
   const panels = figure.panels.map(({ title, has }) => ({
     title,
-    curves: all.filter(has).map((each) => ({ label: figure.labelOf(each), downMs: each.downMs })),
+    curves: all.filter(has).map((each) => ({ label: figure.formatLabel(each), downMs: each.downMs })),
   }));
   const file = join(import.meta.dirname, "../../../docs/design", figure.file);
-  writeFileSync(`${file}.json`, `${JSON.stringify(all.map(figure.summaryOf), null, 2)}\n`);
+  writeFileSync(`${file}.json`, `${JSON.stringify(all.map(figure.summarize), null, 2)}\n`);
   writeFileSync(`${file}.svg`, drawCurves(figure.title, panels));
-  process.stdout.write(`${figure.tableOf(all).join("\n")}\n`);
+  process.stdout.write(`${figure.formatTable(all).join("\n")}\n`);
 }
 
 // Curves as in the Raft paper: the shares of trials by their time without a leader, on a logarithmic scale.
@@ -344,7 +363,7 @@ function drawPanel({ title, curves }: Panel): string {
   }
   for (const ms of [10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000]) {
     parts.push(
-      `<line class="grid" x1="${x(ms)}" y1="0" x2="${x(ms)}" y2="${HEIGHT}"/><text class="axis" x="${x(ms)}" y="${HEIGHT + 16}" text-anchor="middle">${ms}</text>`,
+      `<line class="grid" x1="${scaleX(ms)}" y1="0" x2="${scaleX(ms)}" y2="${HEIGHT}"/><text class="axis" x="${scaleX(ms)}" y="${HEIGHT + 16}" text-anchor="middle">${ms}</text>`,
     );
   }
   parts.push(
@@ -356,17 +375,19 @@ function drawPanel({ title, curves }: Panel): string {
 
 function drawCurve({ label, downMs }: Curve, index: number): string {
   const colour = COLOURS[index % COLOURS.length];
-  const points = downMs.map((ms, at) => `${x(ms).toFixed(1)},${(HEIGHT * (1 - (at + 1) / downMs.length)).toFixed(1)}`);
+  const points = downMs.map(
+    (ms, at) => `${scaleX(ms).toFixed(1)},${(HEIGHT * (1 - (at + 1) / downMs.length)).toFixed(1)}`,
+  );
   // The legend stands at the left, where no curve is: no election is faster than some round trips.
   const y = 16 + 18 * index;
   return [
-    `<polyline points="${x(downMs[0] as number).toFixed(1)},${HEIGHT} ${points.join(" ")}" fill="none" stroke="${colour}" stroke-width="1.8"/>`,
+    `<polyline points="${scaleX(downMs[0] as number).toFixed(1)},${HEIGHT} ${points.join(" ")}" fill="none" stroke="${colour}" stroke-width="1.8"/>`,
     `<line x1="8" y1="${y}" x2="32" y2="${y}" stroke="${colour}" stroke-width="2.5"/>`,
     `<text x="38" y="${y + 4}">${label}</text>`,
   ].join("");
 }
 
-function x(ms: number): number {
+function scaleX(ms: number): number {
   const share = Math.log(Math.min(TO_MS, Math.max(FROM_MS, ms)) / FROM_MS) / Math.log(TO_MS / FROM_MS);
   return WIDTH * share;
 }

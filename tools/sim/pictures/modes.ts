@@ -12,7 +12,7 @@ import { NO_FAULTS } from "../profile.ts";
 import { Cluster } from "../scenarios/cluster.ts";
 
 /** Every message takes 1 ms and every write half a millisecond, so that readers see what follows from what. */
-const EVEN = {
+const UNIFORM_LATENCIES = {
   ...NO_FAULTS,
   latency: { lowMs: 1, highMs: 1, jitter: 0, tailChance: 0, tailMs: 0 },
   disk: { typicalMs: 0.5, capMs: 0.6 },
@@ -46,7 +46,7 @@ function recordMode(
   play: Steps,
   prepare: Steps = () => undefined,
 ): Recording {
-  const cluster = Cluster.open(producers, { engine, seed: 4, followers, faults: EVEN });
+  const cluster = Cluster.open(producers, { engine, seed: 4, followers, faults: UNIFORM_LATENCIES });
   const keys = cluster.simulation.nodes.map((node) => node.key);
   const recorder = new Recorder(keys, () => cluster.simulation.queue.now);
   cluster.simulation.listeners.push(recorder);
@@ -59,14 +59,14 @@ function recordMode(
 }
 
 /** A transaction is submitted to a node that does not lead, and becomes irreversible. */
-export const normal: Steps = (cluster) => {
-  cluster.commit(cluster.others(cluster.leader)[0] as number);
+export const playNormalCase: Steps = (cluster) => {
+  cluster.commit(cluster.listOtherNodes(cluster.leader)[0] as number);
   cluster.advance(20);
 };
 
 /** A producer that does not lead crashes. The others commit a transaction, and the producer restarts. */
-const faultyFollower: Steps = (cluster) => {
-  const [other, victim] = cluster.others(cluster.leader) as [number, number];
+const playFollowerCrash: Steps = (cluster) => {
+  const [other, victim] = cluster.listOtherNodes(cluster.leader) as [number, number];
   cluster.crash(victim);
   cluster.advance(20);
   cluster.commit(other);
@@ -74,32 +74,32 @@ const faultyFollower: Steps = (cluster) => {
   cluster.settle();
 };
 
-const faultyLeader: Steps = (cluster) => {
+const playLeaderCrash: Steps = (cluster) => {
   cluster.crash(cluster.leader);
-  cluster.elect();
+  cluster.awaitLeader();
   cluster.advance(20);
 };
 
 /** Stops the follower, which is the last node, and commits four blocks without it. */
 const leaveFollowerBehind: Steps = (cluster) => {
-  cluster.crash(follower(cluster));
+  cluster.crash(getFollowerIndex(cluster));
   for (let i = 0; i < 4; i++) cluster.commit(cluster.leader);
   cluster.advance(500);
 };
 
 /** Starts the follower again, and waits until it has caught up. */
-export const catchUp: Steps = (cluster) => {
-  cluster.start(follower(cluster));
+export const playCatchUp: Steps = (cluster) => {
+  cluster.start(getFollowerIndex(cluster));
   cluster.settle();
 };
 
 /** Lets a second pass without transactions. */
-export const idle: Steps = (cluster) => cluster.advance(1_000);
+export const playIdle: Steps = (cluster) => cluster.advance(1_000);
 
 /** Lets so much time pass without transactions that the leader is idle. */
-const rest: Steps = (cluster) => cluster.advance(2 * IDLE_AFTER_MS);
+const waitUntilIdle: Steps = (cluster) => cluster.advance(2 * IDLE_AFTER_MS);
 
-function follower({ simulation }: Cluster): number {
+function getFollowerIndex({ simulation }: Cluster): number {
   return simulation.nodes.length - 1;
 }
 
@@ -114,7 +114,7 @@ const RAFT_MODES: readonly DrawnScenario[] = [
       "block at once, and sends it while writing it to disk. Each producer acks once the block and its vote record " +
       "are durable. The leader's own write and one ack are a majority of three. The leader broadcasts the " +
       "certificate, and each node reports the block as irreversible once it has the block on disk.",
-    record: () => recordMode(RAFT_SIZE, normal),
+    record: () => recordMode(RAFT_SIZE, playNormalCase),
   },
   {
     name: "raft-faulty-follower",
@@ -123,7 +123,7 @@ const RAFT_MODES: readonly DrawnScenario[] = [
       "One producer crashes. Two of three are a majority, so a transaction commits with the one remaining ack. When " +
       "the producer returns, both sides send a hello, and the peer whose hello is answered first sends the missing " +
       "blocks. The hello carries the certificate, so each block is irreversible as soon as it is on disk.",
-    record: () => recordMode(RAFT_SIZE, faultyFollower),
+    record: () => recordMode(RAFT_SIZE, playFollowerCrash),
   },
   {
     name: "raft-faulty-leader",
@@ -133,7 +133,7 @@ const RAFT_MODES: readonly DrawnScenario[] = [
       "after a short random delay. The first candidate requests pre-votes, which change no state, and then votes. " +
       "Candidate and voters persist their votes before sending them. The new leader opens its view with an empty " +
       "block, which also commits all its earlier blocks.",
-    record: () => recordMode(RAFT_SIZE, faultyLeader),
+    record: () => recordMode(RAFT_SIZE, playLeaderCrash),
   },
   {
     name: "raft-catch-up",
@@ -142,7 +142,7 @@ const RAFT_MODES: readonly DrawnScenario[] = [
       "The follower D was down while four blocks were committed. Hellos show that its peers are ahead. A newly " +
       "linked follower accepts no streamed blocks: it asks each peer to prove its chain, waits for all of them or " +
       "for 2 s, and then pulls the missing blocks as a range.",
-    record: () => recordMode({ ...RAFT_SIZE, followers: 1 }, catchUp, leaveFollowerBehind),
+    record: () => recordMode({ ...RAFT_SIZE, followers: 1 }, playCatchUp, leaveFollowerBehind),
   },
   {
     name: "raft-idle",
@@ -150,7 +150,7 @@ const RAFT_MODES: readonly DrawnScenario[] = [
     text:
       "Without transactions, no blocks are produced. The leader sends a heartbeat every 300 ms, and keeps leading " +
       "while a majority replies. The diagram shows one second.",
-    record: () => recordMode(RAFT_SIZE, idle, rest),
+    record: () => recordMode(RAFT_SIZE, playIdle, waitUntilIdle),
   },
 ];
 
@@ -165,7 +165,7 @@ const VSR_MODES: readonly DrawnScenario[] = [
       "writing it to disk. Each backup acks (PrepareOk in the paper) once the block and its vote record are " +
       "durable. The primary's own write and one ack are a majority of three. The primary broadcasts the " +
       "certificate, and each node reports the block as irreversible once it has the block on disk.",
-    record: () => recordMode(VSR_SIZE, normal),
+    record: () => recordMode(VSR_SIZE, playNormalCase),
   },
   {
     name: "vsr-faulty-follower",
@@ -174,7 +174,7 @@ const VSR_MODES: readonly DrawnScenario[] = [
       "One backup crashes. Two of three are a majority, so a transaction commits with the one remaining ack. When " +
       "the backup returns, both sides send a hello, and the peer whose hello is answered first sends the missing " +
       "blocks.",
-    record: () => recordMode(VSR_SIZE, faultyFollower),
+    record: () => recordMode(VSR_SIZE, playFollowerCrash),
   },
   {
     name: "vsr-faulty-leader",
@@ -185,7 +185,7 @@ const VSR_MODES: readonly DrawnScenario[] = [
       "`doViewChange` with their heads to the next primary, which also counts itself. With a majority of these " +
       "messages, the primary opens its view with an empty block on the best head. That block also commits its " +
       "ancestors.",
-    record: () => recordMode(VSR_SIZE, faultyLeader),
+    record: () => recordMode(VSR_SIZE, playLeaderCrash),
   },
   {
     name: "vsr-catch-up",
@@ -204,7 +204,7 @@ const VSR_MODES: readonly DrawnScenario[] = [
           cluster.advance(250);
         },
         (cluster) => {
-          const victim = cluster.others(cluster.leader)[1] as number;
+          const victim = cluster.listOtherNodes(cluster.leader)[1] as number;
           for (let i = 0; i < 3; i++) cluster.commit(cluster.leader);
           cluster.crash(victim);
           cluster.loseDisk(victim);
@@ -218,7 +218,7 @@ const VSR_MODES: readonly DrawnScenario[] = [
     text:
       "Without transactions, no blocks are produced. The primary sends a commit notice every 300 ms, and keeps " +
       "leading while a majority replies. The diagram shows one second.",
-    record: () => recordMode(VSR_SIZE, idle, rest),
+    record: () => recordMode(VSR_SIZE, playIdle, waitUntilIdle),
   },
 ];
 
@@ -248,7 +248,7 @@ const BFT_MODES: readonly DrawnScenario[] = [
       "soon as it is on disk.",
     record: () =>
       recordMode(BFT_SIZE, (cluster) => {
-        const [victim] = cluster.others(cluster.leader) as [number];
+        const [victim] = cluster.listOtherNodes(cluster.leader) as [number];
         cluster.crash(victim);
         cluster.advance(20);
         cluster.commit(cluster.leader);
@@ -267,7 +267,7 @@ const BFT_MODES: readonly DrawnScenario[] = [
     record: () =>
       recordMode(BFT_SIZE, (cluster) => {
         const { leader } = cluster;
-        for (const at of cluster.others(leader)) cluster.submit(at);
+        for (const at of cluster.listOtherNodes(leader)) cluster.submit(at);
         cluster.crash(leader);
         cluster.settle();
       }),
@@ -279,7 +279,7 @@ const BFT_MODES: readonly DrawnScenario[] = [
       "The follower E was down while four blocks were committed. After exchanging hellos, it asks each peer to " +
       "prove its chain, waits for all of them or for 2 s, and pulls the missing blocks as a range. " +
       "Certificates prove the commits, so E trusts only the genesis and not its peers.",
-    record: () => recordMode({ ...BFT_SIZE, followers: 1 }, catchUp, leaveFollowerBehind),
+    record: () => recordMode({ ...BFT_SIZE, followers: 1 }, playCatchUp, leaveFollowerBehind),
   },
   {
     name: "bft-idle",
@@ -287,7 +287,7 @@ const BFT_MODES: readonly DrawnScenario[] = [
     text:
       "Without transactions, there are no blocks and no view changes. Each producer sends a summary of its state " +
       "once a second. The diagram shows one second.",
-    record: () => recordMode(BFT_SIZE, idle),
+    record: () => recordMode(BFT_SIZE, playIdle),
   },
 ];
 
@@ -296,25 +296,25 @@ const BFT_MODES: readonly DrawnScenario[] = [
 export const DRAWN_SCENARIOS: readonly DrawnScenario[] = [...RAFT_MODES, ...VSR_MODES, ...BFT_MODES];
 
 /** Returns the content of the pages in docs/design/modes, by file name. */
-export function modePages(): Map<string, string> {
-  const pages = new Map<string, string>([["README.md", index()]]);
+export function buildModePages(): Map<string, string> {
+  const pages = new Map<string, string>([["README.md", formatIndexPage()]]);
   for (const scenario of DRAWN_SCENARIOS) {
     const recording = scenario.record();
-    pages.set(`${scenario.name}.md`, page(scenario, toMermaid(recording)));
+    pages.set(`${scenario.name}.md`, formatPage(scenario, toMermaid(recording)));
     pages.set(`${scenario.name}.svg`, toSvg(recording, scenario.title));
   }
   return pages;
 }
 
 /** Breaks a paragraph into lines of the manual's width. */
-function wrapped(paragraph: string): string {
+function wrapParagraph(paragraph: string): string {
   return paragraph.replace(/(.{1,110})(?: |$)/g, "$1\n").trimEnd();
 }
 
-function page({ name, title, text }: DrawnScenario, mermaid: string): string {
+function formatPage({ name, title, text }: DrawnScenario, mermaid: string): string {
   return [
     `# ${title}`,
-    wrapped(text),
+    wrapParagraph(text),
     `![${title}](${name}.svg)`,
     "The same as text:",
     `\`\`\`mermaid\n${mermaid}\`\`\``,
@@ -324,11 +324,11 @@ function page({ name, title, text }: DrawnScenario, mermaid: string): string {
     .concat("\n");
 }
 
-function index(): string {
+function formatIndexPage(): string {
   const lines = DRAWN_SCENARIOS.map(({ name, title }) => `- [${title}](${name}.md)`);
   return [
     "# Sequence diagrams",
-    wrapped(
+    wrapParagraph(
       "Each page shows one situation as a sequence of messages, from a run of the simulator. `C_7` is the seventh event shown at process C, and a " +
         "block is named `view/height`. A message takes 1 ms, and a disk write half a millisecond. Messages that change nothing are left out or counted in one line: repeated heartbeats, and " +
         "what the receiver already had. `npm run generate modes` regenerates these pages.",
@@ -342,5 +342,5 @@ function index(): string {
 void runAsScript(import.meta.url, async () => {
   const folder = join(import.meta.dirname, "../../../docs/design/modes");
   mkdirSync(folder, { recursive: true });
-  for (const [name, content] of modePages()) writeFileSync(join(folder, name), content);
+  for (const [name, content] of buildModePages()) writeFileSync(join(folder, name), content);
 });

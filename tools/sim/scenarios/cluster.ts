@@ -35,9 +35,9 @@ const COMMIT_MS = 5_000;
 /** Longest time until a change of the producer set has ended and the new set has committed a block, ms. */
 const CHANGE_MS = 10_000;
 /** Time until peers hear of a crash when their links break, ms. */
-const NOTICED_MS = 20;
+const CRASH_DETECTION_MS = 20;
 /** Interval at which a cluster is checked while it settles, ms. */
-const LOOK_EVERY_MS = 50;
+const POLL_INTERVAL_MS = 50;
 
 export type ClusterOptions = Partial<Omit<SimulationOptions, "producers">>;
 
@@ -60,7 +60,7 @@ export class Cluster {
   static open(producers: number, options: ClusterOptions = {}): Cluster {
     const cluster = Cluster.closed(producers, options);
     cluster.startAll();
-    cluster.elect();
+    cluster.awaitLeader();
     return cluster;
   }
 
@@ -70,7 +70,7 @@ export class Cluster {
     return this.simulation.node(index);
   }
   status(index: number): ReplicaStatus {
-    return this.node(index).replica.status();
+    return this.node(index).replica.getStatus();
   }
   head(index: number): BlockNode {
     return this.node(index).replica.ledger.head;
@@ -80,7 +80,7 @@ export class Cluster {
     return this.node(index).replica.ledger.irreversible.height;
   }
   /** Returns the indices of all other nodes, up or down. */
-  others(...but: readonly number[]): number[] {
+  listOtherNodes(...but: readonly number[]): number[] {
     return this.simulation.nodes.map((node) => node.index).filter((index) => !but.includes(index));
   }
   get up(): number[] {
@@ -88,7 +88,7 @@ export class Cluster {
   }
   /** Index of the leader. Throws when nobody leads. */
   get leader(): number {
-    const leader = this.simulation.leader();
+    const leader = this.simulation.findLeader();
     if (leader === undefined) throw new Error("nobody leads");
     return leader;
   }
@@ -102,20 +102,20 @@ export class Cluster {
    * Runs until `holds` returns true.
    * @returns the time that it took, ms; throws RuleBroken when that exceeds the bound
    */
-  until(what: string, holds: () => boolean, boundMs: number): number {
-    return this.simulation.until(what, holds, boundMs);
+  runUntil(what: string, holds: () => boolean, boundMs: number): number {
+    return this.simulation.runUntil(what, holds, boundMs);
   }
   /**
    * Waits until a leader has opened its view and a majority holds its first block.
    * @param instead a node that does not count as the leader
    */
-  elect(instead?: number, boundMs = ELECTION_MS): number {
+  awaitLeader(instead?: number, boundMs = ELECTION_MS): number {
     const opened = (): boolean => {
-      const leader = this.simulation.leader();
+      const leader = this.simulation.findLeader();
       if (leader === undefined || leader === instead) return false;
       return this.node(leader).replica.ledger.irreversible.view === this.status(leader).engine.view;
     };
-    this.until("a leader is elected", opened, boundMs);
+    this.runUntil("a leader is elected", opened, boundMs);
     return this.leader;
   }
 
@@ -141,17 +141,17 @@ export class Cluster {
   damageDisk(index: number, damage: Damage): void {
     const node = this.node(index);
     node.damageDisk(damage);
-    this.simulation.oracles.damaged(node, damage);
+    this.simulation.oracles.onDiskDamage(node, damage);
   }
   /** Lets a function replace each frame that a node sends by none, one or several others. */
-  intercept(index: number, instead: HostileNode["instead"]): void {
-    this.node(index).hostile = { index, garbles: false, instead, healed: () => undefined };
+  intercept(index: number, instead: HostileNode["rewriteFrame"]): void {
+    this.node(index).hostile = { index, garbles: false, rewriteFrame: instead, onHeal: () => undefined };
   }
   /** Replaces a node by a peer whose messages the test chooses. The node crashes first if it is up. */
   scriptPeer(index: number): ScriptedPeer {
     if (this.node(index).isUp) {
       this.crash(index);
-      this.advance(NOTICED_MS);
+      this.advance(CRASH_DETECTION_MS);
     }
     const scripted = this.#scriptedPeers.get(index) ?? new ScriptedPeer(this.simulation, index);
     this.#scriptedPeers.set(index, scripted);
@@ -176,8 +176,8 @@ export class Cluster {
       }
     }
   }
-  cutOff(index: number): void {
-    this.part([index], this.others(index));
+  isolate(index: number): void {
+    this.part([index], this.listOtherNodes(index));
   }
   join(these: readonly number[], those: readonly number[]): void {
     for (const a of these) {
@@ -205,17 +205,17 @@ export class Cluster {
    * @returns its id
    */
   write(index: number, key: string): string {
-    return this.simulation.workload.submitLasting(this.node(index), key);
+    return this.simulation.workload.submitLongLived(this.node(index), key);
   }
   /** Submits transactions, and waits until the node has reported all of them as irreversible. */
   commit(index: number, count = 1): void {
     const { workload } = this.simulation;
     const before = workload.counts.irreversible;
     this.submit(index, count);
-    this.until("transactions become irreversible", () => workload.counts.irreversible >= before + count, COMMIT_MS);
+    this.runUntil("transactions become irreversible", () => workload.counts.irreversible >= before + count, COMMIT_MS);
   }
   /** Submits transactions at a node until this many more blocks are irreversible. */
-  grow(index: number, blocks: number): void {
+  growChain(index: number, blocks: number): void {
     const { finality } = this.simulation.oracles;
     for (const end = finality.height + blocks; finality.height < end;) this.commit(index);
   }
@@ -229,35 +229,35 @@ export class Cluster {
   beginChange(at: number, producers: readonly number[], engine?: EngineName): void {
     this.propose(at, producers, engine);
     const hasBegun = (index: number): boolean => this.head(index).setsAfter.next !== undefined;
-    this.until("the change begins", () => this.up.some(hasBegun), CHANGE_MS);
+    this.runUntil("the change begins", () => this.up.some(hasBegun), CHANGE_MS);
   }
   /**
    * Returns the producers that vote on the next block on a node's head. During a change these are the old ones.
    */
-  producers(index: number): number[] {
+  listProducers(index: number): number[] {
     return this.head(index).setsAfter.current.producers.map((key) => this.simulation.indexOf(key));
   }
   /**
    * Proposes a producer set, and waits until it alone commits.
    * @returns the time that it took, ms
    */
-  change(at: number, producers: readonly number[], boundMs = CHANGE_MS): number {
+  changeProducers(at: number, producers: readonly number[], boundMs = CHANGE_MS): number {
     this.propose(at, producers);
-    return this.changed(producers, boundMs);
+    return this.awaitProducers(producers, boundMs);
   }
   /**
    * Waits until all running nodes know, from an irreversible block, that these producers alone commit.
    * @param but nodes that need not know it
    * @returns the time that it took, ms
    */
-  changed(producers: readonly number[], boundMs = CHANGE_MS, but: readonly number[] = []): number {
+  awaitProducers(producers: readonly number[], boundMs = CHANGE_MS, but: readonly number[] = []): number {
     const isChanged = (index: number): boolean => {
       const { oldest: bottom } = this.node(index).replica.ledger;
       const { current, next } = bottom.sets;
       const indices = current.producers.map((key) => this.simulation.indexOf(key));
       return next === undefined && indices.join() === producers.join();
     };
-    return this.until(
+    return this.runUntil(
       `${producers.join(" ")} produce`,
       () => this.up.filter((index) => !but.includes(index)).every(isChanged),
       boundMs,
@@ -274,12 +274,12 @@ export class Cluster {
       const decided = this.node(index).replica.ledger.irreversible.sets.current.versions;
       return (Object.keys(versions) as (keyof Versions)[]).every((name) => decided[name] === versions[name]);
     };
-    this.until("newer versions are in force", () => this.up.every(isUpgraded), boundMs);
+    this.runUntil("newer versions are in force", () => this.up.every(isUpgraded), boundMs);
   }
 
   /** Returns the place of a transaction in the irreversible chain. Undefined when it is not there. */
-  placeOf(id: string): { readonly height: number; readonly index: number } | undefined {
-    return this.simulation.oracles.transactions.placeOf(id);
+  findPosition(id: string): { readonly height: number; readonly index: number } | undefined {
+    return this.simulation.oracles.transactions.findPosition(id);
   }
 
   // Reads and planned stops
@@ -298,12 +298,12 @@ export class Cluster {
   stop(index: number, boundMs = COMMIT_MS): number {
     let mayStop = false;
     this.simulation.listeners.push({
-      stepped: (node, _, effects) => {
+      onStep: (node, _, effects) => {
         if (node.index === index) mayStop ||= effects.some((effect) => effect.kind === "handedOver");
       },
     });
     this.node(index).step({ kind: "handOver" });
-    const took = this.until("the node may stop", () => mayStop, boundMs);
+    const took = this.runUntil("the node may stop", () => mayStop, boundMs);
     this.crash(index);
     return took;
   }
@@ -314,7 +314,7 @@ export class Cluster {
    * Submits transactions, as the workload profile says, while something happens. All of them must be committed in the
    * end.
    */
-  underLoad(happens: () => void): void {
+  runUnderLoad(happens: () => void): void {
     this.simulation.beginWorkload();
     happens();
     this.simulation.endWorkload();
@@ -326,14 +326,14 @@ export class Cluster {
    */
   settle(boundMs = CONVERGENCE_MS): void {
     const end = this.simulation.nowMs + boundMs;
-    for (let why = this.#whyNotSettled(); why !== undefined; why = this.#whyNotSettled()) {
+    for (let why = this.#explainNotSettled(); why !== undefined; why = this.#explainNotSettled()) {
       if (this.simulation.nowMs >= end) throw new RuleBroken("liveness", `settles within ${boundMs} ms`, why, this.up);
-      this.advance(LOOK_EVERY_MS);
+      this.advance(POLL_INTERVAL_MS);
     }
     assertStates(this.simulation);
   }
 
-  #whyNotSettled(): string | undefined {
+  #explainNotSettled(): string | undefined {
     const [first, ...rest] = this.up;
     if (first === undefined) return "nobody is up";
     const { id, height } = this.head(first);
@@ -360,8 +360,8 @@ export function misbehave(cluster: Cluster, byzantine: number, how: BehaviourNam
 }
 
 /** Returns the tools to make blocks and votes in the name of a node, which a scripted peer may have replaced. */
-export function toolkitOf(cluster: Cluster, index: number): ByzantineToolkit {
-  return cluster.simulation.toolkitOf(cluster.node(index));
+export function createToolkit(cluster: Cluster, index: number): ByzantineToolkit {
+  return cluster.simulation.createToolkit(cluster.node(index));
 }
 
 /** A network without faults, whose messages are slow enough to be followed. */

@@ -24,13 +24,13 @@ export function prepareRotation({ simulation }: Cluster, producer: number, spare
   old.otherKey = { role: "next", key: next.key };
   // The next key admits the old one until the switch.
   simulation.gates?.everAdmitted.add(old.key);
-  oracles.sharesRecord(old, next);
+  oracles.shareVoteRecord(old, next);
   const switchKeys = (): void => {
     simulation.crash(producer);
     Object.assign(next, { disk: old.disk, stateDisk: old.stateDisk, snapshotDisk: old.snapshotDisk });
     next.otherKey = { role: "former", key: old.key };
     simulation.gates?.handOver(producer, spare);
-    oracles.tookOver(old, next);
+    oracles.onTakeover(old, next);
     Object.assign(rotation, { holder: spare, isSwitching: true });
     queue.schedule(queue.now + 1_000 * restartMs, () => {
       rotation.isSwitching = false;
@@ -38,7 +38,7 @@ export function prepareRotation({ simulation }: Cluster, producer: number, spare
     });
   };
   simulation.listeners.push({
-    stepped: (node, _, effects) => {
+    onStep: (node, _, effects) => {
       const { life } = node;
       for (const effect of effects) {
         if (effect.kind !== "rotateKey" || rotation.isRetired || (node !== old && node !== next)) continue;

@@ -9,7 +9,7 @@ import type { ScriptedPeer } from "./scriptedPeer.ts";
 import type { Cluster } from "./cluster.ts";
 
 /** Interval at which messages are passed between the two simulations, ms. */
-const LOOK_EVERY_MS = 10;
+const RELAY_INTERVAL_MS = 10;
 
 export class OtherChain {
   readonly #cluster: Cluster;
@@ -32,7 +32,7 @@ export class OtherChain {
     this.#victim = victim;
     const victimKey = cluster.node(victim).key;
     home.simulation.listeners.push({
-      stepped: (node, _, effects) => {
+      onStep: (node, _, effects) => {
         if (node.index !== byzantine) return;
         for (const effect of effects)
           if (effect.kind === "send" && effect.to === victimKey)
@@ -43,10 +43,10 @@ export class OtherChain {
 
   /** Runs both clusters. The Byzantine node has a link with the victim whenever that is up. */
   advance(ms: number, until: () => boolean = () => false): void {
-    for (let passed = 0; passed < ms && !until(); passed += LOOK_EVERY_MS) {
+    for (let passed = 0; passed < ms && !until(); passed += RELAY_INTERVAL_MS) {
       this.#link();
       this.#relay();
-      this.#cluster.advance(LOOK_EVERY_MS);
+      this.#cluster.advance(RELAY_INTERVAL_MS);
     }
   }
 
@@ -67,7 +67,7 @@ export class OtherChain {
       if (heard?.from !== this.#victim) continue;
       this.#home.node(this.#byzantine.index).step({ kind: "received", from, lane: heard.lane, frame: heard.frame });
     }
-    this.#home.advance(LOOK_EVERY_MS);
-    for (const [lane, frame] of this.#said.splice(0)) this.#byzantine.say(this.#victim, lane, frame);
+    this.#home.advance(RELAY_INTERVAL_MS);
+    for (const [lane, frame] of this.#said.splice(0)) this.#byzantine.sendFrame(this.#victim, lane, frame);
   }
 }

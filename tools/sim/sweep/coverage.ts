@@ -1,8 +1,8 @@
 /** Finds the features, and the pairs of features, that no run of a sweep had. */
 import { RULES_VERSION } from "../../../chain/versions.ts";
 import { PROFILE_NAMES } from "../profile.ts";
-import { drawPast } from "../world/past.ts";
-import { drawnOptions, type SweepRun } from "./plan.ts";
+import { drawPreviousChain } from "../world/previousChain.ts";
+import { drawRunOptions, type SweepRun } from "./plan.ts";
 import { SWITCHES } from "./switches.ts";
 
 /** Features that a run can have besides its one kind of faults. */
@@ -10,10 +10,10 @@ const FEATURES: Readonly<Record<string, (run: SweepRun) => boolean>> = {
   ...Object.fromEntries(SWITCHES.map(({ name, flag }) => [flag, (run: SweepRun) => run[name] === true])),
   byzantine: ({ byzantine = 0 }) => byzantine > 0,
   sparse: ({ topology = "mesh" }) => topology !== "mesh",
-  documents: (run) => drawnOptions(run).documents === true,
-  gossip: (run) => drawnOptions(run).gossip === true,
-  recovered: ({ seed }) => drawPast(seed) !== undefined,
-  "older-rules": (run) => drawnOptions(run).rules !== RULES_VERSION,
+  documents: (run) => drawRunOptions(run).documents === true,
+  gossip: (run) => drawRunOptions(run).gossip === true,
+  recovered: ({ seed }) => drawPreviousChain(seed) !== undefined,
+  "older-rules": (run) => drawRunOptions(run).rules !== RULES_VERSION,
 };
 
 export interface Gaps {
@@ -24,20 +24,21 @@ export interface Gaps {
 
 export class Coverage {
   /** For each feature that was drawn, the features of the same runs. */
-  readonly #partners = new Map<string, ReadonlySet<string>>();
+  readonly #pairedFeatures = new Map<string, ReadonlySet<string>>();
 
   add(run: SweepRun): void {
     const features = [...Object.keys(FEATURES).filter((name) => FEATURES[name]?.(run)), run.faults];
-    for (const name of features) this.#partners.set(name, new Set([...(this.#partners.get(name) ?? []), ...features]));
+    for (const name of features)
+      this.#pairedFeatures.set(name, new Set([...(this.#pairedFeatures.get(name) ?? []), ...features]));
   }
 
   findGaps(): Gaps {
     const all = [...Object.keys(FEATURES), ...PROFILE_NAMES];
-    const drawn = all.filter((name) => this.#partners.has(name));
+    const drawn = all.filter((name) => this.#pairedFeatures.has(name));
     const pairs = drawn.flatMap((one, at) => drawn.slice(at + 1).map((other) => [one, other] as const));
     return {
       neverDrawn: all.filter((name) => !drawn.includes(name)),
-      neverTogether: pairs.filter(([one, other]) => one in FEATURES && !this.#partners.get(one)?.has(other)),
+      neverTogether: pairs.filter(([one, other]) => one in FEATURES && !this.#pairedFeatures.get(one)?.has(other)),
     };
   }
 }

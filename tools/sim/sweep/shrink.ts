@@ -3,10 +3,10 @@
  * Hildebrandt 2002), without the other rates of the profile, with fewer nodes and less time.
  */
 import type { TestedApplication } from "../world/application.ts";
-import { drawnOptions, type SweepRun } from "./plan.ts";
+import { drawRunOptions, type SweepRun } from "./plan.ts";
 import { type FaultProfile, NO_FAULTS } from "../profile.ts";
 import { type RunOptions, runSimulation, type SimulationResult } from "../run.ts";
-import { concernsOnly, type Fault, type ScheduledFault } from "../schedule.ts";
+import { involvesOnlyNodesBelow, type Fault, type ScheduledFault } from "../schedule.ts";
 
 /** A run with an explicit fault schedule, in place of drawn faults. */
 export interface ExplicitRun extends Omit<SweepRun, "faults"> {
@@ -14,7 +14,7 @@ export interface ExplicitRun extends Omit<SweepRun, "faults"> {
   readonly schedule: readonly ScheduledFault[];
 }
 
-export interface Shrunk {
+export interface ShrinkResult {
   readonly run: ExplicitRun;
   readonly result: SimulationResult;
   /** Number of runs that the search has tried. */
@@ -35,8 +35,8 @@ export const RATES = [
 export type Rate = (typeof RATES)[number];
 
 /** Returns the options with which {@link runSimulation} repeats a run. */
-export function optionsOf({ profile, ...run }: ExplicitRun): RunOptions {
-  return { ...run, ...drawnOptions(run), faults: profile };
+export function toRunOptions({ profile, ...run }: ExplicitRun): RunOptions {
+  return { ...run, ...drawRunOptions(run), faults: profile };
 }
 
 /**
@@ -50,13 +50,13 @@ export function shrink(
   oracle: string,
   budget: number,
   tested?: TestedApplication,
-): Shrunk | undefined {
+): ShrinkResult | undefined {
   let tries = 0;
   let best: { run: ExplicitRun; result: SimulationResult } | undefined;
   const fails = (run: ExplicitRun): boolean => {
     if (tries >= budget) return false;
     tries++;
-    const result = runSimulation({ ...optionsOf(run), tested });
+    const result = runSimulation({ ...toRunOptions(run), tested });
     if (result.violation?.oracle !== oracle) return false;
     best = { run, result };
     return true;
@@ -64,7 +64,7 @@ export function shrink(
   if (!fails(start)) return undefined;
   const current = (): ExplicitRun => (best as { run: ExplicitRun }).run;
   fails({ ...start, schedule: [] });
-  shorten(current, fails);
+  shrinkDuration(current, fails);
   dropFaults(current, fails);
   dropNodes(current, fails);
   for (const rate of RATES) {
@@ -89,15 +89,15 @@ function withWholeMs({ atUs, fault }: ScheduledFault): ScheduledFault {
 type Attempt = (run: ExplicitRun) => boolean;
 
 /** Halves the duration as long as the run still fails, and drops the faults after its end. */
-function shorten(current: () => ExplicitRun, fails: Attempt): void {
+function shrinkDuration(current: () => ExplicitRun, fails: Attempt): void {
   for (let shorter = true; shorter;) {
     const run = current();
     const durationMs = Math.floor(run.durationMs / 2);
-    shorter = durationMs >= 250 && fails({ ...run, durationMs, schedule: before(run.schedule, durationMs) });
+    shorter = durationMs >= 250 && fails({ ...run, durationMs, schedule: listFaultsBefore(run.schedule, durationMs) });
   }
 }
 
-function before(schedule: readonly ScheduledFault[], ms: number): ScheduledFault[] {
+function listFaultsBefore(schedule: readonly ScheduledFault[], ms: number): ScheduledFault[] {
   return schedule.filter(({ atUs }) => atUs < ms * 1000);
 }
 
@@ -118,6 +118,6 @@ function dropNodes(current: () => ExplicitRun, fails: Attempt): void {
 
 /** Removes the last nodes, and the faults that concern them. */
 function withNodes(run: ExplicitRun, producers: number, followers: number): ExplicitRun {
-  const schedule = run.schedule.filter(({ fault }) => concernsOnly(fault, producers + followers));
+  const schedule = run.schedule.filter(({ fault }) => involvesOnlyNodesBelow(fault, producers + followers));
   return { ...run, producers, followers, schedule };
 }

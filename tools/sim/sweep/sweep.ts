@@ -31,11 +31,11 @@ export async function sweep(
       failed = { run, result };
   };
   if (jobs <= 1) for (let run = next(); run !== undefined; run = next()) done(run, runOne(run));
-  else await Promise.all(Array.from({ length: jobs }, () => work(next, done)));
+  else await Promise.all(Array.from({ length: jobs }, () => runWorker(next, done)));
   return failed;
 }
 
-function work(
+function runWorker(
   next: () => SweepRun | undefined,
   done: (run: SweepRun, result: SimulationResult) => void,
 ): Promise<void> {

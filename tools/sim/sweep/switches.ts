@@ -5,7 +5,7 @@
 import { CLAUSE_RULES, ENGINE_RULES, TERMS_RULES } from "../../../chain/versions.ts";
 
 /** The draw of a switch can depend on these facts about its run. */
-export interface Draft {
+export interface SwitchContext {
   /** True for the runs that resemble the chain of `cairn found` with a hostile member. */
   readonly isConsortium: boolean;
   readonly isMesh: boolean;
@@ -21,9 +21,9 @@ interface Switch {
   readonly flag?: string;
   readonly description: string;
   /** Returns the probability that the switch is on in a run, unless the user sets the switch. */
-  readonly share: (draft: Draft) => number;
+  readonly getProbability: (draft: SwitchContext) => number;
   /** Says whether the switch can be on, even if the user gives it. */
-  readonly isPossible?: (draft: Draft) => boolean;
+  readonly isPossible?: (draft: SwitchContext) => boolean;
   /** First version of the rules that allows the switch. */
   readonly rules?: number;
   /** True if the switch is drawn after the numbers of nodes, which depend on the other switches. */
@@ -31,69 +31,71 @@ interface Switch {
 }
 
 /** The switches, in the order in which they are drawn. */
-const TABLE = {
+const SWITCH_TABLE = {
   changes: {
     description: "the producer set changes during the run",
-    share: ({ on }) => (on["engines"] ? 1 : 0.3),
+    getProbability: ({ on }) => (on["engines"] ? 1 : 0.3),
   },
   engines: {
     description: "the producers change their engine, too",
-    share: ({ isConsortium }) => (isConsortium ? 0 : 0.4),
+    getProbability: ({ isConsortium }) => (isConsortium ? 0 : 0.4),
     isPossible: ({ on }) => on["changes"] === true,
     rules: ENGINE_RULES,
   },
   private: {
     description: "only admitted nodes can connect, and one follower is an outsider",
-    share: ({ isConsortium, on }) => (isConsortium ? 1 : on["changes"] ? 0.3 : 0.1),
+    getProbability: ({ isConsortium, on }) => (isConsortium ? 1 : on["changes"] ? 0.3 : 0.1),
     rules: TERMS_RULES,
   },
   terms: {
     description: "the producers raise and lower the limits, and change the chain's other terms",
-    share: ({ isConsortium, on }) => (isConsortium ? 1 : on["disputes"] ? 0 : 0.2),
+    getProbability: ({ isConsortium, on }) => (isConsortium ? 1 : on["disputes"] ? 0 : 0.2),
     rules: CLAUSE_RULES,
   },
   costs: {
     description: "transactions, checks and signatures cost steps and virtual time",
-    share: ({ isConsortium }) => (isConsortium ? 1 : 0.5),
+    getProbability: ({ isConsortium }) => (isConsortium ? 1 : 0.5),
   },
-  heavy: { description: "the execution of transactions takes time", share: () => 0.15 },
+  heavy: { description: "the execution of transactions takes time", getProbability: () => 0.15 },
   scarce: {
     description: "no node has to keep all blocks, and nodes differ in what they store",
-    share: ({ on }) => ((on["prunes"] ?? on["snapshots"]) === false ? 0 : 0.15),
+    getProbability: ({ on }) => ((on["prunes"] ?? on["snapshots"]) === false ? 0 : 0.15),
   },
-  snapshots: { description: "nodes make snapshots", share: () => 0.4 },
+  snapshots: { description: "nodes make snapshots", getProbability: () => 0.4 },
   // A run with a long fault takes several times the usual CPU time, so it is rare.
-  long: { description: "at the end one fault lasts from ten minutes to a day", share: () => 0.03 },
+  long: { description: "at the end one fault lasts from ten minutes to a day", getProbability: () => 0.03 },
   prunes: {
     flag: "pruning",
     description: "nodes prune old blocks",
     // Every node needs a neighbour that keeps old blocks. Byzantine producers can delay transactions for so long that
     // nearly all blocks are still needed.
-    share: ({ isMesh, byzantine }) => (isMesh && byzantine === 0 ? 0.3 : 0),
+    getProbability: ({ isMesh, byzantine }) => (isMesh && byzantine === 0 ? 0.3 : 0),
     needsNodes: true,
   },
   disputes: {
     description: "producers compute different results of rare transactions; needs several producers and a fixed set",
     // A refused block reaches only the neighbours of its producer, so other nodes cannot refuse it as well.
-    share: ({ isMesh }) => (isMesh ? 0.15 : 0),
+    getProbability: ({ isMesh }) => (isMesh ? 0.15 : 0),
     isPossible: ({ producers, on }) => producers !== 1 && !on["changes"] && !on["terms"],
     needsNodes: true,
   },
   relentless: {
     description: "a Byzantine producer stays a member, and attacks in every one of its turns",
-    share: ({ isConsortium }) => (isConsortium ? 1 : 0),
+    getProbability: ({ isConsortium }) => (isConsortium ? 1 : 0),
     isPossible: ({ byzantine }) => byzantine !== 0,
     needsNodes: true,
   },
 } satisfies Record<string, Switch>;
 
-export type SwitchName = keyof typeof TABLE;
+export type SwitchName = keyof typeof SWITCH_TABLE;
 /** A switch that is absent is off in a run, and is drawn in a sweep. */
 export type Switches = { readonly [Name in SwitchName]?: boolean };
 
 type NamedSwitch = Switch & { readonly name: SwitchName; readonly flag: string };
 
-export const SWITCHES = Object.entries(TABLE).map(([name, row]) => ({ name, flag: name, ...row }) as NamedSwitch);
+export const SWITCHES = Object.entries(SWITCH_TABLE).map(
+  ([name, row]) => ({ name, flag: name, ...row }) as NamedSwitch,
+);
 
 /** Returns an object with a value for each switch. It leaves out those whose value is undefined. */
 export function mapSwitches<T>(map: (row: NamedSwitch) => T | undefined): { [Name in SwitchName]?: T } {

@@ -2,7 +2,7 @@
  * Simulated clocks. The clock of a machine has an offset, runs too fast or too slow, and jumps when somebody sets it. A
  * process also has a monotonic time, which nobody can set.
  */
-import type { Dice } from "./dice.ts";
+import type { SeededRandom } from "./seededRandom.ts";
 import type { EventQueue } from "./eventQueue.ts";
 import type { FaultProfile } from "../profile.ts";
 
@@ -10,7 +10,7 @@ import type { FaultProfile } from "../profile.ts";
 export const START_TIME_MS = 1_700_000_000_000;
 
 /** Largest error of a clock that counts as accurate, ms. */
-const TOLERABLE_MS = 100;
+const CLOCK_TOLERANCE_MS = 100;
 const REMEMBERED_MS = 15_000;
 
 export class NodeClock {
@@ -18,7 +18,7 @@ export class NodeClock {
   readonly #offsetMs: number;
   readonly #rate: number;
   /** Sum of all jumps, and of the drift until the rate last changed, ms. */
-  #setMs = 0;
+  #adjustmentMs = 0;
   #driftMsPerS = 0;
   #driftsSinceMs = 0;
   #wasSetAtMs = Number.NEGATIVE_INFINITY;
@@ -26,11 +26,11 @@ export class NodeClock {
    * Total length of all earlier standstills, and the beginning and end of the last one, in microseconds of virtual
    * time. The monotonic time stands still while a virtual machine moves.
    */
-  #stoodUs = 0;
+  #frozenUs = 0;
   #standsFromUs = 0;
   #standsUntilUs = 0;
 
-  constructor(queue: EventQueue, { offsetMs, driftPpm }: FaultProfile["clock"], dice: Dice) {
+  constructor(queue: EventQueue, { offsetMs, driftPpm }: FaultProfile["clock"], dice: SeededRandom) {
     this.#queue = queue;
     this.#offsetMs = Math.floor(dice.between(-offsetMs, offsetMs));
     this.#rate = 1 + dice.between(-driftPpm, driftPpm) / 1e6;
@@ -38,35 +38,35 @@ export class NodeClock {
 
   /** The time that the clock shows, whole milliseconds since the epoch. */
   get ms(): number {
-    const stoodMs = Math.floor(this.#stoodUntilNowUs / 1000);
-    return START_TIME_MS + this.#offsetMs + this.passedMs + stoodMs + this.#wrongMs;
+    const stoodMs = Math.floor(this.#totalFrozenUs / 1000);
+    return START_TIME_MS + this.#offsetMs + this.monotonicMs + stoodMs + this.#errorMs;
   }
 
   /** Error of the clock because it was set or drifts, ms. */
-  get #wrongMs(): number {
-    return this.#setMs + Math.floor(((this.passedMs - this.#driftsSinceMs) * this.#driftMsPerS) / 1000);
+  get #errorMs(): number {
+    return this.#adjustmentMs + Math.floor(((this.monotonicMs - this.#driftsSinceMs) * this.#driftMsPerS) / 1000);
   }
 
   /** True while the clock is wrong, and for 15 s afterwards, because other nodes may remember what it showed. */
   get isWrong(): boolean {
-    const isRemembered = this.passedMs < this.#wasSetAtMs + REMEMBERED_MS;
-    return isRemembered || this.#driftMsPerS !== 0 || Math.abs(this.#wrongMs) > TOLERABLE_MS;
+    const isRemembered = this.monotonicMs < this.#wasSetAtMs + REMEMBERED_MS;
+    return isRemembered || this.#driftMsPerS !== 0 || Math.abs(this.#errorMs) > CLOCK_TOLERANCE_MS;
   }
 
   /** Monotonic time since the run began, whole milliseconds. */
-  get passedMs(): number {
-    return Math.floor(((this.#queue.now - this.#stoodUntilNowUs) * this.#rate) / 1000);
+  get monotonicMs(): number {
+    return Math.floor(((this.#queue.now - this.#totalFrozenUs) * this.#rate) / 1000);
   }
 
-  get #stoodUntilNowUs(): number {
-    return this.#stoodUs + Math.min(this.#queue.now, this.#standsUntilUs) - this.#standsFromUs;
+  get #totalFrozenUs(): number {
+    return this.#frozenUs + Math.min(this.#queue.now, this.#standsUntilUs) - this.#standsFromUs;
   }
 
   /** Stops the monotonic time for a while. The machine's clock is right afterwards. */
-  standStill(ms: number): void {
+  freeze(ms: number): void {
     const { now } = this.#queue;
     if (now >= this.#standsUntilUs) {
-      this.#stoodUs += this.#standsUntilUs - this.#standsFromUs;
+      this.#frozenUs += this.#standsUntilUs - this.#standsFromUs;
       this.#standsFromUs = now;
     }
     this.#standsUntilUs = Math.max(this.#standsUntilUs, now + Math.ceil(ms * 1000));
@@ -76,31 +76,31 @@ export class NodeClock {
    * Returns the virtual time at which the monotonic time reaches `ms`, rounded up, microseconds. It is never before
    * now.
    */
-  whenPassed(ms: number): number {
-    const stoodUs = this.#stoodUs + this.#standsUntilUs - this.#standsFromUs;
+  toVirtualUs(ms: number): number {
+    const stoodUs = this.#frozenUs + this.#standsUntilUs - this.#standsFromUs;
     return Math.max(this.#queue.now, stoodUs + Math.ceil((Math.ceil(ms) * 1000) / this.#rate) + 1);
   }
 
   jump(ms: number): void {
-    this.#setMs += ms;
-    this.#wasSetAtMs = this.passedMs;
+    this.#adjustmentMs += ms;
+    this.#wasSetAtMs = this.monotonicMs;
   }
 
   /** Makes the clock gain or lose time from now on. */
   drift(msPerS: number): void {
-    this.#setMs = this.#wrongMs;
-    this.#driftsSinceMs = this.passedMs;
+    this.#adjustmentMs = this.#errorMs;
+    this.#driftsSinceMs = this.monotonicMs;
     this.#driftMsPerS = msPerS;
   }
 
-  setRight(): void {
-    if (this.isWrong) this.#wasSetAtMs = this.passedMs;
-    this.#setMs = this.#driftMsPerS = 0;
+  resetError(): void {
+    if (this.isWrong) this.#wasSetAtMs = this.monotonicMs;
+    this.#adjustmentMs = this.#driftMsPerS = 0;
   }
 }
 
 /** Largest error of a permanently wrong clock: a day, ms. */
-const OFF_MAX_MS = 24 * 3_600_000;
+const OFFSET_MAX_MS = 24 * 3_600_000;
 /** Largest drift of a permanently wrong clock, ms a second. */
 const DRIFT_MAX = 500;
 const JUMPS_EVERY_MS = 5_000;
@@ -109,29 +109,29 @@ const JUMPS_EVERY_MS = 5_000;
 interface SettableClock {
   jumpClock(ms: number): void;
   driftClock(msPerS: number): void;
-  setClockRight(): void;
+  resetClock(): void;
 }
 
 /** Makes each clock wrong for good in a way of its own: by an offset, by a drift, or by jumps again and again. */
-export function makeClocksWrong(nodes: readonly SettableClock[], queue: EventQueue, dice: Dice): void {
+export function skewClocks(nodes: readonly SettableClock[], queue: EventQueue, dice: SeededRandom): void {
   for (const node of nodes) {
     const own = dice.split();
     const ways = [
-      () => node.jumpClock(offBy(own)),
+      () => node.jumpClock(drawOffsetMs(own)),
       () => node.driftClock(Math.floor(own.between(-DRIFT_MAX, DRIFT_MAX))),
-      () => jumpOn(node, queue, own),
+      () => jumpRepeatedly(node, queue, own),
     ];
     own.pick(ways)();
   }
 }
 
-function jumpOn(node: SettableClock, queue: EventQueue, dice: Dice): void {
-  node.setClockRight();
-  node.jumpClock(offBy(dice));
-  queue.schedule(queue.now + 1000 * dice.interval(JUMPS_EVERY_MS), () => jumpOn(node, queue, dice));
+function jumpRepeatedly(node: SettableClock, queue: EventQueue, dice: SeededRandom): void {
+  node.resetClock();
+  node.jumpClock(drawOffsetMs(dice));
+  queue.schedule(queue.now + 1000 * dice.interval(JUMPS_EVERY_MS), () => jumpRepeatedly(node, queue, dice));
 }
 
 /** Draws an offset. Milliseconds are as likely as hours. */
-function offBy(dice: Dice): number {
-  return Math.floor(OFF_MAX_MS ** dice.between(0, 1)) * (dice.chance(0.5) ? 1 : -1);
+function drawOffsetMs(dice: SeededRandom): number {
+  return Math.floor(OFFSET_MAX_MS ** dice.between(0, 1)) * (dice.chance(0.5) ? 1 : -1);
 }

@@ -1,9 +1,9 @@
 /**
  * What the work of a node costs in a run with the option `costs`. Times are medians of a thread's CPU time over warm batches, on
- * the machine on which `STEPS_A_MS` was measured. Frames, hashes and the state tree cost nothing.
+ * the machine on which `STEPS_PER_MS` was measured. Frames, hashes and the state tree cost nothing.
  */
 import type { Application } from "../../../chain/execution/application.ts";
-import { STEPS_A_MS } from "../../../chain/execution/isolation.ts";
+import { STEPS_PER_MS } from "../../../chain/execution/isolation.ts";
 import { countOperations } from "./application.ts";
 
 /** Time of one signature with libsodium, microseconds: 11 batches of 1,000 over a digest. */
@@ -40,7 +40,7 @@ export function withStepTime(application: Application, spend: (us: number) => vo
     try {
       return call();
     } finally {
-      spend((1_000 * (usedSteps() - before)) / STEPS_A_MS);
+      spend((1_000 * (usedSteps() - before)) / STEPS_PER_MS);
     }
   };
   return {

@@ -11,15 +11,15 @@ import {
   PROMPT_SNAPSHOTS,
 } from "../profile.ts";
 import {
-  expiringInTime,
-  expiringWithin,
-  losingNothing,
-  profileOf,
+  withShortExpiry,
+  withScaledExpiry,
+  withoutDataLoss,
+  resolveFaultProfile,
   type SimulationOptions,
   TRANSACTION_BYTES,
 } from "../simulationOptions.ts";
 import { drawExecutionUs } from "./application.ts";
-import { Dice } from "./dice.ts";
+import { SeededRandom } from "./seededRandom.ts";
 import type { DrawnWorld } from "./drawnWorld.ts";
 
 /** Range of the time between two snapshots, ms. */
@@ -31,46 +31,48 @@ const JOIN_BLOCKS = [2, 40] as const;
 const PART_BYTES = 500;
 
 /** Draws the faults, workload, settings and storage of a run, with the run's main generator. */
-export function drawWorld(options: SimulationOptions, dice: Dice): DrawnWorld {
+export function drawWorld(options: SimulationOptions, dice: SeededRandom): DrawnWorld {
   const { seed, producers, followers = 0, byzantine = 0, tested } = options;
   const { disputes = false, heavy = false, prunes = false, scarce = false } = options;
   const { workload: given = DEFAULT_WORKLOAD, syncLimits = SYNC_LIMITS } = options;
 
-  const anyProfile = profileOf(options.faults, dice.split());
-  const profile = disputes ? losingNothing(anyProfile) : anyProfile;
+  const anyProfile = resolveFaultProfile(options.faults, dice.split());
+  const profile = disputes ? withoutDataLoss(anyProfile) : anyProfile;
   const workloadDice = dice.split();
   // A tested application draws all its transactions itself.
   const largeBytes =
-    tested === undefined ? drawLargeBytes(Dice.stream(seed, "large transactions"), profile, TRANSACTION_BYTES) : [];
+    tested === undefined
+      ? drawLargeBytes(SeededRandom.stream(seed, "large transactions"), profile, TRANSACTION_BYTES)
+      : [];
   const anyWorkload = given === "default" ? { ...drawWorkload(workloadDice), largeBytes } : given;
-  const workload = disputes ? expiringInTime(anyWorkload) : anyWorkload;
+  const workload = disputes ? withShortExpiry(anyWorkload) : anyWorkload;
 
-  const snapshotDice = Dice.stream(seed, "snapshot periods");
+  const snapshotDice = SeededRandom.stream(seed, "snapshot periods");
   const everyMs = scarce || options.snapshots === true ? snapshotDice.integer(...SNAPSHOTS_EVERY_MS) : undefined;
   const joinBlocks = snapshotDice.integer(...JOIN_BLOCKS);
-  const pruningDice = Dice.stream(seed, "kept blocks");
+  const pruningDice = SeededRandom.stream(seed, "kept blocks");
   // Byzantine nodes may delay a transaction for long, so it needs a long lifetime.
   const expiresSoon = prunes !== false && byzantine === 0;
   const expiryMs = expiresSoon ? pruningDice.integer(2_000, 8_000) : GENESIS_DEFAULTS.expiryAheadMs;
   const nodeCount = producers + followers;
   const scarcity = scarce
-    ? drawScarceStorage(Dice.stream(seed, "scarce storage"), nodeCount, byzantine > 0, workload)
+    ? drawScarceStorage(SeededRandom.stream(seed, "scarce storage"), nodeCount, byzantine > 0, workload)
     : undefined;
   const { expiryAheadMs = expiryMs, snapshotsEveryMs = options.snapshotsEveryMs ?? everyMs } = scarcity ?? {};
 
   const settings = { ...CONSENSUS_DEFAULTS, ...options.settings };
   return {
     profile,
-    workload: expiringWithin(workload, expiryAheadMs),
+    workload: withScaledExpiry(workload, expiryAheadMs),
     tested,
     past: tested === undefined ? options.past : undefined,
-    executionUs: heavy === true ? drawExecutionUs(Dice.stream(seed, "execution time")) : heavy || undefined,
+    executionUs: heavy === true ? drawExecutionUs(SeededRandom.stream(seed, "execution time")) : heavy || undefined,
     hasCosts: options.costs === true,
     expiryAheadMs,
     settings,
     syncLimits:
       syncLimits === "default"
-        ? drawSyncLimits(Dice.stream(seed, "sync limits"), scarce || prunes !== false)
+        ? drawSyncLimits(SeededRandom.stream(seed, "sync limits"), scarce || prunes !== false)
         : syncLimits,
     hasGossip: options.gossip === true,
     hasDocuments: options.documents === true && (tested ?? options.application) === undefined,
@@ -81,10 +83,10 @@ export function drawWorld(options: SimulationOptions, dice: Dice): DrawnWorld {
     joinBlocks: options.joinBlocks ?? joinBlocks,
     partBytes: options.partBytes ?? PART_BYTES,
     backsUp: options.backsUp ?? profile.restore.everyMs !== Infinity,
-    nodeAt: (index) => ({
-      settings: { ...settings, ...options.settingsOf?.(index) },
-      storing: scarcity?.storing[index] ?? { ...PROMPT_SNAPSHOTS, ...options.snapshotHabitsOf?.(index) },
-      trusted: options.trustedBy?.(index),
+    getNodeConfig: (index) => ({
+      settings: { ...settings, ...options.getNodeSettings?.(index) },
+      storing: scarcity?.storing[index] ?? { ...PROMPT_SNAPSHOTS, ...options.getSnapshotTiming?.(index) },
+      trusted: options.getTrustedBlock?.(index),
     }),
     snapshotDice,
     workloadDice,

@@ -2,17 +2,17 @@
 import type { ConsensusSettings } from "../../../consensus/constants.ts";
 import type { TrustedRef } from "../../../consensus/replica/start.ts";
 import type { SyncLimits } from "../../../consensus/sync/constants.ts";
-import type { FaultProfile, ScarceStorage, SnapshotHabits, WorkloadProfile } from "../profile.ts";
+import type { FaultProfile, ScarceStorage, SnapshotTiming, WorkloadProfile } from "../profile.ts";
 import type { ExecutionUs, TestedApplication } from "./application.ts";
-import type { Dice } from "./dice.ts";
-import type { Past } from "./past.ts";
+import type { SeededRandom } from "./seededRandom.ts";
+import type { PreviousChain } from "./previousChain.ts";
 
 export interface DrawnWorld {
   readonly profile: FaultProfile;
   readonly workload: WorkloadProfile;
   readonly tested: TestedApplication | undefined;
   /** The earlier chain that this one continues. Undefined: none. */
-  readonly past: Past | undefined;
+  readonly past: PreviousChain | undefined;
   /** Returns the time that the execution of a payload takes. Undefined: it takes none. */
   readonly executionUs: ExecutionUs | undefined;
   /** True when steps and signatures take time. */
@@ -37,16 +37,16 @@ export interface DrawnWorld {
   /** True when nodes keep backups. Copies take time, so they are made only where they are needed. */
   readonly backsUp: boolean;
   /** Returns the settings of one node. A scenario may change them before the node restarts. */
-  readonly nodeAt: (index: number) => DrawnNode;
+  readonly getNodeConfig: (index: number) => DrawnNode;
   /** Separate random streams for later draws, so that all other draws of a seed stay the same. */
-  readonly snapshotDice: Dice;
-  readonly workloadDice: Dice;
-  readonly pruningDice: Dice;
+  readonly snapshotDice: SeededRandom;
+  readonly workloadDice: SeededRandom;
+  readonly pruningDice: SeededRandom;
 }
 
 export interface DrawnNode {
   readonly settings: ConsensusSettings;
-  readonly storing: SnapshotHabits;
+  readonly storing: SnapshotTiming;
   /** The block that the node is configured to trust. */
   readonly trusted: TrustedRef | undefined;
 }

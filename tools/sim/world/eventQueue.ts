@@ -1,7 +1,7 @@
 /** The queue of events in virtual time. Events of the same time run in the order in which they were scheduled. */
 
 /** A process that owns events. Its events are dropped when it crashes, and delayed while it is paused. */
-export interface Owner {
+export interface EventOwner {
   /** Incarnation number, raised by each start and crash. Events of an earlier incarnation are dropped. */
   readonly life: number;
   /** Virtual time until which the process is paused, microseconds. */
@@ -12,7 +12,7 @@ interface Event {
   /** Virtual time at which the event is due, microseconds. */
   readonly at: number;
   readonly order: number;
-  readonly owner: Owner | undefined;
+  readonly owner: EventOwner | undefined;
   readonly life: number;
   readonly run: () => void;
 }
@@ -37,7 +37,7 @@ export class EventQueue {
    * Schedules an event.
    * @param at virtual time, microseconds; a past time means now
    */
-  schedule(at: number, run: () => void, owner?: Owner): void {
+  schedule(at: number, run: () => void, owner?: EventOwner): void {
     const time = Math.max(this.#now, Math.ceil(at));
     this.#push({ at: time, order: this.#order++, owner, life: owner?.life ?? 0, run });
   }
@@ -76,7 +76,7 @@ export class EventQueue {
     events.push(event);
     while (at > 0) {
       const parent = (at - 1) >> 1;
-      if (before(events[parent] as Event, event)) break;
+      if (isEarlier(events[parent] as Event, event)) break;
       events[at] = events[parent] as Event;
       at = parent;
     }
@@ -90,8 +90,8 @@ export class EventQueue {
     let at = 0;
     for (let child = 1; child < events.length; child = 2 * at + 1) {
       const right = child + 1;
-      if (right < events.length && before(events[right] as Event, events[child] as Event)) child = right;
-      if (before(last, events[child] as Event)) break;
+      if (right < events.length && isEarlier(events[right] as Event, events[child] as Event)) child = right;
+      if (isEarlier(last, events[child] as Event)) break;
       events[at] = events[child] as Event;
       at = child;
     }
@@ -99,6 +99,6 @@ export class EventQueue {
   }
 }
 
-function before(a: Event, b: Event): boolean {
+function isEarlier(a: Event, b: Event): boolean {
   return a.at !== b.at ? a.at < b.at : a.order < b.order;
 }

@@ -2,7 +2,7 @@
  * The gates of simulated nodes, which are those of the product. A handshake takes no time. Later frames take the time
  * of their link, in order, and wait while the link is blocked.
  */
-import type { Decision } from "../../../consensus/replica/membership/followerList.ts";
+import type { FollowerDecision } from "../../../consensus/replica/membership/followerList.ts";
 import { MemberGate } from "../../../consensus/replica/membership/memberGate.ts";
 import type { GateConnection } from "../../../net/gate.ts";
 import type { LinkGuard } from "./network.ts";
@@ -13,7 +13,7 @@ const TICK_US = 1_000_000;
 const BLOCKED_US = 100_000;
 
 /** One end of a connection. */
-interface End {
+interface ConnectionEnd {
   readonly node: SimulatedNode;
   /** Frames on their way to this end. */
   readonly frames: Uint8Array[];
@@ -22,7 +22,7 @@ interface End {
 }
 
 interface Pair {
-  readonly ends: readonly [End, End];
+  readonly ends: readonly [ConnectionEnd, ConnectionEnd];
   state: "handshake" | "up" | "ended";
 }
 
@@ -30,8 +30,8 @@ export class Gates implements LinkGuard {
   readonly #world: Pick<World, "nodes" | "queue" | "keys" | "genesis" | "network" | "drawn">;
   readonly #gates = new Map<number, MemberGate>();
   /** The two files of each node: the frames that its gate has kept, and the decisions of its operator. */
-  readonly #kept = new Map<number, readonly Uint8Array[]>();
-  readonly #decisions = new Map<number, readonly Decision[]>();
+  readonly #storedFiles = new Map<number, readonly Uint8Array[]>();
+  readonly #decisions = new Map<number, readonly FollowerDecision[]>();
   readonly #pairs = new Map<string, Pair>();
   #decided = 0;
   /** Keys that any operator has ever admitted. */
@@ -42,14 +42,14 @@ export class Gates implements LinkGuard {
   }
 
   /** Returns a node's admission gate. Throws for a node that has never started. */
-  of(index: number): MemberGate {
+  getGate(index: number): MemberGate {
     const gate = this.#gates.get(index);
     if (gate === undefined) throw new Error(`node ${index} has never started`);
     return gate;
   }
 
   /** Lets the operator of a node admit followers, or revoke them. The node may be down. */
-  decide(by: number, followers: readonly number[], admitted: boolean): void {
+  setAdmission(by: number, followers: readonly number[], admitted: boolean): void {
     const { nodes } = this.#world;
     const at = ++this.#decided;
     const keys = followers.map((index) => (nodes[index] as SimulatedNode).key);
@@ -57,32 +57,32 @@ export class Gates implements LinkGuard {
     const decisions = [...others, ...keys.map((key) => ({ key, name: "", at, admitted }))];
     this.#decisions.set(by, decisions);
     if (admitted) for (const key of keys) this.everAdmitted.add(key);
-    if (nodes[by]?.isUp) this.of(by).decide(decisions);
+    if (nodes[by]?.isUp) this.getGate(by).setDecisions(decisions);
   }
 
   /** The decisions of a node's operator, as a backup has them. */
-  saved(index: number): readonly Decision[] {
+  getSavedDecisions(index: number): readonly FollowerDecision[] {
     return this.#decisions.get(index) ?? [];
   }
 
   /** Gives a node saved decisions in place of its own. The node may be down. */
-  restore(index: number, decisions: readonly Decision[]): void {
+  restore(index: number, decisions: readonly FollowerDecision[]): void {
     this.#decisions.set(index, decisions);
-    if (this.#world.nodes[index]?.isUp) this.of(index).decide(decisions);
+    if (this.#world.nodes[index]?.isUp) this.getGate(index).setDecisions(decisions);
   }
 
   /** Moves a node's admission lists and decisions to the stopped node that stands for its next key. */
   handOver(from: number, to: number): void {
-    this.#kept.set(to, this.#kept.get(from) ?? []);
-    this.restore(to, this.saved(from));
+    this.#storedFiles.set(to, this.#storedFiles.get(from) ?? []);
+    this.restore(to, this.getSavedDecisions(from));
   }
 
   /** Lets a node that is down forget all lists and proofs. */
-  forget(index: number): void {
-    this.#kept.delete(index);
+  clearLists(index: number): void {
+    this.#storedFiles.delete(index);
   }
 
-  started(node: SimulatedNode): void {
+  onStart(node: SimulatedNode): void {
     const { nodes, genesis, keys } = this.#world;
     const { index, key, replica, disk } = node;
     // A second process with the same key uses the gate of the first process.
@@ -92,78 +92,82 @@ export class Gates implements LinkGuard {
       self: key,
       sign: (digest) => keys.sign(key, digest),
       verify: (claim) => keys.verify(claim),
-      time: () => this.#decided,
-      otherKey: () => {
+      getTime: () => this.#decided,
+      getSecondKey: () => {
         const other = node.otherKey;
         return other && { ...other, sign: (digest) => keys.sign(other.key, digest) };
       },
       replica,
-      changeProving: (height) => disk.log(() => false).changeProving(height),
+      findChangeProof: (height) => disk.openBlockLog(() => false).findChangeProof(height),
       pageSteps: this.#world.drawn.syncLimits.proofSteps,
-      kept: this.#kept.get(index) ?? [],
-      keep: (frames) => this.#kept.set(index, frames),
+      kept: this.#storedFiles.get(index) ?? [],
+      saveFrames: (frames) => this.#storedFiles.set(index, frames),
     });
     this.#gates.set(index, gate);
-    gate.decide(this.#decisions.get(index) ?? []);
+    gate.setDecisions(this.#decisions.get(index) ?? []);
   }
 
-  stepped({ index }: SimulatedNode): void {
-    this.of(index).look();
+  onStep({ index }: SimulatedNode): void {
+    this.getGate(index).refresh();
   }
 
   admits(dialer: number, listener: number): boolean {
     const { nodes, queue } = this.#world;
-    const endOf = (index: number): End => ({ node: nodes[index] as SimulatedNode, frames: [], hasPassed: false });
-    const pair: Pair = { ends: [endOf(dialer), endOf(listener)], state: "handshake" };
+    const makeEnd = (index: number): ConnectionEnd => ({
+      node: nodes[index] as SimulatedNode,
+      frames: [],
+      hasPassed: false,
+    });
+    const pair: Pair = { ends: [makeEnd(dialer), makeEnd(listener)], state: "handshake" };
     const [first, second] = pair.ends;
-    this.#pairs.set(nameOf(dialer, listener), pair);
-    const isVeiled = this.of(dialer).isPrivate || this.of(listener).isPrivate;
+    this.#pairs.set(toPairKey(dialer, listener), pair);
+    const isVeiled = this.getGate(dialer).isPrivate || this.getGate(listener).isPrivate;
     this.#connect(pair, first, second, isVeiled);
     this.#connect(pair, second, first, isVeiled);
     while (pair.state === "handshake" && first.frames.length + second.frames.length > 0) {
       const end = first.frames.length > 0 ? first : second;
       end.connection?.receive(end.frames.shift() as Uint8Array);
     }
-    for (const { node } of pair.ends) queue.schedule(queue.now + TICK_US, () => this.of(node.index).tick(), node);
+    for (const { node } of pair.ends) queue.schedule(queue.now + TICK_US, () => this.getGate(node.index).tick(), node);
     const isUp = pair.state === "handshake" && first.hasPassed && second.hasPassed;
     if (isUp) pair.state = "up";
-    else this.ended(dialer, listener);
+    else this.onLinkClosed(dialer, listener);
     return isUp;
   }
 
-  ended(a: number, b: number): void {
-    const pair = this.#pairs.get(nameOf(a, b));
+  onLinkClosed(a: number, b: number): void {
+    const pair = this.#pairs.get(toPairKey(a, b));
     if (pair === undefined) return;
-    this.#pairs.delete(nameOf(a, b));
+    this.#pairs.delete(toPairKey(a, b));
     pair.state = "ended";
-    for (const { connection } of pair.ends) connection?.ended();
+    for (const { connection } of pair.ends) connection?.onClosed();
   }
 
   /** Sends a frame that does not come from the sender's gate, if the nodes have a link. */
   send(from: number, to: number, frame: Uint8Array): void {
-    const pair = this.#pairs.get(nameOf(from, to));
+    const pair = this.#pairs.get(toPairKey(from, to));
     const end = pair?.ends.find(({ node }) => node.index === to);
     if (pair !== undefined && end !== undefined) this.#sendOn(pair, from, end, frame);
   }
 
-  #sendOn(pair: Pair, from: number, end: End, frame: Uint8Array): void {
+  #sendOn(pair: Pair, from: number, end: ConnectionEnd, frame: Uint8Array): void {
     end.frames.push(frame);
     if (pair.state === "up")
-      this.#deliverLater(pair, from, end, 500 * this.#world.network.roundTripMs(from, end.node.index));
+      this.#deliverLater(pair, from, end, 500 * this.#world.network.getRoundTripMs(from, end.node.index));
   }
 
-  #connect(pair: Pair, own: End, other: End, isVeiled: boolean): void {
+  #connect(pair: Pair, own: ConnectionEnd, other: ConnectionEnd, isVeiled: boolean): void {
     const { network } = this.#world;
     const [from, to] = [own.node.index, other.node.index];
-    own.connection = this.of(from).connect({
+    own.connection = this.getGate(from).connect({
       peer: other.node.key,
       isDialed: own === pair.ends[0],
       hasGate: true,
       hasPages: true,
       isVeiled,
       send: (frame) => this.#sendOn(pair, from, other, frame),
-      unveil: () => undefined,
-      pass: () => void (own.hasPassed = true),
+      sendFullInit: () => undefined,
+      admit: () => void (own.hasPassed = true),
       close: () => {
         if (pair.state === "up") network.close(from, to);
         pair.state = "ended";
@@ -171,19 +175,19 @@ export class Gates implements LinkGuard {
     });
   }
 
-  #deliverLater(pair: Pair, from: number, end: End, delayUs: number): void {
+  #deliverLater(pair: Pair, from: number, end: ConnectionEnd, delayUs: number): void {
     const { queue, network } = this.#world;
     const { node } = end;
     const deliver = (): void => {
       if (pair.state !== "up") return;
       if (network.isBlocked(from, node.index)) return this.#deliverLater(pair, from, end, BLOCKED_US);
       end.connection?.receive(end.frames.shift() as Uint8Array);
-      if (end.frames.length === 0) queue.schedule(queue.now + TICK_US, () => this.of(node.index).tick(), node);
+      if (end.frames.length === 0) queue.schedule(queue.now + TICK_US, () => this.getGate(node.index).tick(), node);
     };
     queue.schedule(queue.now + delayUs, deliver, node);
   }
 }
 
-function nameOf(a: number, b: number): string {
+function toPairKey(a: number, b: number): string {
   return `${Math.min(a, b)}-${Math.max(a, b)}`;
 }

@@ -3,12 +3,12 @@
  * applications.
  */
 import { utf8 } from "../../../base/bytes.ts";
-import type { TellEffect } from "../../../consensus/replica/driver.ts";
+import type { PassThroughEffect } from "../../../consensus/replica/driver.ts";
 import type { CodeStore } from "../../../consensus/replica/gossip/codeExchange.ts";
-import type { Board } from "../../../consensus/replica/gossip/proposalBoard.ts";
+import type { ProposalBoard } from "../../../consensus/replica/gossip/proposalBoard.ts";
 
 export class GossipFiles implements CodeStore {
-  board: Board = [];
+  board: ProposalBoard = [];
   readonly code = new Map<string, Uint8Array>();
   /** True for a Byzantine node that answers every request for code with another file. */
   givesFalseCode = false;
@@ -22,11 +22,11 @@ export class GossipFiles implements CodeStore {
   }
 
   /** A simulated node needs no code to execute old blocks, so none is asked for. */
-  wasNamed(): boolean {
+  isReferenced(): boolean {
     return false;
   }
 
-  follow(effect: TellEffect): void {
+  applyEffect(effect: PassThroughEffect): void {
     if (effect.kind === "keepProposals") this.board = effect.board;
     else if (effect.kind === "keepCode") this.code.set(effect.code, effect.file.slice());
   }

@@ -1,6 +1,6 @@
 /** The backfill of a simulated node: which block it wants, and the two writes of a page, between which it can crash. */
-import type { OpenedPage } from "../../../chain/history/historyPage.ts";
-import { wantsBlock } from "../../../chain/history/retention.ts";
+import type { VerifiedHistoryPage } from "../../../chain/history/historyPage.ts";
+import { shouldRetainBlock } from "../../../chain/history/retention.ts";
 import type { HistoryStore, TrustedRef } from "../../../consensus/replica/start.ts";
 import type { ChainDisk, StateDisk } from "./disk.ts";
 
@@ -24,35 +24,38 @@ export class SimulatedHistory implements HistoryStore {
   }
 
   /** Height from which on the node has every block with its receipts. */
-  get firstWhole(): number {
+  get firstCompleteHeight(): number {
     return Math.max(this.#host.disk.firstHeight, this.#host.stateDisk.firstReceiptHeight);
   }
 
   get isComplete(): boolean {
-    const { firstWhole } = this;
+    const { firstCompleteHeight: firstWhole } = this;
     if (firstWhole <= 1) return true;
     const newest = { height: this.#host.disk.irreversibleHeight, time: 0 };
-    return !wantsBlock(this.#host, { height: firstWhole - 1, time: 0 }, newest);
+    return !shouldRetainBlock(this.#host, { height: firstWhole - 1, time: 0 }, newest);
   }
 
-  findWanted(): TrustedRef | undefined {
+  findNewestMissing(): TrustedRef | undefined {
     if (this.#isWriting || this.isComplete) return undefined;
     const { disk } = this.#host;
-    const height = this.firstWhole - 1;
-    return { height, id: height < disk.firstHeight ? disk.blockAt(height + 1).header.parent : disk.blockAt(height).id };
+    const height = this.firstCompleteHeight - 1;
+    return {
+      height,
+      id: height < disk.firstHeight ? disk.readBlock(height + 1).header.parent : disk.readBlock(height).id,
+    };
   }
 
   readReceipts(height: number): Uint8Array | undefined {
     return this.#host.areReadsFailing() ? undefined : this.#host.stateDisk.readReceipts(height);
   }
 
-  keep(page: OpenedPage): void {
+  storePage(page: VerifiedHistoryPage): void {
     const { disk, stateDisk, write, onStored } = this.#host;
     this.#isWriting = true;
     write(() => {
-      stateDisk.addEarlier(page);
+      stateDisk.addHistoryPage(page);
       write(() => {
-        disk.addEarlier(page);
+        disk.addHistoryPage(page);
         this.#isWriting = false;
         onStored();
       });

@@ -2,28 +2,28 @@
  * Snapshots of a simulated node: the ones that it has made, the parts of one from which it starts, and the time that
  * writing them takes.
  */
-import { concatBytes, fromBinaryString, hexBytes } from "../../../base/bytes.ts";
+import { concatBytes, fromBinaryString, fromTrustedHex } from "../../../base/bytes.ts";
 import { HASH_BYTES } from "../../../base/hash.ts";
-import { deletedWith } from "../../../chain/history/historyTree.ts";
+import { extendPrunedSummary } from "../../../chain/history/historyTree.ts";
 import {
-  isPart,
-  partHash,
+  matchesPartHash,
+  hashSnapshotPart,
   type SnapshotAnchor,
   type SnapshotEntry,
-  snapshotParts,
+  encodeSnapshotParts,
   SnapshotReader,
   type SnapshotRoot,
-  snapshotRootOf,
+  computeSnapshotRoot,
 } from "../../../chain/snapshot.ts";
-import type { FlushEffect, TellEffect } from "../../../consensus/replica/driver.ts";
+import type { FlushEffect, PassThroughEffect } from "../../../consensus/replica/driver.ts";
 import type { SnapshotStore } from "../../../consensus/replica/start.ts";
-import type { StoredBlock } from "../../../chain/stored.ts";
+import type { StoredBlock } from "../../../chain/storedRecords.ts";
 import type { Input, StateFlush } from "../../../consensus/replica/types.ts";
-import type { Dice } from "./dice.ts";
+import type { SeededRandom } from "./seededRandom.ts";
 import type { ChainDisk, StateDisk } from "./disk.ts";
-import type { SnapshotHabits } from "../profile.ts";
+import type { SnapshotTiming } from "../profile.ts";
 
-interface Kept {
+interface SavedSnapshot {
   readonly root: SnapshotRoot;
   /** Height of the first block that belongs to the snapshot. */
   readonly firstHeight: number;
@@ -33,7 +33,7 @@ interface Kept {
 }
 
 /** A snapshot that the node is downloading in order to start from it. */
-interface Joined {
+interface SnapshotDownload {
   readonly proof: Uint8Array;
   readonly hashes: Uint8Array;
   readonly parts: (Uint8Array | undefined)[];
@@ -41,28 +41,28 @@ interface Joined {
 }
 
 /** Number of proven snapshots that are kept. Peers may still read the one before the newest. */
-const PROVEN_KEPT = 2;
+const PROVEN_SNAPSHOTS_MAX = 2;
 
 export class SnapshotDisk {
-  readonly #kept: Kept[] = [];
-  #joined: Joined | undefined;
+  readonly #kept: SavedSnapshot[] = [];
+  #joined: SnapshotDownload | undefined;
 
   /**
    * Returns the snapshots as the replica reads them.
    * @param fails says whether reads fail at the moment
    */
-  store(everyMs: number, joinBlocks: number, fails: () => boolean): SnapshotStore {
-    const at = (height: number): Kept | undefined =>
+  openStore(everyMs: number, joinBlocks: number, fails: () => boolean): SnapshotStore {
+    const at = (height: number): SavedSnapshot | undefined =>
       fails() ? undefined : this.#kept.find(({ root }) => root.height === height);
     return {
       everyMs,
       joinBlocks,
       partMebibytes: 1 / 1024,
-      made: () => this.#kept.map(({ root }) => root),
-      proven: (height) =>
+      listSnapshots: () => this.#kept.map(({ root }) => root),
+      readProof: (height) =>
         height === undefined ? this.#kept.findLast(({ proof }) => proof !== undefined)?.proof : at(height)?.proof,
-      hashes: (height) => at(height)?.hashes,
-      part: (height, index) => at(height)?.parts[index],
+      readHashes: (height) => at(height)?.hashes,
+      readPart: (height, index) => at(height)?.parts[index],
     };
   }
 
@@ -74,9 +74,11 @@ export class SnapshotDisk {
     expiryAheadMs: number,
     partBytes: number,
   ): SnapshotDisk {
-    const anchor = anchorOf(height, chain, expiryAheadMs);
+    const anchor = buildAnchor(height, chain, expiryAheadMs);
     const made = new SnapshotDisk();
-    made.keep(height, id, anchor.firstHeight, [...snapshotParts(anchor, entriesOf(state), partBytes)]);
+    made.saveSnapshot(height, id, anchor.firstHeight, [
+      ...encodeSnapshotParts(anchor, listStateEntries(state), partBytes),
+    ]);
     return made;
   }
 
@@ -89,9 +91,15 @@ export class SnapshotDisk {
     return this.#kept.at(-1)?.root;
   }
 
-  keep(height: number, id: string, firstHeight: number, parts: readonly Uint8Array[]): Kept {
-    const hashes = concatBytes(...parts.map(partHash));
-    const kept: Kept = { root: snapshotRootOf(height, id, hashes), firstHeight, hashes, parts, proof: undefined };
+  saveSnapshot(height: number, id: string, firstHeight: number, parts: readonly Uint8Array[]): SavedSnapshot {
+    const hashes = concatBytes(...parts.map(hashSnapshotPart));
+    const kept: SavedSnapshot = {
+      root: computeSnapshotRoot(height, id, hashes),
+      firstHeight,
+      hashes,
+      parts,
+      proof: undefined,
+    };
     this.#kept.push(kept);
     return kept;
   }
@@ -100,22 +108,22 @@ export class SnapshotDisk {
    * Begins to collect the parts of a snapshot, or continues.
    * @returns for each part 1 when an earlier attempt has left it here, else 0
    */
-  join(proof: Uint8Array, hashes: Uint8Array): Uint8Array {
+  beginDownload(proof: Uint8Array, hashes: Uint8Array): Uint8Array {
     const before = this.#joined?.parts ?? [];
     const parts = Array.from({ length: hashes.length / HASH_BYTES }, (_, index) => {
       const part = before[index];
-      return part && isPart(hashes, index, part) ? part : undefined;
+      return part && matchesPartHash(hashes, index, part) ? part : undefined;
     });
     this.#joined = { proof, hashes, parts, blocks: [] };
     return Uint8Array.from(parts, (part) => (part === undefined ? 0 : 1));
   }
 
-  keepPart(index: number, part: Uint8Array): void {
-    (this.#joined as Joined).parts[index] = part.slice();
+  storePart(index: number, part: Uint8Array): void {
+    (this.#joined as SnapshotDownload).parts[index] = part.slice();
   }
 
-  keepBlocks(blocks: readonly StoredBlock[]): void {
-    (this.#joined as Joined).blocks.push(...blocks);
+  storeBlocks(blocks: readonly StoredBlock[]): void {
+    (this.#joined as SnapshotDownload).blocks.push(...blocks);
   }
 
   /**
@@ -127,7 +135,7 @@ export class SnapshotDisk {
     readonly isKept: boolean;
     readonly blocks: readonly StoredBlock[];
   } & ReturnType<typeof readSnapshot> {
-    const { proof, parts, blocks } = this.#joined as Joined;
+    const { proof, parts, blocks } = this.#joined as SnapshotDownload;
     this.#joined = undefined;
     const whole = parts.map((part, index) => {
       if (part === undefined) throw new Error(`part ${index} of the snapshot was never kept`);
@@ -135,52 +143,52 @@ export class SnapshotDisk {
     });
     const last = blocks.at(-1) as StoredBlock;
     const snapshot = readSnapshot(whole);
-    const joined = new SnapshotDisk().keep(last.height, last.id, snapshot.anchor.firstHeight, whole);
+    const joined = new SnapshotDisk().saveSnapshot(last.height, last.id, snapshot.anchor.firstHeight, whole);
     const isKept = isOfBlock(snapshot);
     if (isKept) this.#kept.splice(0, Number.POSITIVE_INFINITY, { ...joined, proof });
     return { root: joined.root, isKept, blocks, ...snapshot };
   }
 
   /** Takes over the snapshots of another object. A snapshot becomes visible when it is completely written. */
-  take(other: SnapshotDisk): void {
+  adoptSnapshots(other: SnapshotDisk): void {
     this.#kept.push(...other.#kept);
   }
 
-  proven(height: number, proof: Uint8Array): void {
+  onProven(height: number, proof: Uint8Array): void {
     const proven = this.#kept.find(({ root }) => root.height === height);
     if (proven === undefined) throw new Error(`no snapshot of height ${height} was made`);
     proven.proof = proof;
-    const oldest = this.#kept.filter((each) => each.proof !== undefined).at(-PROVEN_KEPT) ?? proven;
+    const oldest = this.#kept.filter((each) => each.proof !== undefined).at(-PROVEN_SNAPSHOTS_MAX) ?? proven;
     this.#kept.splice(0, this.#kept.indexOf(oldest));
   }
 }
 
-function* entriesOf(state: StateDisk): Generator<{ readonly key: Uint8Array; readonly value: Uint8Array }> {
-  for (const { key, value } of state.reader().range("", undefined, Number.POSITIVE_INFINITY))
+function* listStateEntries(state: StateDisk): Generator<{ readonly key: Uint8Array; readonly value: Uint8Array }> {
+  for (const { key, value } of state.createReader().range("", undefined, Number.POSITIVE_INFINITY))
     yield { key: fromBinaryString(key), value };
 }
 
-function anchorOf(height: number, chain: ChainDisk, expiryAheadMs: number): SnapshotAnchor {
-  const block = chain.blockAt(height);
+function buildAnchor(height: number, chain: ChainDisk, expiryAheadMs: number): SnapshotAnchor {
+  const block = chain.readBlock(height);
   let firstHeight = height;
-  const timeAt = (at: number): number => chain.blockAt(at).header.time + chain.keptLongerMs(at);
+  const timeAt = (at: number): number => chain.readBlock(at).header.time + chain.getExtraRetentionMs(at);
   while (firstHeight > 1 && timeAt(firstHeight) >= block.header.time - expiryAheadMs) firstHeight--;
   const { deletedIds } = chain;
-  const log = chain.log(() => false);
-  const below = log.idsFrom(deletedIds.frontier.size, firstHeight - deletedIds.frontier.size);
+  const log = chain.openBlockLog(() => false);
+  const below = log.listIdsFrom(deletedIds.frontier.size, firstHeight - deletedIds.frontier.size);
   return {
     header: block.headerBytes,
     firstHeight,
-    deleted: deletedWith(deletedIds, below.map(hexBytes)),
+    deleted: extendPrunedSummary(deletedIds, below.map(fromTrustedHex)),
     producerSets: chain.producerSets
       .filter(({ from }) => from <= height + 1)
       .map(({ from, provenHeight, sets }) => ({
         from,
         provenHeight,
         sets,
-        proof: (provenHeight > 0 ? log.changeProving(provenHeight - 1)?.certificate : undefined) ?? NOTHING,
+        proof: (provenHeight > 0 ? log.findChangeProof(provenHeight - 1)?.certificate : undefined) ?? EMPTY_BYTES,
         // Only light clients use header and path.
-        header: NOTHING,
+        header: EMPTY_BYTES,
         path: [],
       })),
   };
@@ -202,25 +210,25 @@ export function readSnapshot(parts: readonly Uint8Array[]): {
   return { anchor: end.value, entries };
 }
 
-const NOTHING = new Uint8Array(0);
+const EMPTY_BYTES = new Uint8Array(0);
 
 /** The parts of a node that write snapshots: one write at a time, and each takes time. */
 interface SnapshotWriterHost {
-  readonly dice: Dice;
+  readonly dice: SeededRandom;
   /**
    * Returns how often this node makes snapshots and how long they take, and the time between two of them, microseconds.
    */
-  storing(): SnapshotHabits;
-  periodUs(): number;
+  getTiming(): SnapshotTiming;
+  getPeriodUs(): number;
   /** Returns the snapshots on the disk. */
-  disk(): SnapshotDisk;
+  getDisk(): SnapshotDisk;
   /** Makes a snapshot of the present state. */
-  make(flush: FlushEffect["flush"]): SnapshotDisk;
+  makeSnapshot(flush: FlushEffect["flush"]): SnapshotDisk;
   /**
    * Calls `run` after this time of the disk, microseconds. The disk goes on while the process is paused, but not after
    * a crash.
    */
-  written(tookUs: number, run: () => void): void;
+  scheduleWrite(tookUs: number, run: () => void): void;
   /** Passes an input to the replica, after a pause if the process is paused. */
   step(input: Input): void;
   /** Called when the snapshot is complete, and the node can start from it. */
@@ -235,29 +243,29 @@ const PART_MAX_US = 20_000;
 export class SnapshotWriter {
   readonly #host: SnapshotWriterHost;
   /** True while a snapshot is written. Other snapshots that are due are skipped. */
-  #isMaking = false;
+  #isWriting = false;
 
   constructor(host: SnapshotWriterHost) {
     this.#host = host;
   }
 
-  crashed(): void {
-    this.#isMaking = false;
+  onCrash(): void {
+    this.#isWriting = false;
   }
 
   /** Makes a snapshot. The state is read at once, like a database transaction of the product. Writing takes longer. */
   make(flush: FlushEffect["flush"]): void {
-    if (this.#isMaking) return;
-    this.#isMaking = true;
+    if (this.#isWriting) return;
+    this.#isWriting = true;
     const { dice } = this.#host;
-    const { dies, hangs } = this.#host.storing();
+    const { dies, hangs } = this.#host.getTiming();
     if (dice.chance(hangs)) return;
-    const made = this.#host.make(flush);
+    const made = this.#host.makeSnapshot(flush);
     const hasDied = dice.chance(dies);
-    this.#host.written(dice.between(1, SNAPSHOT_MAX_US) + this.#slowUs, () => {
-      this.#isMaking = false;
+    this.#host.scheduleWrite(dice.between(1, SNAPSHOT_MAX_US) + this.#slowUs, () => {
+      this.#isWriting = false;
       if (hasDied) return;
-      this.#host.disk().take(made);
+      this.#host.getDisk().adoptSnapshots(made);
       this.#host.step({ kind: "snapshotMade", root: made.newest as SnapshotRoot });
     });
   }
@@ -266,26 +274,26 @@ export class SnapshotWriter {
    * Carries out effects about snapshots.
    * @returns false for all other effects
    */
-  follow(effect: TellEffect): boolean {
+  applyEffect(effect: PassThroughEffect): boolean {
     switch (effect.kind) {
       case "snapshotProven":
-        this.#host.disk().proven(effect.height, effect.proof);
+        this.#host.getDisk().onProven(effect.height, effect.proof);
         return true;
       case "join": {
-        const held = this.#host.disk().join(effect.proof, effect.hashes);
+        const held = this.#host.getDisk().beginDownload(effect.proof, effect.hashes);
         this.#write(() => this.#host.step({ kind: "joinReady", held }));
         return true;
       }
       case "keepPart": {
         const { index, part } = effect;
         this.#write(() => {
-          this.#host.disk().keepPart(index, part);
+          this.#host.getDisk().storePart(index, part);
           this.#host.step({ kind: "partKept", index });
         });
         return true;
       }
       case "keepBlocks":
-        this.#host.disk().keepBlocks(effect.blocks);
+        this.#host.getDisk().storeBlocks(effect.blocks);
         this.#write(() => this.#host.step({ kind: "blocksKept" }));
         return true;
       case "install":
@@ -297,10 +305,10 @@ export class SnapshotWriter {
   }
 
   get #slowUs(): number {
-    return this.#host.storing().takesPeriods * this.#host.periodUs();
+    return this.#host.getTiming().takesPeriods * this.#host.getPeriodUs();
   }
 
   #write(run: () => void, slowUs = 0): void {
-    this.#host.written(this.#host.dice.between(1, PART_MAX_US) + slowUs, run);
+    this.#host.scheduleWrite(this.#host.dice.between(1, PART_MAX_US) + slowUs, run);
   }
 }

@@ -3,10 +3,10 @@
  * nodes learn the addresses of others.
  */
 import type { Effect, Input } from "../../../consensus/replica/types.ts";
-import type { KeptAddresses } from "../../../net/transport/addressBook.ts";
-import type { Dice } from "./dice.ts";
+import type { StoredAddresses } from "../../../net/transport/addressBook.ts";
+import type { SeededRandom } from "./seededRandom.ts";
 
-export type Wired = (a: number, b: number) => boolean;
+export type LinkPredicate = (a: number, b: number) => boolean;
 
 export const TOPOLOGIES = ["mesh", "line", "ring", "star", "tree", "clusters", "random"] as const;
 export type Topology = (typeof TOPOLOGIES)[number];
@@ -16,21 +16,27 @@ export type Topology = (typeof TOPOLOGIES)[number];
  * @param dice places the nodes at random, and draws the random topology, which is connected and has up to twice as many
  * links as a tree
  */
-export function wiredAs(topology: Topology, nodes: number, dice: Dice): Wired {
+export function buildTopology(topology: Topology, nodes: number, dice: SeededRandom): LinkPredicate {
   if (topology === "mesh") return () => true;
   const places = dice.shuffled(Array.from({ length: nodes }, (_, index) => index));
-  const links = new Set(linksOf(topology, nodes, dice).map(([a, b]) => name(places[a] as number, places[b] as number)));
-  return (a, b) => links.has(name(a, b));
+  const links = new Set(
+    listTopologyLinks(topology, nodes, dice).map(([a, b]) => toPairKey(places[a] as number, places[b] as number)),
+  );
+  return (a, b) => links.has(toPairKey(a, b));
 }
 
 /** Says whether these nodes all reach each other over links among them. */
-export function isConnected(nodes: readonly number[], wired: Wired): boolean {
+export function isConnected(nodes: readonly number[], wired: LinkPredicate): boolean {
   const reached = nodes.slice(0, 1);
   for (const at of reached) reached.push(...nodes.filter((node) => wired(at, node) && !reached.includes(node)));
   return reached.length === nodes.length;
 }
 
-function linksOf(topology: Exclude<Topology, "mesh">, nodes: number, dice: Dice): (readonly [number, number])[] {
+function listTopologyLinks(
+  topology: Exclude<Topology, "mesh">,
+  nodes: number,
+  dice: SeededRandom,
+): (readonly [number, number])[] {
   const others = Array.from({ length: nodes - 1 }, (_, index) => index + 1);
   switch (topology) {
     case "line":
@@ -55,7 +61,7 @@ function linksOf(topology: Exclude<Topology, "mesh">, nodes: number, dice: Dice)
   }
 }
 
-function name(a: number, b: number): string {
+function toPairKey(a: number, b: number): string {
   return `${Math.min(a, b)}-${Math.max(a, b)}`;
 }
 
@@ -63,37 +69,37 @@ function name(a: number, b: number): string {
  * Follows which node dials which. Nodes have configured addresses. In some runs they also learn addresses from their
  * peers. In most runs they do not, and the wiring alone decides about links.
  */
-export class Dialing {
+export class DialTracker {
   /** True when nodes tell their addresses, and dial those that they learn. */
   readonly isLearning: boolean;
-  readonly #wired: Wired;
+  readonly #wired: LinkPredicate;
   readonly #keys: readonly string[];
   readonly #dialed: readonly Set<number>[];
   /** Peers with configured addresses that a node does not dial at the moment. */
-  readonly #spared: readonly Set<number>[];
+  readonly #suspendedPeers: readonly Set<number>[];
   /** Learned addresses that each node's disk keeps. */
-  readonly #kept = new Map<number, readonly KeptAddresses[]>();
+  readonly #storedAddresses = new Map<number, readonly StoredAddresses[]>();
 
-  constructor(keys: readonly string[], wired: Wired, isLearning: boolean) {
+  constructor(keys: readonly string[], wired: LinkPredicate, isLearning: boolean) {
     this.isLearning = isLearning;
     this.#wired = wired;
     this.#keys = keys;
     this.#dialed = keys.map(() => new Set());
-    this.#spared = keys.map(() => new Set());
+    this.#suspendedPeers = keys.map(() => new Set());
   }
 
   /** Says whether two nodes may have a link, because at least one of them dials the other. */
   readonly mayLink = (a: number, b: number): boolean => this.#dials(a, b) || this.#dials(b, a);
 
-  kept(index: number): readonly KeptAddresses[] {
-    return this.#kept.get(index) ?? [];
+  getStoredAddresses(index: number): readonly StoredAddresses[] {
+    return this.#storedAddresses.get(index) ?? [];
   }
 
   /**
    * Returns details of a new link. All nodes are in one private network. When two nodes dial each other, the lower
    * index counts as the one that dialed first.
    */
-  link(index: number, peer: number): Pick<Extract<Input, { kind: "peerUp" }>, "outbound" | "scope"> {
+  getLinkDetails(index: number, peer: number): Pick<Extract<Input, { kind: "peerUp" }>, "outbound" | "scope"> {
     if (!this.isLearning) return {};
     const outbound = this.#dials(index, peer) && (index < peer || !this.#dials(peer, index));
     return { outbound, scope: "private" };
@@ -103,35 +109,38 @@ export class Dialing {
    * Makes a node dial another one, or stops it.
    * @returns the index of the other node; undefined when no node with that key has one of these addresses
    */
-  follow(index: number, { kind, peer, addresses }: Extract<Effect, { kind: "dial" | "letGo" }>): number | undefined {
-    const found = this.#keys.findIndex((key, at) => key === peer && addresses.includes(addressOf(at)));
+  applyDialEffect(
+    index: number,
+    { kind, peer, addresses }: Extract<Effect, { kind: "dial" | "letGo" }>,
+  ): number | undefined {
+    const found = this.#keys.findIndex((key, at) => key === peer && addresses.includes(getListenAddress(at)));
     if (found === -1) return undefined;
     if (kind === "letGo") this.#dialed[index]?.delete(found);
     else this.#dialed[index]?.add(found);
     return found;
   }
 
-  spare(index: number, peer: number, isSpared: boolean): void {
-    if (isSpared) this.#spared[index]?.add(peer);
-    else this.#spared[index]?.delete(peer);
+  setSuspended(index: number, peer: number, isSpared: boolean): void {
+    if (isSpared) this.#suspendedPeers[index]?.add(peer);
+    else this.#suspendedPeers[index]?.delete(peer);
   }
 
-  keep(index: number, addresses: readonly KeptAddresses[]): void {
-    this.#kept.set(index, addresses);
+  storeAddresses(index: number, addresses: readonly StoredAddresses[]): void {
+    this.#storedAddresses.set(index, addresses);
   }
 
-  crashed(index: number): void {
+  onCrash(index: number): void {
     this.#dialed[index]?.clear();
-    this.#spared[index]?.clear();
+    this.#suspendedPeers[index]?.clear();
   }
 
   #dials(index: number, peer: number): boolean {
     if (this.#dialed[index]?.has(peer) === true) return true;
-    return this.#wired(index, peer) && this.#spared[index]?.has(peer) !== true;
+    return this.#wired(index, peer) && this.#suspendedPeers[index]?.has(peer) !== true;
   }
 }
 
 /** Returns the address at which a node listens. */
-export function addressOf(index: number): string {
+export function getListenAddress(index: number): string {
   return `/ip4/10.0.${Math.floor(index / 250)}.${1 + (index % 250)}/tcp/26600`;
 }

@@ -1,15 +1,19 @@
 /** `Buffer`, and the module `node:buffer`. The package differs from Node.js in the points that are corrected here. */
 import { Buffer } from "buffer/index.js";
-import { binaryOfBytes } from "../binaryText.ts";
+import { bytesToBinary } from "../binaryText.ts";
 import { defineGlobals } from "../host.ts";
-import { lenientText } from "./text.ts";
+import { decodeUtf8Lossy } from "./text.ts";
 
 type Method = (this: Uint8Array, ...given: unknown[]) => unknown;
 
 const isBase64url = (value: unknown): boolean => typeof value === "string" && value.toLowerCase() === "base64url";
 
 /** Wraps a method so that its arguments are converted first. */
-function converting(holder: object, name: string, convert: (given: readonly unknown[]) => readonly unknown[]): void {
+function convertArguments(
+  holder: object,
+  name: string,
+  convert: (given: readonly unknown[]) => readonly unknown[],
+): void {
   const method = Reflect.get(holder, name) as Method;
   const replacement: Method = function (...given) {
     return method.apply(this, convert(given) as unknown[]);
@@ -33,21 +37,25 @@ function withBuffer([data, ...rest]: readonly unknown[]): readonly unknown[] {
   ];
 }
 
-converting(Buffer, "from", withKnownEncoding);
-converting(Buffer, "isEncoding", ([name]) => [isBase64url(name) ? "base64" : name]);
-converting(Buffer, "byteLength", ([data, name]) => [data, isBase64url(name) ? "base64" : name]);
-for (const name of ["write", "fill", "indexOf", "lastIndexOf"]) converting(Buffer.prototype, name, withKnownEncoding);
-for (const name of ["equals", "copy", "indexOf", "lastIndexOf"]) converting(Buffer.prototype, name, withBuffer);
+convertArguments(Buffer, "from", withKnownEncoding);
+convertArguments(Buffer, "isEncoding", ([name]) => [isBase64url(name) ? "base64" : name]);
+convertArguments(Buffer, "byteLength", ([data, name]) => [data, isBase64url(name) ? "base64" : name]);
+for (const name of ["write", "fill", "indexOf", "lastIndexOf"])
+  convertArguments(Buffer.prototype, name, withKnownEncoding);
+for (const name of ["equals", "copy", "indexOf", "lastIndexOf"]) convertArguments(Buffer.prototype, name, withBuffer);
 for (const name of Object.keys(Buffer.prototype).filter((each) => each.includes("BigUInt")))
   Reflect.set(Buffer.prototype, name.replace("UInt", "Uint"), Reflect.get(Buffer.prototype, name));
 
-const toText = Reflect.get(Buffer.prototype, "toString") as Method;
+const originalToString = Reflect.get(Buffer.prototype, "toString") as Method;
 const toString: Method = function (encoding = "utf8", ...bounds) {
   if (isBase64url(encoding))
-    return (toText.call(this, "base64", ...bounds) as string).replace(/[+/=]/g, (sign) => URL_SAFE[sign] as string);
-  if (!/^utf-?8$/i.test(String(encoding))) return toText.call(this, encoding, ...bounds);
+    return (originalToString.call(this, "base64", ...bounds) as string).replace(
+      /[+/=]/g,
+      (sign) => URL_SAFE[sign] as string,
+    );
+  if (!/^utf-?8$/i.test(String(encoding))) return originalToString.call(this, encoding, ...bounds);
   const [start = 0, end = this.length] = bounds as number[];
-  return lenientText(binaryOfBytes(this.subarray(Math.max(0, start), Math.max(0, end))));
+  return decodeUtf8Lossy(bytesToBinary(this.subarray(Math.max(0, start), Math.max(0, end))));
 };
 const URL_SAFE: Readonly<Record<string, string>> = { "+": "-", "/": "_", "=": "" };
 Object.assign(Buffer.prototype, { toString, toLocaleString: toString });

@@ -1,7 +1,7 @@
 /** `console` and `global`, which every isolated application has. */
 import { defineGlobals, host } from "../host.ts";
 
-function shown(value: unknown): string {
+function formatValue(value: unknown): string {
   if (typeof value !== "object" || value === null || value instanceof Error) return String(value);
   try {
     return JSON.stringify(value, (_, each: unknown) => {
@@ -13,14 +13,14 @@ function shown(value: unknown): string {
   }
 }
 
-const log = (...values: readonly unknown[]): void => host.log(values.map(shown).join(" ").toWellFormed());
-const PRINTING = "log info debug warn error trace dir table group";
-const SILENT = "assert clear count countReset groupCollapsed groupEnd time timeEnd timeLog";
+const log = (...values: readonly unknown[]): void => host.log(values.map(formatValue).join(" ").toWellFormed());
+const PRINTING_METHODS = "log info debug warn error trace dir table group";
+const SILENT_METHODS = "assert clear count countReset groupCollapsed groupEnd time timeEnd timeLog";
 
 defineGlobals({
   global: globalThis,
   console: Object.fromEntries([
-    ...PRINTING.split(" ").map((name) => [name, log]),
-    ...SILENT.split(" ").map((name) => [name, () => undefined]),
+    ...PRINTING_METHODS.split(" ").map((name) => [name, log]),
+    ...SILENT_METHODS.split(" ").map((name) => [name, () => undefined]),
   ]),
 });

@@ -1,12 +1,13 @@
 /** `RegExp.$1` to `RegExp.$9`. They make every regular expression slower, so only code that names them gets them. */
 const exec = Reflect.get(RegExp.prototype, "exec");
-let last: readonly (string | undefined)[] = [];
+let lastMatch: readonly (string | undefined)[] = [];
 
 RegExp.prototype.exec = function (text) {
   const match = exec.call(this, text);
   // Matches without groups are ignored, because key encoding runs a pattern that must not reset `RegExp.$1`.
-  if (match !== null && match.length > 1) last = match;
+  if (match !== null && match.length > 1) lastMatch = match;
   return match;
 };
 
-for (let group = 1; group <= 9; group++) Object.defineProperty(RegExp, `$${group}`, { get: () => last[group] ?? "" });
+for (let group = 1; group <= 9; group++)
+  Object.defineProperty(RegExp, `$${group}`, { get: () => lastMatch[group] ?? "" });

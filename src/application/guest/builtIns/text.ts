@@ -1,22 +1,22 @@
 /** `TextEncoder` and `TextDecoder`, for UTF-8, UTF-16LE and Latin-1. */
-import { binaryOfBytes, binaryOfText, bytesOfBinary, textOfBinary } from "../binaryText.ts";
+import { bytesToBinary, textToBinary, binaryToBytes, binaryToText } from "../binaryText.ts";
 import { defineGlobals } from "../host.ts";
 
 /** The beginning of a sequence of two, three or four bytes of UTF-8, as far as it is valid. */
-const BEGUN =
+const PARTIAL_SEQUENCE =
   "[\xc2-\xdf]|\xe0[\xa0-\xbf]?|\xed[\x80-\x9f]?|[\xe1-\xef][\x80-\xbf]?|" +
   "\xf0(?:[\x90-\xbf][\x80-\xbf]?)?|\xf4(?:[\x80-\x8f][\x80-\xbf]?)?|[\xf1-\xf3][\x80-\xbf]{0,2}";
-const WHOLE =
+const COMPLETE_SEQUENCE =
   "[\xc2-\xdf][\x80-\xbf]|(?:\xe0[\xa0-\xbf]|\xed[\x80-\x9f]|[\xe1-\xec\xee\xef][\x80-\xbf])[\x80-\xbf]|" +
   "(?:\xf0[\x90-\xbf]|\xf4[\x80-\x8f]|[\xf1-\xf3][\x80-\xbf])[\x80-\xbf]{2}";
-const SEQUENCE = new RegExp(`(${WHOLE})|${BEGUN}|[\x80-\xff]`, "g");
-const UNFINISHED = new RegExp(`(?:${BEGUN})$`);
+const SEQUENCE = new RegExp(`(${COMPLETE_SEQUENCE})|${PARTIAL_SEQUENCE}|[\x80-\xff]`, "g");
+const UNFINISHED_SUFFIX = new RegExp(`(?:${PARTIAL_SEQUENCE})$`);
 
 /** Decodes UTF-8, with U+FFFD for each invalid sequence. */
-export function lenientText(binary: string): string {
+export function decodeUtf8Lossy(binary: string): string {
   return (
-    textOfBinary(binary) ??
-    binary.replace(SEQUENCE, (_, whole: string | undefined) => (whole && textOfBinary(whole)) ?? "\ufffd")
+    binaryToText(binary) ??
+    binary.replace(SEQUENCE, (_, whole: string | undefined) => (whole && binaryToText(whole)) ?? "\ufffd")
   );
 }
 
@@ -34,8 +34,8 @@ interface Encoding {
 const ENCODINGS: readonly Encoding[] = [
   {
     labels: ["utf-8", "utf8", "unicode-1-1-utf-8"],
-    unfinished: (binary) => UNFINISHED.exec(binary.slice(-3))?.[0].length ?? 0,
-    decode: (binary, isFatal) => (isFatal ? textOfBinary(binary) : lenientText(binary)),
+    unfinished: (binary) => UNFINISHED_SUFFIX.exec(binary.slice(-3))?.[0].length ?? 0,
+    decode: (binary, isFatal) => (isFatal ? binaryToText(binary) : decodeUtf8Lossy(binary)),
   },
   {
     labels: ["utf-16le", "utf-16"],
@@ -60,7 +60,7 @@ class TextEncoder {
   }
 
   encode(text = ""): Uint8Array {
-    return bytesOfBinary(binaryOfText(String(text)));
+    return binaryToBytes(textToBinary(String(text)));
   }
 
   encodeInto(text: string, target: Uint8Array): { read: number; written: number } {
@@ -81,7 +81,7 @@ class TextDecoder {
   readonly ignoreBOM: boolean;
   readonly #encoding: Encoding;
   /** The incomplete character at the end of the last chunk. */
-  #rest = "";
+  #pendingBytes = "";
   #hasBegun = false;
 
   constructor(label = "utf-8", { fatal = false, ignoreBOM = false } = {}) {
@@ -100,9 +100,9 @@ class TextDecoder {
     const bytes = ArrayBuffer.isView(data)
       ? new Uint8Array(data.buffer, data.byteOffset, data.byteLength)
       : new Uint8Array(data);
-    const binary = this.#rest + binaryOfBytes(bytes);
+    const binary = this.#pendingBytes + bytesToBinary(bytes);
     const end = binary.length - (stream ? this.#encoding.unfinished(binary) : 0);
-    this.#rest = binary.slice(end);
+    this.#pendingBytes = binary.slice(end);
     const text = this.#encoding.decode(binary.slice(0, end), this.fatal);
     if (text === undefined) throw new TypeError(`The encoded data was not valid for encoding ${this.encoding}`);
     const hasMark = !this.#hasBegun && !this.ignoreBOM && text.startsWith("\ufeff");

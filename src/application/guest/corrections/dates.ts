@@ -3,37 +3,37 @@ import { clock } from "../clock.ts";
 import { defineGlobals } from "../host.ts";
 import { replaceMethod } from "./methods.ts";
 
-const Native = Date;
-const { parse } = Native;
-const setTime = Reflect.get(Native.prototype, "setTime");
+const NativeDate = Date;
+const { parse } = NativeDate;
+const setTime = Reflect.get(NativeDate.prototype, "setTime");
 
 /** A month or a day of 0, which the runtime takes for the year 2000. */
-const ZERO_FIELD =
+const ZERO_MONTH_OR_DAY =
   /^(?:\d{4}[-/.](?:\d\d?[-/.])?00?(?!\d)|(?:00?[-/.]\d\d?|\d\d?[-/.]00?)[-/.]\d{4}|[a-z]{3,9} 00?,? \d{4})/i;
 
 function parseDate(text: string): number {
-  if (ZERO_FIELD.test(text.trimStart())) return Number.NaN;
+  if (ZERO_MONTH_OR_DAY.test(text.trimStart())) return Number.NaN;
   const time = parse(text);
   // RFC 3339 allows lower case, and any number of decimals.
   return Number.isNaN(time) ? parse(text.toUpperCase().replace(/(?<=:\d\d\.\d{9})\d+/, "")) : time;
 }
 
 function CallDate(...parts: unknown[]): Date | string {
-  if (new.target === undefined) return new Native(clock.read()).toString();
+  if (new.target === undefined) return new NativeDate(clock.read()).toString();
   if (parts.length === 0) parts[0] = clock.read();
   else if (parts.length === 1 && typeof parts[0] === "string") parts[0] = parseDate(parts[0]);
-  return Reflect.construct(Native, parts, new.target) as Date;
+  return Reflect.construct(NativeDate, parts, new.target) as Date;
 }
 
-replaceMethod(Native, "now", () => () => clock.read());
-replaceMethod(Native, "parse", () => (text: unknown) => parseDate(String(text)));
-Native.prototype.constructor = Object.defineProperties(CallDate, Object.getOwnPropertyDescriptors(Native));
+replaceMethod(NativeDate, "now", () => () => clock.read());
+replaceMethod(NativeDate, "parse", () => (text: unknown) => parseDate(String(text)));
+NativeDate.prototype.constructor = Object.defineProperties(CallDate, Object.getOwnPropertyDescriptors(NativeDate));
 defineGlobals({ Date: CallDate });
 
 // These setters return NaN for an invalid argument, but keep the old time. date-fns would take any text for a date.
-for (const name of Object.getOwnPropertyNames(Native.prototype).filter((each) => each.startsWith("set")))
+for (const name of Object.getOwnPropertyNames(NativeDate.prototype).filter((each) => each.startsWith("set")))
   replaceMethod(
-    Native.prototype,
+    NativeDate.prototype,
     name,
     (set) =>
       function (...given) {

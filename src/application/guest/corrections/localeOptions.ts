@@ -2,7 +2,7 @@
 import { refuseCall } from "../refusals.ts";
 
 /** Throws unless the arguments ask for the defaults of `en-US` in UTC. */
-export function requireDefaults(what: string, locales: unknown, options: unknown): void {
+export function requireDefaultLocale(what: string, locales: unknown, options: unknown): void {
   const { timeZone = "UTC", ...others } = Object(options) as Readonly<Record<string, unknown>>;
   if (typeof timeZone !== "string" || !/^(?:Etc\/)?(?:UTC|GMT)$/i.test(timeZone))
     refuseCall(
@@ -11,9 +11,9 @@ export function requireDefaults(what: string, locales: unknown, options: unknown
   const [locale = "en"] = [locales].flat();
   const option = Object.keys(others).find((name) => others[name] !== undefined);
   const lacked = /^en(?:-US)?$/i.test(String(locale)) ? option && `option ${option}` : `locale ${String(locale)}`;
-  if (lacked !== undefined) throw describeLack(what, `the ${lacked}`);
+  if (lacked !== undefined) throw createUnsupportedError(what, `the ${lacked}`);
 }
 
-export function describeLack(what: string, lacked: string): RangeError {
+export function createUnsupportedError(what: string, lacked: string): RangeError {
   return new RangeError(`${what} lacks ${lacked} in isolated code; do that in the client, or with a package`);
 }

@@ -1,14 +1,14 @@
 /** The methods that take a locale. They follow `en-US` in UTC, and fail if they are asked for anything else. */
-import { requireDefaults } from "./localeOptions.ts";
+import { requireDefaultLocale } from "./localeOptions.ts";
 import { replaceMethod } from "./methods.ts";
 
-function localize<T extends object>(prototype: T, name: string, format?: (value: T) => string): void {
+function replaceLocaleMethod<T extends object>(prototype: T, name: string, format?: (value: T) => string): void {
   replaceMethod(
     prototype,
     name,
     (original) =>
       function (locales: unknown, options: unknown) {
-        if (locales !== undefined || options !== undefined) requireDefaults(`${name}()`, locales, options);
+        if (locales !== undefined || options !== undefined) requireDefaultLocale(`${name}()`, locales, options);
         return format ? format(this) : original.call(this);
       },
   );
@@ -35,15 +35,15 @@ for (const [name, ...parts] of [
   ["toLocaleDateString", formatDay],
   ["toLocaleTimeString", formatTime],
 ] as const)
-  localize(Date.prototype, name, (date) =>
+  replaceLocaleMethod(Date.prototype, name, (date) =>
     Number.isNaN(date.getTime()) ? "Invalid Date" : parts.map((format) => format(date)).join(", "),
   );
-localize(Number.prototype, "toLocaleString", (value) => formatNumber(value.valueOf()));
+replaceLocaleMethod(Number.prototype, "toLocaleString", (value) => formatNumber(value.valueOf()));
 Object.defineProperty(BigInt.prototype, "toLocaleString", {
   ...Object.getOwnPropertyDescriptor(Object.prototype, "toLocaleString"),
 });
-localize(BigInt.prototype, "toLocaleString", (value) => groupDigits(value.toString()));
-localize(Array.prototype, "toLocaleString");
-localize(Object.getPrototypeOf(Uint8Array.prototype) as object, "toLocaleString");
-localize(String.prototype, "toLocaleLowerCase");
-localize(String.prototype, "toLocaleUpperCase");
+replaceLocaleMethod(BigInt.prototype, "toLocaleString", (value) => groupDigits(value.toString()));
+replaceLocaleMethod(Array.prototype, "toLocaleString");
+replaceLocaleMethod(Object.getPrototypeOf(Uint8Array.prototype) as object, "toLocaleString");
+replaceLocaleMethod(String.prototype, "toLocaleLowerCase");
+replaceLocaleMethod(String.prototype, "toLocaleUpperCase");

@@ -5,67 +5,67 @@
 import "./textMap.ts";
 import { replaceMethod } from "./methods.ts";
 
-type Keyed = Map<unknown, unknown> | Set<unknown>;
+type KeyedCollection = Map<unknown, unknown> | Set<unknown>;
 type Callback = (...given: unknown[]) => unknown;
 
-const double = new Float64Array(1);
-const halves = new Int32Array(double.buffer) as unknown as [low: number, high: number];
+const floatView = new Float64Array(1);
+const wordView = new Int32Array(floatView.buffer) as unknown as [low: number, high: number];
 
 /** Turns a key into its stored form, and back. Zero and the numbers that are not finite stay as they are. */
-function mix(key: unknown): unknown {
+function mixKeyBits(key: unknown): unknown {
   if (typeof key !== "number" || !Number.isFinite(key)) return key;
-  double[0] = key;
-  halves[0] ^= Math.imul((halves[1] & 0x7fffffff) ^ (halves[0] >>> 16), 0x9e3779b1) >>> 16;
-  return double[0];
+  floatView[0] = key;
+  wordView[0] ^= Math.imul((wordView[1] & 0x7fffffff) ^ (wordView[0] >>> 16), 0x9e3779b1) >>> 16;
+  return floatView[0];
 }
 
 /**
  * Whether a Map or Set mixes the bits of its numeric keys. One that is iterated while it has only other keys never
  * does, so that it can keep the runtime's iterators, which are much faster.
  */
-const mixing = new WeakMap<object, boolean>();
+const mixesKeys = new WeakMap<object, boolean>();
 
-function decideMixing(all: object, isMixing: boolean): boolean {
-  mixing.set(all, isMixing);
+function setKeyMixing(all: object, isMixing: boolean): boolean {
+  mixesKeys.set(all, isMixing);
   return isMixing;
 }
 
-function storeKey(all: Keyed, key: unknown): unknown {
-  return (mixing.get(all) ?? decideMixing(all, true)) ? mix(key) : key;
+function toStoredKey(all: KeyedCollection, key: unknown): unknown {
+  return (mixesKeys.get(all) ?? setKeyMixing(all, true)) ? mixKeyBits(key) : key;
 }
 
-const NATIVE = Symbol("native");
+const NATIVE_ITERATOR = Symbol("native");
 
 /** Replaces a method that gives an iterator. @param restore turns a stored element into the one that the caller gets */
-function replaceIterator(sample: Keyed, name: "keys" | "entries", restore: (stored: never) => unknown): void {
+function replaceIterator(sample: KeyedCollection, name: "keys" | "entries", restore: (stored: never) => unknown): void {
   const prototype = Object.create(Object.getPrototypeOf(sample.keys()) as object) as object;
-  function next(this: { readonly [NATIVE]: Iterator<unknown> }): IteratorResult<unknown> {
-    const step = this[NATIVE].next();
+  function next(this: { readonly [NATIVE_ITERATOR]: Iterator<unknown> }): IteratorResult<unknown> {
+    const step = this[NATIVE_ITERATOR].next();
     if (!step.done) step.value = restore(step.value as never);
     return step;
   }
   Object.defineProperty(prototype, "next", { value: next, writable: true, configurable: true });
   replaceMethod(
-    Object.getPrototypeOf(sample) as Keyed,
+    Object.getPrototypeOf(sample) as KeyedCollection,
     name,
     (original) =>
       function () {
-        if (!(mixing.get(this) ?? decideMixing(this, this.size === 0))) return original.call(this);
+        if (!(mixesKeys.get(this) ?? setKeyMixing(this, this.size === 0))) return original.call(this);
         const iterator = Object.create(prototype) as Record<symbol, unknown>;
-        iterator[NATIVE] = original.call(this);
+        iterator[NATIVE_ITERATOR] = original.call(this);
         return iterator;
       },
   );
 }
 
-function replaceKeyed(prototype: Keyed, names: string): void {
+function replaceKeyedMethods(prototype: KeyedCollection, names: string): void {
   for (const name of names.split(" "))
     replaceMethod(
       prototype,
       name,
       (original) =>
         function (key: unknown, value: unknown) {
-          return original.call(this, typeof key === "number" ? storeKey(this, key) : key, value);
+          return original.call(this, typeof key === "number" ? toStoredKey(this, key) : key, value);
         },
     );
   const isSet = prototype === Set.prototype;
@@ -75,8 +75,8 @@ function replaceKeyed(prototype: Keyed, names: string): void {
     (original) =>
       function (visit: Callback, self: unknown) {
         if (typeof visit !== "function") return original.call(this, visit);
-        return original.call(this, (value: unknown, stored: unknown, all: Keyed) => {
-          const key = typeof stored === "number" ? storeKey(all, stored) : stored;
+        return original.call(this, (value: unknown, stored: unknown, all: KeyedCollection) => {
+          const key = typeof stored === "number" ? toStoredKey(all, stored) : stored;
           visit.call(self, isSet ? key : value, key, all);
         });
       },
@@ -84,32 +84,32 @@ function replaceKeyed(prototype: Keyed, names: string): void {
 }
 
 /** Wraps the argument of a set operation such as `union`, so that its keys are mixed like those of the receiver. */
-function mixSetLike(all: Keyed, other: Set<unknown>): object {
-  const keys = (): unknown => Iterator.from(other.keys()).map((key) => storeKey(all, key));
-  return { size: other.size, has: (stored: unknown) => other.has(storeKey(all, stored)), keys };
+function mixSetLike(all: KeyedCollection, other: Set<unknown>): object {
+  const keys = (): unknown => Iterator.from(other.keys()).map((key) => toStoredKey(all, key));
+  return { size: other.size, has: (stored: unknown) => other.has(toStoredKey(all, stored)), keys };
 }
 
-replaceKeyed(Map.prototype, "get set has delete getOrInsert");
-replaceIterator(new Map(), "keys", mix);
-replaceIterator(new Map(), "entries", (entry: unknown[]) => ((entry[0] = mix(entry[0])), entry));
+replaceKeyedMethods(Map.prototype, "get set has delete getOrInsert");
+replaceIterator(new Map(), "keys", mixKeyBits);
+replaceIterator(new Map(), "entries", (entry: unknown[]) => ((entry[0] = mixKeyBits(entry[0])), entry));
 Reflect.set(Map.prototype, Symbol.iterator, Reflect.get(Map.prototype, "entries"));
 replaceMethod(
   Map.prototype,
   "getOrInsertComputed",
   (original) =>
     function (key: unknown, compute: Callback) {
-      return original.call(this, storeKey(this, key), (stored: unknown) => compute(storeKey(this, stored)));
+      return original.call(this, toStoredKey(this, key), (stored: unknown) => compute(toStoredKey(this, stored)));
     },
 );
 replaceMethod(Map, "groupBy", (original) => (items: unknown, findKey: Callback) => {
-  const groups = original.call(Map, items, (item: unknown, index: number) => mix(findKey(item, index)));
-  decideMixing(groups as Keyed, true);
+  const groups = original.call(Map, items, (item: unknown, index: number) => mixKeyBits(findKey(item, index)));
+  setKeyMixing(groups as KeyedCollection, true);
   return groups;
 });
 
-replaceKeyed(Set.prototype, "add has delete");
-replaceIterator(new Set(), "keys", mix);
-replaceIterator(new Set(), "entries", (entry: unknown[]) => entry.map(mix));
+replaceKeyedMethods(Set.prototype, "add has delete");
+replaceIterator(new Set(), "keys", mixKeyBits);
+replaceIterator(new Set(), "entries", (entry: unknown[]) => entry.map(mixKeyBits));
 for (const name of ["values", Symbol.iterator]) Reflect.set(Set.prototype, name, Reflect.get(Set.prototype, "keys"));
 for (const name of "union intersection difference symmetricDifference isSubsetOf isSupersetOf isDisjointFrom".split(
   " ",
@@ -120,7 +120,7 @@ for (const name of "union intersection difference symmetricDifference isSubsetOf
     (original) =>
       function (other: Set<unknown>) {
         const result = original.call(this, mixSetLike(this, other));
-        if (result instanceof Set) decideMixing(result, mixing.get(this) ?? true);
+        if (result instanceof Set) setKeyMixing(result, mixesKeys.get(this) ?? true);
         return result;
       },
   );

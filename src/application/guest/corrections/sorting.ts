@@ -7,9 +7,9 @@ import { replaceMethod } from "./methods.ts";
 type Compare = (later: unknown, earlier: unknown) => number;
 
 /** Shortest list that V8 sorts by merging, and not by insertion. */
-const MERGED_MIN = 64;
+const MERGE_SORT_MIN = 64;
 /** Longest part of a longer list that is sorted by insertion. */
-const PART_MAX = 16;
+const INSERTION_SORT_MAX = 16;
 
 /** Sorts the run at the beginning of a list, and returns its length. */
 function sortFirstRun(list: unknown[], compare: Compare): number {
@@ -36,7 +36,7 @@ function sortByInsertion(list: unknown[], compare: Compare): void {
 
 function sortByMerging(list: unknown[], compare: Compare): void {
   const length = list.length;
-  if (length <= PART_MAX) return sortByInsertion(list, compare);
+  if (length <= INSERTION_SORT_MAX) return sortByInsertion(list, compare);
   const half = length >> 1;
   const rest = length - half;
   const left = list.slice(0, half);
@@ -57,7 +57,7 @@ function isConsistent(sorted: readonly unknown[], compare: Compare): boolean {
 const { includes, toSorted, toSpliced } = Array.prototype as unknown[];
 
 /** The runtime's own sort takes a quarter of the steps, so it is tried first. */
-function sortLong(list: unknown[], compare: Compare): unknown[] {
+function sortLongList(list: unknown[], compare: Compare): unknown[] {
   const sorted = toSorted.call(list, compare);
   if (isConsistent(sorted, compare)) return sorted;
   sortByMerging(list, compare);
@@ -75,7 +75,7 @@ replaceMethod(
         original.call(this, () => 0); // This moves holes and undefined elements to the end.
         list = list.filter((each) => each !== undefined);
       }
-      if (list.length >= MERGED_MIN) list = sortLong(list, compare);
+      if (list.length >= MERGE_SORT_MIN) list = sortLongList(list, compare);
       else if (list.length > 1) sortByInsertion(list, compare);
       for (let at = 0; at < list.length; at++) this[at] = list[at];
       return this;

@@ -5,8 +5,13 @@ import { describe, expect, it } from "vitest";
 import { concatBytes, toHex, utf8 } from "../../../../base/bytes.ts";
 import { sha256Hex } from "../../../../base/hash.ts";
 import type { StateView } from "../../../../chain/execution/application.ts";
-import { next, readPrunedTree, shownRange, type ShownState } from "../../../../chain/state/tree/prunedTree.ts";
-import { Leaves, StateReadError } from "../../../../chain/state/tree/stateLeaves.ts";
+import {
+  toSuccessorKey,
+  readPrunedTree,
+  getProvenRange,
+  type DecodedStateProof,
+} from "../../../../chain/state/tree/prunedTree.ts";
+import { LeafCache, StateReadError } from "../../../../chain/state/tree/leafCache.ts";
 import { StateTree } from "../../../../chain/state/tree/stateTree.ts";
 import { MemoryState } from "../../../fixtures/memoryLedger.ts";
 import { naiveStateHash } from "../../../fixtures/naiveTree.ts";
@@ -20,11 +25,11 @@ class Model {
 
   /** @param bytesMax memory for leaves */
   constructor(bytesMax?: number) {
-    this.tree = StateTree.empty(new Leaves(bytesMax));
+    this.tree = StateTree.createEmpty(new LeafCache(bytesMax));
   }
 
   change(changes: Changes): void {
-    this.tree = this.tree.with(changes, (...bounds) => this.state.range(...bounds));
+    this.tree = this.tree.withChanges(changes, (...bounds) => this.state.range(...bounds));
     this.state.apply([...changes].map(([key, value]) => ({ key, value })));
   }
 
@@ -41,15 +46,15 @@ function modelOf(keys: readonly string[], bytesMax?: number): Model {
 }
 const manyKeys = (count: number): string[] => Array.from({ length: count }, (_, i) => `key ${i}`);
 
-function read(proof: Uint8Array): ShownState {
+function read(proof: Uint8Array): DecodedStateProof {
   const shown = readPrunedTree(proof);
   if (shown === undefined) throw new Error("the proof cannot be read");
   return shown;
 }
 
 /** Hash of a value; null: there is no such key; undefined: the proof does not say. */
-function hashIn(shown: ShownState, key: string): string | null | undefined {
-  const found = shownRange(shown, key, next(key));
+function hashIn(shown: DecodedStateProof, key: string): string | null | undefined {
+  const found = getProvenRange(shown, key, toSuccessorKey(key));
   const [entry] = found ?? [];
   return found && (entry === undefined ? null : toHex(entry.valueHash));
 }
@@ -99,7 +104,7 @@ describe("the tree over the state", () => {
           for (const { tree, stateHash, state } of before) {
             expect(tree.stateHash).toBe(stateHash);
             const changes = new Map(all.at(-1));
-            const changed = tree.with(changes, (...bounds) => state.range(...bounds));
+            const changed = tree.withChanges(changes, (...bounds) => state.range(...bounds));
             state.apply([...changes].map(([key, value]) => ({ key, value })));
             expect(changed.stateHash).toBe(naiveStateHash(state.entries));
           }
@@ -112,14 +117,14 @@ describe("the tree over the state", () => {
   it("A tree grows over a state that changes meanwhile", () => {
     const model = modelOf(manyKeys(1_000));
     const range: StateView["range"] = (...bounds) => model.state.range(...bounds);
-    let tree = StateTree.seed(new Leaves(0));
+    let tree = StateTree.createIncomplete(new LeafCache(0));
     for (let i = 0; !tree.isComplete; i++) {
-      tree = tree.grown(100, range);
+      tree = tree.extendCoverage(100, range);
       const changes = new Map(
         [`key ${i}`, `key ${i}.`, `key ${999 - i}`].map((key) => [key, null as Uint8Array | null]),
       );
       changes.set(`key ${i}.`, utf8("new"));
-      tree = tree.with(changes, range);
+      tree = tree.withChanges(changes, range);
       model.change(changes);
     }
     expect(tree.stateHash).toBe(model.tree.stateHash);
@@ -127,8 +132,8 @@ describe("the tree over the state", () => {
 
   it.each([0, 1, 40, 41])("A tree grows over %i entries in steps of 20", (count) => {
     const model = modelOf(manyKeys(count));
-    let tree = StateTree.seed();
-    while (!tree.isComplete) tree = tree.grown(20, (...bounds) => model.state.range(...bounds));
+    let tree = StateTree.createIncomplete();
+    while (!tree.isComplete) tree = tree.extendCoverage(20, (...bounds) => model.state.range(...bounds));
     expect(tree.stateHash).toBe(model.tree.stateHash);
   });
 
@@ -150,7 +155,7 @@ describe("the tree over the state", () => {
     });
     const model = modelOf([...keys, long], 0);
     model.change(new Map([[long, utf8("new")]]));
-    expect(hashIn(read(model.prove(long, next(long))), long)).toBe(sha256Hex(utf8("new")));
+    expect(hashIn(read(model.prove(long, toSuccessorKey(long))), long)).toBe(sha256Hex(utf8("new")));
     model.change(new Map(keys.map((key) => [key, null])));
     expect(model.tree.size).toBe(2);
   });
@@ -162,7 +167,7 @@ describe("the tree over the state", () => {
     expect(model.tree.stateHash).toBe(naiveStateHash(model.state.entries));
     model.change(new Map(manyKeys(50).map((key) => [`${second}${key}`, utf8("new")])));
     const key = `${second}key 7`;
-    expect(hashIn(read(model.prove(key, next(key))), key)).toBe(sha256Hex(utf8("new")));
+    expect(hashIn(read(model.prove(key, toSuccessorKey(key))), key)).toBe(sha256Hex(utf8("new")));
   });
 
   it("Entries that the state database has lost or changed are noticed when the tree reads them", () => {
@@ -182,7 +187,7 @@ describe("proofs of the state", () => {
     const { tree, state } = modelOf([...long, "c"]);
 
     it.each([...long, "b"])("A proof shows them, also as neighbours of a missing key", (key) => {
-      const shown = read(tree.prove(key, next(key), state));
+      const shown = read(tree.prove(key, toSuccessorKey(key), state));
       const value = state.get(key);
       expect(shown.stateHash).toBe(tree.stateHash);
       expect(hashIn(shown, key)).toBe(value === undefined ? null : sha256Hex(value));
@@ -200,7 +205,7 @@ describe("proofs of the state", () => {
   it("A proof shows the value of a key, or that there is no such key", () => {
     const keys = ["", "a", "key 0", "key 1", "key 1999", "key 2000", "key 5x", "z"];
     for (const key of keys) {
-      const shown = read(model.prove(key, next(key)));
+      const shown = read(model.prove(key, toSuccessorKey(key)));
       const value = state.get(key);
       const wanted = key === "" ? sha256Hex(utf8("")) : value === undefined ? null : sha256Hex(value);
       expect([shown.stateHash, hashIn(shown, key)], key).toEqual([tree.stateHash, wanted]);
@@ -217,7 +222,7 @@ describe("proofs of the state", () => {
         const shown = read(model.prove(start, end));
         expect(shown.stateHash).toBe(tree.stateHash);
         const wanted = sorted.filter((key) => key >= start && (end === undefined || key < end));
-        const found = shownRange(shown, start, end)?.map(({ key }) => key);
+        const found = getProvenRange(shown, start, end)?.map(({ key }) => key);
         expect(found?.filter((key) => key !== "")).toEqual(wanted);
         expect(shown.entries.filter((entry) => entry !== undefined).length).toBeLessThanOrEqual(wanted.length + 2);
       }),
@@ -226,16 +231,16 @@ describe("proofs of the state", () => {
   });
 
   it("A proof says nothing about keys that it may leave out", () => {
-    const shown = read(model.prove("key 77", next("key 77")));
+    const shown = read(model.prove("key 77", toSuccessorKey("key 77")));
     for (const key of sorted.filter((each) => each !== "key 77")) expect(hashIn(shown, key)).toBeUndefined();
-    expect(shownRange(shown, "key 77", undefined)).toBeUndefined();
-    expect(shownRange(shown, "", "key 77")).toBeUndefined();
+    expect(getProvenRange(shown, "key 77", undefined)).toBeUndefined();
+    expect(getProvenRange(shown, "", "key 77")).toBeUndefined();
     const page = read(model.prove("key 3", "key 4"));
-    expect(shownRange(page, "key 3", "key 5")).toBeUndefined();
+    expect(getProvenRange(page, "key 3", "key 5")).toBeUndefined();
   });
 
   it("A proof with any changed byte has another state hash or cannot be read", () => {
-    const proof = model.prove("key 5x", next("key 5x"));
+    const proof = model.prove("key 5x", toSuccessorKey("key 5x"));
     for (let at = 0; at < proof.length; at++) {
       const changedProof = Uint8Array.from(proof);
       changedProof[at] = (changedProof[at] as number) ^ (1 << (at % 8));

@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { utf8 } from "../../../../base/bytes.ts";
 import { type BlockUndo, State } from "../../../../chain/state/state.ts";
 import { growTree } from "../../../../chain/state/stateRoot.ts";
-import { Leaves, StateReadError } from "../../../../chain/state/tree/stateLeaves.ts";
+import { LeafCache, StateReadError } from "../../../../chain/state/tree/leafCache.ts";
 import { StateTree } from "../../../../chain/state/tree/stateTree.ts";
 import { TreeBuilder } from "../../../../chain/state/tree/treeBuilder.ts";
 import { applyTreeRows } from "../../../../tools/sim/world/disk.ts";
@@ -61,11 +61,11 @@ class Model {
   flush() {
     const undos = this.undos.splice(0, 1);
     this.#flushed += undos.length;
-    this.base.apply(this.state.netChanges(undos, this.undos, this.#flushed));
+    this.base.apply(this.state.computeNetChanges(undos, this.undos, this.#flushed));
     const rows = this.state.saveTree(this.undos);
     applyTreeRows(this.rows, rows);
-    this.state.flushed(this.#flushed, undos);
-    expect(this.state.treeBelow(this.undos).stateHash).toBe(naiveStateHash(this.base.entries));
+    this.state.onFlushed(this.#flushed, undos);
+    expect(this.state.getPastTree(this.undos).stateHash).toBe(naiveStateHash(this.base.entries));
     return rows;
   }
 
@@ -145,12 +145,12 @@ it("The builder gives the root of any entries in order, and none for entries out
   const key = fc.string({ unit: fc.constantFrom("\0", "a", "b", "\xff"), maxLength: 6 });
   const property = fc.property(fc.uniqueArray(key, { maxLength: 300, size: "max" }), (keys) => {
     const entries = new Map(keys.toSorted().map((each) => [each, utf8(`v${each}`)]));
-    const builder = new TreeBuilder(new Leaves());
+    const builder = new TreeBuilder(new LeafCache());
     for (const entry of entries) builder.add(...entry);
-    expect(StateTree.fromRoot(builder.end()!, new Leaves()).stateHash).toBe(naiveStateHash(entries));
+    expect(StateTree.fromRoot(builder.end()!, new LeafCache()).stateHash).toBe(naiveStateHash(entries));
   });
   fc.assert(property, { numRuns: 50 });
-  const builder = new TreeBuilder(new Leaves());
+  const builder = new TreeBuilder(new LeafCache());
   for (const each of ["a", "a"]) builder.add(each, utf8("1"));
   expect(builder.end()).toBeUndefined();
 });

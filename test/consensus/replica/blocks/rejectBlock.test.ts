@@ -56,18 +56,18 @@ describe("Blocks that the operator rejects", () => {
   it("A rejected block is undone with all blocks above it, also after a restart", () => {
     const blocks = [first.block, bad.block, above.block];
     const replica = startWith([], blocks);
-    expect([replica.status().head.id, valueOf(replica)]).toEqual([above.id, "bad"]);
+    expect([replica.getStatus().head.id, valueOf(replica)]).toEqual([above.id, "bad"]);
     replica.step({ kind: "rejectBlock", id: bad.id }, NOW);
-    expect([replica.status().head.id, valueOf(replica)]).toEqual([first.id, undefined]);
+    expect([replica.getStatus().head.id, valueOf(replica)]).toEqual([first.id, undefined]);
     expect(replica.ledger.get(bad.id)?.invalid?.code).toBe("OPERATOR_REJECTED");
     expect(replica.ledger.get(above.id)?.invalid).toEqual({
       code: "ANCESTOR_INVALID",
       detail: `the operator of this node rejected block ${bad.id}; to go on, accept it and restart the node`,
     });
     const again = startWith([bad.id], blocks);
-    expect([again.status().head.id, valueOf(again)]).toEqual([first.id, undefined]);
+    expect([again.getStatus().head.id, valueOf(again)]).toEqual([first.id, undefined]);
     const both = startWith([bad.id], [...blocks, good.block]);
-    expect([both.status().head.id, valueOf(both)]).toEqual([good.id, "good"]);
+    expect([both.getStatus().head.id, valueOf(both)]).toEqual([good.id, "good"]);
   });
 
   it("A block can be rejected before it comes, and accepted again", () => {
@@ -78,17 +78,17 @@ describe("Blocks that the operator rejects", () => {
     replica.step({ kind: "rejectBlock", id: first.id }, NOW);
     tell(replica, first.block);
     expect(replica.ledger.get(first.id)?.invalid?.code).toBe("OPERATOR_REJECTED");
-    expect(replica.status().head.id).toBe(root.id);
+    expect(replica.getStatus().head.id).toBe(root.id);
   });
 
   it("A producer that acknowledged a rejected block votes again only when another branch is as good", () => {
     const record = raftRecordMessage.encode({ view: 1, ackedHead: { view: 1, height: 3, id: above.id } });
     const replica = startWith([], [first.block, bad.block, above.block, good.block].slice(0, 3), record);
-    expect(replica.status().engine.status).toBe("follower");
+    expect(replica.getStatus().engine.status).toBe("follower");
     replica.step({ kind: "rejectBlock", id: bad.id }, NOW);
-    expect(replica.status().engine.status).toBe("recovering");
+    expect(replica.getStatus().engine.status).toBe("recovering");
     const back = startWith([bad.id], [first.block, bad.block, above.block, good.block], record);
-    expect([back.status().engine.status, back.status().head.id]).toEqual(["follower", good.id]);
+    expect([back.getStatus().engine.status, back.getStatus().head.id]).toEqual(["follower", good.id]);
   });
 
   it("An irreversible block cannot be rejected", () => {

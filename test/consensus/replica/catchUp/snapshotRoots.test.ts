@@ -1,19 +1,19 @@
 /** Producers agree on the state: which blocks are due, what a quorum proves, and what a node does whose state differs. */
 import { describe, expect, it } from "vitest";
 import { makeConfiguration } from "../../../../chain/producers/configuration.ts";
-import { hasMajority, jointSets, singleSet } from "../../../../chain/producers/producerSets.ts";
-import { ROOT_NEWS_EVERY_MS, ROOTS_REPEATED_EVERY_MS } from "../../../../consensus/replica/constants.ts";
-import { concatBytes, hexBytes } from "../../../../base/bytes.ts";
-import { PIECE } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
-import { snapshotRootOf } from "../../../../chain/snapshot.ts";
+import { hasMajority, makeJointSets, makeSingleSet } from "../../../../chain/producers/producerSets.ts";
+import { ROOT_CHECK_INTERVAL_MS, ROOT_RESEND_MS } from "../../../../consensus/replica/constants.ts";
+import { concatBytes, fromTrustedHex } from "../../../../base/bytes.ts";
+import { PIECE_INDEX } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
+import { computeSnapshotRoot } from "../../../../chain/snapshot.ts";
 import { decodePayload } from "../../../../consensus/messages.ts";
 import { SnapshotRoots } from "../../../../consensus/replica/catchUp/snapshotRoots.ts";
 import { CHAIN_ID } from "../../../fixtures/naiveChain.ts";
-import { haltText } from "../../../../src/node/health/reasonTexts.ts";
+import { describeHalt } from "../../../../src/node/health/reasonTexts.ts";
 
 const KEYS = ["aa", "bb", "cc"].map((text) => text.repeat(32));
 const NEIGHBOUR = "ee".repeat(32);
-const SETS = singleSet(makeConfiguration(KEYS));
+const SETS = makeSingleSet(makeConfiguration(KEYS));
 const rootOf = (height, value = "11") => ({ height, id: idOf(height), parts: 1, root: value.repeat(32) });
 const idOf = (height) => height.toString(16).padStart(64, "0");
 const node = (height, time, sets = SETS, setsAfter = sets) => ({
@@ -40,31 +40,31 @@ function make({ self = KEYS[0], made, newest = 0, since = 0 } = {}) {
       oldest: { block: { header: { time: 100, height: 2 } }, producerSets: [{ from: since, sets: SETS }] },
       snapshots: {
         everyMs: 1_000,
-        made: () => made ?? [],
-        proven: () => undefined,
-        hashes: () => concatBytes(...["01", "02", "03"].map((each) => hexBytes(each.repeat(32)))),
+        listSnapshots: () => made ?? [],
+        readProof: () => undefined,
+        readHashes: () => concatBytes(...["01", "02", "03"].map((each) => fromTrustedHex(each.repeat(32)))),
       },
     },
     syncLimits: { farBehindBlocks: 5 },
     now: () => clock.now,
-    certifiedHeight: () => newest,
+    getCertifiedHeight: () => newest,
     ledger: { isProducer: (key) => KEYS.includes(key), isFormerSet: () => false },
-    kit: () => ({ hasQuorum: hasMajority }),
+    getEngineKit: () => ({ hasQuorum: hasMajority }),
     effects: {
       add: ({ height }) => done.proven.push(height),
-      halt: (reason) => done.halted.push(haltText(reason)),
+      halt: (reason) => done.halted.push(describeHalt(reason)),
       log: () => undefined,
     },
   };
   const transport = {
     broadcast: (_, payload, except) => done.spread.push({ ...decodePayload(CHAIN_ID, payload).value, except }),
-    toNeighbour: (peer, _, payload) => {
+    sendToNeighbour: (peer, _, payload) => {
       const { signed, request } = decodePayload(CHAIN_ID, payload).value;
       if (request !== undefined) done.asked.push(request.height);
       else done.told.push({ signed, peer });
     },
   };
-  const roots = new SnapshotRoots(core, transport, { connections: () => new Map([[NEIGHBOUR, {}]]) });
+  const roots = new SnapshotRoots(core, transport, { getConnections: () => new Map([[NEIGHBOUR, {}]]) });
   roots.start();
   return { roots, done, clock };
 }
@@ -73,7 +73,7 @@ describe("When a snapshot is due", () => {
   const dueOf = (...nodes) => dueWhile(0, ...nodes);
   const dueWhile = (newest, ...nodes) => {
     const { roots } = make({ newest });
-    roots.executed(nodes);
+    roots.onIrreversible(nodes);
     return nodes.filter((each) => roots.isDue(each)).map(({ height }) => height);
   };
 
@@ -88,8 +88,8 @@ describe("When a snapshot is due", () => {
   });
 
   it("No snapshot is due while the producers change, and one is due when the change has ended", () => {
-    const joint = jointSets(SETS.current, makeConfiguration(KEYS.slice(1)), 1);
-    const after = singleSet(makeConfiguration(KEYS.slice(1)));
+    const joint = makeJointSets(SETS.current, makeConfiguration(KEYS.slice(1)), 1);
+    const after = makeSingleSet(makeConfiguration(KEYS.slice(1)));
     expect(
       dueOf(node(1, 1_000, SETS, joint), node(2, 2_000, joint), node(3, 3_000, joint, after), node(4, 4_000, after)),
     ).toEqual([4]);
@@ -103,64 +103,64 @@ it.each([
 ])("A node that starts with block 2 owes a snapshot if new producers commit from block 3 on: %i", (since, isDue) => {
   const { roots } = make({ since });
   const next = node(3, 101);
-  roots.executed([next]);
+  roots.onIrreversible([next]);
   expect(roots.isDue(next)).toBe(isDue);
 });
 
 describe("Signed roots of snapshots", () => {
   it("A root is proven when a quorum of producers has signed it", () => {
     const { roots, done } = make();
-    roots.executed([node(3, 1_000)]);
-    roots.made(rootOf(3));
+    roots.onIrreversible([node(3, 1_000)]);
+    roots.onSnapshotWritten(rootOf(3));
     expect(done.spread).toHaveLength(1);
     expect(done.proven).toEqual([]);
-    roots.received({ root: rootOf(3), signatures: [signatureOf(KEYS[1])] }, KEYS[1]);
+    roots.onSignedRoot({ root: rootOf(3), signatures: [signatureOf(KEYS[1])] }, KEYS[1]);
     expect(done.proven).toEqual([3]);
     expect(done.spread[1]).toMatchObject({ except: KEYS[1] });
   });
 
   it("A follower's snapshot is proven by signatures that came before it was made", () => {
     const { roots, done } = make({ self: "dd".repeat(32) });
-    roots.received({ root: rootOf(3), signatures: KEYS.slice(0, 2).map(signatureOf) }, KEYS[0]);
-    roots.executed([node(3, 1_000)]);
-    roots.made(rootOf(3));
+    roots.onSignedRoot({ root: rootOf(3), signatures: KEYS.slice(0, 2).map(signatureOf) }, KEYS[0]);
+    roots.onIrreversible([node(3, 1_000)]);
+    roots.onSnapshotWritten(rootOf(3));
     expect(done.proven).toEqual([3]);
     expect(done.spread).toHaveLength(1);
   });
 
   it("A late snapshot is proven although the others have signed later ones since", () => {
     const { roots, done, clock } = make();
-    roots.executed([node(3, 1_000)]);
+    roots.onIrreversible([node(3, 1_000)]);
     for (const height of [3, 4, 5]) {
-      roots.received({ root: rootOf(height), signatures: KEYS.slice(1).map(signatureOf) }, KEYS[1]);
-      clock.now += ROOT_NEWS_EVERY_MS;
+      roots.onSignedRoot({ root: rootOf(height), signatures: KEYS.slice(1).map(signatureOf) }, KEYS[1]);
+      clock.now += ROOT_CHECK_INTERVAL_MS;
     }
-    roots.made(rootOf(3));
+    roots.onSnapshotWritten(rootOf(3));
     expect(done.proven).toEqual([3]);
   });
 
   it("Late signatures prove a snapshot although this node has made newer ones since", () => {
     const { roots, done, clock } = make();
     const heights = [3, 4, 5];
-    roots.executed(heights.map((height) => node(height, height * 1_000)));
-    for (const height of heights) roots.made(rootOf(height));
+    roots.onIrreversible(heights.map((height) => node(height, height * 1_000)));
+    for (const height of heights) roots.onSnapshotWritten(rootOf(height));
     for (const height of [3, 5]) {
-      roots.received({ root: rootOf(height), signatures: [signatureOf(KEYS[1])] }, KEYS[1]);
-      clock.now += ROOT_NEWS_EVERY_MS;
+      roots.onSignedRoot({ root: rootOf(height), signatures: [signatureOf(KEYS[1])] }, KEYS[1]);
+      clock.now += ROOT_CHECK_INTERVAL_MS;
     }
     expect(done.proven).toEqual([3, 5]);
     const again = make({ made: heights.map((height) => rootOf(height)) });
-    again.roots.received({ root: rootOf(4), signatures: [signatureOf(KEYS[1])] }, KEYS[1]);
+    again.roots.onSignedRoot({ root: rootOf(4), signatures: [signatureOf(KEYS[1])] }, KEYS[1]);
     expect(again.done.proven).toEqual([4]);
   });
 
   it("A node halts when a quorum has signed another state, and not for one signature", () => {
     const { roots, done, clock } = make();
-    roots.executed([node(3, 1_000)]);
-    roots.made(rootOf(3));
-    roots.received({ root: rootOf(3, "22"), signatures: [signatureOf(KEYS[1])] }, KEYS[1]);
+    roots.onIrreversible([node(3, 1_000)]);
+    roots.onSnapshotWritten(rootOf(3));
+    roots.onSignedRoot({ root: rootOf(3, "22"), signatures: [signatureOf(KEYS[1])] }, KEYS[1]);
     expect(done.halted).toEqual([]);
-    roots.received({ root: rootOf(3, "22"), signatures: [signatureOf(KEYS[2])] }, KEYS[2]);
+    roots.onSignedRoot({ root: rootOf(3, "22"), signatures: [signatureOf(KEYS[2])] }, KEYS[2]);
     expect(done.asked).toEqual([3]);
     expect(done.halted).toEqual([]);
     clock.now = roots.deadline;
@@ -171,28 +171,29 @@ describe("Signed roots of snapshots", () => {
 
   it("A node that halts for another state names the first part that differs", () => {
     const { roots, done } = make();
-    roots.executed([node(3, 1_000)]);
-    roots.made(rootOf(3));
-    const theirs = concatBytes(...["01", "02", "33"].map((each) => hexBytes(each.repeat(32))));
-    const root = snapshotRootOf(3, idOf(3), theirs);
-    roots.received({ root, signatures: KEYS.slice(1).map(signatureOf) }, KEYS[1]);
-    const piece = { height: 3, piece: PIECE.hashes };
-    expect(roots.difference.isDue(piece)).toBe(true);
-    roots.difference.received({ ...piece, content: theirs.with(0, 9) });
+    roots.onIrreversible([node(3, 1_000)]);
+    roots.onSnapshotWritten(rootOf(3));
+    const theirs = concatBytes(...["01", "02", "33"].map((each) => fromTrustedHex(each.repeat(32))));
+    const root = computeSnapshotRoot(3, idOf(3), theirs);
+    roots.onSignedRoot({ root, signatures: KEYS.slice(1).map(signatureOf) }, KEYS[1]);
+    const piece = { height: 3, piece: PIECE_INDEX.hashes };
+    expect(roots.difference.awaitsPiece(piece)).toBe(true);
+    roots.difference.onPartHashes({ ...piece, content: theirs.with(0, 9) });
     expect(done.halted).toEqual([]);
-    roots.difference.received({ ...piece, content: theirs });
+    roots.difference.onPartHashes({ ...piece, content: theirs });
     expect(done.halted).toEqual([expect.stringContaining("from part 2 on")]);
   });
 
   it("A root is news once, from producers only, and not faster than snapshots are made", () => {
     const { roots, clock } = make();
-    const news = (height, signer) => roots.newsIn({ root: rootOf(height), signatures: [signatureOf(signer)] });
+    const news = (height, signer) =>
+      roots.filterNewSignatures({ root: rootOf(height), signatures: [signatureOf(signer)] });
     expect(news(3, "dd".repeat(32))).toBeUndefined();
     expect(news(3, KEYS[1])).toBeDefined();
-    roots.received({ root: rootOf(3), signatures: [signatureOf(KEYS[1])] }, KEYS[1]);
+    roots.onSignedRoot({ root: rootOf(3), signatures: [signatureOf(KEYS[1])] }, KEYS[1]);
     expect(news(3, KEYS[1])).toBeUndefined();
     expect(news(4, KEYS[1])).toBeUndefined();
-    clock.now = ROOT_NEWS_EVERY_MS;
+    clock.now = ROOT_CHECK_INTERVAL_MS;
     expect(news(4, KEYS[1])).toBeDefined();
     expect(news(2, KEYS[1])).toBeUndefined();
   });
@@ -200,23 +201,23 @@ describe("Signed roots of snapshots", () => {
   it("Signed roots are sent to new neighbours, to all at each interval, and after a restart", () => {
     const { roots, done, clock } = make({ made: [rootOf(3)] });
     expect(done.spread).toHaveLength(1);
-    roots.peerUp(KEYS[2]);
+    roots.onPeerUp(KEYS[2]);
     expect(done.told).toMatchObject([{ peer: KEYS[2], signed: { root: rootOf(3) } }]);
     clock.now = roots.deadline;
-    expect(clock.now).toBe(ROOTS_REPEATED_EVERY_MS);
+    expect(clock.now).toBe(ROOT_RESEND_MS);
     roots.tick();
     expect(done.told[1]?.peer).toBe(NEIGHBOUR);
-    roots.received({ root: rootOf(3), signatures: [signatureOf(KEYS[1])] }, KEYS[1]);
+    roots.onSignedRoot({ root: rootOf(3), signatures: [signatureOf(KEYS[1])] }, KEYS[1]);
     expect(done.proven).toEqual([3]);
   });
 });
 
 it("A large state that hardly changes skips periods, and its snapshot is overdue until a quorum signs", () => {
   const { roots } = make({ made: [{ ...rootOf(2), parts: 1_000 }] });
-  roots.executed([node(3, 128_000), node(4, 128_700)]);
+  roots.onIrreversible([node(3, 128_000), node(4, 128_700)]);
   expect([roots.isDue(node(3)), roots.schedule.overdueMs]).toEqual([true, 700]);
-  roots.made(rootOf(3));
-  roots.received({ root: rootOf(3), signatures: [signatureOf(KEYS[1])] }, NEIGHBOUR);
-  roots.executed([node(5, 129_000)]);
+  roots.onSnapshotWritten(rootOf(3));
+  roots.onSignedRoot({ root: rootOf(3), signatures: [signatureOf(KEYS[1])] }, NEIGHBOUR);
+  roots.onIrreversible([node(5, 129_000)]);
   expect([roots.isDue(node(5)), roots.schedule.overdueMs]).toEqual([false, 0]);
 });

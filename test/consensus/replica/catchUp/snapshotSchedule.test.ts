@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { PART_MS } from "../../../../consensus/replica/catchUp/catchUpCosts.ts";
+import { PART_COST_MS } from "../../../../consensus/replica/catchUp/catchUpCosts.ts";
 import { SnapshotSchedule } from "../../../../consensus/replica/catchUp/snapshotSchedule.ts";
 
 /** Lists the periods from 129 to 384 with a snapshot, on a chain with one block in each. */
@@ -19,7 +19,7 @@ function listDue({ parts = 100, workMs = (_: number): number => 1, start = 0, ev
 
 it("A small state has a snapshot in each period, and a large one as often as replay costs as much", () => {
   expect(listDue({ parts: 16 })).toHaveLength(256);
-  const counts = [100, 25, 2].map((parts) => listDue({ workMs: () => parts * PART_MS }).length);
+  const counts = [100, 25, 2].map((parts) => listDue({ workMs: () => parts * PART_COST_MS }).length);
   expect(counts).toEqual([256, 64, 4]);
 });
 

@@ -17,20 +17,20 @@ function linked(files: Record<string, Record<string, Uint8Array>>, named = [CODE
   const exchangeOf = (self: string) =>
     new CodeExchange({
       now: () => clock.now,
-      store: { has: (code) => code in files[self], read: (code) => files[self][code], wasNamed: () => false },
-      named: () => named,
-      keep: (code, file) => void (files[self][code] = file),
-      fault: (peer, what) => void faults.push(`${peer} ${what}`),
+      store: { has: (code) => code in files[self], read: (code) => files[self][code], isReferenced: () => false },
+      listReferencedCodes: () => named,
+      storeCode: (code, file) => void (files[self][code] = file),
+      reportFault: (peer, what) => void faults.push(`${peer} ${what}`),
       send: (to, frame) => {
         const message = decoded(frame);
         sent.push(`${self}>${to}${message.file?.length > 0 ? " file" : ""}`);
         if (to === "silent") return;
-        if (message.kind === "codeRequest") nodes[to].requested(self, message);
-        else nodes[to].arrived(self, message);
+        if (message.kind === "codeRequest") nodes[to].onRequest(self, message);
+        else nodes[to].onResponse(self, message);
       },
     });
   const nodes = Object.fromEntries(Object.keys(files).map((name) => [name, exchangeOf(name)]));
-  for (const name of Object.keys(files)) if (name !== "me") nodes.me.peerUp(name);
+  for (const name of Object.keys(files)) if (name !== "me") nodes.me.onPeerUp(name);
   const heldAt = (now: number): number => {
     clock.now = now;
     for (const node of Object.values(nodes).toReversed()) node.tick();
@@ -55,18 +55,18 @@ test("A node stores one file in a second, and a silent neighbour costs one timeo
 test("A node that loses the link over which it asked for code asks another neighbour with the next tick", () => {
   const { nodes, heldAt } = linked({ me: {}, silent: {}, honest: { [CODE]: FILE } });
   heldAt(0);
-  nodes.me.peerDown("silent");
+  nodes.me.onPeerDown("silent");
   expect(heldAt(1_000)).toBe(1);
 });
 
 test("A file that was not asked for is dropped, and counts against its sender", () => {
   const { nodes, files, faults } = linked({ me: {} });
-  nodes.me.arrived("peer", { kind: "codeResponse", code: CODE, file: FILE });
+  nodes.me.onResponse("peer", { kind: "codeResponse", code: CODE, file: FILE });
   expect([files.me, faults]).toEqual([{}, ["peer unrequested"]]);
 });
 
 test("A neighbour gets no file that nothing names", () => {
   const { nodes, sent } = linked({ me: { [CODE]: FILE, [CODES[1]]: FILES[1] } });
-  for (const code of [CODES[1], CODE]) nodes.me.requested("silent", { kind: "codeRequest", code });
+  for (const code of [CODES[1], CODE]) nodes.me.onRequest("silent", { kind: "codeRequest", code });
   expect(sent).toEqual(["me>silent", "me>silent file"]);
 });

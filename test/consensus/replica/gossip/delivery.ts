@@ -1,13 +1,13 @@
 /** Gossip frames for tests of single protocols, which stand in for the inbox. */
 import {
   decodeGossip,
-  featureOf,
+  findFrameFeature,
   type GossipFrame,
   type GossipMessage,
 } from "../../../../consensus/replica/gossip/messages.ts";
 
 export function decoded({ lane, frame }: GossipFrame): GossipMessage {
-  const message = decodeGossip(featureOf(lane, frame), frame);
+  const message = decodeGossip(findFrameFeature(lane, frame), frame);
   if (message === undefined) throw new Error("the frame does not decode");
   return message;
 }

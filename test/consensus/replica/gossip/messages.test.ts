@@ -1,9 +1,14 @@
 import { describe, expect, test } from "vitest";
 import { concatBytes, toHex, utf8 } from "../../../../base/bytes.ts";
-import { PACKED_MAX_BYTES } from "../../../../chain/constants.ts";
+import { PACKED_CODE_MAX_BYTES } from "../../../../chain/constants.ts";
 import { readJson } from "../../../../consensus/replica/gossip/jsonShape.ts";
-import { decodeGossip, encodeGossip, featureOf, reportShape } from "../../../../consensus/replica/gossip/messages.ts";
-import { envelopePrefix } from "../../../../net/transport/envelope.ts";
+import {
+  decodeGossip,
+  encodeGossip,
+  findFrameFeature,
+  reportShape,
+} from "../../../../consensus/replica/gossip/messages.ts";
+import { encodeEnvelopePrefix } from "../../../../net/transport/envelope.ts";
 import { signedProposalSchema } from "../../../../src/api/proposals.ts";
 import { decoded } from "./delivery.ts";
 
@@ -37,8 +42,8 @@ test.for([
 
 test("The longest envelope is not taken for gossip, nor is gossip on another lane", () => {
   const destinations = Array.from({ length: 400 }, () => HASH);
-  const longest = envelopePrefix({ source: HASH, destinations, ttl: 64, broadcast: true });
-  expect([featureOf("urgent", longest), featureOf("chain", json({}))]).toEqual([undefined, undefined]);
+  const longest = encodeEnvelopePrefix({ source: HASH, destinations, ttl: 64, broadcast: true });
+  expect([findFrameFeature("urgent", longest), findFrameFeature("chain", json({}))]).toEqual([undefined, undefined]);
 });
 
 test.for([
@@ -51,7 +56,7 @@ test.for([
   ["a request for code without a whole hash", "code/1", new Uint8Array(33)],
   ["a request for code with a file", "code/1", new Uint8Array(35)],
   ["a frame about code of a third kind", "code/1", new Uint8Array(34).fill(2)],
-  ["a file above 4 MiB", "code/1", new Uint8Array(35 + PACKED_MAX_BYTES).fill(1)],
+  ["a file above 4 MiB", "code/1", new Uint8Array(35 + PACKED_CODE_MAX_BYTES).fill(1)],
   ["a proposal that is not JSON", "proposals/1", Uint8Array.of(0xf0, 0x7b)],
   ["a frame with neither position nor proposal", "proposals/1", json({})],
   ["a frame with both position and proposal", "proposals/1", json({ position: "", signed: SIGNED })],

@@ -3,22 +3,22 @@ import { describe, expect, it } from "vitest";
 import { makeConfiguration } from "../../../../chain/producers/configuration.ts";
 import { decodeProducerChange, type ProducerProposal } from "../../../../chain/producers/producerChange.ts";
 import type { SignedProposal } from "../../../../src/api/proposals.ts";
-import { approved } from "../../../../src/governance/proposalFile.ts";
+import { addApproval } from "../../../../src/governance/proposalFile.ts";
 import { type NodeKey, nodeKeyFromSeed } from "../../../../src/directory/keys.ts";
-import { OpenProposals, TURN_MS } from "../../../../consensus/replica/gossip/openProposals.ts";
+import { OpenProposals, SUBMIT_STAGGER_MS } from "../../../../consensus/replica/gossip/openProposals.ts";
 import {
-  type Board,
-  type ChainFacts,
-  PLACES_PER_PRODUCER,
+  type ProposalBoard,
+  type GovernanceState,
+  PROPOSALS_PER_PRODUCER,
 } from "../../../../consensus/replica/gossip/proposalBoard.ts";
 import {
   LIFETIME_MAX_MS,
-  opened,
+  createSignedProposal,
   withApprovals,
   withWithdrawal,
 } from "../../../../consensus/replica/gossip/signedProposal.ts";
 import { verifySignature } from "../../../../src/system/signatures.ts";
-import { boardSchema } from "../../../../src/node/proposals/proposalsFile.ts";
+import { proposalsFileSchema } from "../../../../src/node/proposals/proposalsFile.ts";
 import { encodeGossip } from "../../../../consensus/replica/gossip/messages.ts";
 import { decoded } from "./delivery.ts";
 import { RULES_VERSION, NEWCOMER_RULES } from "../../../../chain/versions.ts";
@@ -32,7 +32,7 @@ const CONFIGURATION = makeConfiguration(SET.map(({ key }) => key));
 const REMOVAL: ProducerProposal = { base: CONFIGURATION.hash, changesBefore: 1, producers: SET.slice(0, 3) };
 const HOUR_MS = 3_600_000;
 
-function chainAfter(changes: number, version = RULES_VERSION): ChainFacts {
+function chainAfter(changes: number, version = RULES_VERSION): GovernanceState {
   const rules = { engine: "raft", versions: { rules: version, application: 1 }, terms: {} } as const;
   const base = { ...rules, limits: DEFAULT_LIMITS, configuration: CONFIGURATION, isUnderWay: false, changes } as const;
   return {
@@ -44,9 +44,10 @@ function chainAfter(changes: number, version = RULES_VERSION): ChainFacts {
   };
 }
 
-const open = (openedAt = 0, key = A) => opened(CHAIN_ID, REMOVAL, { openedAt, expiresAt: openedAt + HOUR_MS }, key);
+const open = (openedAt = 0, key = A) =>
+  createSignedProposal(CHAIN_ID, REMOVAL, { openedAt, expiresAt: openedAt + HOUR_MS }, key);
 const approvedBy = (signed: SignedProposal, ...keys: NodeKey[]) =>
-  withApprovals(signed, keys.reduce(approved, { chainId: CHAIN_ID, proposal: REMOVAL, approvals: [] }).approvals);
+  withApprovals(signed, keys.reduce(addApproval, { chainId: CHAIN_ID, proposal: REMOVAL, approvals: [] }).approvals);
 
 class Line {
   time = 0;
@@ -75,41 +76,41 @@ class Line {
     };
     const host = {
       self: SET[index].key,
-      time: () => this.time,
+      getCommonTime: () => this.time,
       now: () => this.time,
-      chain: () => this.chains[index],
+      getGovernanceState: () => this.chains[index],
       canCommit: () => this.canCommit,
       verify: verifySignature,
-      keep: (board: Board) => void (this.disks[index] = JSON.stringify(board)),
+      saveProposals: (board: ProposalBoard) => void (this.disks[index] = JSON.stringify(board)),
       submitter: { isWaiting: false, submit },
       send: (to: string, frame) =>
         void this.frames.push({ from: index, to: SET.findIndex(({ key }) => key === to), frame }),
-      fault: (_, what: string) => void this.faults.push(what),
+      reportFault: (_, what: string) => void this.faults.push(what),
       log: () => void this.logged++,
     };
-    return new OpenProposals(host, boardSchema.parse(JSON.parse(this.disks[index])));
+    return new OpenProposals(host, proposalsFileSchema.parse(JSON.parse(this.disks[index])));
   }
 
   /** Makes a link, or replaces it by a new one. */
   link(index: number): void {
     this.#links[index] = true;
-    this.nodes[index].peerUp(SET[index + 1].key);
-    this.nodes[index + 1].peerUp(SET[index].key);
+    this.nodes[index].onPeerUp(SET[index + 1].key);
+    this.nodes[index + 1].onPeerUp(SET[index].key);
   }
 
   /** Publishes at a node, as its shell does. */
   publish(index: number, signed: SignedProposal) {
-    const judged = this.nodes[index].judge(signed, this.time);
+    const judged = this.nodes[index].validate(signed, this.time);
     if (!judged.ok) return judged;
     if (judged.value.board !== undefined) this.disks[index] = JSON.stringify(judged.value.board);
-    this.nodes[index].published(signed);
+    this.nodes[index].onPublished(signed);
     return { ok: true, value: judged.value.view };
   }
 
   deliver(from: number, to: number, frame): void {
     const message = decoded(frame);
-    if (message.kind === "position") this.nodes[to].positionTold(SET[from].key, message.position);
-    else this.nodes[to].receive(SET[from].key, message.signed);
+    if (message.kind === "position") this.nodes[to].onPeerPosition(SET[from].key, message.position);
+    else this.nodes[to].onProposal(SET[from].key, message.signed);
   }
 
   /** Hands a node a proposal in the name of a neighbour. */
@@ -143,7 +144,7 @@ class Line {
   /** State and missing approvals of each node's newest proposal. */
   get seen(): string[] {
     return this.nodes
-      .map((node) => node.views(this.time).at(-1))
+      .map((node) => node.listProposals(this.time).at(-1))
       .map((view) => (view ? `${view.state} ${view.missing}` : "none"));
   }
 }
@@ -154,9 +155,9 @@ describe("Open proposals", () => {
   it("Code is expected only while its proposal is open and has more approvals than its proposer's", () => {
     const [line, code] = [new Line(), "cd".repeat(32)];
     const proposal = { ...REMOVAL, code };
-    const signed = opened(CHAIN_ID, proposal, { openedAt: 0, expiresAt: HOUR_MS }, A);
+    const signed = createSignedProposal(CHAIN_ID, proposal, { openedAt: 0, expiresAt: HOUR_MS }, A);
     const approve = (key: NodeKey) =>
-      withApprovals(signed, approved({ chainId: CHAIN_ID, proposal, approvals: [] }, key).approvals);
+      withApprovals(signed, addApproval({ chainId: CHAIN_ID, proposal, approvals: [] }, key).approvals);
     const expected = [approve(A), approve(B), withWithdrawal(CHAIN_ID, signed, A)].map((each) => {
       line.publish(0, each);
       return line.nodes[0].listExpectedCodes();
@@ -214,12 +215,16 @@ describe("Open proposals", () => {
       { ...open(), approvals: [{ producer: B.publicKey, signature: open().signature }] },
       "is wrong",
     ],
-    ["too long a life", opened(CHAIN_ID, REMOVAL, { openedAt: 0, expiresAt: LIFETIME_MAX_MS + 1 }, A), "90 days"],
-    ["a replaced base", opened(CHAIN_ID, { ...REMOVAL, changesBefore: 0 }, open(), A), "BASE_REPLACED"],
+    [
+      "too long a life",
+      createSignedProposal(CHAIN_ID, REMOVAL, { openedAt: 0, expiresAt: LIFETIME_MAX_MS + 1 }, A),
+      "90 days",
+    ],
+    ["a replaced base", createSignedProposal(CHAIN_ID, { ...REMOVAL, changesBefore: 0 }, open(), A), "BASE_REPLACED"],
   ])("A node refuses %s", (_, signed, why) => {
     const line = new Line();
     const [node] = line.nodes;
-    expect([line.publish(0, signed), node.views(line.time)]).toEqual([
+    expect([line.publish(0, signed), node.listProposals(line.time)]).toEqual([
       { ok: false, error: expect.stringContaining(why) },
       [],
     ]);
@@ -228,7 +233,7 @@ describe("Open proposals", () => {
   it("A node refuses a field of later rules", () => {
     const line = new Line();
     line.chains.fill(chainAfter(1, NEWCOMER_RULES - 1));
-    const forced = opened(CHAIN_ID, { ...REMOVAL, force: true }, open(), A);
+    const forced = createSignedProposal(CHAIN_ID, { ...REMOVAL, force: true }, open(), A);
     expect(line.publish(0, forced)).toEqual({ ok: false, error: expect.stringContaining("CHANGE_UNDECODABLE") });
   });
 
@@ -256,7 +261,7 @@ describe("Open proposals", () => {
     line.pass(20);
     const states = line.nodes.map((node) =>
       node
-        .views(line.time)
+        .listProposals(line.time)
         .map(({ state }) => state)
         .join(),
     );
@@ -275,13 +280,13 @@ describe("Open proposals", () => {
   it("A producer has a bounded number of places, and a proposal that lost its place cannot return", () => {
     const line = new Line();
     const [node] = line.nodes;
-    for (let at = 0; at < PLACES_PER_PRODUCER; at++) line.publish(0, open(at));
+    for (let at = 0; at < PROPOSALS_PER_PRODUCER; at++) line.publish(0, open(at));
     expect(line.publish(0, open(100)).error).toContain("withdraw");
     line.publish(0, withWithdrawal(CHAIN_ID, open(), A));
     expect([line.publish(0, open(100)).ok, line.publish(0, open(0, B)).ok]).toEqual([true, true]);
-    expect([line.publish(0, open()).error, node.views(line.time).length]).toEqual([
+    expect([line.publish(0, open()).error, node.listProposals(line.time).length]).toEqual([
       expect.stringContaining("too many later"),
-      PLACES_PER_PRODUCER + 1,
+      PROPOSALS_PER_PRODUCER + 1,
     ]);
   });
 
@@ -293,7 +298,9 @@ describe("Open proposals", () => {
     for (let at = 0; at < 500; at++) line.say(0, 1, open(at));
     expect(line.logged).toBeLessThan(20);
     line.pass(5);
-    expect(line.nodes.map((node) => node.views(line.time).at(-1).signed.openedAt)).toEqual(KEYS.map(() => 1_000));
+    expect(line.nodes.map((node) => node.listProposals(line.time).at(-1).signed.openedAt)).toEqual(
+      KEYS.map(() => 1_000),
+    );
   });
 
   it("A producer that opens a large proposal every second keeps no other proposal from crossing a link", () => {
@@ -304,7 +311,8 @@ describe("Open proposals", () => {
       address: "a".repeat(256),
     });
     const large = { ...REMOVAL, producers: Array.from({ length: 200 }, (_, index) => entry(index + 1)) };
-    const flood = (openedAt: number) => line.say(0, 1, opened(CHAIN_ID, large, { openedAt, expiresAt: HOUR_MS }, A));
+    const flood = (openedAt: number) =>
+      line.say(0, 1, createSignedProposal(CHAIN_ID, large, { openedAt, expiresAt: HOUR_MS }, A));
     line.pass(2);
     flood(0);
     line.publish(1, open(100, B));
@@ -313,18 +321,23 @@ describe("Open proposals", () => {
       flood(openedAt);
       line.pass();
     }
-    expect(line.nodes[3].views(line.time).map(({ proposer }) => proposer.name)).toContain("node1");
+    expect(line.nodes[3].listProposals(line.time).map(({ proposer }) => proposer.name)).toContain("node1");
   });
 
   it("The code of every producer's newest proposal is fetched before that of older proposals", () => {
     const line = new Line();
     line.chains[0].base.versions.rules = RULES_VERSION;
     const naming = (openedAt: number, key: NodeKey) =>
-      opened(CHAIN_ID, { ...REMOVAL, code: `${openedAt}`.repeat(64) }, { openedAt, expiresAt: HOUR_MS }, key);
+      createSignedProposal(
+        CHAIN_ID,
+        { ...REMOVAL, code: `${openedAt}`.repeat(64) },
+        { openedAt, expiresAt: HOUR_MS },
+        key,
+      );
     for (const [openedAt, key] of [A, A, B, A, A].entries()) line.publish(0, naming(openedAt + 1, key));
     expect(
       line.nodes[0]
-        .codes()
+        .listCodeHashes()
         .map((code) => code[0])
         .join(""),
     ).toBe("53421");
@@ -340,7 +353,7 @@ describe("Open proposals", () => {
     line.pass(60);
     expect(line.submitted.map(({ by }) => by)).toEqual([2]);
     line.canCommit = true;
-    line.pass(1 + TURN_MS / 1_000);
+    line.pass(1 + SUBMIT_STAGGER_MS / 1_000);
     line.chains.fill({ ...chainAfter(2), newest: makeConfiguration(REMOVAL.producers.map(({ key }) => key)).hash });
     line.pass(60);
     expect([line.submitted.map(({ by }) => by), line.seen]).toEqual([[2, 0], all("accepted 0")]);
@@ -352,7 +365,7 @@ describe("Open proposals", () => {
     line.publish(0, approvedBy(open(), A, B, C));
     line.pass(60);
     expect(line.submitted.map(({ by }) => by)).toEqual([0, 1, 2, 3]);
-    expect(line.nodes[3].views(line.time)).toMatchObject([{ state: "refused", because: line.refusal }]);
+    expect(line.nodes[3].listProposals(line.time)).toMatchObject([{ state: "refused", because: line.refusal }]);
   });
 
   it("A proposal that has just ended stays visible, although another producer dates its own far ahead", () => {
@@ -361,13 +374,18 @@ describe("Open proposals", () => {
       const publish = (openedAt: number, key: NodeKey) =>
         line.publish(
           0,
-          opened(CHAIN_ID, { ...REMOVAL, changesBefore }, { openedAt, expiresAt: openedAt + HOUR_MS }, key),
+          createSignedProposal(
+            CHAIN_ID,
+            { ...REMOVAL, changesBefore },
+            { openedAt, expiresAt: openedAt + HOUR_MS },
+            key,
+          ),
         );
-      for (let place = 0; place < PLACES_PER_PRODUCER; place++) publish(2 ** 52 + place, D);
+      for (let place = 0; place < PROPOSALS_PER_PRODUCER; place++) publish(2 ** 52 + place, D);
       const { id } = publish(line.time, A).value;
       line.chains.fill(chainAfter(changesBefore + 1));
       line.pass();
-      expect(line.nodes[0].views(line.time).map((view) => view.id)).toContain(id);
+      expect(line.nodes[0].listProposals(line.time).map((view) => view.id)).toContain(id);
     }
   });
 

@@ -13,7 +13,7 @@ function linked() {
     now: () => 0,
     send: (_, { frame }) => sent.push(JSON.parse(Buffer.from(frame.subarray(1)).toString()).signed?.proposal.trim()),
   });
-  exchange.peerUp("peer");
+  exchange.onPeerUp("peer");
   return { exchange, sent };
 }
 
@@ -21,9 +21,9 @@ test("A producer's older proposals cross a link although the neighbour asks for 
   const { exchange, sent } = linked();
   const board = ["a", "b", "c"].map((id) => held(id, 70_000));
   for (let ticks = 0; ticks < board.length; ticks++) {
-    exchange.positionTold("peer", "p");
+    exchange.onPeerPosition("peer", "p");
     exchange.tick();
-    exchange.spread(board, "p");
+    exchange.gossip(board, "p");
   }
   expect(sent.filter(Boolean)).toEqual(["c", "b", "a"]);
 });

@@ -1,11 +1,11 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import {
-  ACCESS,
-  access,
+  ACCESS_RULES,
+  checkAccess,
   MESSAGE_KINDS,
   type MessageKind,
-  SENDERS,
+  SENDER_ROLES,
   STATUSES,
 } from "../../../../consensus/replica/inbox/access.ts";
 
@@ -17,7 +17,7 @@ interface Row {
 }
 
 const GROUPS: Readonly<Record<string, readonly string[]>> = {
-  anybody: SENDERS,
+  anybody: SENDER_ROLES,
   always: STATUSES,
   running: STATUSES.filter((status) => status !== "halted"),
 };
@@ -53,12 +53,12 @@ describe("The access table", () => {
     "%s is accepted from the senders, in the status and by the ways that docs/design/network.md names",
     (kind: MessageKind) => {
       const row = rows.get(kind) as Row;
-      for (const sender of SENDERS)
+      for (const sender of SENDER_ROLES)
         for (const status of STATUSES)
           for (const broadcast of [false, true]) {
             const byRight = row.by === "both" || (row.by === "broadcast") === broadcast;
             const accepted = byRight && row.from.includes(sender) && row.while.includes(status);
-            const verdict = access(kind, sender, status, broadcast);
+            const verdict = checkAccess(kind, sender, status, broadcast);
             const what = `${kind} of a ${sender}, ${status}, ${broadcast ? "by broadcast" : "by link"}`;
             expect(verdict === "accept", what).toBe(accepted);
             // Nodes learn at different times who is a producer, and who leads.
@@ -72,11 +72,11 @@ describe("The access table", () => {
   it("Consensus messages are accepted from producers only, and a halted node accepts only gossip", () => {
     const gossip = ["report", "codeRequest", "codeResponse", "position", "proposal"];
     for (const kind of MESSAGE_KINDS) {
-      for (const sender of SENDERS)
-        expect(access(kind, sender, "halted", false) === "accept").toBe(gossip.includes(kind));
+      for (const sender of SENDER_ROLES)
+        expect(checkAccess(kind, sender, "halted", false) === "accept").toBe(gossip.includes(kind));
       const engines = ["requestVote", "vote", "ack", "heartbeat", "heartbeatReply", "timeoutNow"];
       if (engines.includes(kind))
-        expect(ACCESS[kind].from.some((each) => each === "stranger" || each === "follower")).toBe(false);
+        expect(ACCESS_RULES[kind].from.some((each) => each === "stranger" || each === "follower")).toBe(false);
     }
   });
 });

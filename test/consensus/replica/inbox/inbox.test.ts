@@ -2,12 +2,12 @@ import { describe, expect, it } from "vitest";
 import { type Block, encodeBlockParts } from "../../../../chain/block/block.ts";
 import { encodeList } from "../../../../chain/block/byteList.ts";
 import { encodeProducerChange } from "../../../../chain/producers/producerChange.ts";
-import { type SignatureClaim, signingDigest } from "../../../../chain/block/signing.ts";
+import { type SignatureClaim, computeSigningDigest } from "../../../../chain/block/signing.ts";
 import { encodeTransaction } from "../../../../chain/block/transaction.ts";
 import { HARD_LIMITS } from "../../../../chain/constants.ts";
 import { ENGINE_RULES, RULES_VERSION } from "../../../../chain/versions.ts";
 import { certificateMessage } from "../../../../consensus/certificate.ts";
-import { engineKit } from "../../../../consensus/engines.ts";
+import { createEngineKit } from "../../../../consensus/engines.ts";
 import {
   BLOCK_PREFIX,
   BLOCK_RESPONSE_PREFIX,
@@ -25,8 +25,8 @@ import {
   encodeVotes,
   type Hello,
 } from "../../../../consensus/messages.ts";
-import { PROOF_STEPS_MAX } from "../../../../consensus/sync/missingProof.ts";
-import { PIECE } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
+import { PROOF_STEPS_MAX } from "../../../../consensus/sync/catchUpProof.ts";
+import { PIECE_INDEX } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
 import type { Lane, PeerKey } from "../../../../net/types.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { encodeAddressRecords, makeAddressRecord } from "../../../../net/transport/addressMessages.ts";
@@ -35,8 +35,8 @@ import { RoutedTransport } from "../../../../net/transport/routedTransport.ts";
 import { concatBytes, EMPTY_BYTES, utf8 } from "../../../../base/bytes.ts";
 import { err } from "../../../../base/result.ts";
 import type { FaultClass } from "../../../../consensus/replica/peers/faults.ts";
-import { GATE_BOUNDS } from "../../../../consensus/replica/constants.ts";
-import { STEPS_A_MS } from "../../../../chain/execution/isolation.ts";
+import { SIGNATURE_QUEUE_LIMITS } from "../../../../consensus/replica/constants.ts";
+import { STEPS_PER_MS } from "../../../../chain/execution/isolation.ts";
 import { WORK_FEES, WorkAccounts } from "../../../../consensus/replica/peers/workAccounts.ts";
 import { VerifiedSignatures } from "../../../../consensus/replica/inbox/claims.ts";
 import { Inbox } from "../../../../consensus/replica/inbox/inbox.ts";
@@ -94,7 +94,7 @@ class Node {
     readonly payload: Uint8Array;
   }[] = [];
 
-  readonly kit = { ...engineKit(genesis, "00".repeat(32)) };
+  readonly kit = { ...createEngineKit(genesis, "00".repeat(32)) };
   readonly ledger = {
     oldest: { height: 0 },
     committed: { height: 0 },
@@ -116,11 +116,11 @@ class Node {
   readonly engine = {
     state: { status: "leader", leader: undefined },
     bft: {
-      isVoteNews: (_, { vote }) => vote.height > this.ledger.oldest.height,
+      isNewVote: (_, { vote }) => vote.height > this.ledger.oldest.height,
       isVoteSurplus: () => false,
-      receiveVotes: (votes) => this.#got(votes.signer, "votes", { votes }),
+      onVotes: (votes) => this.#got(votes.signer, "votes", { votes }),
     },
-    receive: (message) => this.#got(message.signer, "consensus", { message }),
+    onMessage: (message) => this.#got(message.signer, "consensus", { message }),
   };
   readonly transport = new RoutedTransport({
     self: SELF,
@@ -128,8 +128,8 @@ class Node {
     isDestination: this.ledger.isProducer,
     isVoter: this.ledger.isProducer,
     signSeqno: () => fakeSignature(SELF),
-    lost: () => undefined,
-    linkChanged: () => undefined,
+    onRouteLost: () => undefined,
+    onLinkStateChanged: () => undefined,
     shapesTree: () => true,
     needsDetours: () => false,
     send: (to, _, parts) => {
@@ -153,75 +153,76 @@ class Node {
     accounts: this.accounts,
     verified: new VerifiedSignatures(),
     start: { self: SELF, genesis },
-    kit: () => this.kit,
+    getEngineKit: () => this.kit,
     ledger: this.ledger,
     effects: this.effects,
     mempool: { count: 1, get: (id) => (this.knownTransactions.has(id) ? {} : undefined) },
-    commonTime: { isNews: () => false },
+    commonTime: { isNewNotice: () => false },
     engine: this.engine,
     transport: this.transport,
     lateAttachments: { markUnchecked: ({ id }) => void this.unchecked.push(id) },
     peerScore: {
-      fault: (peer, what) => void this.faults.push([peer, what]),
-      news: () => undefined,
-      duplicate: () => void this.duplicates++,
+      reportFault: (peer, what) => void this.faults.push([peer, what]),
+      onNewMessage: () => undefined,
+      onDuplicate: () => void this.duplicates++,
     },
     admission: {
       isKnown: (id) => this.known.has(id),
-      adopt: (certificate) => {
+      applyCertificate: (certificate) => {
         this.#adopted = certificate;
         return true;
       },
-      isNews: ({ height }) => height > this.certifiedHeight,
-      dropped: (peer, { id }) => void this.dropped.push([peer, id]),
+      isNewCertificate: ({ height }) => height > this.certifiedHeight,
+      onBlockDropped: (peer, { id }) => void this.dropped.push([peer, id]),
     },
     sync: {
       onVote: () => undefined,
-      asked: (id) => this.requested.has(id),
-      receive: (from, message, certificate) => this.#got(from, message.kind, { message, certificate }),
-      connections: () => ({
+      wasRequested: (id) => this.requested.has(id),
+      onMessage: (from, message, certificate) => this.#got(from, message.kind, { message, certificate }),
+      getConnections: () => ({
         has: () => true,
         get: (peer) => ({
           peerCertified: this.strangers.has(peer) ? undefined : {},
           lastReceived: this.lastReceived.get(peer),
         }),
       }),
-      dropped: (peer, { block: { id, header } }) => void this.lastReceived.set(peer, { id, height: header.height }),
-      unjudged: (_, { block }) => void this.requested.add(block.id),
+      onMessageDropped: (peer, { block: { id, header } }) =>
+        void this.lastReceived.set(peer, { id, height: header.height }),
+      onUnverifiableMessage: (_, { block }) => void this.requested.add(block.id),
     },
-    returned: { certified: () => undefined },
+    returned: { onCertificate: () => undefined },
     catchUp: {
       isChoosing: false,
       producersSince: 0,
-      isFar: () => false,
-      doubtsView: () => false,
-      isProofDue: (peer) => this.isProofDue && [A, B].includes(peer),
-      shownBy: () => undefined,
-      isRangeDue: (peer, { from, anchorHeight }) => this.rangesOwed.has(peer) && from === 1 && anchorHeight === 9,
-      proofRequested: (from, above) => this.#got(from, "proofRequest", { above }),
-      shown: (from, chain) => this.#got(from, "proofResponse", { chain }),
-      arrived: (from, response) => this.#got(from, "rangeResponse", { response }),
+      isFarAhead: () => false,
+      isViewTooHigh: () => false,
+      awaitsProof: (peer) => this.isProofDue && [A, B].includes(peer),
+      getPeerChain: () => undefined,
+      awaitsRange: (peer, { from, anchorHeight }) => this.rangesOwed.has(peer) && from === 1 && anchorHeight === 9,
+      onProofRequest: (from, above) => this.#got(from, "proofRequest", { above }),
+      onChainProof: (from, chain) => this.#got(from, "proofResponse", { chain }),
+      onRangeResponse: (from, response) => this.#got(from, "rangeResponse", { response }),
       joining: {
-        isPieceDue: (peer, { piece }) => this.rangesOwed.has(peer) && piece === PIECE.offer,
-        offered: (from) => this.#got(from, "snapshotOffer"),
+        awaitsPiece: (peer, { piece }) => this.rangesOwed.has(peer) && piece === PIECE_INDEX.offer,
+        onOffer: (from) => this.#got(from, "snapshotOffer"),
       },
     },
-    evidence: { isNews: () => true },
+    evidence: { isNew: () => true },
     discovery: {
-      worthChecking: (_, records) => records.filter(({ sequence }) => sequence > this.addressesAt),
-      receive: (from, records) => this.#got(from, "addresses", { records }),
+      selectRecordsToVerify: (_, records) => records.filter(({ sequence }) => sequence > this.addressesAt),
+      onRecords: (from, records) => this.#got(from, "addresses", { records }),
     },
-    snapshotRoots: { difference: { isDue: () => false } },
-    watch: { heard: () => undefined },
-    certificates: { spread: (_, from) => this.#got(from, "certificate", { certificate: this.#adopted }) },
-    submissions: { receiveForward: (from, transactions) => this.#got(from, "transactions", { transactions }) },
-    reads: { receiveReply: (from) => this.#got(from, "readIndexReply") },
+    snapshotRoots: { difference: { awaitsPiece: () => false } },
+    watch: { onSignedMessage: () => undefined },
+    certificates: { sendToPeers: (_, from) => this.#got(from, "certificate", { certificate: this.#adopted }) },
+    submissions: { onForward: (from, transactions) => this.#got(from, "transactions", { transactions }) },
+    reads: { onReadIndexReply: (from) => this.#got(from, "readIndexReply") },
   });
   #adopted: unknown;
 
   constructor() {
-    const receiveRouting = this.transport.receiveRouting.bind(this.transport);
-    this.transport.receiveRouting = (from, message) => {
+    const receiveRouting = this.transport.onRoutingMessage.bind(this.transport);
+    this.transport.onRoutingMessage = (from, message) => {
       this.#got(from, "routing", { message });
       receiveRouting(from, message);
     };
@@ -233,20 +234,20 @@ class Node {
 
   /** Receives a frame on the chain lane. */
   sync(from: PeerKey, frame: Uint8Array): void {
-    this.inbox.received(from, "chain", frame);
+    this.inbox.onFrame(from, "chain", frame);
   }
   unicast(from: PeerKey, payload: Uint8Array, lane: Lane = "bulk"): void {
-    this.inbox.received(from, lane, enveloped(from, payload, false));
+    this.inbox.onFrame(from, lane, enveloped(from, payload, false));
   }
   broadcast(from: PeerKey, payload: Uint8Array): void {
-    this.inbox.received(from, "urgent", enveloped(from, payload, true));
+    this.inbox.onFrame(from, "urgent", enveloped(from, payload, true));
   }
   /** Answers all checks of signatures, also those that follow. @returns the keys of the signers */
   check(valid = true): string[] {
     const checked: string[] = [];
     for (let next = this.batches.shift(); next !== undefined; next = this.batches.shift()) {
       checked.push(...next.claims.map(({ key }) => key));
-      this.inbox.checked(next.batch, valid);
+      this.inbox.onSignaturesChecked(next.batch, valid);
     }
     return checked;
   }
@@ -543,7 +544,7 @@ describe("Consensus messages in the inbox", () => {
     node.unicast(A, ack(A));
     expect([node.signers, node.kinds]).toEqual([[], ["consensus"]]);
     const relayed = encodeEnvelope({ source: A, destinations: [SELF], ttl: 1, broadcast: false }, ack(A));
-    node.inbox.received(B, "urgent", concatBytes(...relayed));
+    node.inbox.onFrame(B, "urgent", concatBytes(...relayed));
     expect([node.signers, node.kinds]).toEqual([[A], ["consensus"]]);
     // A neighbour gives back what this node once signed.
     node.unicast(B, ack(SELF));
@@ -596,12 +597,12 @@ describe("Certificates in the inbox", () => {
     node.kit.decodeCertificate = () => err({ code: "PRODUCERS_UNKNOWN", detail: "" });
     for (const block of [first, second]) send(A, block);
     send(B, first);
-    node.inbox.producersChanged();
+    node.inbox.onProducersChanged();
     expect(node.inbox.earlyCertificates).toBe(2);
     node.expectNothing();
-    node.inbox.peerDown(B);
+    node.inbox.onPeerDown(B);
     node.kit.decodeCertificate = decodeCertificate;
-    node.inbox.producersChanged();
+    node.inbox.onProducersChanged();
     expect(node.check()).toEqual([A, B]);
     expect(node.delivered).toMatchObject([
       { from: A, content: { kind: "certificate", certificate: { id: second.id } } },
@@ -661,7 +662,7 @@ describe("Ranges of blocks in the inbox", () => {
 });
 
 describe("Pieces of snapshots in the inbox", () => {
-  const piece = encodeSnapshotPiece({ height: 0, piece: PIECE.offer, content: new Uint8Array(0) });
+  const piece = encodeSnapshotPiece({ height: 0, piece: PIECE_INDEX.offer, content: new Uint8Array(0) });
 
   it("A requested piece of a snapshot passes before the hello of its sender was read", () => {
     const node = new Node();
@@ -682,7 +683,7 @@ describe("Proofs of chains in the inbox", () => {
     const node = new Node();
     node.unicast(STRANGER, encodeProofRequest(7));
     expect(node.delivered).toMatchObject([{ from: STRANGER, content: { kind: "proofRequest", above: 7 } }]);
-    expect(node.accounts.usage[0].ms).toBeCloseTo((PROOF_STEPS_MAX * WORK_FEES.request) / STEPS_A_MS, 1);
+    expect(node.accounts.usage[0].ms).toBeCloseTo((PROOF_STEPS_MAX * WORK_FEES.request) / STEPS_PER_MS, 1);
   });
 
   const proof = (...certificates: Uint8Array[]): Uint8Array =>
@@ -774,14 +775,14 @@ describe("Messages for other nodes", () => {
     [from, "urgent", concatBytes(...encodeEnvelope({ source, destinations, ttl, broadcast: false }, payload))] as const;
   const relay = (): Node => {
     const node = new Node();
-    for (const peer of [A, B, STRANGER]) node.transport.peerUp(peer);
+    for (const peer of [A, B, STRANGER]) node.transport.onPeerUp(peer);
     node.engine.state.status = "follower";
     return node;
   };
 
   it("A valid message for several nodes is relayed, and delivered here if this node is one of them", () => {
     const node = relay();
-    node.inbox.received(...onward(STRANGER, A, [B, SELF], signedBy(A)));
+    node.inbox.onFrame(...onward(STRANGER, A, [B, SELF], signedBy(A)));
     expect([node.forwarded, node.kinds]).toEqual([[], []]);
     node.check();
     expect(node.forwarded).toMatchObject([{ to: B, source: A, destinations: [B], ttl: 4 }]);
@@ -796,7 +797,7 @@ describe("Messages for other nodes", () => {
     ["A consensus message", signedBy(A), A, [A]],
   ])("%s is relayed by a node that does not lead, after its signatures were checked", (_, payload, source, signers) => {
     const node = relay();
-    node.inbox.received(...onward(STRANGER, source, [B], payload));
+    node.inbox.onFrame(...onward(STRANGER, source, [B], payload));
     expect([node.forwarded.length, node.check()]).toEqual([signers.length === 0 ? 1 : 0, signers]);
     expect([node.forwarded, node.kinds]).toMatchObject([[{ to: B, source }], []]);
   });
@@ -815,7 +816,7 @@ describe("Messages for other nodes", () => {
       [A],
       { kind: "votes", votes: { signer: A, votes: votes.slice(1) } },
     ]);
-    node.inbox.received(...onward(STRANGER, A, [B, SELF], encodeVotes({ signer: A, votes: votes.slice(0, 1) })));
+    node.inbox.onFrame(...onward(STRANGER, A, [B, SELF], encodeVotes({ signer: A, votes: votes.slice(0, 1) })));
     expect([node.check(), node.forwarded.length]).toEqual([[A], 1]);
     node.ledger.oldest.height = 2;
     node.unicast(A, payload);
@@ -829,7 +830,7 @@ describe("Messages for other nodes", () => {
   ] as const)("A Raft node does not relay a message with %s, which only BFT checks", (_, content, attached) => {
     const node = relay();
     const payload = encodeSigned(genesis.chainId, A, content, () => fakeSignature(A), new Uint8Array(attached));
-    node.inbox.received(...onward(A, A, [B], payload));
+    node.inbox.onFrame(...onward(A, A, [B], payload));
     expect([node.check(), node.forwarded, node.faults]).toEqual([[], [], []]);
   });
 
@@ -837,13 +838,13 @@ describe("Messages for other nodes", () => {
     const node = relay();
     const change = changeOfEngine(0);
     node.knownTransactions.add(idOf(change));
-    node.inbox.received(...onward(STRANGER, STRANGER, [B], forwardOf(change)));
+    node.inbox.onFrame(...onward(STRANGER, STRANGER, [B], forwardOf(change)));
     expect([node.check(false), node.forwarded]).toEqual([[A], []]);
   });
 
   it("A message with an invalid signature is not relayed, and counts against the neighbour that sent it", () => {
     const node = relay();
-    node.inbox.received(...onward(STRANGER, A, [B], signedBy(A)));
+    node.inbox.onFrame(...onward(STRANGER, A, [B], signedBy(A)));
     node.check(false);
     expect([node.forwarded, node.faults]).toEqual([[], [[STRANGER, "badSignature"]]]);
   });
@@ -858,7 +859,7 @@ describe("Messages for other nodes", () => {
     ["with routes", onward(A, A, [B], encodeRouteUpdates([]))],
   ])("A message %s is not relayed", (_, received) => {
     const node = relay();
-    node.inbox.received(...received);
+    node.inbox.onFrame(...received);
     node.check();
     expect([node.forwarded, node.kinds]).toEqual([[], []]);
   });
@@ -870,13 +871,13 @@ describe("Routes in the inbox", () => {
 
   it("Routes pass when the producer's signature of the sequence number is valid, which is checked once", () => {
     const node = new Node();
-    for (const peer of [A, STRANGER]) node.transport.peerUp(peer);
+    for (const peer of [A, STRANGER]) node.transport.onPeerUp(peer);
     node.unicast(STRANGER, update, "urgent");
     expect(node.kinds).toEqual([]);
     const [claim] = node.batches.flatMap(({ claims }) => claims);
     expect(claim).toEqual({
       key: B,
-      digest: signingDigest("seqno", genesis.chainId, encodeSeqno(7n)),
+      digest: computeSigningDigest("seqno", genesis.chainId, encodeSeqno(7n)),
       signature: route.signature,
     });
     node.check();
@@ -887,7 +888,7 @@ describe("Routes in the inbox", () => {
 
   it("A route whose sequence number its producer did not sign counts against the sender", () => {
     const node = new Node();
-    node.transport.peerUp(STRANGER);
+    node.transport.onPeerUp(STRANGER);
     node.unicast(STRANGER, update, "urgent");
     node.check(false);
     expect([node.kinds, node.faults]).toEqual([[], [[STRANGER, "badSignature"]]]);
@@ -908,14 +909,14 @@ describe("Frames in the inbox", () => {
     ["a forward that is not a list", "bulk", enveloped(A, Uint8Array.of(33, 1), false)],
   ])("A frame that does not decode counts against its sender: %s", (_, lane, bytes) => {
     const node = new Node();
-    node.inbox.received(A, lane, bytes);
+    node.inbox.onFrame(A, lane, bytes);
     expect([node.faults, node.kinds, node.batches]).toEqual([[[A, "undecodable"]], [], []]);
   });
 
   it("A frame for nobody, and a repeated broadcast, are dropped", () => {
     const node = new Node();
     const elsewhere = encodeEnvelope({ source: A, destinations: [], ttl: 1, broadcast: false }, READ_INDEX_REPLY);
-    node.inbox.received(A, "urgent", concatBytes(...elsewhere));
+    node.inbox.onFrame(A, "urgent", concatBytes(...elsewhere));
     node.expectNothing();
     for (const from of [A, B]) node.broadcast(from, encodeCertificatePayload(certificateOf(first)));
     expect([node.batches.length, node.duplicates]).toEqual([1, 1]);
@@ -954,7 +955,7 @@ describe("Address records in the inbox", () => {
   it("Address records that come by broadcast, from another source, or do not decode count against their sender", () => {
     const node = new Node();
     node.broadcast(A, payload);
-    node.inbox.received(A, "bulk", enveloped(B, payload, false));
+    node.inbox.onFrame(A, "bulk", enveloped(B, payload, false));
     node.unicast(A, payload.subarray(0, -1));
     expect(node.faults).toEqual([
       [A, "refusedMessage"],
@@ -980,11 +981,11 @@ describe("A disk that does not keep up", () => {
 
 describe("A full queue of checks", () => {
   const large = Array.from({ length: 4 }, (_, n) => signedTransaction(n, STRANGER, new Uint8Array(1_040_000)));
-  const fill = Math.floor(GATE_BOUNDS.maxBytes / 4_160_000);
+  const fill = Math.floor(SIGNATURE_QUEUE_LIMITS.maxBytes / 4_160_000);
 
   it("A block of empty transactions takes as much of the queue as of the memory", () => {
     const { block } = child(root, Array(HARD_LIMITS.blockTransactions).fill(EMPTY_BYTES));
-    const most = Math.floor(GATE_BOUNDS.maxBytes / block.transactionIds.length);
+    const most = Math.floor(SIGNATURE_QUEUE_LIMITS.maxBytes / block.transactionIds.length);
     const node = new Node();
     for (let i = 0; i <= most && node.disconnected.length === 0; i++) node.sync(A, blockFrame(block));
     expect(node.disconnected).toEqual([[A, "overloaded"]]);
@@ -1000,7 +1001,7 @@ describe("A full queue of checks", () => {
     // Each peer has a bound of its own, which ends with its link.
     node.sync(B, blockFrame(first.block));
     expect(node.disconnected).toHaveLength(1);
-    node.inbox.peerDown(A);
+    node.inbox.onPeerDown(A);
     expect(node.inbox.waiting).toBe(1);
     node.check();
     expect(node.delivered.map(({ from }) => from)).toEqual([B]);

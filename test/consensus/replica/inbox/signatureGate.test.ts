@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { SignatureClaim } from "../../../../chain/block/signing.ts";
-import { CHECKS_A_BATCH, CHECKS_MAX } from "../../../../consensus/replica/constants.ts";
+import { SIGNATURE_BATCH_SIZE, SIGNATURE_CHECKS_MAX } from "../../../../consensus/replica/constants.ts";
 import { SignatureGate } from "../../../../consensus/replica/inbox/signatureGate.ts";
 
 const CLAIM: SignatureClaim = { key: "", digest: new Uint8Array(0), signature: new Uint8Array(0) };
@@ -14,7 +14,7 @@ describe("Messages that wait for their signatures", () => {
     const step = fc.record({
       kind: fc.constantFrom("submit", "submit", "checked", "drop"),
       queue: fc.nat(1),
-      claims: fc.constantFrom(0, 1, 3, 3 * CHECKS_A_BATCH),
+      claims: fc.constantFrom(0, 1, 3, 3 * SIGNATURE_BATCH_SIZE),
       n: fc.nat(9),
       valid: fc.boolean(),
     });
@@ -25,7 +25,7 @@ describe("Messages that wait for their signatures", () => {
         const gate = new SignatureGate<string, number>(
           { maxWaiting: MAX, maxBytes: MAX_BYTES },
           {
-            mayCheck: () => true,
+            canCheck: () => true,
             check: (batch, _, item) => open.push({ batch, item }),
           },
         );
@@ -46,7 +46,7 @@ describe("Messages that wait for their signatures", () => {
           } else if (open.length > 0) {
             const [batch] = open.splice(n % open.length, 1) as [(typeof open)[0]];
             const before = open.length;
-            const out = gate.checked(batch.batch, valid);
+            const out = gate.onBatchChecked(batch.batch, valid);
             const home = queues.find((each) => each.some((waiting) => waiting.item === batch.item)) ?? [];
             const entry = home.find((waiting) => waiting.item === batch.item);
             if (entry !== undefined && !valid) entry.valid = false;
@@ -61,7 +61,7 @@ describe("Messages that wait for their signatures", () => {
           expect(gate.waiting).toBe(queues.flat().length);
         });
         // Nothing is forgotten: when all checks have ended, all is out.
-        for (let next = open.shift(); next !== undefined; next = open.shift()) gate.checked(next.batch, true);
+        for (let next = open.shift(); next !== undefined; next = open.shift()) gate.onBatchChecked(next.batch, true);
         expect(gate.waiting).toBe(0);
       }),
       { numRuns: 500 },
@@ -73,7 +73,7 @@ describe("Messages that wait for their signatures", () => {
     gate.submit("a", "large", 2 * MAX_BYTES, [CLAIM]); // alone, anything may wait
     expect(gate.submit("a", "small", 1, [CLAIM])).toBe("full");
     expect(gate.submit("b", "other queue", MAX_BYTES, [CLAIM])).toBe("waits");
-    gate.checked(batches[0]?.batch as number, true);
+    gate.onBatchChecked(batches[0]?.batch as number, true);
     expect(gate.submit("a", "small", MAX_BYTES, [CLAIM])).toBe("waits");
     expect(gate.submit("a", "one more", 1, [CLAIM])).toBe("full");
   });
@@ -84,9 +84,9 @@ describe("Messages that wait for their signatures", () => {
     gate.drop("a");
     gate.submit("a", "new", 1, [CLAIM]);
     const [old, next] = batches.map(({ batch }) => batch) as [number, number];
-    expect(gate.checked(old, true)).toEqual([]);
-    expect(gate.checked(next, true)).toEqual([{ item: "new", valid: true }]);
-    expect(gate.checked(next, true)).toEqual([]);
+    expect(gate.onBatchChecked(old, true)).toEqual([]);
+    expect(gate.onBatchChecked(next, true)).toEqual([{ item: "new", valid: true }]);
+    expect(gate.onBatchChecked(next, true)).toEqual([]);
   });
 
   it("A queue stands still while its checks are not allowed, and goes on when it is resumed", () => {
@@ -96,11 +96,11 @@ describe("Messages that wait for their signatures", () => {
       "a",
       "many",
       1,
-      Array.from({ length: CHECKS_A_BATCH + 1 }, () => CLAIM),
+      Array.from({ length: SIGNATURE_BATCH_SIZE + 1 }, () => CLAIM),
     );
-    expect([gate.checked(1, true), gate.resume("a")]).toEqual([[], false]);
+    expect([gate.onBatchChecked(1, true), gate.resume("a")]).toEqual([[], false]);
     allowed++;
-    expect([gate.resume("a"), gate.checked(2, true)]).toEqual([true, [{ item: "many", valid: true }]]);
+    expect([gate.resume("a"), gate.onBatchChecked(2, true)]).toEqual([true, [{ item: "many", valid: true }]]);
   });
 
   it("A message with many signatures is checked in portions, up to the first invalid one", () => {
@@ -109,10 +109,12 @@ describe("Messages that wait for their signatures", () => {
       "a",
       "many",
       1,
-      Array.from({ length: 10 * CHECKS_MAX }, () => CLAIM),
+      Array.from({ length: 10 * SIGNATURE_CHECKS_MAX }, () => CLAIM),
     );
-    expect(batches.flatMap(({ batch }) => gate.checked(batch, batch > 1))).toEqual([{ item: "many", valid: false }]);
-    expect(batches).toHaveLength(CHECKS_MAX / CHECKS_A_BATCH);
+    expect(batches.flatMap(({ batch }) => gate.onBatchChecked(batch, batch > 1))).toEqual([
+      { item: "many", valid: false },
+    ]);
+    expect(batches).toHaveLength(SIGNATURE_CHECKS_MAX / SIGNATURE_BATCH_SIZE);
   });
 });
 
@@ -120,6 +122,9 @@ describe("Messages that wait for their signatures", () => {
 function makeGate(mayCheck = (): boolean => true) {
   const batches: { batch: number }[] = [];
   const bounds = { maxWaiting: MAX, maxBytes: MAX_BYTES };
-  const gate = new SignatureGate<string, string>(bounds, { mayCheck, check: (batch) => batches.push({ batch }) });
+  const gate = new SignatureGate<string, string>(bounds, {
+    canCheck: mayCheck,
+    check: (batch) => batches.push({ batch }),
+  });
   return { gate, batches };
 }

@@ -1,10 +1,19 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { type Decision, DECISIONS_MAX, mergeDecisions } from "../../../../consensus/replica/membership/followerList.ts";
+import {
+  type FollowerDecision,
+  DECISIONS_MAX,
+  mergeDecisions,
+} from "../../../../consensus/replica/membership/followerList.ts";
 
-const decision = (key: number, at: number, admitted: boolean): Decision => ({ key: `${key}`, name: "", at, admitted });
-const oneByOne = (all: readonly Decision[]): Decision[] =>
-  all.reduce<Decision[]>((held, each) => mergeDecisions(held, [each]), []);
+const decision = (key: number, at: number, admitted: boolean): FollowerDecision => ({
+  key: `${key}`,
+  name: "",
+  at,
+  admitted,
+});
+const oneByOne = (all: readonly FollowerDecision[]): FollowerDecision[] =>
+  all.reduce<FollowerDecision[]>((held, each) => mergeDecisions(held, [each]), []);
 
 test("Nodes that get the same decisions in any order hold the same list", () => {
   const any = fc.tuple(fc.nat(2 * DECISIONS_MAX), fc.nat(50), fc.boolean()).map((values) => decision(...values));

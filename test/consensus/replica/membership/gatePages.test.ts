@@ -1,7 +1,7 @@
 /** Two gates of a private chain whose producers have changed very often. None of the first ones is left. */
 import { expect, it } from "vitest";
 import { makeConfiguration } from "../../../../chain/producers/configuration.ts";
-import { singleSet } from "../../../../chain/producers/producerSets.ts";
+import { makeSingleSet } from "../../../../chain/producers/producerSets.ts";
 import { gateFrameMessage, MemberGate } from "../../../../consensus/replica/membership/memberGate.ts";
 import { KEYS, testGenesis } from "../../../fixtures/naiveChain.ts";
 import { change } from "../../sync/heldProofs.ts";
@@ -16,7 +16,7 @@ function makeGates(changes, has = 0) {
   const held = Array.from({ length: changes }, (_, i) => change("bft", 10 * i + 10, setAfter(i), setAfter(i + 1)));
   const counts = { checks: 0, writes: 0 };
   const makeGate = (self, count) => {
-    const sets = singleSet(setAfter(count));
+    const sets = makeSingleSet(setAfter(count));
     const block = { height: 10 * count + 1, sets, setsAfter: sets };
     const ledger = { oldest: block, irreversible: block, head: block, isProducer: () => false, read: () => undefined };
     return new MemberGate({
@@ -24,15 +24,15 @@ function makeGates(changes, has = 0) {
       self,
       sign: () => new Uint8Array(64),
       verify: () => ++counts.checks > 0,
-      time: () => 1,
+      getTime: () => 1,
       replica: { ledger },
-      changeProving: (height) => (height < 10 * count ? held[Math.floor(height / 10)] : undefined),
+      findChangeProof: (height) => (height < 10 * count ? held[Math.floor(height / 10)] : undefined),
       kept: [],
-      keep: () => counts.writes++,
+      saveFrames: () => counts.writes++,
     });
   };
   const gates = [makeGate(PRODUCER, changes), makeGate(NEWCOMER, has)];
-  gates[0].decide([{ key: NEWCOMER, name: "", at: 1, admitted: true }]);
+  gates[0].setDecisions([{ key: NEWCOMER, name: "", at: 1, admitted: true }]);
   return { gates, counts };
 }
 
@@ -47,17 +47,17 @@ function shakeHands(gates, { maxFrames = Infinity, hasPages = true } = {}) {
       hasPages,
       isVeiled: true,
       send: (frame) => queue.push([1 - at, frame]),
-      unveil: () => undefined,
-      pass: () => events.push("pass"),
+      sendFullInit: () => undefined,
+      admit: () => events.push("pass"),
       close: (reason) => events.push(reason),
     }),
   );
   for (let i = 0; i < Math.min(queue.length, maxFrames); i++) {
     const [to, frame] = queue[i];
     ends[to].receive(frame);
-    gates[to].look();
+    gates[to].refresh();
   }
-  for (const end of ends) end.ended();
+  for (const end of ends) end.onClosed();
   return { events, frames: queue.map(([, frame]) => gateFrameMessage.decode(frame).value) };
 }
 

@@ -1,15 +1,20 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { type Configuration, makeConfiguration } from "../../../../chain/producers/configuration.ts";
-import { hasMajority, jointSets, type ProducerSets, singleSet } from "../../../../chain/producers/producerSets.ts";
+import {
+  hasMajority,
+  makeJointSets,
+  type ProducerSets,
+  makeSingleSet,
+} from "../../../../chain/producers/producerSets.ts";
 import { hasQuorum } from "../../../../consensus/bft/rules.ts";
 import type { ClockReading } from "../../../../consensus/clockReading.ts";
 import { CommonTime } from "../../../../consensus/replica/peers/commonTime.ts";
 import {
-  CLOCK_BEST_OF_MS,
-  CLOCK_KNOWN_MS,
-  CLOCK_OFF_LASTS_MS,
-  CLOCK_OFF_MS,
+  CLOCK_SAMPLE_WINDOW_MS,
+  CLOCK_READING_TTL_MS,
+  CLOCK_SKEW_DEBOUNCE_MS,
+  CLOCK_SKEW_WARN_MS,
 } from "../../../../consensus/replica/constants.ts";
 
 const TRUE_TIME = 1_700_000_000_000;
@@ -37,11 +42,11 @@ class Nodes {
     this.#times = off.map((_, index) => this.#start(index));
   }
   #start(index: number): CommonTime {
-    const sets = singleSet(makeConfiguration(this.#keys.slice(0, this.#producers)));
+    const sets = makeSingleSet(makeConfiguration(this.#keys.slice(0, this.#producers)));
     const clocks = {
       // The `now` of each node begins at another value.
       now: () => 1_000 * index + this.#passedMs,
-      clock: () => TRUE_TIME + this.#passedMs + (this.off[index] as number),
+      getWallTime: () => TRUE_TIME + this.#passedMs + (this.off[index] as number),
     };
     const effects = { log: (level, _, message) => void this.logged.push(`${level}: ${message}`) };
     return new CommonTime({ self: this.#keys[index] }, clocks, effects, ledgerOf(sets), () => ({
@@ -55,10 +60,10 @@ class Nodes {
     return (this.#times[from] as CommonTime).reading;
   }
   hear(to: number, from: number, reading: ClockReading): void {
-    (this.#times[to] as CommonTime).heard(this.#keys[from] as string, reading);
+    (this.#times[to] as CommonTime).onClockReading(this.#keys[from] as string, reading);
   }
   hearNotice(to: number, from: number, at: number, clock: ClockReading): void {
-    (this.#times[to] as CommonTime).noticed({ signer: this.#keys[from], at, clock });
+    (this.#times[to] as CommonTime).onNotice({ signer: this.#keys[from], at, clock });
   }
   /** @param lateMs time that the message needs */
   tell(from: number, to: number, lateMs = 0): void {
@@ -70,7 +75,7 @@ class Nodes {
   pass(ms: number, up: readonly number[]): void {
     const end = this.#passedMs + ms;
     while (this.#passedMs < end) {
-      this.#passedMs = Math.min(end, this.#passedMs + CLOCK_BEST_OF_MS);
+      this.#passedMs = Math.min(end, this.#passedMs + CLOCK_SAMPLE_WINDOW_MS);
       for (const from of up)
         for (const to of this.off.keys()) if (from !== to && from < this.#producers) this.tell(from, to);
     }
@@ -86,13 +91,13 @@ class Nodes {
 
 it("A producer tells the chain's time while that is ahead of the clocks, which leaders of 0.3.0 wait for", () => {
   const [self, other] = ["0", "1"].map((digit) => digit.repeat(64)) as [string, string];
-  const clocks = { now: () => 5_000, clock: () => TRUE_TIME };
+  const clocks = { now: () => 5_000, getWallTime: () => TRUE_TIME };
   const ledger = {
-    head: { setsAfter: singleSet(makeConfiguration([self, other])) },
+    head: { setsAfter: makeSingleSet(makeConfiguration([self, other])) },
     irreversible: { block: { header: { time: TRUE_TIME + HOUR_MS } } },
   };
   const time = new CommonTime({ self }, clocks, {}, ledger, () => ({ hasQuorum: hasMajority }));
-  time.heard(other, { clock: TRUE_TIME, time: TRUE_TIME });
+  time.onClockReading(other, { clock: TRUE_TIME, time: TRUE_TIME });
   expect([time.now, time.reading.time]).toEqual([TRUE_TIME, TRUE_TIME + HOUR_MS]);
 });
 
@@ -161,7 +166,7 @@ describe("The common time", () => {
     const old = [1, 2, 3].map((from) => nodes.reading(from));
     nodes.pass(HOUR_MS, [0, 1, 2, 3]);
     for (let times = 0; times < 3; times++) {
-      nodes.pass(CLOCK_BEST_OF_MS, []);
+      nodes.pass(CLOCK_SAMPLE_WINDOW_MS, []);
       for (const [index, reading] of old.entries()) nodes.hear(0, index + 1, reading);
       expect(nodes.error(0)).toBe(0);
       nodes.pass(1, [1, 2, 3]);
@@ -176,26 +181,26 @@ describe("The common time", () => {
       Configuration,
     ];
     const check = (producers: ProducerSets, told: readonly string[]): void => {
-      const clocks = { now: () => 0, clock: () => TRUE_TIME };
+      const clocks = { now: () => 0, getWallTime: () => TRUE_TIME };
       const effects = { log: () => undefined };
       const time = new CommonTime({ self: keys[2] }, clocks, effects, ledgerOf(producers), () => ({ hasQuorum }));
       for (const key of told) {
         const clock = [...byzantineNodes, ...newByzantine].includes(key) ? Number.MAX_SAFE_INTEGER : TRUE_TIME;
-        time.heard(key, { clock, time: clock });
+        time.onClockReading(key, { clock, time: clock });
         expect(time.now).toBe(TRUE_TIME);
       }
     };
-    check(singleSet(before), [...byzantineNodes, ...keys.slice(3, 7)]);
-    check(jointSets(before, after, 1), [...byzantineNodes, ...newByzantine, ...keys.slice(3, 7)]);
+    check(makeSingleSet(before), [...byzantineNodes, ...keys.slice(3, 7)]);
+    check(makeJointSets(before, after, 1), [...byzantineNodes, ...newByzantine, ...keys.slice(3, 7)]);
   });
 
   it("A node that hears no majority any more keeps the common time", () => {
     const nodes = new Nodes([0, HOUR_MS, 0]);
     nodes.pass(1, [0, 1, 2]);
-    nodes.pass(2 * CLOCK_KNOWN_MS, []);
+    nodes.pass(2 * CLOCK_READING_TTL_MS, []);
     nodes.off[1] = -HOUR_MS;
     nodes.tell(1, 0);
-    nodes.pass(2 * CLOCK_KNOWN_MS, []);
+    nodes.pass(2 * CLOCK_READING_TTL_MS, []);
     expect([nodes.error(0), nodes.error(1)]).toEqual([0, 0]);
   });
 });
@@ -213,13 +218,13 @@ describe("The report of a wrong clock", () => {
 
   it("A clock that stays wrong is reported once, and once when it is right again", () => {
     const nodes = new Nodes([0, 0, 0]);
-    expect(logged(nodes, CLOCK_OFF_MS - 1, 60_000)).toEqual([]);
+    expect(logged(nodes, CLOCK_SKEW_WARN_MS - 1, 60_000)).toEqual([]);
     expect(logged(nodes, -12_345, 60_000)).toEqual([
       "warn: this machine's clock is 12.3 s behind the other producers' clocks; set it right",
     ]);
     expect(logged(nodes, 0, 60_000, [])).toEqual([]);
     expect(logged(nodes, 0, 60_000)).toEqual(["info: this machine's clock is right again"]);
-    expect(logged(nodes, CLOCK_OFF_MS, 60_000)).toEqual([
+    expect(logged(nodes, CLOCK_SKEW_WARN_MS, 60_000)).toEqual([
       "warn: this machine's clock is 1.0 s ahead of the other producers' clocks; set it right",
     ]);
   });
@@ -227,7 +232,7 @@ describe("The report of a wrong clock", () => {
   it("A clock that is wrong for a moment is not reported", () => {
     const nodes = new Nodes([0, 0, 0]);
     for (let i = 0; i < 10; i++) {
-      expect(logged(nodes, 60_000, CLOCK_OFF_LASTS_MS - 2_000)).toEqual([]);
+      expect(logged(nodes, 60_000, CLOCK_SKEW_DEBOUNCE_MS - 2_000)).toEqual([]);
       expect(logged(nodes, 0, 0)).toEqual([]);
     }
   });
@@ -237,7 +242,7 @@ it("A replayed notice from a time when a clock was wrong does not count while th
   const nodes = new Nodes([0, HOUR_MS, 0]);
   const wrong = nodes.reading(1);
   nodes.off[1] = 0;
-  nodes.pass(CLOCK_KNOWN_MS, [0, 1, 2]);
+  nodes.pass(CLOCK_READING_TTL_MS, [0, 1, 2]);
   const { time } = nodes.reading(0);
   nodes.hear(0, 2, wrong);
   nodes.hearNotice(0, 1, wrong.clock, wrong);

@@ -1,15 +1,15 @@
 /** Evidence against producers: on disk, of this node's engine, and sent again. */
 import { describe, expect, it } from "vitest";
-import { firstSets, lookupOf } from "../../../../chain/producers/producerSets.ts";
+import { makeInitialSetsHistory, createStaticLookup } from "../../../../chain/producers/producerSets.ts";
 import { makeConfiguration } from "../../../../chain/producers/configuration.ts";
-import { decodeEvidence, evidenceOfVotes } from "../../../../consensus/bft/evidence.ts";
-import { voteDigest } from "../../../../consensus/bft/messages.ts";
+import { decodeEvidence, encodeVoteEvidence } from "../../../../consensus/bft/evidence.ts";
+import { hashVote } from "../../../../consensus/bft/messages.ts";
 import { sha256Hex } from "../../../../base/hash.ts";
 import { utf8 } from "../../../../base/bytes.ts";
-import { EVIDENCE_EVERY_MS } from "../../../../consensus/replica/constants.ts";
+import { EVIDENCE_RESEND_MS } from "../../../../consensus/replica/constants.ts";
 import { EvidenceStore } from "../../../../consensus/replica/peers/evidenceStore.ts";
 import { FakeSignatures } from "../../../../tools/sim/world/fakeSignatures.ts";
-import { LOGGED } from "../../../../consensus/replica/logMessages.ts";
+import { LOG_MESSAGES } from "../../../../consensus/replica/logMessages.ts";
 
 const CHAIN_ID = sha256Hex(utf8("chain"));
 const keys = new FakeSignatures();
@@ -23,20 +23,25 @@ const configuration = makeConfiguration([byzantine, honest]);
 function piece(signer: string, of = signer): Uint8Array {
   const [first, second] = ["a", "b"].map((name) => {
     const vote = { view: 1, height: 1, id: sha256Hex(utf8(name)) };
-    return { commit: false, vote, signature: keys.sign(signer, voteDigest(CHAIN_ID, false, vote)) };
-  }) as [Parameters<typeof evidenceOfVotes>[1], Parameters<typeof evidenceOfVotes>[2]];
-  return evidenceOfVotes(of, first, second, []);
+    return { commit: false, vote, signature: keys.sign(signer, hashVote(CHAIN_ID, false, vote)) };
+  }) as [Parameters<typeof encodeVoteEvidence>[1], Parameters<typeof encodeVoteEvidence>[2]];
+  return encodeVoteEvidence(of, first, second, []);
 }
 
 function open() {
   const done = { accused: [] as string[], said: [] as string[], other: [] as string[] };
   const now = { at: 0 };
-  const { isProducer: isKnown } = lookupOf(configuration);
+  const { isProducer: isKnown } = createStaticLookup(configuration);
   const core = {
-    start: { verify: (claim) => keys.verify(claim), oldest: { producerSets: firstSets(makeConfiguration([gone])) } },
+    start: {
+      verify: (claim) => keys.verify(claim),
+      oldest: { producerSets: makeInitialSetsHistory(makeConfiguration([gone])) },
+    },
     ledger: { isProducer: isKnown },
     now: () => now.at,
-    kit: () => ({ decodeEvidence: (bytes, isProducer = isKnown) => decodeEvidence(bytes, CHAIN_ID, { isProducer }) }),
+    getEngineKit: () => ({
+      decodeEvidence: (bytes, isProducer = isKnown) => decodeEvidence(bytes, CHAIN_ID, { isProducer }),
+    }),
     effects: {
       persistEvidence: () => done.other.push("persist"),
       add: ({ kind }) => done.other.push(kind),
@@ -45,10 +50,10 @@ function open() {
   };
   const transport = {
     broadcast: () => done.other.push("broadcast"),
-    toNeighbour: (peer) => done.other.push(`to ${peer}`),
+    sendToNeighbour: (peer) => done.other.push(`to ${peer}`),
   };
-  const sync = { connections: () => new Map([["peer", {}]]) };
-  const store = new EvidenceStore(core, transport, sync, { accuse: (producer) => done.accused.push(producer) });
+  const sync = { getConnections: () => new Map([["peer", {}]]) };
+  const store = new EvidenceStore(core, transport, sync, { markByzantine: (producer) => done.accused.push(producer) });
   return { store, done, now };
 }
 
@@ -84,16 +89,16 @@ describe("Evidence on disk", () => {
 describe("Evidence that the engine finds", () => {
   it("New evidence is kept, written and sent once", () => {
     const { store, done } = open();
-    for (let i = 0; i < 2; i++) store.found(piece(byzantine));
+    for (let i = 0; i < 2; i++) store.onLocalEvidence(piece(byzantine));
     expect(done).toMatchObject({ accused: [byzantine], other: ["persist", "evidence", "broadcast"] });
   });
 
   it("Evidence against an unknown producer is ignored, and invalid evidence is logged as a bug", () => {
     const { store, done } = open();
-    store.found(piece(keys.makeKey("gone")));
+    store.onLocalEvidence(piece(keys.makeKey("gone")));
     expect(done).toEqual({ accused: [], said: [], other: [] });
-    store.found(utf8("evidence"));
-    expect(done).toEqual({ accused: [], said: [`error ${LOGGED.invalidOwnEvidence}`], other: [] });
+    store.onLocalEvidence(utf8("evidence"));
+    expect(done).toEqual({ accused: [], said: [`error ${LOG_MESSAGES.invalidOwnEvidence}`], other: [] });
   });
 });
 
@@ -101,11 +106,11 @@ it("All evidence is sent to the neighbours again at each interval", () => {
   const { store, done, now } = open();
   expect(store.deadline).toBe(Number.POSITIVE_INFINITY);
   store.restore([piece(byzantine)]);
-  expect(store.deadline).toBe(EVIDENCE_EVERY_MS);
-  for (const at of [EVIDENCE_EVERY_MS - 1, EVIDENCE_EVERY_MS, EVIDENCE_EVERY_MS + 1]) {
+  expect(store.deadline).toBe(EVIDENCE_RESEND_MS);
+  for (const at of [EVIDENCE_RESEND_MS - 1, EVIDENCE_RESEND_MS, EVIDENCE_RESEND_MS + 1]) {
     now.at = at;
     store.tick();
   }
   expect(done.other).toEqual(["to peer"]);
-  expect(store.deadline).toBe(2 * EVIDENCE_EVERY_MS);
+  expect(store.deadline).toBe(2 * EVIDENCE_RESEND_MS);
 });

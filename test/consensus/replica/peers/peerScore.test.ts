@@ -2,15 +2,15 @@ import { describe, expect, it } from "vitest";
 import { PeerScore } from "../../../../consensus/replica/peers/peerScore.ts";
 import { FAULT_CLASSES, FAULT_WEIGHTS, type FaultClass } from "../../../../consensus/replica/peers/faults.ts";
 import {
-  DUPLICATES_BEYOND_REASON,
-  FAULT_REPORT_EVERY_MS,
-  SCORE_BOUND,
+  EXCESS_DUPLICATES_MAX,
+  FAULT_LOG_INTERVAL_MS,
+  SCORE_DISCONNECT,
   SCORE_HALF_LIFE_MS,
   SCORED_PEERS_MAX,
 } from "../../../../consensus/replica/constants.ts";
 
 const [PRODUCER, PEER, OTHER] = ["producer", "peer", "other"] as const;
-const GRAVE = FAULT_CLASSES.filter((each) => FAULT_WEIGHTS[each] >= SCORE_BOUND);
+const GRAVE = FAULT_CLASSES.filter((each) => FAULT_WEIGHTS[each] >= SCORE_DISCONNECT);
 
 class Node {
   now = 1_000;
@@ -25,10 +25,10 @@ class Node {
     },
   });
   constructor() {
-    for (const peer of [PRODUCER, PEER, OTHER]) this.peerScore.peerUp(peer);
+    for (const peer of [PRODUCER, PEER, OTHER]) this.peerScore.onPeerUp(peer);
   }
   fault(peer: string, what: FaultClass, times = 1): void {
-    for (let i = 0; i < times; i++) this.peerScore.fault(peer, what, "why");
+    for (let i = 0; i < times; i++) this.peerScore.reportFault(peer, what, "why");
   }
 }
 
@@ -42,22 +42,22 @@ describe("Scores of peers", () => {
       node.fault(PRODUCER, what, 50);
       expect(node.disconnected).toHaveLength(1);
       expect(node.reported).toEqual([["a producer misbehaves", PRODUCER, what]]);
-      expect([node.peerScore.isSlowed(PRODUCER), node.peerScore.isSlowed(OTHER)]).toEqual([true, false]);
+      expect([node.peerScore.isThrottled(PRODUCER), node.peerScore.isThrottled(OTHER)]).toEqual([true, false]);
     },
   );
 
   it("An undecodable frame on the chain lane closes also a producer's link, so that the stream begins anew", () => {
     const node = new Node();
-    node.peerScore.fault(PRODUCER, "undecodable", "why", "chain");
+    node.peerScore.reportFault(PRODUCER, "undecodable", "why", "chain");
     expect(node.disconnected).toEqual([[PRODUCER, "undecodable"]]);
   });
 
   it("Lesser faults add up: half the bound slows a peer, and the bound costs its link", () => {
     const node = new Node();
     node.fault(PEER, "refusedMessage", 4);
-    expect([node.peerScore.isSlowed(PEER), node.disconnected]).toEqual([false, []]);
+    expect([node.peerScore.isThrottled(PEER), node.disconnected]).toEqual([false, []]);
     node.fault(PEER, "refusedMessage");
-    expect([node.peerScore.isSlowed(PEER), node.disconnected]).toEqual([true, []]);
+    expect([node.peerScore.isThrottled(PEER), node.disconnected]).toEqual([true, []]);
     node.fault(PEER, "refusedMessage", 5);
     expect(node.disconnected).toEqual([[PEER, "misbehaviour"]]);
   });
@@ -66,58 +66,58 @@ describe("Scores of peers", () => {
     const node = new Node();
     node.fault(PEER, "refusedMessage", 8);
     node.now += SCORE_HALF_LIFE_MS;
-    expect(node.peerScore.score(PEER)).toBeCloseTo(40);
+    expect(node.peerScore.getScore(PEER)).toBeCloseTo(40);
     for (let hour = 0; hour < 100; hour++) {
       node.fault(PEER, "refusedMessage", 4);
       node.now += SCORE_HALF_LIFE_MS;
     }
     expect(node.disconnected).toEqual([]);
     node.now += 8 * SCORE_HALF_LIFE_MS;
-    expect(node.peerScore.score(PEER)).toBe(0);
+    expect(node.peerScore.getScore(PEER)).toBe(0);
   });
 
   it("A score outlives the link and decays in bounded time, and the number of scores is bounded", () => {
     const node = new Node();
     node.fault(PEER, "badSignature", 1_000);
-    node.peerScore.peerDown(PEER);
-    node.peerScore.peerUp(PEER);
-    expect(node.peerScore.isSlowed(PEER)).toBe(true);
+    node.peerScore.onPeerDown(PEER);
+    node.peerScore.onPeerUp(PEER);
+    expect(node.peerScore.isThrottled(PEER)).toBe(true);
     node.now += 2 * SCORE_HALF_LIFE_MS + 1;
-    expect(node.peerScore.isSlowed(PEER)).toBe(false);
+    expect(node.peerScore.isThrottled(PEER)).toBe(false);
     for (let i = 0; i < 2 * SCORED_PEERS_MAX; i++) node.fault(`peer ${i}`, "unrequested");
     expect(node.peerScore.scored).toBe(SCORED_PEERS_MAX);
   });
 
   it("A backlog that a blocked lane delivers at once neither slows nor disconnects its sender", () => {
     const node = new Node();
-    for (let i = 0; i < 20 * DUPLICATES_BEYOND_REASON; i++) node.peerScore.duplicate(PEER);
+    for (let i = 0; i < 20 * EXCESS_DUPLICATES_MAX; i++) node.peerScore.onDuplicate(PEER);
     node.fault(PEER, "unrequested", 1_000);
     node.fault(PEER, "hellos", 10_000);
-    expect([node.peerScore.isSlowed(PEER), node.disconnected]).toEqual([false, []]);
+    expect([node.peerScore.isThrottled(PEER), node.disconnected]).toEqual([false, []]);
   });
 
   it("Duplicates are a fault when there are many more than news explains", () => {
     const node = new Node();
-    for (let i = 0; i < 10 * DUPLICATES_BEYOND_REASON; i++) {
-      node.peerScore.news();
-      for (const peer of [PEER, OTHER]) node.peerScore.duplicate(peer);
+    for (let i = 0; i < 10 * EXCESS_DUPLICATES_MAX; i++) {
+      node.peerScore.onNewMessage();
+      for (const peer of [PEER, OTHER]) node.peerScore.onDuplicate(peer);
     }
-    expect(node.peerScore.score(PEER)).toBe(0);
-    for (; node.now < 3_000 && node.disconnected.length === 0; node.now += 0.25) node.peerScore.duplicate(PEER);
+    expect(node.peerScore.getScore(PEER)).toBe(0);
+    for (; node.now < 3_000 && node.disconnected.length === 0; node.now += 0.25) node.peerScore.onDuplicate(PEER);
     expect(node.disconnected).toEqual([[PEER, "misbehaviour"]]);
-    expect(node.peerScore.score(OTHER)).toBe(0);
+    expect(node.peerScore.getScore(OTHER)).toBe(0);
   });
 
   it("Overload is counted, and adds nothing to a score", () => {
     const node = new Node();
     node.fault(PEER, "overload", 1_000);
-    expect([node.peerScore.score(PEER), node.peerScore.counts.overload]).toEqual([0, 1_000]);
+    expect([node.peerScore.getScore(PEER), node.peerScore.counts.overload]).toEqual([0, 1_000]);
   });
 
   it("Faults of one producer are logged at most once per interval", () => {
     const node = new Node();
     node.fault(PRODUCER, "badSignature", 100);
-    node.now += FAULT_REPORT_EVERY_MS;
+    node.now += FAULT_LOG_INTERVAL_MS;
     node.fault(PRODUCER, "badSignature");
     expect(node.reported).toHaveLength(2);
   });

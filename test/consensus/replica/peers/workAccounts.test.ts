@@ -15,7 +15,7 @@ function countChecks(peers: readonly string[], checkMs = 0.1): number[] {
     accounts.enqueue(flow);
   };
   for (const peer of peers) accounts.enqueue(accounts.findFlow(peer, "bulk"));
-  while (now < 60_000) if (!accounts.giveTurn(check)) now += 10;
+  while (now < 60_000) if (!accounts.serveNextFlow(check)) now += 10;
   return checks;
 }
 

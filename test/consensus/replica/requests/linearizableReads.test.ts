@@ -1,12 +1,15 @@
 /** Linearizable reads: questions of a node to the leader, and a leader's answers [R2]. */
 import { describe, expect, it } from "vitest";
 import {
-  READ_ASK_AGAIN_MS,
-  READ_ASKERS_MAX,
-  READ_PATIENCE_MS,
+  READ_RETRY_MS,
+  READ_REQUESTERS_MAX,
+  READ_TIMEOUT_MS,
   READS_MAX,
 } from "../../../../consensus/replica/constants.ts";
-import { LinearizableReads, questionNumbers } from "../../../../consensus/replica/requests/linearizableReads.ts";
+import {
+  LinearizableReads,
+  createRequestIdGenerator,
+} from "../../../../consensus/replica/requests/linearizableReads.ts";
 import { toHex } from "../../../../base/bytes.ts";
 import { decodePayload } from "../../../../consensus/messages.ts";
 import { CHAIN_ID, fakeSignature, KEYS } from "../../../fixtures/naiveChain.ts";
@@ -42,28 +45,28 @@ class Node {
       },
     },
     { flush: () => undefined },
-    () => ({ state: this.state, lead: { read: (question) => void this.engine.push(question) } }),
+    () => ({ state: this.state, lead: { requestReadIndex: (question) => void this.engine.push(question) } }),
     { mayBeSuperseded: false },
   );
   read(...requests: number[]): void {
     for (const request of requests) this.reads.read(request);
-    this.reads.proceed();
+    this.reads.onStepEnd();
   }
   pass(ms: number): void {
     this.now += ms;
     this.reads.tick();
-    this.reads.proceed();
+    this.reads.onStepEnd();
   }
   reply(number: number, height: number, from = LEADER): void {
-    this.reads.receiveReply(from, number, height);
-    this.reads.proceed();
+    this.reads.onReadIndexReply(from, number, height);
+    this.reads.onStepEnd();
   }
 }
 
 it("Numbers of questions cannot be foretold without the node's key", () => {
   const numbersOf = (secret: string): number[] => {
     const sign = (digest: Uint8Array): Uint8Array => fakeSignature(`${secret} ${toHex(digest)}`);
-    const numbers = questionNumbers({ seed: 7, sign });
+    const numbers = createRequestIdGenerator({ seed: 7, sign });
     return [numbers(), numbers(), numbers()];
   };
   const [ours, theirs] = [numbersOf("ours"), numbersOf("theirs")];
@@ -82,7 +85,7 @@ describe("A node that asks for a read index", () => {
     expect(node.told).toEqual([]);
     expect(node.sent[1]).toEqual({ to: LEADER, number: 2 });
     node.irreversible.height = 7;
-    node.reads.proceed();
+    node.reads.onStepEnd();
     expect(node.told).toEqual([{ requests: [1, 2], height: 7 }]);
   });
 
@@ -99,7 +102,7 @@ describe("A node that asks for a read index", () => {
   it("A node repeats its question with the same number, so that a slow answer counts", () => {
     const node = new Node();
     node.read(1);
-    for (let i = 0; i < 3; i++) node.pass(READ_ASK_AGAIN_MS);
+    for (let i = 0; i < 3; i++) node.pass(READ_RETRY_MS);
     expect(node.sent).toEqual(Array.from({ length: 4 }, () => ({ to: LEADER, number: 1 })));
     node.reply(1, 5);
     expect(node.told).toEqual([{ requests: [1], height: 5 }]);
@@ -120,12 +123,12 @@ describe("A node that asks for a read index", () => {
     const node = new Node();
     node.state.leader = undefined;
     node.read(1);
-    expect(node.reads.deadline).toBe(1_000 + READ_PATIENCE_MS);
-    node.pass(READ_PATIENCE_MS);
+    expect(node.reads.deadline).toBe(1_000 + READ_TIMEOUT_MS);
+    node.pass(READ_TIMEOUT_MS);
     node.state.leader = LEADER;
     node.read(2);
     node.reply(1, 9);
-    node.pass(READ_PATIENCE_MS);
+    node.pass(READ_TIMEOUT_MS);
     expect(node.told).toEqual([
       { requests: [1], why: "noLeader" },
       { requests: [2], why: "behind" },
@@ -139,41 +142,41 @@ describe("A node that asks for a read index", () => {
 describe("A leader that is asked for a read index", () => {
   it("A leader asks its engine once per peer, and then for the newest question since", () => {
     const node = new Node();
-    node.reads.receiveIndex(A, 1);
-    node.reads.receiveIndex(A, 1);
-    node.reads.receiveIndex(A, 2);
-    node.reads.receiveIndex(A, 3);
-    node.reads.receiveIndex(B, 1);
+    node.reads.onReadIndexRequest(A, 1);
+    node.reads.onReadIndexRequest(A, 1);
+    node.reads.onReadIndexRequest(A, 2);
+    node.reads.onReadIndexRequest(A, 3);
+    node.reads.onReadIndexRequest(B, 1);
     expect([node.engine, node.reads.askers]).toEqual([[1, 2], 2]);
-    node.reads.engineAnswered([1, 2], 8);
+    node.reads.onEngineReadIndex([1, 2], 8);
     expect(node.sent).toEqual([
       { to: A, number: 1, height: 8 },
       { to: B, number: 1, height: 8 },
     ]);
     expect(node.engine).toEqual([1, 2, 3]);
-    node.reads.engineAnswered([3], 8);
+    node.reads.onEngineReadIndex([3], 8);
     expect(node.sent[2]).toEqual({ to: A, number: 3, height: 8 });
     expect(node.reads.askers).toBe(0);
     // A repeated question is not asked twice.
-    node.reads.receiveIndex(NEXT, 1);
-    node.reads.receiveIndex(NEXT, 1);
-    node.reads.engineAnswered([4], 8);
+    node.reads.onReadIndexRequest(NEXT, 1);
+    node.reads.onReadIndexRequest(NEXT, 1);
+    node.reads.onEngineReadIndex([4], 8);
     expect([node.engine, node.reads.askers]).toEqual([[1, 2, 3, 4], 0]);
   });
 
   it("A former leader answers nothing, and a peer whose link is down is forgotten", () => {
     const node = new Node();
-    node.reads.receiveIndex(A, 1);
-    node.reads.receiveIndex(B, 1);
-    node.reads.peerDown(B);
-    node.reads.engineAnswered([1], undefined);
-    node.reads.engineAnswered([2], 8);
+    node.reads.onReadIndexRequest(A, 1);
+    node.reads.onReadIndexRequest(B, 1);
+    node.reads.onPeerDown(B);
+    node.reads.onEngineReadIndex([1], undefined);
+    node.reads.onEngineReadIndex([2], 8);
     expect([node.sent, node.reads.askers]).toEqual([[], 0]);
   });
 
   it("A leader keeps questions of a bounded number of peers", () => {
     const node = new Node();
-    for (let i = 0; i <= READ_ASKERS_MAX; i++) node.reads.receiveIndex(`asker ${i}`, 1);
-    expect([node.reads.askers, node.engine.length]).toEqual([READ_ASKERS_MAX, READ_ASKERS_MAX]);
+    for (let i = 0; i <= READ_REQUESTERS_MAX; i++) node.reads.onReadIndexRequest(`asker ${i}`, 1);
+    expect([node.reads.askers, node.engine.length]).toEqual([READ_REQUESTERS_MAX, READ_REQUESTERS_MAX]);
   });
 });

@@ -1,14 +1,14 @@
 /** No member can have another one pay for its transactions. */
 import { expect, it } from "vitest";
-import { UNPROVEN } from "../../../../consensus/mempool/shares.ts";
-import { listSourcePayers, nameSource, NO_SOURCE } from "../../../../consensus/replica/peers/payers.ts";
-import { Reminders } from "../../../../consensus/replica/requests/reminders.ts";
+import { ANONYMOUS_PAYER } from "../../../../consensus/mempool/fairScheduler.ts";
+import { listSourcePayers, chooseRelaySource, NO_SOURCE } from "../../../../consensus/replica/peers/payers.ts";
+import { TransactionRebroadcast } from "../../../../consensus/replica/requests/transactionRebroadcast.ts";
 
 /** Producers have capital letters. A follower's name spells the producers that have admitted it. */
 const core = {
   ledger: { isVoter: (key) => /^[A-D]$/.test(key) },
   start: { self: "A", findAdmitters: (key) => key.toUpperCase().match(/[A-D]/g) ?? [] },
-  kit: () => ({ trustsProducers: false }),
+  getEngineKit: () => ({ trustsProducers: false }),
 };
 
 it.each([
@@ -18,15 +18,19 @@ it.each([
   ["B", "b", "B"],
   ["db", "db", "D or B"],
   ["db", "D", "D"],
-  ["B", "D", UNPROVEN],
-  ["b", "d", UNPROVEN],
-  ["x", "x", UNPROVEN],
+  ["B", "D", ANONYMOUS_PAYER],
+  ["b", "d", ANONYMOUS_PAYER],
+  ["x", "x", ANONYMOUS_PAYER],
 ])("A transaction of %s that %s brings is paid by %s", (source, neighbour, payer) => {
   expect(listSourcePayers(core, source, neighbour).join(" or ")).toBe(payer);
 });
 
 it("A relay names its own follower as the source only if the transaction comes from its own member", () => {
-  const named = [nameSource(core, "a", "a"), nameSource(core, "a", "D"), nameSource(core, "b", "D")];
+  const named = [
+    chooseRelaySource(core, "a", "a"),
+    chooseRelaySource(core, "a", "D"),
+    chooseRelaySource(core, "b", "D"),
+  ];
   expect(named).toEqual(["a", NO_SOURCE, "b"]);
 });
 
@@ -38,11 +42,11 @@ it.each([
   const entry = { source: "ad", payer, bytes: Uint8Array.of(1), arrivedAt: 0 };
   const sources = [];
   let now = 0;
-  const reminders = new Reminders(
+  const reminders = new TransactionRebroadcast(
     {
       ...core,
       ledger: { ...core.ledger, head: { sets, setsAfter: sets, block: { header: {} } } },
-      mempool: { hasWork: () => true, work: (_, isOwn) => (isOwn ? [] : [entry]) },
+      mempool: { hasWork: () => true, listWaiting: (_, isOwn) => (isOwn ? [] : [entry]) },
       now: () => now,
     },
     { forward: ({ source }) => sources.push(source) },
@@ -50,6 +54,6 @@ it.each([
     {},
     () => ({ bft: { networkMs: 1_000 } }),
   );
-  for (now of [0, 1_000]) reminders.proceed();
+  for (now of [0, 1_000]) reminders.onStepEnd();
   expect(sources).toEqual([named]);
 });

@@ -4,18 +4,18 @@ import type { BlockNode } from "../../../../chain/forkDatabase.ts";
 import { decodeFailure } from "../../../../chain/execution/failure.ts";
 import type { ChainLimits } from "../../../../chain/genesis.ts";
 import { encodeProducerChange } from "../../../../chain/producers/producerChange.ts";
-import { encodeTransaction, transactionId } from "../../../../chain/block/transaction.ts";
-import { CONSENSUS_DEFAULTS, FORWARD_AGAIN_MS, FORWARD_BYTES } from "../../../../consensus/constants.ts";
+import { encodeTransaction, computeTransactionId } from "../../../../chain/block/transaction.ts";
+import { CONSENSUS_DEFAULTS, FORWARD_RETRY_MS, FORWARD_MAX_BYTES } from "../../../../consensus/constants.ts";
 import { Mempool, type PoolEntry } from "../../../../consensus/mempool/mempool.ts";
 import { decodePayload, type Payload } from "../../../../consensus/messages.ts";
 import { BlockProducer } from "../../../../consensus/replica/blocks/blockProducer.ts";
 import { EXECUTION_SLICE_TRANSACTIONS } from "../../../../consensus/replica/constants.ts";
 import { FORWARD_BUDGET_BYTES, Submissions } from "../../../../consensus/replica/requests/submissions.ts";
 import { pushNextTransaction } from "../../../../consensus/replica/blocks/nextTransaction.ts";
-import { BATCH_STEPS_MAX } from "../../../../consensus/replica/requests/workload.ts";
+import { BATCH_STEPS_MAX } from "../../../../consensus/replica/requests/submissionThrottle.ts";
 import { StepTime } from "../../../../consensus/replica/stepTime.ts";
 import type { TransactionOutcome } from "../../../../consensus/replica/types.ts";
-import { elementAt } from "../../../../chain/block/byteList.ts";
+import { getElement } from "../../../../chain/block/byteList.ts";
 import { makeLedger, settle } from "../../../fixtures/memoryLedger.ts";
 import {
   CHAIN_ID,
@@ -55,15 +55,15 @@ function makeNode(
   const core = {
     start: { self: SELF, genesis, application, settings: CONSENSUS_DEFAULTS },
     stepTime: new StepTime(() => world.now),
-    kit: () => ({ trustsProducers: !isBft }),
+    getEngineKit: () => ({ trustsProducers: !isBft }),
     ledger,
     mempool,
     now: () => world.now,
-    time: () => world.now,
+    getCommonTime: () => world.now,
     effects: { add: ({ outcomes }) => void told.push(...outcomes) },
   };
   const transport = {
-    reaches: () => world.reachable,
+    canReach: () => world.reachable,
     unicast: (to, _, payload) => {
       const decoded = decodePayload(CHAIN_ID, payload);
       if (decoded.ok && world.reachable) sent.push({ to, payload: decoded.value });
@@ -83,26 +83,26 @@ function makeNode(
     ledger.add(block.block);
     for (const event of settle(ledger)) {
       if (event.kind !== "head") continue;
-      for (const node of event.undone) submissions.blockUndone(node);
-      for (const node of event.applied) submissions.blockApplied(node);
+      for (const node of event.undone) submissions.onBlockUndone(node);
+      for (const node of event.applied) submissions.onBlockApplied(node);
     }
     return block;
   };
   const commit = (block: { readonly id: string }): void => {
     const node = ledger.get(block.id) as BlockNode;
     ledger.commit(node);
-    ledger.work(1);
+    ledger.executeBlocks(1);
     const line: BlockNode[] = [];
     for (let each: BlockNode = node; each !== ledger.oldest; each = each.parent as BlockNode) line.unshift(each);
-    for (const each of line) submissions.irreversible(each);
-    ledger.release(node);
+    for (const each of line) submissions.onIrreversible(each);
+    ledger.pruneBelow(node);
   };
   /** Ids of the forwarded transactions, by frame. */
   const forwarded = (): string[][] => {
     const frames = sent.splice(0);
     return frames.flatMap(({ payload }) =>
       payload.kind === "transactionForward"
-        ? [Array.from({ length: payload.transactions.count }, (_, i) => idOf(elementAt(payload.transactions, i)))]
+        ? [Array.from({ length: payload.transactions.count }, (_, i) => idOf(getElement(payload.transactions, i)))]
         : [],
     );
   };
@@ -232,7 +232,7 @@ describe("Outcomes that submitters get", () => {
 
   it("Outcomes of forwarded transactions are reported only if they were submitted here, too", () => {
     const { submissions, apply, told, mempool } = makeNode();
-    submissions.receiveForward(OTHER, encodeList([put(1), put(2)]));
+    submissions.onForward(OTHER, encodeList([put(1), put(2)]));
     expect(submissions.submit([put(2)])).toEqual([{ status: "accepted", id: idOf(put(2)) }]);
     expect(mempool.count).toBe(2);
     apply([put(1), put(2)]);
@@ -248,9 +248,9 @@ describe("Forwarding to the leader", () => {
     expect(forwarded()).toEqual([[idOf(put(1)), idOf(put(2))]]);
     submissions.forward();
     expect(forwarded()).toEqual([]);
-    expect(submissions.deadline).toBe(START_TIME + FORWARD_AGAIN_MS);
+    expect(submissions.deadline).toBe(START_TIME + FORWARD_RETRY_MS);
 
-    world.now += FORWARD_AGAIN_MS;
+    world.now += FORWARD_RETRY_MS;
     submissions.tick();
     submissions.forward();
     expect(forwarded()).toEqual([[idOf(put(1)), idOf(put(2))]]);
@@ -316,7 +316,7 @@ describe("Forwarding to the leader", () => {
   it("Under BFT a node keeps no forwarded transaction that is far too early, and its own is not work", () => {
     const { submissions, mempool, genesis } = makeNode({}, undefined, true);
     const early = START_TIME + genesis.limits.expiryAheadMs + 900;
-    submissions.receiveForward(LEADER, encodeList([put(1, early)]));
+    submissions.onForward(LEADER, encodeList([put(1, early)]));
     submissions.submit([put(2, early)]);
     expect([mempool.count, mempool.hasWork(START_TIME)]).toEqual([1, false]);
   });
@@ -325,9 +325,9 @@ describe("Forwarding to the leader", () => {
     const { submissions, mempool, engine, apply } = makeNode({}, undefined, true);
     Object.assign(engine.state, { status: "leader" });
     const dropped = encodeList([put(1, START_TIME + 3_600_000)]);
-    submissions.receiveForward("a follower", dropped);
+    submissions.onForward("a follower", dropped);
     expect(mempool.hasWork(START_TIME)).toBe(false);
-    submissions.receiveForward(LEADER, dropped);
+    submissions.onForward(LEADER, dropped);
     expect([mempool.count, mempool.hasWork(START_TIME)]).toEqual([0, true]);
     apply([]);
     expect(mempool.hasWork(START_TIME)).toBe(false);
@@ -345,7 +345,7 @@ describe("Forwarding to the leader", () => {
     submissions.forward();
     expect(forwarded()).toEqual([[idOf(put(1))], [idOf(put(2))]]);
     for (let n = 3; n <= 6; n++) {
-      world.now += FORWARD_AGAIN_MS / 4;
+      world.now += FORWARD_RETRY_MS / 4;
       submissions.tick();
       next(n);
     }
@@ -371,7 +371,7 @@ describe("Forwarding to the leader", () => {
     submissions.forward();
     for (const { payload } of sent)
       if (payload.kind === "transactionForward")
-        expect(payload.transactions.buffer.length).toBeLessThan(FORWARD_BYTES + 100);
+        expect(payload.transactions.buffer.length).toBeLessThan(FORWARD_MAX_BYTES + 100);
     expect(forwarded().map((frame) => frame.length)).toEqual([2, 2, 1]);
   });
 
@@ -388,15 +388,15 @@ describe("Forwarding to the leader", () => {
       return ids.length;
     };
     const first = forward();
-    expect(Math.abs(first * 60_000 - FORWARD_BUDGET_BYTES)).toBeLessThan(FORWARD_BYTES);
+    expect(Math.abs(first * 60_000 - FORWARD_BUDGET_BYTES)).toBeLessThan(FORWARD_MAX_BYTES);
     expect(forward()).toBe(0);
-    submissions.drained(1_000_000);
+    submissions.onDrained(1_000_000);
     const second = forward();
     expect(second).toBeGreaterThan(10);
     expect(second).toBeLessThan(25);
     // A broken link never drains, so forwarding goes on by the timer.
     for (let i = 0; i < 2; i++) {
-      world.now += FORWARD_AGAIN_MS;
+      world.now += FORWARD_RETRY_MS;
       submissions.tick();
       forward();
     }
@@ -418,7 +418,7 @@ describe("Forwarding to the leader", () => {
 
   it("A transaction that others forwarded is forwarded on when it is submitted here, too", () => {
     const { submissions, forwarded } = makeNode();
-    submissions.receiveForward(OTHER, encodeList([put(1)]));
+    submissions.onForward(OTHER, encodeList([put(1)]));
     submissions.forward();
     expect(forwarded()).toEqual([]);
     submissions.submit([put(1)]);
@@ -431,7 +431,7 @@ describe("Forwarding to the leader", () => {
     apply([put(9)]);
     const large = makeTransaction(`put k ${"x".repeat(200)}`, 1);
     const never = put(8, Number.MAX_SAFE_INTEGER);
-    submissions.receiveForward(
+    submissions.onForward(
       OTHER,
       encodeList([Uint8Array.of(1), large, never, put(7, START_TIME - 1), put(9), put(1), put(1), put(2), put(3)]),
     );
@@ -446,7 +446,7 @@ describe("Forwarding to the leader", () => {
 describe("Transactions that others forwarded", () => {
   it("An unsigned forwarded transaction is dropped where the genesis requires signatures", () => {
     const { submissions, mempool } = makeNode({ signaturesRequired: true });
-    submissions.receiveForward(OTHER, encodeList([put(1)]));
+    submissions.onForward(OTHER, encodeList([put(1)]));
     expect(mempool.count).toBe(0);
   });
 
@@ -454,7 +454,7 @@ describe("Transactions that others forwarded", () => {
     for (const next of [LEADER, undefined]) {
       const { submissions, mempool, apply, engine } = makeNode();
       engine.state.leader = SELF;
-      submissions.receiveForward(OTHER, encodeList([put(1), put(2), put(3)]));
+      submissions.onForward(OTHER, encodeList([put(1), put(2), put(3)]));
       submissions.submit([put(3), put(4)]);
       submissions.forward();
       apply([put(1)]);
@@ -474,7 +474,7 @@ describe("Transactions that others forwarded", () => {
   it("A former leader drops forwarded transactions whose block is undone", () => {
     const { submissions, mempool, apply, naive, engine } = makeNode();
     engine.state.leader = SELF;
-    submissions.receiveForward(OTHER, encodeList([put(1)]));
+    submissions.onForward(OTHER, encodeList([put(1)]));
     submissions.forward();
     apply([put(1)]);
     engine.state.leader = LEADER;
@@ -491,7 +491,7 @@ describe("Transactions that others forwarded", () => {
       { maxCount: 1_000, maxBytes: 8 * size },
     ]) {
       const { submissions, mempool } = makeNode({}, pool);
-      submissions.receiveForward(OTHER, encodeList([1, 2, 3, 4, 5, 6, 7, 8].map((n) => put(n))));
+      submissions.onForward(OTHER, encodeList([1, 2, 3, 4, 5, 6, 7, 8].map((n) => put(n))));
       expect(mempool.count).toBe(6);
       const answers = submissions.submit([put(7), put(8), put(9)]);
       expect(answers.map(({ status }) => status)).toEqual(["accepted", "accepted", "full"]);
@@ -505,7 +505,7 @@ describe("Expiry of forwarded transactions", () => {
     engine.state.leader = SELF;
     submissions.submit([put(1)]);
     submissions.forward();
-    mempool.doom(mempool.take() as PoolEntry);
+    mempool.markExpiring(mempool.reserveForBlock() as PoolEntry);
     submissions.forward();
     expect(forwarded()).toEqual([]);
     engine.state.view = 2;
@@ -517,11 +517,11 @@ describe("Expiry of forwarded transactions", () => {
   it("A forwarded transaction expires by the chain's time, not by the clock", () => {
     const { submissions, mempool, world, apply, commit, told } = makeNode();
     world.now = START_TIME + 1_000;
-    submissions.receiveForward(OTHER, encodeList([put(1, START_TIME + 500)]));
+    submissions.onForward(OTHER, encodeList([put(1, START_TIME + 500)]));
     expect(mempool.count).toBe(1);
     commit(apply([], 1, undefined, START_TIME + 501));
     expect([mempool.count, told]).toEqual([0, []]);
-    submissions.receiveForward(OTHER, encodeList([put(1, START_TIME + 500)]));
+    submissions.onForward(OTHER, encodeList([put(1, START_TIME + 500)]));
     expect(mempool.count).toBe(0);
   });
 });
@@ -538,12 +538,17 @@ describe("The block producer and the mempool", () => {
     const made: Made = {
       permit: { view: 1, opening: false },
       producer: new BlockProducer(
-        { ...core, start, commonTime: { agreed: START_TIME, earlyByMs: () => 0 }, stepTime: new StepTime(core.now) },
-        { links: { own: nothing, activateAll: nothing } },
-        { added: nothing },
+        {
+          ...core,
+          start,
+          commonTime: { agreed: START_TIME, computeEarlyMs: () => 0 },
+          stepTime: new StepTime(core.now),
+        },
+        { links: { onOwnMessage: nothing, activateAll: nothing } },
+        { onBlockAdded: nothing },
         { markAwaited: nothing, onProduced: nothing },
-        { connections: () => new Map() },
-        () => ({ lead: { nextBlock: () => made.permit, produced: nothing } }),
+        { getConnections: () => new Map() },
+        () => ({ lead: { planNextBlock: () => made.permit, onBlockProduced: nothing } }),
       ),
     };
     return made;
@@ -563,7 +568,7 @@ describe("The block producer and the mempool", () => {
     expect(ledger.isProducing).toBe(false);
     made.producer.step();
     expect(mempool.pendingCount).toBe(EXECUTION_SLICE_TRANSACTIONS + 50);
-    expect([...mempool.localPending()].map((each) => each.id)).toEqual(
+    expect([...mempool.listLocalPending()].map((each) => each.id)).toEqual(
       many(EXECUTION_SLICE_TRANSACTIONS + 50).map(idOf),
     );
   });
@@ -572,13 +577,13 @@ describe("The block producer and the mempool", () => {
     const node = makeNode();
     const { submissions, mempool, ledger } = node;
     const made = makeProducer(node);
-    submissions.receiveForward(OTHER, encodeList(many(EXECUTION_SLICE_TRANSACTIONS + 1)));
+    submissions.onForward(OTHER, encodeList(many(EXECUTION_SLICE_TRANSACTIONS + 1)));
     made.producer.step();
     expect(ledger.isProducing).toBe(true);
     submissions.submit(many(1));
     made.permit = undefined;
     made.producer.step();
-    expect([...mempool.localPending()].map((each) => each.id)).toEqual(many(1).map(idOf));
+    expect([...mempool.listLocalPending()].map((each) => each.id)).toEqual(many(1).map(idOf));
   });
 
   it("Transactions that do not fit into a block are the first of the next one", () => {
@@ -591,9 +596,9 @@ describe("The block producer and the mempool", () => {
       producer.step();
       node.world.now += 100;
       for (const event of settle(ledger))
-        if (event.kind === "head") for (const block of event.applied) submissions.blockApplied(block);
+        if (event.kind === "head") for (const block of event.applied) submissions.onBlockApplied(block);
       const { transactions } = ledger.head.block;
-      for (let i = 0; i < transactions.count; i++) order.push(idOf(elementAt(transactions, i)));
+      for (let i = 0; i < transactions.count; i++) order.push(idOf(getElement(transactions, i)));
     }
     expect(order).toEqual(many(8).map(idOf));
     expect(ledger.head.height).toBe(3);
@@ -602,7 +607,7 @@ describe("The block producer and the mempool", () => {
   /** Executes the new block. @returns the head */
   function work({ ledger, submissions }: ReturnType<typeof makeNode>): BlockNode {
     for (const event of settle(ledger))
-      if (event.kind === "head") for (const block of event.applied) submissions.blockApplied(block);
+      if (event.kind === "head") for (const block of event.applied) submissions.onBlockApplied(block);
     return ledger.head;
   }
   const countOf = ({ block }: BlockNode): number => block.transactions.count;
@@ -678,7 +683,7 @@ describe("The block producer and the mempool", () => {
     expect([height, block.transactions.count, block.header.time]).toEqual([2, 0, dueAt]);
     made.producer.step();
     expect(ledger.isProducing).toBe(false);
-    expect(transactionId(put(1))).toHaveLength(32);
+    expect(computeTransactionId(put(1))).toHaveLength(32);
   });
 });
 
@@ -722,7 +727,7 @@ describe("Transactions of an isolated application", () => {
 
   it("Neither the transactions of other nodes nor a full node keep a change of the producers out", () => {
     const { submissions, genesis } = meteredNode();
-    submissions.receiveForward(OTHER, encodeList(costing(1, 2_000, 9_000)));
+    submissions.onForward(OTHER, encodeList(costing(1, 2_000, 9_000)));
     const fill = (node) => accepted(node.submit(costing(1, 500)));
     expect(fill(submissions)).toBe(fill(meteredNode().submissions));
     const proposal = { base: genesis.configuration.hash, changesBefore: 0, producers: [] };
@@ -739,8 +744,8 @@ describe("Transactions of an isolated application", () => {
     const { submissions, core, mempool, ledger } = meteredNode();
     const charge = vi.spyOn(mempool.shares, "charge");
     const expired = makeTransaction("put k 100", 7, START_TIME);
-    submissions.receiveForward(OTHER, encodeList([expired, ...costing(1, 1)]));
-    submissions.receiveForward(LEADER, encodeList(costing(10, 1, 0, "refuse")));
+    submissions.onForward(OTHER, encodeList([expired, ...costing(1, 1)]));
+    submissions.onForward(LEADER, encodeList(costing(10, 1, 0, "refuse")));
     expect([mempool.count, core.start.application.usedSteps()]).toEqual([3, 0]);
     ledger.startBlock({ view: 1, time: START_TIME + 1, producer: SELF, irreversibleHeight: 0, closing: false });
     while (pushNextTransaction(core, ledger.blockBuilder) !== "full");
@@ -751,7 +756,7 @@ describe("Transactions of an isolated application", () => {
   it("A submitter learns that the application refuses a transaction which waits here unchecked", () => {
     const { submissions } = meteredNode();
     const refused = costing(1, 1, 0, "refuse");
-    submissions.receiveForward(OTHER, encodeList(refused));
+    submissions.onForward(OTHER, encodeList(refused));
     expect(submissions.submit(refused)).toMatchObject([{ status: "invalid" }]);
   });
 
@@ -769,7 +774,7 @@ describe("Transactions of an isolated application", () => {
   it("A BFT leader owes a producer a block for a refused transaction only while it leads", () => {
     const { submissions, mempool, engine } = meteredNode();
     engine.state.status = "leader";
-    submissions.receiveForward(OTHER, encodeList(costing(1, 1, 0, "refuse")));
+    submissions.onForward(OTHER, encodeList(costing(1, 1, 0, "refuse")));
     submissions.forward();
     expect([mempool.count, mempool.hasWork(START_TIME)]).toEqual([0, true]);
     engine.state.status = "candidate";

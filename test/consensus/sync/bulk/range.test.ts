@@ -1,9 +1,14 @@
 /** Check of a range of blocks by hashes. The blocks must be linked, proven by the anchor and requested. */
 import { describe, expect, it } from "vitest";
-import { inclusionProof, leafHash } from "../../../../chain/history/merkle.ts";
+import { buildInclusionProof, hashLeaf } from "../../../../chain/history/merkle.ts";
 import { decodePayload, encodeRangeResponsePayload } from "../../../../consensus/messages.ts";
-import { type Anchor, type BlockParts, openRange, type RangeResponse } from "../../../../consensus/sync/bulk/range.ts";
-import { concatBytes, hexBytes } from "../../../../base/bytes.ts";
+import {
+  type Anchor,
+  type BlockParts,
+  verifyRange,
+  type RangeResponse,
+} from "../../../../consensus/sync/bulk/range.ts";
+import { concatBytes, fromTrustedHex } from "../../../../base/bytes.ts";
 import {
   makeTransaction,
   type NaiveBlock,
@@ -17,7 +22,7 @@ const chain: NaiveBlock[] = [naiveGenesis(genesis)];
 for (let i = 1; i <= 40; i++) {
   chain.push(naiveChild(genesis, chain[i - 1] as NaiveBlock, { transactions: [makeTransaction(`put k${i} v`, i)] }));
 }
-const leaves = concatBytes(...chain.map(({ id }) => leafHash(hexBytes(id))));
+const leaves = concatBytes(...chain.map(({ id }) => hashLeaf(fromTrustedHex(id))));
 const anchor = anchorAt(40);
 
 function at(height: number): NaiveBlock {
@@ -27,7 +32,7 @@ function anchorAt(height: number): Anchor {
   return { height, id: at(height).id, historyRoot: at(height).block.header.historyRoot };
 }
 function range(from: number, last: number, blocks: readonly BlockParts[] = parts(from, last)): RangeResponse {
-  const path = last === anchor.height ? [] : inclusionProof(leaves.subarray(0, 32 * anchor.height), last);
+  const path = last === anchor.height ? [] : buildInclusionProof(leaves.subarray(0, 32 * anchor.height), last);
   const frame = encodeRangeResponsePayload(blocks, { from, anchorHeight: anchor.height, path });
   const decoded = decodePayload(genesis.chainId, frame);
   if (!decoded.ok || decoded.value.kind !== "rangeResponse") throw new Error("undecodable");
@@ -37,7 +42,7 @@ function parts(from: number, last: number): BlockParts[] {
   return chain.slice(from, last + 1).map(({ block }) => block);
 }
 function codeOf(response: RangeResponse, from: number, to: number): string {
-  const opened = openRange(response, from, to, anchor);
+  const opened = verifyRange(response, from, to, anchor);
   return opened.ok ? "ok" : opened.error.code;
 }
 
@@ -50,7 +55,7 @@ describe("a range of blocks", () => {
     [40, 40],
   ])("The range from %d to %d is verified without signatures", (from, last) => {
     const blocks = parts(from, last).map((block) => ({ ...block, signature: new Uint8Array(64) }));
-    const opened = openRange(range(from, last, blocks), from, last, anchor);
+    const opened = verifyRange(range(from, last, blocks), from, last, anchor);
     expect(opened.ok && opened.value.map(({ id }) => id)).toEqual(chain.slice(from, last + 1).map(({ id }) => id));
   });
 
@@ -78,7 +83,7 @@ describe("a range of blocks", () => {
     const proven = range(5, 8);
     const wrong = { ...proven, proof: { ...proven.proof, path: range(5, 9).proof.path } };
     expect(codeOf(wrong, 5, 8)).toBe("RANGE_PROOF");
-    expect(openRange(proven, 5, 8, anchorAt(39)).ok).toBe(false);
+    expect(verifyRange(proven, 5, 8, anchorAt(39)).ok).toBe(false);
     const fork = naiveChild(genesis, at(39), { time: at(40).block.header.time + 1 }).block;
     expect(codeOf(range(38, 40, [...parts(38, 39), fork]), 38, 40)).toBe("RANGE_PROOF");
   });

@@ -3,24 +3,24 @@
  * blocks.
  */
 import { describe, expect, it } from "vitest";
-import { inclusionProof, leafHash } from "../../../../chain/history/merkle.ts";
+import { buildInclusionProof, hashLeaf } from "../../../../chain/history/merkle.ts";
 import { decodePayload, encodeRangeResponsePayload } from "../../../../consensus/messages.ts";
 import {
-  ANCHOR_PATIENCE_MS,
-  LACKS_SHUN_MS,
+  ANCHOR_TIMEOUT_MS,
+  UNAVAILABLE_BACKOFF_MS,
   RANGE_TIMEOUT_MAX_MS,
   RANGE_TIMEOUT_MS,
   type SyncLimits,
 } from "../../../../consensus/sync/constants.ts";
 import type { Anchor, RangeRequest, RangeResponse } from "../../../../consensus/sync/bulk/range.ts";
 import { RangeBatch, RangePull } from "../../../../consensus/sync/bulk/rangePull.ts";
-import { concatBytes, hexBytes } from "../../../../base/bytes.ts";
+import { concatBytes, fromTrustedHex } from "../../../../base/bytes.ts";
 import { type NaiveBlock, naiveChild, naiveGenesis, testGenesis } from "../../../fixtures/naiveChain.ts";
 
 const genesis = testGenesis();
 const chain: NaiveBlock[] = [naiveGenesis(genesis)];
 for (let i = 1; i <= 200; i++) chain.push(naiveChild(genesis, chain[i - 1] as NaiveBlock));
-const leaves = concatBytes(...chain.map(({ id }) => leafHash(hexBytes(id))));
+const leaves = concatBytes(...chain.map(({ id }) => hashLeaf(fromTrustedHex(id))));
 const LIMITS: SyncLimits = { farBehindBlocks: 20, rangeBlocks: 10, rangeBytes: 1_000, pullRanges: 8 };
 
 function anchorAt(height: number): Anchor {
@@ -39,11 +39,11 @@ class Bench {
   readonly pull = new RangePull({
     limits: LIMITS,
     now: () => this.now,
-    anchor: () => this.anchor,
-    sources: () => this.sources,
+    getAnchor: () => this.anchor,
+    listSources: () => this.sources,
     request: (peer, request) => void this.asked.push({ peer, request }),
-    fault: (peer, what) => void (what === "invalidRange" ? this.blamed : this.unrequested).push(peer),
-    isSpoiled: () => false,
+    reportFault: (peer, what) => void (what === "invalidRange" ? this.blamed : this.unrequested).push(peer),
+    hasBadSignature: () => false,
   });
 
   constructor(...peers: string[]) {
@@ -58,10 +58,10 @@ class Bench {
     return mine.map(({ request }) => request);
   }
   answer(peer: string, request: RangeRequest, count = request.to - request.from + 1, from = request.from): void {
-    this.pull.receive(peer, response(request, count, from));
+    this.pull.onResponse(peer, response(request, count, from));
   }
   takeAll(): void {
-    for (let blocks = this.pull.take(); blocks !== undefined; blocks = this.pull.take())
+    for (let blocks = this.pull.pollBlocks(); blocks !== undefined; blocks = this.pull.pollBlocks())
       this.taken.push(...blocks.map(({ header }) => header.height));
   }
   /** Answers the requests to all peers except `silent` until no request is left. */
@@ -77,7 +77,8 @@ class Bench {
 
 function response({ from, anchorHeight }: RangeRequest, count: number, start = from): RangeResponse {
   const last = start + count - 1;
-  const path = count === 0 || last === anchorHeight ? [] : inclusionProof(leaves.subarray(0, 32 * anchorHeight), last);
+  const path =
+    count === 0 || last === anchorHeight ? [] : buildInclusionProof(leaves.subarray(0, 32 * anchorHeight), last);
   const blocks = chain.slice(start, start + count).map(({ block }) => block);
   const decoded = decodePayload(genesis.chainId, encodeRangeResponsePayload(blocks, { from, anchorHeight, path }));
   if (!decoded.ok || decoded.value.kind !== "rangeResponse") throw new Error("undecodable");
@@ -135,7 +136,7 @@ describe("pulling ranges", () => {
         bench.pull.tick();
       } else {
         bench.sources.delete("first");
-        bench.pull.peerDown("first");
+        bench.pull.onPeerDown("first");
       }
       expect(bench.asked[0]).toMatchObject({ peer: "honest", request: { from: 1 } });
     },
@@ -143,7 +144,7 @@ describe("pulling ranges", () => {
 
   it("A whole range counts although another peer has sent its first block sooner", () => {
     const bench = new Bench();
-    bench.pull.giveUp();
+    bench.pull.abort();
     bench.anchor = anchorAt(10);
     for (const peer of ["silent", "honest", "stingy"]) bench.sources.set(peer, 10);
     bench.pull.begin(0);
@@ -178,7 +179,7 @@ describe("pulling ranges", () => {
     const [first, ...rest] = bench.asked.splice(0);
     for (const { peer, request } of rest) bench.answer(peer, request);
     expect(bench.asked).toEqual([]);
-    expect(bench.pull.take()).toBeUndefined();
+    expect(bench.pull.pollBlocks()).toBeUndefined();
     bench.answer((first as { peer: string }).peer, (first as { request: RangeRequest }).request, 4);
     bench.takeAll();
     // Only the rest of the first range is requested.
@@ -206,7 +207,7 @@ describe("pulling ranges", () => {
     const last = ALL.slice(90);
     const hang = (until: number): void => {
       for (; bench.now < until && bench.taken.length < last.length; bench.now += RANGE_TIMEOUT_MS) {
-        bench.pull.passed(90);
+        bench.pull.skipUpTo(90);
         bench.run(["a", "b"]);
         bench.pull.tick();
       }
@@ -290,12 +291,12 @@ describe("pulling ranges", () => {
   it("A late answer is not a fault, but a second or unrequested one is", () => {
     const bench = new Bench("a", "b");
     const [byStream, byOther] = bench.askedOf("a") as [RangeRequest, RangeRequest];
-    bench.pull.passed(byStream.to);
+    bench.pull.skipUpTo(byStream.to);
     bench.answer("a", byStream);
     bench.now += RANGE_TIMEOUT_MS;
     bench.pull.tick();
     bench.answer("b", byOther);
-    const owed = (peer: string): boolean => bench.pull.owes(peer, byOther.from, byOther.anchorHeight);
+    const owed = (peer: string): boolean => bench.pull.awaitsRange(peer, byOther.from, byOther.anchorHeight);
     expect([owed("a"), owed("b"), owed("c")]).toEqual([true, false, false]);
     bench.answer("a", byOther);
     expect([owed("a"), bench.unrequested]).toEqual([false, []]);
@@ -309,7 +310,7 @@ describe("pulling ranges", () => {
     const [request] = bench.askedOf("a") as [RangeRequest];
     bench.answer("a", request, 5, request.from + 1);
     expect(bench.blamed).toEqual(["a"]);
-    bench.pull.peerDown("a");
+    bench.pull.onPeerDown("a");
     bench.run(["a"]);
     expect(bench.taken).toEqual(ALL);
     expect(bench.asked.filter(({ peer }) => peer === "a")).toEqual([]);
@@ -320,7 +321,7 @@ describe("pulling ranges", () => {
     const [request] = bench.askedOf("a") as [RangeRequest];
     bench.answer("a", request, 0);
     bench.sources.delete("b");
-    bench.pull.peerDown("b");
+    bench.pull.onPeerDown("b");
     bench.asked = bench.asked.filter(({ peer }) => peer === "c");
     bench.run();
     expect(bench.taken).toEqual(ALL);
@@ -331,8 +332,8 @@ describe("pulling ranges", () => {
     const bench = new Bench("a");
     const requests = bench.askedOf();
     for (const request of requests) bench.answer("a", request, 0);
-    expect([bench.askedOf(), bench.pull.isStarved, bench.pull.deadline]).toEqual([[], true, LACKS_SHUN_MS]);
-    bench.now = LACKS_SHUN_MS;
+    expect([bench.askedOf(), bench.pull.isStarved, bench.pull.deadline]).toEqual([[], true, UNAVAILABLE_BACKOFF_MS]);
+    bench.now = UNAVAILABLE_BACKOFF_MS;
     bench.pull.tick();
     expect(bench.asked[0]?.request).toEqual(requests[0]);
     bench.run();
@@ -342,10 +343,10 @@ describe("pulling ranges", () => {
   it("The pull is starved without a peer that has the blocks, until one connects", () => {
     const bench = new Bench();
     bench.sources.set("low", 50);
-    bench.pull.proceed();
+    bench.pull.scheduleRequests();
     expect([bench.asked.length, bench.pull.isStarved]).toEqual([0, true]);
     bench.sources.set("a", 100);
-    bench.pull.proceed();
+    bench.pull.scheduleRequests();
     expect(bench.pull.isStarved).toBe(false);
     bench.run();
     expect(bench.taken).toEqual(ALL);
@@ -353,8 +354,8 @@ describe("pulling ranges", () => {
 
   it("The pull is stuck if peers send none of the anchor's blocks, or only one at a time [J2]", () => {
     const silent = new Bench("a");
-    silent.now = ANCHOR_PATIENCE_MS - 1;
-    expect([silent.pull.isStuck, silent.pull.deadline <= ANCHOR_PATIENCE_MS]).toEqual([false, true]);
+    silent.now = ANCHOR_TIMEOUT_MS - 1;
+    expect([silent.pull.isStuck, silent.pull.deadline <= ANCHOR_TIMEOUT_MS]).toEqual([false, true]);
     silent.now++;
     expect(silent.pull.isStuck).toBe(true);
     /** Whether the pull finishes with a single peer that sends this many blocks at a time. */
@@ -388,14 +389,14 @@ describe("pulling ranges", () => {
 
   it("Blocks that became irreversible in another way are not pulled", () => {
     const bench = new Bench("a");
-    bench.pull.passed(25);
+    bench.pull.skipUpTo(25);
     bench.asked = [];
     bench.now += RANGE_TIMEOUT_MAX_MS;
     bench.pull.tick();
     bench.run();
     expect(bench.taken).toEqual(ALL.slice(20));
     const overtaken = new Bench("a");
-    overtaken.pull.passed(120);
+    overtaken.pull.skipUpTo(120);
     expect(overtaken.pull.isDone).toBe(true);
   });
 });
@@ -403,17 +404,17 @@ describe("pulling ranges", () => {
 describe("states of a range", () => {
   it("Each method throws in a state that does not allow it", () => {
     const batch = new RangeBatch(1, 10, anchorAt(100));
-    expect(() => batch.giveBack()).toThrow("state waiting");
-    expect(() => batch.take()).toThrow("state waiting");
-    batch.ask("a", 1);
-    expect(() => batch.ask("b", 1)).toThrow("state asked");
-    expect(() => batch.take()).toThrow("state asked");
-    batch.giveBack();
-    batch.ask("b", 2);
-    const rest = batch.arrive([(chain[1] as NaiveBlock).block]);
+    expect(() => batch.requeue()).toThrow("state waiting");
+    expect(() => batch.consumeBlocks()).toThrow("state waiting");
+    batch.markRequested("a", 1);
+    expect(() => batch.markRequested("b", 1)).toThrow("state asked");
+    expect(() => batch.consumeBlocks()).toThrow("state asked");
+    batch.requeue();
+    batch.markRequested("b", 2);
+    const rest = batch.storeBlocks([(chain[1] as NaiveBlock).block]);
     expect(rest && [rest.from, rest.to, rest.state.kind]).toEqual([2, 10, "waiting"]);
-    expect(() => batch.arrive([])).toThrow("state arrived");
-    expect(() => batch.giveBack()).toThrow("state arrived");
-    expect(batch.take()).toHaveLength(1);
+    expect(() => batch.storeBlocks([])).toThrow("state arrived");
+    expect(() => batch.requeue()).toThrow("state arrived");
+    expect(batch.consumeBlocks()).toHaveLength(1);
   });
 });

@@ -2,9 +2,9 @@
 import { describe, expect, it } from "vitest";
 import { makeConfiguration } from "../../../../chain/producers/configuration.ts";
 import { headerMessage } from "../../../../chain/block/header.ts";
-import { lookupOf } from "../../../../chain/producers/producerSets.ts";
-import { engineKit } from "../../../../consensus/engines.ts";
-import { openOffer, snapshotOfferMessage } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
+import { createStaticLookup } from "../../../../chain/producers/producerSets.ts";
+import { createEngineKit } from "../../../../consensus/engines.ts";
+import { decodeOffer, snapshotOfferMessage } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
 import { sha256Hex } from "../../../../base/hash.ts";
 import { fakeSignature, KEYS, naiveGenesis, testGenesis } from "../../../fixtures/naiveChain.ts";
 
@@ -22,8 +22,8 @@ function opened({ signers = KEYS.slice(0, 3), rootHeight = 7, engine = "raft", .
     steps: [],
     ...offer,
   });
-  const kit = engineKit({ ...genesis, engine }, "00".repeat(32), lookupOf(SET));
-  const result = openOffer(bytes, { ...kit, chainId: genesis.chainId, rootHeight });
+  const kit = createEngineKit({ ...genesis, engine }, "00".repeat(32), createStaticLookup(SET));
+  const result = decodeOffer(bytes, { ...kit, chainId: genesis.chainId, rootHeight });
   return result.ok ? result.value : result.error.detail;
 }
 

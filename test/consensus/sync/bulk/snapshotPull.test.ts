@@ -1,15 +1,15 @@
 /** Download of a snapshot from neighbours that are late or Byzantine, leave, or have deleted it. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { partHash, snapshotRootOf } from "../../../../chain/snapshot.ts";
+import { hashSnapshotPart, computeSnapshotRoot } from "../../../../chain/snapshot.ts";
 import {
-  OFFERS_AWAITED_MS,
+  OFFER_WAIT_MS,
   PARTS_IN_FLIGHT_MAX,
   PARTS_PER_PEER,
   PIECE_LOST_MS,
   PIECE_TIMEOUT_MS,
 } from "../../../../consensus/sync/constants.ts";
-import { PIECE } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
+import { PIECE_INDEX } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
 import { SnapshotPull } from "../../../../consensus/sync/bulk/snapshotPull.ts";
 import { concatBytes } from "../../../../base/bytes.ts";
 
@@ -18,8 +18,8 @@ const NOTHING = new Uint8Array(0);
 
 function snapshotOf(height, count, fill = height) {
   const parts = Array.from({ length: count }, (_, index) => Uint8Array.of(fill, index, 7));
-  const hashes = concatBytes(...parts.map(partHash));
-  const root = snapshotRootOf(height, ID, hashes);
+  const hashes = concatBytes(...parts.map(hashSnapshotPart));
+  const root = computeSnapshotRoot(height, ID, hashes);
   return { parts, hashes, offer: { signed: { root, signatures: [] }, header: { height }, firstHeight: 1 } };
 }
 
@@ -35,14 +35,14 @@ class Bench {
   waiting = [];
   pull = new SnapshotPull({
     now: () => this.now,
-    neighbours: () => this.peers.keys(),
+    listNeighbours: () => this.peers.keys(),
     expectOffer: () => 5,
-    isWorth: ({ signed }) => signed.root.height > 5,
+    isWorthFetching: ({ signed }) => signed.root.height > 5,
     isChainKnown: () => this.isChainKnown,
     request: (peer, request) => this.asked.push({ peer, ...request }),
-    fault: (peer, what) => this.faults.push(`${peer} ${what}`),
-    join: (offer) => this.joined.push(offer.signed.root.height),
-    keepPart: (index, part) => this.waiting.push([index, part]),
+    reportFault: (peer, what) => this.faults.push(`${peer} ${what}`),
+    prepareStore: (offer) => this.joined.push(offer.signed.root.height),
+    storePart: (index, part) => this.waiting.push([index, part]),
   });
 
   constructor(peers) {
@@ -53,9 +53,10 @@ class Bench {
   answer({ peer, height, piece }, forgery = (content) => content) {
     const snapshot = this.peers.get(peer);
     const isHere = snapshot !== undefined && (height === 0 || height === snapshot.offer.signed.root.height);
-    if (piece === PIECE.offer) return this.pull.offered(peer, { height, piece }, isHere ? snapshot.offer : undefined);
-    const content = piece === PIECE.hashes ? snapshot?.hashes : snapshot?.parts[piece - PIECE.parts];
-    this.pull.received(peer, { height, piece, content: isHere ? forgery(content) : NOTHING });
+    if (piece === PIECE_INDEX.offer)
+      return this.pull.onOffer(peer, { height, piece }, isHere ? snapshot.offer : undefined);
+    const content = piece === PIECE_INDEX.hashes ? snapshot?.hashes : snapshot?.parts[piece - PIECE_INDEX.parts];
+    this.pull.onPiece(peer, { height, piece, content: isHere ? forgery(content) : NOTHING });
   }
 
   /** Lets neighbours answer and the disk write until nothing is left to do. */
@@ -70,7 +71,7 @@ class Bench {
   write() {
     for (const [index, part] of this.waiting.splice(0)) {
       this.kept.set(index, part);
-      this.pull.kept(index);
+      this.pull.onPartStored(index);
     }
   }
 
@@ -78,7 +79,7 @@ class Bench {
   open(held = NOTHING) {
     for (const ask of this.asked.splice(0)) this.answer(ask);
     for (const ask of this.asked.splice(0)) this.answer(ask);
-    this.pull.ready(held);
+    this.pull.onStoreReady(held);
   }
 
   wait(ms) {
@@ -144,7 +145,7 @@ describe("fetching a snapshot", () => {
     none.run();
     const silent = new Bench({ a: snapshotOf(9, 1) });
     for (const bench of [none, silent]) {
-      bench.wait(OFFERS_AWAITED_MS - 1);
+      bench.wait(OFFER_WAIT_MS - 1);
       expect(bench.pull.isIdle).toBe(false);
       bench.wait(1);
       expect(bench.pull.isIdle).toBe(true);
@@ -154,18 +155,18 @@ describe("fetching a snapshot", () => {
   it("A neighbour that connects a moment after the first one can offer a snapshot", () => {
     const bench = new Bench({ first: undefined });
     bench.run();
-    bench.wait(OFFERS_AWAITED_MS / 2);
+    bench.wait(OFFER_WAIT_MS / 2);
     bench.peers.set("second", snapshotOf(9, 1));
-    bench.pull.peerUp("second");
+    bench.pull.onPeerUp("second");
     for (const ask of bench.asked.splice(0)) bench.answer(ask);
-    expect(bench.asked).toMatchObject([{ peer: "second", piece: PIECE.hashes }]);
+    expect(bench.asked).toMatchObject([{ peer: "second", piece: PIECE_INDEX.hashes }]);
   });
 
   it("Parts come from later holders if the first one sends nothing", () => {
     const bench = new Bench({ silent: snapshotOf(9, 5), other: undefined });
     for (const ask of bench.asked.splice(0)) bench.answer(ask);
-    bench.wait(OFFERS_AWAITED_MS);
-    expect(bench.asked.splice(0)).toMatchObject([{ peer: "silent", piece: PIECE.hashes }]);
+    bench.wait(OFFER_WAIT_MS);
+    expect(bench.asked.splice(0)).toMatchObject([{ peer: "silent", piece: PIECE_INDEX.hashes }]);
     bench.peers.set("other", snapshotOf(9, 5));
     for (const ms of [PIECE_TIMEOUT_MS, 2 * PIECE_TIMEOUT_MS]) {
       bench.wait(ms);
@@ -177,10 +178,10 @@ describe("fetching a snapshot", () => {
   it("An older snapshot is chosen while the neighbour with the newest one does not send it", () => {
     const bench = new Bench({ byzantine: snapshotOf(12, 5), other: snapshotOf(9, 5) });
     for (const ask of bench.asked.splice(0)) bench.answer(ask);
-    expect(bench.asked.splice(0)).toMatchObject([{ peer: "byzantine", piece: PIECE.hashes }]);
-    bench.pull.leaveHolders();
+    expect(bench.asked.splice(0)).toMatchObject([{ peer: "byzantine", piece: PIECE_INDEX.hashes }]);
+    bench.pull.abandonSources();
     for (const ask of bench.asked.splice(0)) bench.answer(ask);
-    expect(bench.asked).toMatchObject([{ peer: "other", height: 9, piece: PIECE.hashes }]);
+    expect(bench.asked).toMatchObject([{ peer: "other", height: 9, piece: PIECE_INDEX.hashes }]);
   });
 
   it("A snapshot that is offered and then denied is requested only rarely", () => {
@@ -190,8 +191,8 @@ describe("fetching a snapshot", () => {
       for (let i = 0; i < 10; i++)
         for (const ask of bench.asked.splice(0)) {
           asked++;
-          if (ask.piece === PIECE.offer) bench.answer(ask);
-          else bench.pull.received(ask.peer, { ...ask, content: NOTHING });
+          if (ask.piece === PIECE_INDEX.offer) bench.answer(ask);
+          else bench.pull.onPiece(ask.peer, { ...ask, content: NOTHING });
         }
       bench.wait(100);
     }
@@ -201,7 +202,7 @@ describe("fetching a snapshot", () => {
   it("Parts that are on the disk already are not fetched again", () => {
     const bench = new Bench({ a: snapshotOf(9, 4) });
     bench.open(Uint8Array.of(1, 0, 1, 0));
-    expect(bench.asked.map(({ piece }) => piece - PIECE.parts)).toEqual([1, 3]);
+    expect(bench.asked.map(({ piece }) => piece - PIECE_INDEX.parts)).toEqual([1, 3]);
     bench.run();
     expect([...bench.kept.keys()]).toEqual([1, 3]);
     expect(bench.pull.done).toBeDefined();
@@ -228,9 +229,9 @@ describe("fetching a snapshot", () => {
     bench.peers.set("a", snapshotOf(12, 2));
     for (const ask of bench.asked.splice(0)) bench.answer(ask);
     for (const ask of bench.asked.splice(0)) bench.answer(ask);
-    bench.wait(OFFERS_AWAITED_MS);
+    bench.wait(OFFER_WAIT_MS);
     for (const ask of bench.asked.splice(0)) bench.answer(ask);
-    bench.pull.ready(NOTHING);
+    bench.pull.onStoreReady(NOTHING);
     expect(bench.joined).toEqual([9, 12]);
     bench.run();
     expect(bench.pull.done?.signed.root.height).toBe(12);
@@ -245,12 +246,12 @@ describe("fetching a snapshot", () => {
       const bench = new Bench(peers);
       for (const ask of bench.asked.splice(0)) bench.answer(ask);
       for (let round = 0; round < 400 && bench.pull.done === undefined; round++) {
-        if (bench.joined.length > 0 && bench.pull.progress?.held === 0) bench.pull.ready(NOTHING);
+        if (bench.joined.length > 0 && bench.pull.progress?.held === 0) bench.pull.onStoreReady(NOTHING);
         for (const ask of bench.asked.splice(0)) {
           const kind = ask.peer.split(" ")[1];
           if (kind === "silent") continue;
-          if (kind === "left") bench.pull.peerDown(ask.peer);
-          else if (kind === "gone") bench.pull.received(ask.peer, { ...ask, content: NOTHING });
+          if (kind === "left") bench.pull.onPeerDown(ask.peer);
+          else if (kind === "gone") bench.pull.onPiece(ask.peer, { ...ask, content: NOTHING });
           else bench.answer(ask, (content) => (kind === "byzantine" ? Uint8Array.of(0, ...content) : content));
         }
         bench.write();

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { Hello } from "../../../../consensus/messages.ts";
-import { HELLO_EVERY_MS, HELLOS_AT_ONCE } from "../../../../consensus/sync/constants.ts";
+import { HELLO_INTERVAL_MS, HELLO_BURST } from "../../../../consensus/sync/constants.ts";
 import { HelloRateLimit } from "../../../../consensus/sync/sync.ts";
 
 const REF = { view: 0, height: 0, id: "" };
@@ -9,22 +9,22 @@ const hello = (seq: number): Hello => ({ seq, echo: 0, head: REF, certified: REF
 describe("the rate limit for hellos", () => {
   it("Some hellos are read at once, and then only the newest one after each interval", () => {
     const allowance = new HelloRateLimit(1_000);
-    for (let seq = 1; seq <= HELLOS_AT_ONCE; seq++) expect(allowance.admits(hello(seq), 1_000)).toBe("now");
+    for (let seq = 1; seq <= HELLO_BURST; seq++) expect(allowance.admit(hello(seq), 1_000)).toBe("now");
     expect(allowance.deadline).toBe(Number.POSITIVE_INFINITY);
-    expect([20, 22, 21].map((seq) => allowance.admits(hello(seq), 1_000))).toEqual(["waits", "tooMany", "tooMany"]);
-    expect(allowance.deadline).toBe(1_000 + HELLO_EVERY_MS);
-    expect(allowance.takeDue(1_000 + HELLO_EVERY_MS - 1)).toBeUndefined();
-    expect(allowance.takeDue(1_000 + HELLO_EVERY_MS)?.seq).toBe(22);
-    expect([allowance.deadline, allowance.takeDue(9_000)]).toEqual([Number.POSITIVE_INFINITY, undefined]);
+    expect([20, 22, 21].map((seq) => allowance.admit(hello(seq), 1_000))).toEqual(["waits", "tooMany", "tooMany"]);
+    expect(allowance.deadline).toBe(1_000 + HELLO_INTERVAL_MS);
+    expect(allowance.pollDue(1_000 + HELLO_INTERVAL_MS - 1)).toBeUndefined();
+    expect(allowance.pollDue(1_000 + HELLO_INTERVAL_MS)?.seq).toBe(22);
+    expect([allowance.deadline, allowance.pollDue(9_000)]).toEqual([Number.POSITIVE_INFINITY, undefined]);
   });
 
   it("A hello does not overtake a waiting one, and a pause earns no more than the first allowance", () => {
     const allowance = new HelloRateLimit(0);
-    for (let seq = 1; seq <= HELLOS_AT_ONCE + 1; seq++) allowance.admits(hello(seq), 0);
-    expect(allowance.admits(hello(50), 60_000)).toBe("tooMany");
-    expect(allowance.takeDue(60_000)?.seq).toBe(50);
+    for (let seq = 1; seq <= HELLO_BURST + 1; seq++) allowance.admit(hello(seq), 0);
+    expect(allowance.admit(hello(50), 60_000)).toBe("tooMany");
+    expect(allowance.pollDue(60_000)?.seq).toBe(50);
     let admitted = 0;
-    for (let seq = 51; seq < 100; seq++) if (allowance.admits(hello(seq), 60_000) === "now") admitted++;
-    expect(admitted).toBe(HELLOS_AT_ONCE - 1);
+    for (let seq = 51; seq < 100; seq++) if (allowance.admit(hello(seq), 60_000) === "now") admitted++;
+    expect(admitted).toBe(HELLO_BURST - 1);
   });
 });

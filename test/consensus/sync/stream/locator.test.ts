@@ -4,7 +4,7 @@ import { LOCATOR_MAX } from "../../../../consensus/messages.ts";
 import {
   type Interval,
   isExact,
-  locate,
+  findForkInterval,
   type LocatorEntry,
   makeLocator,
   narrowLocator,
@@ -42,8 +42,8 @@ describe("locators (docs/design/protocol.md, section 3)", () => {
   });
 
   it("A locator without a common block finds no interval", () => {
-    expect(locate([{ height: 3, id: "x" }], () => false)).toBeUndefined();
-    expect(locate([], () => true)).toBeUndefined();
+    expect(findForkInterval([{ height: 3, id: "x" }], () => false)).toBeUndefined();
+    expect(findForkInterval([], () => true)).toBeUndefined();
   });
 
   it("Narrowed locators find the nearest common ancestor in few rounds", () => {
@@ -54,12 +54,12 @@ describe("locators (docs/design/protocol.md, section 3)", () => {
         const theirs = { head: fork + theirsAbove, idAt: chain("theirs", fork) };
         const has = (one: typeof mine) => (entry: LocatorEntry) =>
           entry.height <= one.head && one.idAt(entry.height) === entry.id;
-        let interval = locate(makeLocator(theirs.head, 0, theirs.idAt), has(mine)) as Interval;
+        let interval = findForkInterval(makeLocator(theirs.head, 0, theirs.idAt), has(mine)) as Interval;
         let rounds = 1;
         for (let [asks, answers] = [mine, theirs]; !isExact(interval); [asks, answers] = [answers, asks]) {
           expect(interval.low).toBeLessThanOrEqual(fork);
           expect(interval.high).toBeGreaterThan(fork);
-          interval = locate(narrowLocator(interval, asks.head, asks.idAt), has(answers)) as Interval;
+          interval = findForkInterval(narrowLocator(interval, asks.head, asks.idAt), has(answers)) as Interval;
           rounds++;
           expect(rounds).toBeLessThan(10);
         }

@@ -17,7 +17,7 @@ describe.each(["raft", "vsr"] as const)("%s: the producers have changed", (engin
     const next = [4, 5, 6, 7];
     cluster.propose(old, next);
     const isOpen = (): boolean => next.every((index) => cluster.head(index).view > view);
-    const tookMs = cluster.until("the new producers open a view", isOpen, 10_000);
+    const tookMs = cluster.runUntil("the new producers open a view", isOpen, 10_000);
     expect(tookMs).toBeLessThan(CONSENSUS_DEFAULTS.electionTimeoutMs / 2);
   });
 });

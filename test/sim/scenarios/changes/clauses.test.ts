@@ -1,14 +1,14 @@
 /** Changed limits and barred nodes take effect between two blocks, on every kind of node. */
 import { describe, expect, it } from "vitest";
-import { hexBytes, toHex, utf8 } from "../../../../base/bytes.ts";
+import { fromTrustedHex, toHex, utf8 } from "../../../../base/bytes.ts";
 import { encodeList } from "../../../../chain/block/byteList.ts";
-import { encodeTransaction, transactionId } from "../../../../chain/block/transaction.ts";
+import { encodeTransaction, computeTransactionId } from "../../../../chain/block/transaction.ts";
 import { HARD_LIMITS } from "../../../../chain/constants.ts";
 import { ENGINE_NAMES } from "../../../../chain/producers/engineName.ts";
 import { encodeTransactionForward } from "../../../../consensus/messages.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
-import { payloadOfSize } from "../../../../tools/sim/workload.ts";
+import { makeSizedPayload } from "../../../../tools/sim/workload.ts";
 
 const SYNC = { farBehindBlocks: 8, rangeBlocks: 16, rangeBytes: 16 * 1024, pullRanges: 8 };
 
@@ -21,7 +21,7 @@ function open(options) {
       const { hash, next } = cluster.node(index).replica.ledger.irreversible.setsAfter;
       return hash !== before && next === undefined;
     };
-    cluster.until("the producers have the new clauses", () => [0, 1, 2, 3].every(isDone), 20_000);
+    cluster.runUntil("the producers have the new clauses", () => [0, 1, 2, 3].every(isDone), 20_000);
   };
   return { cluster, decide };
 }
@@ -31,8 +31,8 @@ describe.each(ENGINE_NAMES)("Under %s", (engine) => {
     const { cluster, decide } = open({ engine });
     const blocksFor = (count) => {
       const ids = cluster.submit(0, count);
-      cluster.until("all are irreversible", () => ids.every((id) => cluster.placeOf(id)), 20_000);
-      return new Set(ids.map((id) => cluster.placeOf(id).height)).size;
+      cluster.runUntil("all are irreversible", () => ids.every((id) => cluster.findPosition(id)), 20_000);
+      return new Set(ids.map((id) => cluster.findPosition(id).height)).size;
     };
     decide({ "limit/blockTransactions": "2" });
     expect(blocksFor(20)).toBeGreaterThanOrEqual(10);
@@ -52,10 +52,10 @@ describe.each(ENGINE_NAMES)("Under %s", (engine) => {
     const { leader } = cluster;
     const node = cluster.node(place === leader ? 0 : place);
     cluster.simulation.proposeClauses(leader, { "limit/transactionBytes": "150000" });
-    cluster.until("the leader ends the change", () => cluster.head(leader).block.header.closing, 5_000);
+    cluster.runUntil("the leader ends the change", () => cluster.head(leader).block.header.closing, 5_000);
     const expiresAt = Math.floor(node.timeMs) + 3_000;
     workload.submit(node, [
-      encodeTransaction({ payload: payloadOfSize(160_000), nonce: new Uint8Array(16), expiresAt }),
+      encodeTransaction({ payload: makeSizedPayload(160_000), nonce: new Uint8Array(16), expiresAt }),
     ]);
     cluster.settle(10_000);
     expect(workload.counts.expired).toBe(1);
@@ -76,66 +76,67 @@ it.each([
     const voter = (leader + 1) % 4;
     peer.connect(voter);
     cluster.simulation.proposeClauses(leader, clauses);
-    cluster.until("the leader ends the change", () => cluster.head(leader).block.header.closing, 5_000);
+    cluster.runUntil("the leader ends the change", () => cluster.head(leader).block.header.closing, 5_000);
     const expiresAt = Math.floor(cluster.node(voter).timeMs) + lifeMs;
-    const transaction = encodeTransaction({ payload: payloadOfSize(bytes), nonce: new Uint8Array(16), expiresAt });
+    const transaction = encodeTransaction({ payload: makeSizedPayload(bytes), nonce: new Uint8Array(16), expiresAt });
     const allowed = encodeTransaction({
-      payload: payloadOfSize(0),
+      payload: makeSizedPayload(0),
       nonce: new Uint8Array(16),
       expiresAt: expiresAt - lifeMs + 10_000,
     });
-    cluster.simulation.oracles.transactions.submitted(toHex(transactionId(allowed)));
+    cluster.simulation.oracles.transactions.onSubmit(toHex(computeTransactionId(allowed)));
     peer.unicast(voter, "bulk", encodeTransactionForward(encodeList([transaction, allowed])));
-    const isHeld = () => cluster.node(voter).replica.mempool.get(toHex(transactionId(transaction))) !== undefined;
+    const isHeld = () =>
+      cluster.node(voter).replica.mempool.get(toHex(computeTransactionId(transaction))) !== undefined;
     expect(isHeld()).toBe(true);
     cluster.advance(500);
     expect(isHeld()).toBe(false);
-    expect(cluster.placeOf(toHex(transactionId(allowed)))).toBeDefined();
+    expect(cluster.findPosition(toHex(computeTransactionId(allowed)))).toBeDefined();
   },
 );
 
 it("A barred follower loses its links although a producer admits it, and returns when it is unbarred", () => {
   const { cluster, decide } = open({ private: true, followers: 1 });
   const { gates, network } = cluster.simulation;
-  const links = () => cluster.others(4).filter((index) => network.isLinked(index, 4)).length;
-  gates.decide(0, [4], true);
-  cluster.until("it links", () => links() > 0, 10_000);
+  const links = () => cluster.listOtherNodes(4).filter((index) => network.isLinked(index, 4)).length;
+  gates.setAdmission(0, [4], true);
+  cluster.runUntil("it links", () => links() > 0, 10_000);
   decide({ [`barred/${cluster.node(4).key}`]: "" });
-  gates.decide(1, [4], true);
+  gates.setAdmission(1, [4], true);
   cluster.advance(15_000);
   expect(links()).toBe(0);
   decide({});
-  cluster.until("it links again", () => links() > 0, 60_000);
+  cluster.runUntil("it links again", () => links() > 0, 60_000);
 });
 
 it("A transaction with a raised expiry is not executed twice after the expiry is lowered, a restart, pruning or a snapshot", () => {
   const options = { followers: 1, syncLimits: SYNC, snapshots: true, prunes: () => 1 };
   const { cluster, decide } = open({ ...options, limits: { expiryAheadMs: 10_000 } });
   cluster.crash(4);
-  cluster.grow(0, 30);
+  cluster.growChain(0, 30);
   cluster.advance(11_000);
   decide({ "limit/expiryAheadMs": "200000" });
   const payload = encodeKvPayload([{ kind: "put", key: utf8("once"), value: utf8("1") }]);
   const expiresAt = cluster.head(0).block.header.time + 190_000;
   const bytes = encodeTransaction({ payload, nonce: new Uint8Array(16), expiresAt });
   const [id] = cluster.simulation.workload.submit(cluster.node(0), [bytes]);
-  cluster.until("it is irreversible", () => cluster.placeOf(id) !== undefined, 5_000);
+  cluster.runUntil("it is irreversible", () => cluster.findPosition(id) !== undefined, 5_000);
   decide({});
   for (let round = 0; round < 6; round++) {
     cluster.advance(10_000);
-    cluster.grow(0, 10);
+    cluster.growChain(0, 10);
   }
   cluster.crash(1);
   for (const index of [1, 4]) cluster.start(index);
-  cluster.until(
+  cluster.runUntil(
     "all have caught up",
     () => [1, 4].every((index) => cluster.height(index) === cluster.height(0)),
     60_000,
   );
   expect(cluster.simulation.oracles.snapshots.joined).toBeGreaterThan(0);
   expect(cluster.node(0).disk.firstHeight).toBeGreaterThan(20);
-  const places = cluster.up.map((index) => cluster.node(index).replica.ledger.findTransaction(hexBytes(id)));
-  expect(places).toEqual(Array(5).fill(cluster.placeOf(id)));
+  const places = cluster.up.map((index) => cluster.node(index).replica.ledger.findTransaction(fromTrustedHex(id)));
+  expect(places).toEqual(Array(5).fill(cluster.findPosition(id)));
 });
 
 it("A node that knows of a raised expiry joins by a snapshot whose blocks begin before the raise", () => {
@@ -147,7 +148,7 @@ it("A node that knows of a raised expiry joins by a snapshot whose blocks begin 
   cluster.advance(1_000);
   cluster.crash(4);
   for (let round = 0; round < 4; round++) {
-    cluster.grow(0, 10);
+    cluster.growChain(0, 10);
     cluster.advance(10_000);
   }
   cluster.start(4);

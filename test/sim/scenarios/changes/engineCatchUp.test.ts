@@ -30,7 +30,7 @@ function open(engine: EngineName, options: ClusterOptions = {}): Cluster {
 
 function changeEngine(cluster: Cluster, engine: EngineName): void {
   cluster.propose(0, PRODUCERS, engine);
-  cluster.until(
+  cluster.runUntil(
     `all nodes run ${engine}`,
     () => cluster.up.every((index) => cluster.node(index).engine === engine),
     15_000,
@@ -49,11 +49,11 @@ function withoutCertificate(parts: readonly Uint8Array[]): readonly Uint8Array[]
 function takesPart(cluster: Cluster, engine: EngineName): void {
   cluster.settle();
   expect(cluster.up.map((index) => cluster.node(index).engine)).toEqual(cluster.up.map(() => engine));
-  const leader = cluster.elect(undefined, 10_000);
+  const leader = cluster.awaitLeader(undefined, 10_000);
   // The producer that was away may still reach the leader only over the one that crashes. Its transactions would then be
   // lost, and could expire before they are sent again.
   const { network, nodes } = cluster.simulation;
-  cluster.until("all links are up", () => network.isWhole(nodes), 5_000);
+  cluster.runUntil("all links are up", () => network.areAllLinksUp(nodes), 5_000);
   cluster.advance(ROUTES_MS);
   const other = PRODUCERS.find((index) => index !== AWAY && index !== leader) as number;
   cluster.crash(other);
@@ -71,7 +71,7 @@ describe.each([
     cluster.commit(0, 3);
     for (const index of [AWAY, FOLLOWER]) cluster.crash(index);
     changeEngine(cluster, to);
-    cluster.grow(0, 30);
+    cluster.growChain(0, 30);
     cluster.startAll();
     takesPart(cluster, to);
   });
@@ -81,7 +81,7 @@ describe.each([
     for (const index of [AWAY, FOLLOWER]) cluster.crash(index);
     for (const engine of [to, from]) {
       changeEngine(cluster, engine);
-      cluster.grow(0, 10);
+      cluster.growChain(0, 10);
     }
     cluster.startAll();
     takesPart(cluster, from);
@@ -89,14 +89,14 @@ describe.each([
 
   it("They begin with a snapshot when all others have deleted the blocks of the change", () => {
     const cluster = open(from, { prunes: () => 1, snapshots: true, joinBlocks: 1_000 });
-    cluster.grow(0, 10);
+    cluster.growChain(0, 10);
     for (const index of [AWAY, FOLLOWER]) cluster.crash(index);
     changeEngine(cluster, to);
     const changed = cluster.height(0);
     for (let times = 0; times < 4; times++) {
       cluster.advance(EXPIRED_MS);
       for (let seconds = 0; seconds < 4; seconds++) {
-        cluster.grow(0, 10);
+        cluster.growChain(0, 10);
         cluster.advance(1_000);
       }
     }
@@ -112,18 +112,18 @@ it("A producer that enters BFT in a later view than the others asks for that vie
   const cluster = open("raft");
   cluster.crash(AWAY);
   for (const engine of ["vsr", "raft", "vsr", "raft"] as const) changeEngine(cluster, engine);
-  cluster.elect(undefined, 10_000);
+  cluster.awaitLeader(undefined, 10_000);
   // One more election: the producer must not lead the view in which it enters BFT, or it would ask for the next one anyway.
   const { leader } = cluster;
   cluster.crash(leader);
   cluster.start(leader);
-  cluster.elect(undefined, 10_000);
+  cluster.awaitLeader(undefined, 10_000);
   // It hears the present view, and gets no blocks. Each change that it finds later takes it one view further.
   for (const index of cluster.up)
     cluster.intercept(index, (lane, parts, to) => (to === AWAY && lane !== "urgent" ? [] : [parts]));
   cluster.start(AWAY);
   const engineOf = (index: number) => cluster.status(index).engine;
-  cluster.until("it is in the view of the others", () => engineOf(AWAY).view === engineOf(0).view, 5_000);
+  cluster.runUntil("it is in the view of the others", () => engineOf(AWAY).view === engineOf(0).view, 5_000);
   cluster.advance(100);
   cluster.crash(AWAY);
   for (const index of cluster.up) cluster.intercept(index, (_, parts) => [parts]);
@@ -131,7 +131,7 @@ it("A producer that enters BFT in a later view than the others asks for that vie
   cluster.commit(0, 1);
   let entered: number | undefined;
   cluster.simulation.listeners.push({
-    stepped: ({ index, engine }) => {
+    onStep: ({ index, engine }) => {
       if (index === AWAY && engine === "bft") entered ??= engineOf(AWAY).view;
     },
   });
@@ -146,20 +146,20 @@ it("A producer that enters BFT in a later view than the others asks for that vie
 it("The first leader of BFT makes no block when it has fetched the last block of Raft without its certificate [E2]", () => {
   const cluster = open("raft", { syncLimits: { ...LIMITS, rangeBlocks: 1, pullRanges: 1 } });
   cluster.crash(AWAY);
-  cluster.elect(undefined, 10_000);
+  cluster.awaitLeader(undefined, 10_000);
   const firstView = cluster.status(0).engine.view + 1;
   cluster.propose(0, [0, 1, 2].toSpliced(firstView % PRODUCERS.length, 0, AWAY), "bft");
-  cluster.until("BFT commits", () => cluster.head(0).sets.current.engine === "bft", 15_000);
-  cluster.grow(0, 10);
+  cluster.runUntil("BFT commits", () => cluster.head(0).sets.current.engine === "bft", 15_000);
+  cluster.growChain(0, 10);
   // No more ranges come once it has the last block of Raft.
   const hasLast = (): boolean => cluster.node(AWAY).engine === "bft" || cluster.node(AWAY).replica.ledger.isEngineOver;
   for (const index of cluster.up)
     cluster.intercept(index, (lane, parts, to) => (to === AWAY && lane === "bulk" && hasLast() ? [] : [parts]));
   cluster.start(AWAY);
-  cluster.until("it runs BFT", () => cluster.node(AWAY).engine === "bft", 10_000);
+  cluster.runUntil("it runs BFT", () => cluster.node(AWAY).engine === "bft", 10_000);
   cluster.advance(1_000);
   expect([cluster.status(AWAY).engine.view, cluster.head(AWAY).view]).toEqual([firstView, firstView - 1]);
-  for (const index of cluster.others(AWAY)) cluster.intercept(index, (_, parts) => [parts]);
+  for (const index of cluster.listOtherNodes(AWAY)) cluster.intercept(index, (_, parts) => [parts]);
   takesPart(cluster, "bft");
 });
 
@@ -178,14 +178,14 @@ it("A node that halted for lack of a version goes on with a newer release, acros
     cluster.crash(index);
     cluster.start(index);
   }
-  cluster.elect(undefined, 10_000);
+  cluster.awaitLeader(undefined, 10_000);
   cluster.simulation.proposeVersions(0, { application: newest });
   const halted = () => cluster.status(FOLLOWER).halted;
-  cluster.until("the follower halts", () => halted() !== undefined, 10_000);
+  cluster.runUntil("the follower halts", () => halted() !== undefined, 10_000);
   expect(halted()).toEqual({ code: "VERSION_MISSING", of: "application", version: 2 });
   cluster.crash(FOLLOWER);
   changeEngine(cluster, "bft");
-  cluster.grow(0, 10);
+  cluster.growChain(0, 10);
   cluster.start(FOLLOWER);
   takesPart(cluster, "bft");
 });
@@ -194,7 +194,7 @@ it("The first block of an engine ends the one before it also if it came before i
   const cluster = open("bft");
   const { simulation } = cluster;
   const isLast = ({ id }: { readonly id: string }): boolean => {
-    const place = simulation.oracles.producerSets.known(id);
+    const place = simulation.oracles.producerSets.findSets(id);
     return place?.nextEngine !== undefined;
   };
   // The follower gets the last block of BFT after all others, and hears of no certificate.
@@ -206,14 +206,14 @@ it("The first block of an engine ends the one before it also if it came before i
     return isHeld || message?.kind === "quorum" || message?.kind === "certificate" ? [] : [parts];
   };
   for (const index of PRODUCERS)
-    cluster.node(index).hostile = { index, garbles: true, instead, healed: () => undefined };
+    cluster.node(index).hostile = { index, garbles: true, rewriteFrame: instead, onHeal: () => undefined };
   cluster.propose(0, PRODUCERS, "raft");
   const runs = (index: number): boolean => cluster.node(index).engine === "raft";
-  cluster.until("the producers run raft", () => PRODUCERS.every(runs), 15_000);
+  cluster.runUntil("the producers run raft", () => PRODUCERS.every(runs), 15_000);
   cluster.commit(0, 3);
   cluster.advance(1_000);
   isQuiet = true;
-  cluster.until("the follower does, too", () => runs(FOLLOWER), 10_000);
+  cluster.runUntil("the follower does, too", () => runs(FOLLOWER), 10_000);
 });
 
 it("A follower that learns of an engine's end from the next one's first block keeps that block [E2]", () => {
@@ -227,7 +227,7 @@ it("A follower that learns of an engine's end from the next one's first block ke
   };
   for (const index of PRODUCERS) cluster.intercept(index, instead);
   cluster.propose(0, PRODUCERS, "raft");
-  cluster.until("the follower runs raft", () => cluster.node(FOLLOWER).engine === "raft", 15_000);
+  cluster.runUntil("the follower runs raft", () => cluster.node(FOLLOWER).engine === "raft", 15_000);
   const { best, committed } = cluster.node(FOLLOWER).replica.ledger;
   expect(best.height).toBeGreaterThan(committed.height);
 });

@@ -5,7 +5,7 @@ import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engin
 import type { BlockNode } from "../../../../chain/forkDatabase.ts";
 import { headerMessage } from "../../../../chain/block/header.ts";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
-import { voteDigest } from "../../../../consensus/bft/messages.ts";
+import { hashVote } from "../../../../consensus/bft/messages.ts";
 import { encodeHello } from "../../../../consensus/messages.ts";
 import { Cluster, misbehave } from "../../../../tools/sim/scenarios/cluster.ts";
 import { readWire } from "../../../../tools/sim/oracles/wire.ts";
@@ -19,7 +19,7 @@ const CHANGES = ENGINE_NAMES.flatMap((from) =>
 
 function awaitEngine(cluster: Cluster, engine: EngineName): void {
   const runs = (): boolean => cluster.up.every((index) => cluster.node(index).engine === engine);
-  cluster.until(`all nodes run ${engine}`, runs, 15_000);
+  cluster.runUntil(`all nodes run ${engine}`, runs, 15_000);
 }
 
 /** Waits until another node than its producer has the last block of an engine, and nobody knows that it is irreversible. */
@@ -30,7 +30,7 @@ function awaitLast(cluster: Cluster): BlockNode {
     return head.setsAfter.successor === undefined || isOwn ? undefined : head;
   };
   const found = (): BlockNode | undefined => cluster.up.map(lastAt).find((each) => each !== undefined);
-  cluster.until("the last block of the engine arrives", () => found() !== undefined, 10_000);
+  cluster.runUntil("the last block of the engine arrives", () => found() !== undefined, 10_000);
   return found() as BlockNode;
 }
 
@@ -63,7 +63,7 @@ describe("another engine commits from a block on", () => {
     awaitEngine(cluster, to);
     const height = cluster.height(0);
     cluster.submit(0, 1);
-    cluster.until("the next block is irreversible", () => cluster.height(0) > height, 200);
+    cluster.runUntil("the next block is irreversible", () => cluster.height(0) > height, 200);
     expect(cluster.up.map((index) => cluster.node(index).life)).toEqual(lives);
   });
 
@@ -72,13 +72,13 @@ describe("another engine commits from a block on", () => {
     (from, to) => {
       const cluster = open(from);
       cluster.commit(0, 3);
-      const others = cluster.others(cluster.leader, 4);
+      const others = cluster.listOtherNodes(cluster.leader, 4);
       const at = others[0] as number;
       cluster.propose(at, [...others, 4], to);
       awaitEngine(cluster, to);
       const height = cluster.height(at);
       cluster.submit(at, 1);
-      cluster.until("the next block is irreversible", () => cluster.height(at) > height, 200);
+      cluster.runUntil("the next block is irreversible", () => cluster.height(at) > height, 200);
     },
   );
 
@@ -92,8 +92,8 @@ describe("another engine commits from a block on", () => {
       awaitLast(cluster);
       const slow = 4;
       cluster.node(slow).fillDisk(2_000);
-      const others = cluster.others(slow);
-      cluster.until("the others go on", () => others.every((index) => cluster.node(index).engine === to), 1_500);
+      const others = cluster.listOtherNodes(slow);
+      cluster.runUntil("the others go on", () => others.every((index) => cluster.node(index).engine === to), 1_500);
       cluster.advance(500);
       expect(cluster.node(slow).engine).toBe(from);
       awaitEngine(cluster, to);
@@ -108,7 +108,7 @@ describe("another engine commits from a block on", () => {
     awaitEngine(cluster, to);
     cluster.submit(0, 3);
     cluster.settle();
-    expect(cluster.producers(0)).toEqual([2, 3, 4, 5, 6, 7]);
+    expect(cluster.listProducers(0)).toEqual([2, 3, 4, 5, 6, 7]);
   });
 
   it.each(CHANGES)("%s gives way to %s although nobody counts the votes for its last block [E1]", (from, to) => {
@@ -134,12 +134,12 @@ describe("another engine commits from a block on", () => {
     (behaviour) => {
       const cluster = open("bft", 1, 1);
       const [byzantine] = cluster.simulation.byzantineNodes.map(({ index }) => index) as [number];
-      const honest = cluster.others(byzantine);
+      const honest = cluster.listOtherNodes(byzantine);
       misbehave(cluster, byzantine, behaviour);
       cluster.submit(honest[0] as number, 3);
       cluster.propose(honest[0] as number, honest, "raft");
       const runs = (): boolean => honest.every((index) => cluster.node(index).engine === "raft");
-      cluster.until("all others run raft", runs, 30_000);
+      cluster.runUntil("all others run raft", runs, 30_000);
       cluster.submit(honest[0] as number, 3);
       cluster.advance(1_000);
       cluster.crash(byzantine);
@@ -155,12 +155,12 @@ it("A node takes no block that another one has only prepared under BFT for an ir
   awaitEngine(cluster, "raft");
   const { oracles, keys, genesis } = cluster.simulation;
   // Four producers have prepared this block, and then another one in its place.
-  const { header } = oracles.block(oracles.finality.idAt(2) as string);
+  const { header } = oracles.getBlock(oracles.finality.getBlockId(2) as string);
   const headerBytes = headerMessage.encode({ ...header, time: header.time + 1 });
   const certified = { view: header.view, height: 2, id: sha256Hex(headerBytes) };
   const signatures = genesis.configuration.producers.map((key, signer) => ({
     signer,
-    signature: keys.sign(key, voteDigest(genesis.chainId, false, certified)),
+    signature: keys.sign(key, hashVote(genesis.chainId, false, certified)),
   }));
   const certificate = encodeQuorumCertificate(false, headerBytes, signatures);
   const late = cluster.scriptPeer(4);
@@ -173,7 +173,7 @@ it("A node takes no block that another one has only prepared under BFT for an ir
     certificate,
     locator: [{ height: 1, id: header.parent }],
   };
-  late.say(0, "chain", encodeHello(hello));
+  late.sendFrame(0, "chain", encodeHello(hello));
   cluster.advance(100);
   expect(late.closed).toEqual([]);
 });

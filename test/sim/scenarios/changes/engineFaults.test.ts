@@ -16,7 +16,7 @@ const open = (engine: EngineName, producers: number, followers: number): Cluster
 
 function awaitEngine(cluster: Cluster, engine: EngineName): void {
   const runs = (): boolean => cluster.up.every((index) => cluster.node(index).engine === engine);
-  cluster.until(`all nodes run ${engine}`, runs, 5_000);
+  cluster.runUntil(`all nodes run ${engine}`, runs, 5_000);
 }
 
 /** Lets only the BFT leader hear that a quorum has prepared its next block. The next leader does not get that block. */
@@ -44,7 +44,7 @@ describe.each(CHANGES)("%s gives way to %s", (from, to) => {
     const cluster = open(from, 1, 4);
     const next = [1, 2, 3, 4];
     cluster.propose(0, next, to);
-    cluster.until("the proposal arrives", () => cluster.head(1).setsAfter.next !== undefined, 10_000);
+    cluster.runUntil("the proposal arrives", () => cluster.head(1).setsAfter.next !== undefined, 10_000);
     // The others look for a leader in the meantime. They must not stay views ahead of it.
     cluster.part([0], next);
     cluster.advance(10_000);
@@ -67,28 +67,28 @@ describe.each(CHANGES)("%s gives way to %s", (from, to) => {
     const cluster = open(from, 4, 1);
     cluster.settle();
     const away = cluster.leader;
-    const others = cluster.others(away);
+    const others = cluster.listOtherNodes(away);
     if (from === "bft") prepareAlone(cluster, away);
-    else cluster.cutOff(away);
+    else cluster.isolate(away);
     cluster.submit(away, 1);
     cluster.advance(50);
-    cluster.cutOff(away);
+    cluster.isolate(away);
     const own = cluster.head(away);
     if (from === "bft") expect(readBftRecord(cluster.node(away).disk.record as Uint8Array).committed?.id).toBe(own.id);
     cluster.propose(others[0] as number, [0, 1, 2, 3], to);
-    cluster.until(`the others run ${to}`, () => others.every((index) => cluster.node(index).engine === to), 20_000);
+    cluster.runUntil(`the others run ${to}`, () => others.every((index) => cluster.node(index).engine === to), 20_000);
     cluster.heal();
     awaitEngine(cluster, to);
     cluster.commit(away, 3);
     cluster.settle();
-    expect(cluster.simulation.oracles.finality.idAt(own.height)).not.toBe(own.id);
+    expect(cluster.simulation.oracles.finality.getBlockId(own.height)).not.toBe(own.id);
   });
 
   it.each(Object.entries(STAGES))("All nodes lose power as soon as one has %s, and go on", (stage, isReached) => {
     const cluster = open(from, 4, 1);
     cluster.submit(0, 3);
     cluster.propose(0, [0, 1, 2, 3], to);
-    cluster.until(`a node has ${stage}`, () => isReached(cluster, to), 10_000);
+    cluster.runUntil(`a node has ${stage}`, () => isReached(cluster, to), 10_000);
     for (const index of cluster.up) cluster.crash(index);
     cluster.startAll();
     awaitEngine(cluster, to);

@@ -6,20 +6,20 @@ import { describe, expect, it } from "vitest";
 import type { Block } from "../../../../chain/block/block.ts";
 import type { EngineName } from "../../../../chain/producers/engineName.ts";
 import { certificateMessage } from "../../../../consensus/certificate.ts";
-import { ackOf } from "../../../../consensus/leading/ackTable.ts";
-import { contentDigest, encodeCertificatePayload } from "../../../../consensus/messages.ts";
-import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { toAckContent } from "../../../../consensus/leading/ackTable.ts";
+import { hashSignedContent, encodeCertificatePayload } from "../../../../consensus/messages.ts";
+import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 const FOLLOWER = 4;
 const CHANGING = { changes: "proposed" } as const;
 
 function changeEngine(cluster: Cluster, producers: readonly number[], engine: EngineName): void {
-  cluster.elect(undefined, 10_000);
+  cluster.awaitLeader(undefined, 10_000);
   cluster.propose(cluster.leader, producers, engine);
   const isChanged = (): boolean => cluster.up.every((index) => cluster.node(index).engine === engine);
-  cluster.until(`all nodes run ${engine}`, isChanged, 15_000);
-  cluster.grow(cluster.elect(undefined, 10_000), 3);
+  cluster.runUntil(`all nodes run ${engine}`, isChanged, 15_000);
+  cluster.growChain(cluster.awaitLeader(undefined, 10_000), 3);
 }
 
 /** Three producers become four under BFT while one node is down. Their last leader turns into a Byzantine producer. */
@@ -29,20 +29,20 @@ function missChange(engine: EngineName, who: "follower" | "producer") {
   cluster.commit(leader, 2);
   cluster.settle();
   cluster.advance(1_000);
-  const away = who === "follower" ? FOLLOWER : (cluster.others(leader)[0] as number);
+  const away = who === "follower" ? FOLLOWER : (cluster.listOtherNodes(leader)[0] as number);
   const known = cluster.head(away).block;
   cluster.crash(away);
   changeEngine(cluster, [0, 1, 2, 3], "bft");
   // The leader goes on in its own view, of which the node has a true certificate.
   const { blockMaker } = cluster;
-  const first = blockMaker.block(known, known.header.view, leader);
-  const child = blockMaker.block(first, known.header.view, leader);
-  const second = blockMaker.changed(child, { irreversibleHeight: first.header.height }, leader);
+  const first = blockMaker.makeBlock(known, known.header.view, leader);
+  const child = blockMaker.makeBlock(first, known.header.view, leader);
+  const second = blockMaker.withHeaderFields(child, { irreversibleHeight: first.header.height }, leader);
   return { cluster, away, byzantine: cluster.scriptPeer(leader), first, second };
 }
 
 function certificateOf({ simulation }: Cluster, { id, header, headerBytes }: Block, signers: readonly number[]) {
-  const digest = contentDigest(simulation.genesis.chainId, ackOf({ ...header, id }));
+  const digest = hashSignedContent(simulation.genesis.chainId, toAckContent({ ...header, id }));
   const acks = signers.map((index) => {
     const { key } = simulation.node(index);
     return { signer: key, position: 0, signature: simulation.keys.sign(key, digest) };
@@ -58,10 +58,10 @@ describe.each([
 ] as const)("%s has given way to BFT while a %s was down", (engine, who) => {
   it("The word of its last leader makes nothing irreversible, even after a restart without other neighbours [S9]", () => {
     const { cluster, away, byzantine, first, second } = missChange(engine, who);
-    cluster.cutOff(away);
+    cluster.isolate(away);
     cluster.start(away);
     byzantine.connect(away);
-    for (const block of [first, second]) byzantine.say(away, "chain", blockFrame(block));
+    for (const block of [first, second]) byzantine.sendFrame(away, "chain", encodeBlockFrame(block));
     cluster.advance(5_000);
     expect(cluster.head(away).id).toBe(second.id);
     cluster.simulation.restart(away);
@@ -77,17 +77,17 @@ describe.each([
       const { cluster, away, byzantine, first } = missChange(engine, who);
       // The Byzantine producer leads this view under VSR, too.
       const view = first.header.view + 3_000_000;
-      const block = cluster.blockMaker.changed(first, { view }, byzantine.index);
+      const block = cluster.blockMaker.withHeaderFields(first, { view }, byzantine.index);
       cluster.start(away);
       byzantine.connect(away);
       // The forgery comes before every hello, and again after each step up to the change of the engine.
       const hasChanged = (): boolean => {
         const content = { view, round: 1, irreversibleHeight: 0, height: 0, id: first.id };
-        if (sent === "Blocks") byzantine.say(away, "chain", blockFrame(block));
-        else byzantine.signed(away, { kind: engine === "raft" ? "heartbeat" : "commitNotice", content });
+        if (sent === "Blocks") byzantine.sendFrame(away, "chain", encodeBlockFrame(block));
+        else byzantine.sendSigned(away, { kind: engine === "raft" ? "heartbeat" : "commitNotice", content });
         return cluster.node(away).engine === "bft";
       };
-      cluster.until("the node runs BFT", hasChanged, 10_000);
+      cluster.runUntil("the node runs BFT", hasChanged, 10_000);
       cluster.advance(3_000);
       expect(cluster.status(away).engine.view).toBeLessThan(100);
       if (who === "producer") cluster.commit(away);
@@ -97,18 +97,18 @@ describe.each([
   it("A certificate of the former majority counts for nothing once an honest neighbour has said hello [J3]", () => {
     const { cluster, away, byzantine, first } = missChange(engine, who);
     cluster.start(away);
-    cluster.until(
+    cluster.runUntil(
       "a hello has come",
       () => cluster.status(away).peers.some(({ height }) => height !== undefined),
       5_000,
     );
     byzantine.connect(away);
-    byzantine.say(away, "chain", blockFrame(first));
+    byzantine.sendFrame(away, "chain", encodeBlockFrame(first));
     // A producer that was down would give the second ack itself.
-    const accomplice = who === "producer" ? away : (cluster.others(byzantine.index)[0] as number);
+    const accomplice = who === "producer" ? away : (cluster.listOtherNodes(byzantine.index)[0] as number);
     byzantine.unicast(away, "urgent", certificateOf(cluster, first, [byzantine.index, accomplice]));
     cluster.settle();
-    expect(cluster.node(away).disk.everHeld(first.id)).toBe(false);
+    expect(cluster.node(away).disk.wasEverStored(first.id)).toBe(false);
   });
 });
 
@@ -123,7 +123,7 @@ describe.each([
   it("A loss that is confirmed in an empty directory keeps the producer out until all others have answered [S13]", () => {
     const cluster = Cluster.open(producers.length, { ...CHANGING, engine: from });
     changeEngine(cluster, producers, to);
-    const [loser, silent] = cluster.others(cluster.leader) as [number, number];
+    const [loser, silent] = cluster.listOtherNodes(cluster.leader) as [number, number];
     for (const index of [loser, silent]) cluster.crash(index);
     cluster.damageDisk(loser, "replaced");
     cluster.start(loser);
@@ -134,10 +134,10 @@ describe.each([
     // The others have to open a later view, and under BFT several.
     const isBack = (): boolean => cluster.status(loser).engine.status !== "recovering";
     for (let views = 0; views < 4 && !isBack(); views++) {
-      const leader = cluster.elect(undefined, 30_000);
+      const leader = cluster.awaitLeader(undefined, 30_000);
       cluster.stop(leader);
       cluster.start(leader);
-      cluster.commit(cluster.elect(undefined, 30_000));
+      cluster.commit(cluster.awaitLeader(undefined, 30_000));
       cluster.advance(2_000);
     }
     expect(isBack()).toBe(true);
@@ -156,7 +156,7 @@ it("A backup from the time of BFT is noticed by the Raft promises that were retu
   cluster.settle();
   // No certificate that the producer sees again has its ack.
   cluster.crash(restored);
-  cluster.grow(cluster.elect(restored, 10_000), 3);
+  cluster.growChain(cluster.awaitLeader(restored, 10_000), 3);
   cluster.damageDisk(restored, "backup");
   cluster.start(restored);
   cluster.advance(10_000);

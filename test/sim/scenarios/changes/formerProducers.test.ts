@@ -6,11 +6,11 @@
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { sha256Hex } from "../../../../base/hash.ts";
-import { type BlockRef, headerMessage, refOf } from "../../../../chain/block/header.ts";
+import { type BlockRef, headerMessage, toBlockRef } from "../../../../chain/block/header.ts";
 import type { SnapshotRoot } from "../../../../chain/snapshot.ts";
 import { RULES_VERSION } from "../../../../chain/versions.ts";
-import { encodeQuorumCertificate, timeoutEntry } from "../../../../consensus/bft/certificates.ts";
-import { viewChangeDigest } from "../../../../consensus/bft/messages.ts";
+import { encodeQuorumCertificate, encodeTimeoutEntry } from "../../../../consensus/bft/certificates.ts";
+import { hashViewChange } from "../../../../consensus/bft/messages.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
 import {
   decodePayload,
@@ -20,15 +20,15 @@ import {
   type SignedContent,
 } from "../../../../consensus/messages.ts";
 import { SnapshotServer } from "../../../../consensus/replica/catchUp/snapshotServer.ts";
-import { rootDigest, signedRootMessage } from "../../../../consensus/snapshotProof.ts";
+import { hashSnapshotRoot, signedRootMessage } from "../../../../consensus/snapshotProof.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import type { Lane } from "../../../../net/types.ts";
-import { certificateBy } from "../../../../tools/sim/oracles/lightClient.ts";
+import { signCertificate } from "../../../../tools/sim/oracles/lightClient.ts";
 import type { HostileNode } from "../../../../tools/sim/byzantine/hostile.ts";
 import { readWire } from "../../../../tools/sim/oracles/wire.ts";
-import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { CHAINS_HEARD_MS } from "../../../../consensus/replica/constants.ts";
-import { Cluster, type ClusterOptions, toolkitOf } from "../../../../tools/sim/scenarios/cluster.ts";
+import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { CHAIN_PROOF_WAIT_MS } from "../../../../consensus/replica/constants.ts";
+import { Cluster, type ClusterOptions, createToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
 import type { ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
 import { SnapshotDisk } from "../../../../tools/sim/world/snapshots.ts";
 
@@ -38,13 +38,13 @@ const HONEST = [1, 2, 3];
 function grown(options: ClusterOptions = {}): { readonly cluster: Cluster; readonly byzantine: ScriptedPeer } {
   const cluster = Cluster.open(1, { engine: "bft", followers: 3, changes: "proposed", ...options });
   for (let i = 0; i < 5; i++) cluster.commit(0);
-  cluster.change(0, [0, 1, 2, 3], 60_000);
+  cluster.changeProducers(0, [0, 1, 2, 3], 60_000);
   for (let i = 0; i < 10; i++) cluster.commit(1);
   cluster.settle();
   const byzantine = cluster.scriptPeer(0);
   for (const to of HONEST) {
     byzantine.connect(to);
-    byzantine.answerStart(to);
+    byzantine.answerStartupRequest(to);
   }
   return { cluster, byzantine };
 }
@@ -56,10 +56,10 @@ function forged(
   fields: { readonly view?: number },
 ): { readonly ref: BlockRef; readonly bytes: Uint8Array } {
   const { oracles } = cluster.simulation;
-  const { header } = oracles.block(oracles.finality.idAt(1) as string);
+  const { header } = oracles.getBlock(oracles.finality.getBlockId(1) as string);
   const headerBytes = headerMessage.encode({ ...header, time: header.time + 1, ...fields });
   const ref = { view: fields.view ?? header.view, height: 1, id: sha256Hex(headerBytes) };
-  const { signature } = toolkitOf(cluster, 0).vote(commit, ref);
+  const { signature } = createToolkit(cluster, 0).signVote(commit, ref);
   return { ref, bytes: encodeQuorumCertificate(commit, headerBytes, [{ signer: 0, signature }]) };
 }
 
@@ -80,7 +80,7 @@ function goesOn(cluster: Cluster, meanwhile = (): void => undefined): void {
       meanwhile();
       return finality.height > before;
     };
-    cluster.until("the transaction is committed", isCommitted, 60_000);
+    cluster.runUntil("the transaction is committed", isCommitted, 60_000);
   }
 }
 
@@ -110,7 +110,7 @@ describe("former producers under BFT", () => {
     byzantine.connect(newcomer);
     byzantine.unicast(newcomer, "urgent", encodeCertificatePayload(forged(cluster, true, {}).bytes));
     const { finality } = cluster.simulation.oracles;
-    cluster.until("it has caught up", () => cluster.height(newcomer) >= finality.height, 30_000);
+    cluster.runUntil("it has caught up", () => cluster.height(newcomer) >= finality.height, 30_000);
   });
 
   it("They cannot prevent the next view with view changes that report a false certificate", () => {
@@ -121,7 +121,7 @@ describe("former producers under BFT", () => {
       if (asked.has(view)) return;
       asked.add(view);
       const { ref, bytes } = forged(cluster, false, { view: view - 1 });
-      for (const to of HONEST) byzantine.signed(to, { kind: "viewChange", content: { view, highQc: ref } }, bytes);
+      for (const to of HONEST) byzantine.sendSigned(to, { kind: "viewChange", content: { view, highQc: ref } }, bytes);
     });
     expect(asked.size).toBeGreaterThan(2);
   });
@@ -142,11 +142,11 @@ describe("former producers under BFT", () => {
     const reports = [0, 1, 2].map((signer) => {
       const highQc = signer === 0 ? ref : (lastCommitted as BlockRef);
       const key = cluster.node(signer).key;
-      return { signer, highQc, signature: keys.sign(key, viewChangeDigest(genesis.chainId, { view: next, highQc })) };
+      return { signer, highQc, signature: keys.sign(key, hashViewChange(genesis.chainId, { view: next, highQc })) };
     });
-    const entry = timeoutEntry(next, reports, bytes);
-    const block = toolkitOf(cluster, 0).emptyChild(parent, next, {}, { entry });
-    for (const to of HONEST) byzantine.say(to, "chain", blockFrame(block));
+    const entry = encodeTimeoutEntry(next, reports, bytes);
+    const block = createToolkit(cluster, 0).makeEmptyChild(parent, next, {}, { entry });
+    for (const to of HONEST) byzantine.sendFrame(to, "chain", encodeBlockFrame(block));
     cluster.advance(500);
     for (const index of HONEST) expect(recordOf(cluster, index).lastPrepared?.id).not.toBe(block.id);
     goesOn(cluster);
@@ -157,25 +157,25 @@ describe("former producers under BFT", () => {
     const { simulation } = cluster;
     const made: SnapshotRoot[] = [];
     simulation.listeners.push({
-      stepped: (_, input) => {
+      onStep: (_, input) => {
         if (input.kind === "snapshotMade") made.push(input.root);
       },
     });
     cluster.startAll();
     // Node 0 alone signs a snapshot while it commits alone, and tells nobody.
     cluster.intercept(0, withoutSnapshotRoot);
-    cluster.elect();
+    cluster.awaitLeader();
     while (made.length < 4) {
       cluster.commit(0);
       cluster.advance(500);
     }
-    cluster.change(0, [0, 1, 2, 3], 60_000);
+    cluster.changeProducers(0, [0, 1, 2, 3], 60_000);
     const byzantine = cluster.scriptPeer(0);
     const root = { ...(made[0] as SnapshotRoot), root: "ab".repeat(32) };
-    const signature = toolkitOf(cluster, 0).sign(rootDigest(simulation.genesis.chainId, root));
+    const signature = createToolkit(cluster, 0).sign(hashSnapshotRoot(simulation.genesis.chainId, root));
     for (const to of HONEST) {
       byzantine.connect(to);
-      byzantine.answerStart(to);
+      byzantine.answerStartupRequest(to);
       byzantine.unicast(to, "urgent", encodeSnapshotRoot({ root, signatures: [{ signer: byzantine.key, signature }] }));
     }
     cluster.advance(60_000);
@@ -204,7 +204,7 @@ describe("former producers under BFT", () => {
     cluster.crash(1);
     const { view } = recordOf(cluster, 1);
     cluster.start(1);
-    cluster.until("its view change is on disk", () => recordOf(cluster, 1).viewChangeSent > view, 10_000);
+    cluster.runUntil("its view change is on disk", () => recordOf(cluster, 1).viewChangeSent > view, 10_000);
     cluster.crash(1);
     const changing = { ...recordOf(cluster, 1), highQc: ref, highQcBytes: bytes };
     cluster.node(1).disk.loseRecord(bftRecordMessage.encode(changing));
@@ -243,9 +243,9 @@ function foundedAlone(rules: number, snapshotsEveryMs: number): Cluster {
     syncLimits: LIMITS,
   });
   cluster.crash(NEWCOMER);
-  cluster.grow(0, 40);
+  cluster.growChain(0, 40);
   cluster.advance(61_000);
-  cluster.grow(0, 20);
+  cluster.growChain(0, 20);
   cluster.settle();
   cluster.advance(3_000);
   return cluster;
@@ -256,13 +256,13 @@ function falseSnapshot(cluster: Cluster): SnapshotDisk {
   const { oracles, genesis } = cluster.simulation;
   const { disk, stateDisk, key } = cluster.node(0);
   const { height } = stateDisk;
-  const id = oracles.finality.idAt(height) as string;
+  const id = oracles.finality.getBlockId(height) as string;
   const state = stateDisk.copy();
   state.apply({ height, id, changes: [{ key: FALSE_KEY, value: Uint8Array.of(1) }], blocks: [] });
   const made = new SnapshotDisk().make({ height, id, changes: [], blocks: [] }, disk, state, 60_000);
   const root = made.newest as SnapshotRoot;
-  const signature = toolkitOf(cluster, 0).sign(rootDigest(genesis.chainId, root));
-  made.proven(height, signedRootMessage.encode({ root, signatures: [{ signer: key, signature }] }));
+  const signature = createToolkit(cluster, 0).sign(hashSnapshotRoot(genesis.chainId, root));
+  made.onProven(height, signedRootMessage.encode({ root, signatures: [{ signer: key, signature }] }));
   return made;
 }
 
@@ -272,8 +272,8 @@ function joinsBeside(cluster: Cluster, made: SnapshotDisk): void {
   const byzantine = cluster.scriptPeer(0);
   const toNeighbour = (_: string, __: string, payload: Uint8Array) => void byzantine.unicast(NEWCOMER, "bulk", payload);
   const server = new SnapshotServer(
-    made.store(600_000, 20, () => false),
-    { toNeighbour },
+    made.openStore(600_000, 20, () => false),
+    { sendToNeighbour: toNeighbour },
   );
   cluster.start(NEWCOMER);
   byzantine.connect(NEWCOMER);
@@ -288,7 +288,7 @@ function joinsBeside(cluster: Cluster, made: SnapshotDisk): void {
     }
     cluster.advance(10);
   }
-  expect(cluster.node(NEWCOMER).stateDisk.reader().get(FALSE_KEY)).toBeUndefined();
+  expect(cluster.node(NEWCOMER).stateDisk.createReader().get(FALSE_KEY)).toBeUndefined();
   expect(isThere()).toBe(true);
 }
 
@@ -296,8 +296,8 @@ it("A new node accepts no state that only former producers have signed", () => {
   // Under the first rules, no header shows that a state is false.
   const cluster = foundedAlone(1, 600_000);
   const made = falseSnapshot(cluster);
-  cluster.change(0, [0, 1, 2, 3], 60_000);
-  cluster.grow(1, 30);
+  cluster.changeProducers(0, [0, 1, 2, 3], 60_000);
+  cluster.growChain(1, 30);
   cluster.settle();
   joinsBeside(cluster, made);
 });
@@ -306,7 +306,7 @@ it("A new node takes another snapshot after one that the producers have signed a
   const cluster = foundedAlone(RULES_VERSION, 30_000);
   const told: string[] = [];
   cluster.simulation.listeners.push({
-    stepped: (_, input) => {
+    onStep: (_, input) => {
       if (input.kind === "snapshotFalse") told.push(input.why);
     },
   });
@@ -330,11 +330,11 @@ it.each([
 ] as const)("%s: A %s of view %i from a former producer stops nobody", (engine, kind, view) => {
   const cluster = Cluster.open(4, { engine, changes: "proposed" });
   cluster.commit(0);
-  cluster.change(0, [0, 1, 2]);
+  cluster.changeProducers(0, [0, 1, 2]);
   for (let i = 0; i < 5; i++) cluster.commit(1);
   cluster.settle();
   // In the first seconds of its links a node believes no long leap of views, whoever asks for it [E3].
-  cluster.advance(2 * CHAINS_HEARD_MS);
+  cluster.advance(2 * CHAIN_PROOF_WAIT_MS);
   const former = cluster.scriptPeer(3);
   for (const to of [0, 1, 2]) {
     former.connect(to);
@@ -348,7 +348,7 @@ it.each([
       heartbeatReply: { view, round: 1 },
       doViewChange: { view, head, incarnations: [], primary: key, config: cluster.head(to).setsAfter.hash },
     };
-    former.signed(to, { kind, content: contents[kind] } as never);
+    former.sendSigned(to, { kind, content: contents[kind] } as never);
   }
   // A node drops the messages of a closed link whose signatures it has not checked yet.
   cluster.advance(100);
@@ -360,7 +360,7 @@ it.each([
     // Another leader takes no harm either.
     const leader = cluster.leader;
     cluster.crash(leader);
-    cluster.elect(leader, 20_000);
+    cluster.awaitLeader(leader, 20_000);
     cluster.commit(cluster.leader);
   } catch (thrown) {
     error = thrown;
@@ -371,16 +371,16 @@ it.each([
 it("Under Raft a linearizable read does not depend on a former producer", () => {
   const cluster = Cluster.open(4, { changes: "proposed" });
   cluster.commit(0);
-  cluster.change(0, [0, 1, 2]);
+  cluster.changeProducers(0, [0, 1, 2]);
   for (let i = 0; i < 5; i++) cluster.commit(1);
   cluster.settle();
-  const [reader] = cluster.others(cluster.leader, 3) as [number];
+  const [reader] = cluster.listOtherNodes(cluster.leader, 3) as [number];
   const former = cluster.scriptPeer(3);
-  cluster.cutOff(reader);
+  cluster.isolate(reader);
   cluster.commit(cluster.leader, 3);
   cluster.advance(1_000);
   former.connect(reader);
-  former.signed(reader, {
+  former.sendSigned(reader, {
     kind: "heartbeat",
     content: { view: cluster.status(reader).engine.view + 1, round: 1, irreversibleHeight: 0 },
   });
@@ -414,17 +414,17 @@ it.each([
   for (let i = 0; i < 3; i++) cluster.commit(0);
   cluster.propose(0, present, to);
   const isSwitched = (): boolean => present.every((index) => cluster.node(index).engine === to);
-  cluster.until("others commit by another engine", isSwitched, 15_000);
+  cluster.runUntil("others commit by another engine", isSwitched, 15_000);
   cluster.commit(4, 3);
   cluster.settle();
   for (const index of [1, 2, 3]) cluster.crash(index);
   const former = cluster.scriptPeer(0);
   const { oracles, keys, genesis } = cluster.simulation;
-  const { header } = oracles.block(oracles.finality.idAt(2) as string);
+  const { header } = oracles.getBlock(oracles.finality.getBlockId(2) as string);
   const { view } = cluster.status(4).engine;
   for (const each of [header.view, view + 1, 1_000_000]) {
     const other = { ...header, view: each, time: header.time + 1 };
-    const bytes = certificateBy(genesis, other, genesis.configuration.producers, (key, digest) =>
+    const bytes = signCertificate(genesis, other, genesis.configuration.producers, (key, digest) =>
       keys.sign(key, digest),
     );
     for (const index of present) {
@@ -448,29 +448,29 @@ describe.each([
   it("a removed leader that does not hand over cannot hold its view by heartbeats [P3]", () => {
     const cluster = Cluster.open(4, { engine: from, changes: "proposed" });
     const removed = cluster.leader;
-    const staying = cluster.others(removed);
+    const staying = cluster.listOtherNodes(removed);
     const { ledger } = cluster.node(removed).replica;
     cluster.simulation.corrupt(cluster.node(removed));
-    const instead: HostileNode["instead"] = (lane, parts) => {
+    const instead: HostileNode["rewriteFrame"] = (lane, parts) => {
       const isLeaving = lane === "urgent" && !ledger.isVoter(cluster.node(removed).key);
       return isLeaving && "signer" in readWire(lane, parts) ? [] : [parts];
     };
-    cluster.node(removed).hostile = { index: removed, garbles: true, instead, healed: () => undefined };
+    cluster.node(removed).hostile = { index: removed, garbles: true, rewriteFrame: instead, onHeal: () => undefined };
     cluster.propose(removed, staying, to);
     const isOut = (index: number): boolean => !cluster.node(index).replica.ledger.isVoter(cluster.node(removed).key);
-    cluster.until("the change has ended", () => staying.every(isOut), 10_000);
+    cluster.runUntil("the change has ended", () => staying.every(isOut), 10_000);
     const { view, height, id } = cluster.node(staying[0] as number).replica.ledger.committed;
-    const toolkit = toolkitOf(cluster, removed);
+    const toolkit = createToolkit(cluster, removed);
     const written = cluster.write(staying[0] as number, "afterwards");
     for (let round = 1_000; round < 1_050; round++) {
       const said =
         to === "vsr"
-          ? toolkit.signed({ kind: "commitNotice", content: { view, round, height, id } })
-          : toolkit.signed({ kind: "heartbeat", content: { view, round, irreversibleHeight: height } });
-      for (const index of staying) toolkit.tell(index, "urgent", said);
+          ? toolkit.signMessage({ kind: "commitNotice", content: { view, round, height, id } })
+          : toolkit.signMessage({ kind: "heartbeat", content: { view, round, irreversibleHeight: height } });
+      for (const index of staying) toolkit.sendPayload(index, "urgent", said);
       cluster.advance(100);
     }
-    expect(cluster.placeOf(written)).toBeDefined();
+    expect(cluster.findPosition(written)).toBeDefined();
   });
 });
 
@@ -479,18 +479,18 @@ describe("A Byzantine producer that was removed when BFT gave way to VSR [P3]", 
   function withByzantine(forgery: (cluster: Cluster, to: number) => SignedContent) {
     const cluster = Cluster.open(4, { engine: "bft", changes: "proposed" });
     cluster.propose(1, HONEST, "vsr");
-    cluster.until("all run VSR", () => HONEST.every((index) => cluster.node(index).engine === "vsr"), 15_000);
+    cluster.runUntil("all run VSR", () => HONEST.every((index) => cluster.node(index).engine === "vsr"), 15_000);
     cluster.commit(1);
     const byzantine = cluster.scriptPeer(0);
     const until = (what: string, holds: () => boolean): void => {
       const forgeries = (): boolean => {
         for (const to of cluster.up) {
           byzantine.connect(to);
-          byzantine.signed(to, forgery(cluster, to));
+          byzantine.sendSigned(to, forgery(cluster, to));
         }
         return holds();
       };
-      cluster.until(what, forgeries, 3_000);
+      cluster.runUntil(what, forgeries, 3_000);
     };
     return { cluster, byzantine, until };
   }
@@ -499,7 +499,7 @@ describe("A Byzantine producer that was removed when BFT gave way to VSR [P3]", 
     const { cluster, until } = withByzantine((at, to) => {
       const incarnations = HONEST.map((index) => ({ replica: at.node(index).key, number: 1 }));
       const { view } = at.status(to).engine;
-      const [head, primary] = [refOf(at.head(to)), at.node(to).key];
+      const [head, primary] = [toBlockRef(at.head(to)), at.node(to).key];
       return {
         kind: "doViewChange",
         content: { view, head, incarnations, primary, config: at.head(to).setsAfter.hash },
@@ -507,7 +507,7 @@ describe("A Byzantine producer that was removed when BFT gave way to VSR [P3]", 
     });
     cluster.crash(cluster.leader);
     const written = cluster.write(cluster.up[0] as number, "afterwards");
-    until("the others go on", () => cluster.placeOf(written) !== undefined);
+    until("the others go on", () => cluster.findPosition(written) !== undefined);
   });
 
   it("cannot tell a replica that has lost its record what it has promised", () => {

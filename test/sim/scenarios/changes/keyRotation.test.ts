@@ -1,6 +1,6 @@
 /** A running producer replaces its own key (docs/design/protocol.md, section 4, "Key rotation"). */
 import { describe, expect, it } from "vitest";
-import { seededRandom } from "../../../../base/random.ts";
+import { createSeededRandom } from "../../../../base/random.ts";
 import type { EngineName } from "../../../../chain/producers/engineName.ts";
 import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { calmNetwork, Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
@@ -14,15 +14,15 @@ function open(engine: EngineName, producers: number, seed = 7, rules = RULES_VER
 function rotate(cluster: Cluster, producer: number): Rotation {
   const spare = cluster.simulation.nodes.length - 1;
   const rotation = prepareRotation(cluster, producer, spare);
-  const next = cluster.producers(producer).map((index) => (index === producer ? spare : index));
+  const next = cluster.listProducers(producer).map((index) => (index === producer ? spare : index));
   cluster.propose(producer, next);
   return rotation;
 }
 
 function expectToEnd(cluster: Cluster, rotation: Rotation, boundMs: number): void {
-  cluster.until("the old key is retired", () => rotation.isRetired, boundMs);
+  cluster.runUntil("the old key is retired", () => rotation.isRetired, boundMs);
   cluster.commit(rotation.holder);
-  expect(cluster.producers(rotation.holder)).toContain(rotation.holder);
+  expect(cluster.listProducers(rotation.holder)).toContain(rotation.holder);
 }
 
 /** Numbers of producers, and of those that are down. Each quorum then needs the producer that rotates its key. */
@@ -42,7 +42,7 @@ const SEEDS = Array.from({ length: Number(process.env["ROTATION_SEEDS"] ?? 3) },
 describe.each(SETS)("Under %s with %i producers, of which %i are down", (engine, producers, down) => {
   it.each(producers === 1 ? ["leader"] : ["leader", "follower"])("a %s rotates its key [K1]", (role) => {
     const cluster = open(engine, producers);
-    const others = cluster.others(cluster.leader, producers);
+    const others = cluster.listOtherNodes(cluster.leader, producers);
     if (down > 0) cluster.crash(others.at(-1) as number);
     expectToEnd(cluster, rotate(cluster, role === "leader" ? cluster.leader : (others[0] as number)), 6_000);
     cluster.settle();
@@ -54,7 +54,7 @@ describe.each(SETS)("Under %s with %i producers, of which %i are down", (engine,
     if (down > 0) cluster.crash((leader + 1) % producers);
     const rotation = rotate(cluster, leader);
     const { ledger } = cluster.node(leader).replica;
-    cluster.until("the change begins", () => ledger.irreversible.setsAfter.next !== undefined, 6_000);
+    cluster.runUntil("the change begins", () => ledger.irreversible.setsAfter.next !== undefined, 6_000);
     const { up } = cluster;
     for (const index of up) cluster.crash(index);
     for (const index of up) cluster.start(index);
@@ -63,14 +63,14 @@ describe.each(SETS)("Under %s with %i producers, of which %i are down", (engine,
 
   it.each(SEEDS)("a rotation ends although nodes crash in the middle of it, seed %i", (seed) => {
     const cluster = open(engine, producers, seed);
-    const random = seededRandom(seed);
+    const random = createSeededRandom(seed);
     const below = (end: number): number => Math.floor(random.next() * end);
     const producer = below(producers);
     const dead = down > 0 && seed % 2 === 0 ? (producer + 1) % producers : undefined;
     if (dead !== undefined) cluster.crash(dead);
     const rotation = rotate(cluster, producer);
     const isJoint = (): boolean => cluster.head(producer).setsAfter.next !== undefined;
-    cluster.until("the change begins", () => rotation.holder !== producer || isJoint(), 15_000);
+    cluster.runUntil("the change begins", () => rotation.holder !== producer || isJoint(), 15_000);
     cluster.simulation.beginWorkload();
     for (let crashes = 0; crashes < 4; crashes++) {
       cluster.advance(below(crashes === 0 ? 30 : 400));
@@ -95,7 +95,7 @@ it("A rotation also works under rules by which newcomers confirm nothing", () =>
 it("A producer goes on with its old key while no change names the next key", () => {
   const cluster = open("bft", 3);
   const rotation = prepareRotation(cluster, 0, 3);
-  cluster.change(0, [2, 1, 0]);
+  cluster.changeProducers(0, [2, 1, 0]);
   cluster.commit(0);
   expect(rotation).toMatchObject({ holder: 0, isRetired: false });
 });

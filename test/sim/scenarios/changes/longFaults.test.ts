@@ -2,14 +2,14 @@
  * Nothing grows for as long as a fault lasts, and the chain goes on when it ends (docs/design/protocol.md, section 4).
  */
 import { describe, expect, it, vi } from "vitest";
-import { committedWith } from "../../../../chain/forkDatabase.ts";
+import { findCommitTarget } from "../../../../chain/forkDatabase.ts";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";
 import { ENGINE_RULES, RULES_VERSION } from "../../../../chain/versions.ts";
-import { BELOW_MAX } from "../../../../consensus/bft/certificates.ts";
-import { BftLead } from "../../../../consensus/bft/lead.ts";
-import { Lead } from "../../../../consensus/leading/lead.ts";
+import { ANCESTOR_HEADERS_MAX } from "../../../../consensus/bft/certificates.ts";
+import { BftLeadership } from "../../../../consensus/bft/leadership.ts";
+import { Leadership } from "../../../../consensus/leading/leadership.ts";
 import { IDLE_HELLO_MS, UNCOMMITTED_VIEWS_MAX } from "../../../../consensus/sync/constants.ts";
-import { Connection } from "../../../../consensus/sync/stream/helloBlock.ts";
+import { SyncConnection } from "../../../../consensus/sync/stream/syncConnection.ts";
 import { readWire } from "../../../../tools/sim/oracles/wire.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
@@ -22,13 +22,13 @@ const blocksHeld = (cluster: Cluster): number =>
   Math.max(...cluster.up.map((index) => cluster.node(index).replica.ledger.sizes.blocks));
 
 const carriersAt = (cluster: Cluster, index: number): number =>
-  cluster.head(index).height - committedWith(cluster.head(index)).height;
+  cluster.head(index).height - findCommitTarget(cluster.head(index)).height;
 
 function expectToGoOn(cluster: Cluster, engine: EngineName): void {
   const id = cluster.write(0, "afterwards");
   const isDone = (): boolean =>
-    cluster.placeOf(id) !== undefined && cluster.up.every((index) => cluster.node(index).engine === engine);
-  cluster.until(`the chain goes on under ${engine}`, isDone, 30_000);
+    cluster.findPosition(id) !== undefined && cluster.up.every((index) => cluster.node(index).engine === engine);
+  cluster.runUntil(`the chain goes on under ${engine}`, isDone, 30_000);
   cluster.settle();
 }
 
@@ -59,12 +59,12 @@ function withoutLastCommits(rules: number): [Cluster, () => void] {
 }
 
 /** Lets leaders put each carrier on top of the one before, as releases with version 4 of the rules do. */
-function stackCarriers(lead: typeof Lead | typeof BftLead): () => void {
-  const { value: nextBlock } = Object.getOwnPropertyDescriptor(lead.prototype, "nextBlock") as PropertyDescriptor;
+function stackCarriers(lead: typeof Leadership | typeof BftLeadership): () => void {
+  const { value: nextBlock } = Object.getOwnPropertyDescriptor(lead.prototype, "planNextBlock") as PropertyDescriptor;
   const spies = [
-    vi.spyOn(Connection.prototype, "peerView", "get").mockReturnValue(Infinity),
-    vi.spyOn(lead.prototype, "nextBlock").mockImplementation(function (this: Lead) {
-      const next = (nextBlock as Lead["nextBlock"]).call(this);
+    vi.spyOn(SyncConnection.prototype, "peerView", "get").mockReturnValue(Infinity),
+    vi.spyOn(lead.prototype, "planNextBlock").mockImplementation(function (this: Leadership) {
+      const next = (nextBlock as Leadership["planNextBlock"]).call(this);
       if (next === undefined) return undefined;
       const { parent: _, ...onHead } = next;
       return onHead;
@@ -81,7 +81,7 @@ function restartAll(cluster: Cluster): void {
 describe.each(ENGINE_NAMES)("Under %s, while votes arrive and blocks do not,", (engine) => {
   it("leaders stop adding blocks", () => {
     const cluster = Cluster.open(4, { engine });
-    for (const index of cluster.others(cluster.leader).slice(1)) cluster.simulation.network.clog(index);
+    for (const index of cluster.listOtherNodes(cluster.leader).slice(1)) cluster.simulation.network.clog(index);
     cluster.write(cluster.leader, "meanwhile");
     cluster.advance(LONG_MS);
     expect(blocksHeld(cluster)).toBeLessThanOrEqual(UNCOMMITTED_VIEWS_MAX + 2);
@@ -108,7 +108,7 @@ it.each([
   const cluster = Cluster.open(producers, { engine: "bft", settings: HASTY });
   for (const index of deaf) cluster.simulation.network.clog(index);
   for (const index of cluster.up) cluster.write(index, "meanwhile");
-  cluster.until("45 views pass", () => cluster.status(0).engine.view >= 45, LONG_MS);
+  cluster.runUntil("45 views pass", () => cluster.status(0).engine.view >= 45, LONG_MS);
   cluster.heal();
   expectToGoOn(cluster, "bft");
 });
@@ -118,13 +118,13 @@ it("Producers that catch up with many uncommitted views say so, and the leader w
   cluster.advance(LONG_MS / 2);
   cluster.heal();
   const hasChanged = (): boolean => cluster.up.every((index) => cluster.node(index).engine === "bft");
-  cluster.until("the change ends", hasChanged, IDLE_HELLO_MS / 2);
+  cluster.runUntil("the change ends", hasChanged, IDLE_HELLO_MS / 2);
   expectToGoOn(cluster, "bft");
 });
 
 it("Under BFT a carrier replaces one that a quorum has prepared [E1]", () => {
   const [cluster, heal] = withoutLastCommits(RULES_VERSION);
-  cluster.until("there are carriers", () => cluster.simulation.oracles.producerSets.carriers >= 5, 60_000);
+  cluster.runUntil("there are carriers", () => cluster.simulation.oracles.producerSets.carriers >= 5, 60_000);
   expect(cluster.up.map((index) => carriersAt(cluster, index))).toEqual([1, 1, 1, 1]);
   heal();
   expectToGoOn(cluster, "raft");
@@ -137,17 +137,17 @@ it("With earlier rules BFT stacks its carriers, but no higher than a certificate
     highest = Math.max(highest, carriersAt(cluster, 0));
     return highest > 1 && carriersAt(cluster, 0) === 1;
   };
-  cluster.until("a carrier replaces the others", hasMany, 200_000);
-  expect(highest).toBe(BELOW_MAX);
+  cluster.runUntil("a carrier replaces the others", hasMany, 200_000);
+  expect(highest).toBe(ANCESTOR_HEADERS_MAX);
   heal();
   expectToGoOn(cluster, "raft");
 });
 
 describe("A chain with more carriers than a certificate has room for goes on [E1]", () => {
   it("under raft", () => {
-    const upgrade = stackCarriers(Lead);
+    const upgrade = stackCarriers(Leadership);
     const cluster = withDeafNewcomers("raft", "bft", HASTY);
-    cluster.until("carriers are stacked", () => carriersAt(cluster, 0) > BELOW_MAX + 2, 300_000);
+    cluster.runUntil("carriers are stacked", () => carriersAt(cluster, 0) > ANCESTOR_HEADERS_MAX + 2, 300_000);
     upgrade();
     restartAll(cluster);
     cluster.heal();
@@ -155,9 +155,9 @@ describe("A chain with more carriers than a certificate has room for goes on [E1
   });
 
   it("under bft", () => {
-    const upgrade = stackCarriers(BftLead);
+    const upgrade = stackCarriers(BftLeadership);
     const [cluster, heal] = withoutLastCommits(ENGINE_RULES);
-    cluster.until("carriers are stacked", () => carriersAt(cluster, 0) > BELOW_MAX + 2, 300_000);
+    cluster.runUntil("carriers are stacked", () => carriersAt(cluster, 0) > ANCESTOR_HEADERS_MAX + 2, 300_000);
     upgrade();
     heal();
     restartAll(cluster);
@@ -169,7 +169,7 @@ it("BFT producers that stood still for an hour replace dead leaders as fast as b
   const cluster = Cluster.open(7, { engine: "bft" });
   cluster.commit(0);
   const dead = [cluster.leader, (cluster.leader + 1) % 7];
-  const others = cluster.others(...dead);
+  const others = cluster.listOtherNodes(...dead);
   // Their links stay, so only timeouts replace them.
   for (const index of dead) cluster.intercept(index, () => []);
   const id = cluster.write(others[0] as number, "before");
@@ -177,5 +177,9 @@ it("BFT producers that stood still for an hour replace dead leaders as fast as b
   for (const index of cluster.up) cluster.node(index).pause(3_600_000);
   cluster.advance(3_600_000);
   const later = cluster.write(others[0] as number, "afterwards");
-  cluster.until("a write is committed", () => (cluster.placeOf(id) ?? cluster.placeOf(later)) !== undefined, 8_000);
+  cluster.runUntil(
+    "a write is committed",
+    () => (cluster.findPosition(id) ?? cluster.findPosition(later)) !== undefined,
+    8_000,
+  );
 });

@@ -3,9 +3,9 @@ import { describe, expect, it } from "vitest";
 import { utf8 } from "../../../../base/bytes.ts";
 import { ok } from "../../../../base/result.ts";
 import type { Application, StateAccess } from "../../../../chain/execution/application.ts";
-import { STEPS_A_MS } from "../../../../chain/execution/isolation.ts";
+import { STEPS_PER_MS } from "../../../../chain/execution/isolation.ts";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/genesis.ts";
-import { leaderOf } from "../../../../consensus/bft/rules.ts";
+import { getViewLeader } from "../../../../consensus/bft/rules.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** Longer than a transaction may wait. */
@@ -16,7 +16,7 @@ function createApplication(): Application {
   let steps = 0;
   function* migrate(state: StateAccess): Generator<void> {
     for (let entry = 0; entry < MIGRATION_MS / ENTRY_MS; entry++) {
-      steps += ENTRY_MS * STEPS_A_MS;
+      steps += ENTRY_MS * STEPS_PER_MS;
       state.put(`entry ${entry % 50}`, utf8(`${entry}`));
       yield;
     }
@@ -43,12 +43,12 @@ function beginMigration(engine: EngineName) {
   const cluster = Cluster.open(4, { engine, followers: 1, changes: "proposed", costs: true, tested });
   const findLedger = (index: number) => cluster.node(index).replica.ledger;
   cluster.simulation.proposeVersions(0, { application: 2 });
-  cluster.until("a node migrates", () => findLedger(0).isMigratingEarly, 2_000);
+  cluster.runUntil("a node migrates", () => findLedger(0).isMigratingEarly, 2_000);
   expect(findLedger(0).awaitsMigration).toBe(true);
   cluster.advance(2_000);
-  const isUpgraded = (index: number): boolean => findLedger(index).versionsAt("irreversible").application === 2;
+  const isUpgraded = (index: number): boolean => findLedger(index).getVersionsAt("irreversible").application === 2;
   const awaitEnd = (): number =>
-    cluster.until("all have migrated", () => cluster.up.every(isUpgraded), 6 * MIGRATION_MS);
+    cluster.runUntil("all have migrated", () => cluster.up.every(isUpgraded), 6 * MIGRATION_MS);
   return { cluster, findLedger, awaitEnd };
 }
 
@@ -70,7 +70,7 @@ describe.each(ENGINE_NAMES)("a long migration under %s", (engine) => {
     const { cluster, awaitEnd } = beginMigration(engine);
     cluster.advance(MIGRATION_MS / 2);
     const { view, setsAfter } = cluster.head(0);
-    cluster.crash(engine === "bft" ? cluster.simulation.indexOf(leaderOf(setsAfter, view + 1)) : cluster.leader);
+    cluster.crash(engine === "bft" ? cluster.simulation.indexOf(getViewLeader(setsAfter, view + 1)) : cluster.leader);
     expect(awaitEnd()).toBeLessThan(MIGRATION_MS / 2);
   });
 });

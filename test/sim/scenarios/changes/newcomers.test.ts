@@ -5,7 +5,7 @@ import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engin
 import { PRODUCER_SET_KEY, readProducerSetRecord } from "../../../../chain/producers/producerChange.ts";
 import { decodeSyncMessage, encodeHello } from "../../../../consensus/messages.ts";
 import type { Lane } from "../../../../net/types.ts";
-import type { Parts } from "../../../../tools/sim/byzantine/toolkit.ts";
+import type { FrameParts } from "../../../../tools/sim/byzantine/toolkit.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 const open = (engine: EngineName, producers: number, followers: number): Cluster =>
@@ -32,7 +32,7 @@ describe.each(ENGINE_NAMES)("Under %s", (engine) => {
     cluster.start(1);
     cluster.propose(0, [0, 1]);
     expectToWaitFor(cluster, [1]);
-    cluster.change(0, [0, 2]);
+    cluster.changeProducers(0, [0, 2]);
     cluster.commit(0);
   });
 
@@ -45,7 +45,7 @@ describe.each(ENGINE_NAMES)("Under %s", (engine) => {
     cluster.start(2);
     expectToWaitFor(cluster, [3]);
     cluster.heal();
-    cluster.changed([0, 1, 2, 3], 20_000);
+    cluster.awaitProducers([0, 1, 2, 3], 20_000);
     cluster.commit(0);
   });
 });
@@ -54,16 +54,16 @@ it("A node that sees the proposal while it is far behind confirms only when it h
   const cluster = open("raft", 1, 1);
   cluster.crash(1);
   cluster.propose(0, [0, 1]);
-  cluster.grow(0, 600);
+  cluster.growChain(0, 600);
   let lackedAtMost = 0;
   cluster.simulation.listeners.push({
-    stepped: ({ index, replica }) => {
+    onStep: ({ index, replica }) => {
       if (index === 1 && replica.mempool.count > 0)
         lackedAtMost = Math.max(lackedAtMost, cluster.height(0) - replica.ledger.head.height);
     },
   });
   cluster.start(1);
-  cluster.changed([0, 1], 20_000);
+  cluster.awaitProducers([0, 1], 20_000);
   expect(lackedAtMost).toBeLessThan(10);
 });
 
@@ -71,50 +71,50 @@ it("A BFT producer that claims a better chain keeps no node from being synced, a
   const cluster = open("bft", 4, 1);
   const byzantine = cluster.node(3);
   cluster.simulation.corrupt(byzantine);
-  const instead = (lane: Lane, parts: Parts): Parts[] => {
+  const instead = (lane: Lane, parts: FrameParts): FrameParts[] => {
     if (lane !== "chain") return [parts];
     const message = decodeSyncMessage(concatBytes(...parts));
     if (!message.ok || message.value.kind !== "hello") return [];
     const head = { view: 1_000, height: 100, id: "a".repeat(64) };
     return [[encodeHello({ ...message.value.hello, head, locator: [] })]];
   };
-  byzantine.hostile = { index: byzantine.index, garbles: true, instead, healed: () => undefined };
+  byzantine.hostile = { index: byzantine.index, garbles: true, rewriteFrame: instead, onHeal: () => undefined };
   cluster.advance(15_000);
-  for (const index of cluster.others(byzantine.index)) {
+  for (const index of cluster.listOtherNodes(byzantine.index)) {
     expect(cluster.status(index).peers.map(({ height }) => height)).toContain(100);
     expect(cluster.status(index).sync.state).toBe("synced");
   }
   cluster.propose(0, [0, 1, 2, 4]);
-  cluster.changed([0, 1, 2, 4], 20_000, [byzantine.index]);
+  cluster.awaitProducers([0, 1, 2, 4], 20_000, [byzantine.index]);
 });
 
 it("A node that a Byzantine node has put in a view which BFT never reaches joins the producers, and votes [E3]", () => {
   const cluster = open("raft", 3, 2);
   cluster.crash(4);
   cluster.propose(0, [0, 1, 2, 3], "bft");
-  cluster.until("all run BFT", () => cluster.up.every((index) => cluster.node(index).engine === "bft"), 15_000);
+  cluster.runUntil("all run BFT", () => cluster.up.every((index) => cluster.node(index).engine === "bft"), 15_000);
   cluster.commit(0);
   const byzantine = cluster.scriptPeer(2);
-  cluster.cutOff(4);
+  cluster.isolate(4);
   cluster.start(4);
   byzantine.connect(4);
   cluster.advance(5_000);
-  byzantine.signed(4, { kind: "heartbeat", content: { view: 1_000_000, round: 1, irreversibleHeight: 0 } });
+  byzantine.sendSigned(4, { kind: "heartbeat", content: { view: 1_000_000, round: 1, irreversibleHeight: 0 } });
   cluster.heal();
   cluster.settle();
-  cluster.change(0, [0, 1, 3, 4]);
-  cluster.crash(cluster.others(cluster.leader, 2, 4)[0] as number);
+  cluster.changeProducers(0, [0, 1, 3, 4]);
+  cluster.crash(cluster.listOtherNodes(cluster.leader, 2, 4)[0] as number);
   cluster.commit(4);
 });
 
 it("A newcomer has one confirmation under way while the producers commit nothing", () => {
   const cluster = open("raft", 2, 1);
   cluster.propose(0, [0, 1, 2]);
-  cluster.until("it confirms", () => cluster.node(2).replica.mempool.count > 0, 5_000);
+  cluster.runUntil("it confirms", () => cluster.node(2).replica.mempool.count > 0, 5_000);
   cluster.crash(0);
   cluster.crash(1);
   cluster.advance(60_000);
   expect(cluster.node(2).replica.mempool.count).toBe(1);
   cluster.startAll();
-  cluster.changed([0, 1, 2], 30_000);
+  cluster.awaitProducers([0, 1, 2], 30_000);
 });

@@ -5,9 +5,9 @@ import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/genesis.ts";
 import { decodePayload, encodeProofResponse, type Payload } from "../../../../consensus/messages.ts";
-import { CHAINS_HEARD_MS } from "../../../../consensus/replica/constants.ts";
+import { CHAIN_PROOF_WAIT_MS } from "../../../../consensus/replica/constants.ts";
 import { SYNC_LIMITS } from "../../../../consensus/sync/constants.ts";
-import type { ProofStep } from "../../../../consensus/sync/missingProof.ts";
+import type { ProofStep } from "../../../../consensus/sync/catchUpProof.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import type { Lane } from "../../../../net/types.ts";
 import { assertStates } from "../../../../tools/sim/oracles/convergence.ts";
@@ -36,7 +36,7 @@ describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => 
     const cluster = open(engine, 4, 0);
     const [first, ...rest] = allPairs();
     expect([first, rest.length]).toEqual([[0, 1, 2, 3], 210]);
-    for (const set of rest) cluster.change(0, set);
+    for (const set of rest) cluster.changeProducers(0, set);
     cluster.commit(0);
     cluster.settle();
   });
@@ -47,11 +47,11 @@ describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => 
       if (i % 10 !== 3) continue;
       const away = i % 4;
       const at = (away + 1) % 4;
-      cluster.cutOff(away);
+      cluster.isolate(away);
       cluster.propose(at, set);
       cluster.advance(1_500);
       cluster.heal();
-      cluster.changed(set, 30_000);
+      cluster.awaitProducers(set, 30_000);
     }
     cluster.commit(0);
     cluster.settle();
@@ -59,7 +59,7 @@ describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => 
 
   it("A change completes on an idle network, which makes no further blocks afterwards", () => {
     const cluster = open(engine, 3, 1);
-    cluster.change(3, [0, 1, 2, 3]);
+    cluster.changeProducers(3, [0, 1, 2, 3]);
     const { height } = cluster.head(0);
     cluster.advance(20_000);
     expect(cluster.head(0).height).toBe(height);
@@ -70,11 +70,11 @@ describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => 
 
   it("Producers can be added and removed, and a dead one can be replaced", () => {
     const cluster = open(engine, 4, 1);
-    cluster.change(0, [0, 1, 2, 3, 4]);
-    cluster.change(0, [0, 1, 2, 4]);
+    cluster.changeProducers(0, [0, 1, 2, 3, 4]);
+    cluster.changeProducers(0, [0, 1, 2, 4]);
     expect(cluster.status(3).engine.status).toBe("observer");
     cluster.crash(1);
-    cluster.change(0, [0, 2, 3, 4]);
+    cluster.changeProducers(0, [0, 2, 3, 4]);
     cluster.commit(2);
     // The new set tolerates one dead node, too.
     cluster.crash(4);
@@ -88,9 +88,9 @@ describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => 
   it("A leader that removes itself hands over at once", () => {
     const cluster = open(engine, 4, 0);
     const before = cluster.leader;
-    const rest = cluster.others(before);
-    cluster.change(before, rest);
-    expect(rest).toContain(cluster.elect(before));
+    const rest = cluster.listOtherNodes(before);
+    cluster.changeProducers(before, rest);
+    expect(rest).toContain(cluster.awaitLeader(before));
     cluster.commit(before);
     expect(cluster.status(before).engine.status).toBe("observer");
     cluster.settle();
@@ -101,22 +101,22 @@ describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => 
     cluster.beginChange(0, [0, 1, 2, 3, 4]);
     cluster.propose(cluster.leader, [0, 1, 2]);
     cluster.propose(cluster.leader, [0, 1, 2, 3, 5]);
-    cluster.until("one set is in force", () => cluster.producers(0).length === 5, 10_000);
+    cluster.runUntil("one set is in force", () => cluster.listProducers(0).length === 5, 10_000);
     cluster.settle();
     const { changes } = cluster.simulation.oracles.producerSets;
-    expect([changes, cluster.up.every((index) => cluster.producers(index).length === 5)]).toEqual([1, true]);
+    expect([changes, cluster.up.every((index) => cluster.listProducers(index).length === 5)]).toEqual([1, true]);
   });
 
   it("A change completes when the leader dies, at whatever moment", () => {
     for (let afterMs = 0; afterMs <= 36; afterMs += 3) {
       const cluster = open(engine, 4, 2);
       const leader = cluster.leader;
-      const [at] = cluster.others(leader) as [number];
-      const next = [...cluster.others(leader, 4, 5), 4];
+      const [at] = cluster.listOtherNodes(leader) as [number];
+      const next = [...cluster.listOtherNodes(leader, 4, 5), 4];
       cluster.propose(at, next);
       cluster.advance(afterMs);
       cluster.crash(leader);
-      cluster.until("the change is done", () => cluster.producers(at).includes(4), 20_000);
+      cluster.runUntil("the change is done", () => cluster.listProducers(at).includes(4), 20_000);
       cluster.commit(at);
       cluster.start(leader);
       cluster.settle();
@@ -130,7 +130,7 @@ describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => 
       cluster.advance(afterMs);
       for (const index of cluster.up) cluster.crash(index);
       cluster.startAll();
-      if (engine !== "bft") cluster.elect(undefined, 10_000);
+      if (engine !== "bft") cluster.awaitLeader(undefined, 10_000);
       cluster.commit(1);
       cluster.settle();
     }
@@ -139,20 +139,20 @@ describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => 
   it("A node that missed several changes catches up by the stream, and by ranges of blocks when it is far behind", () => {
     for (const syncLimits of [SYNC_LIMITS, { ...SYNC_LIMITS, farBehindBlocks: 6, rangeBlocks: 4 }]) {
       const cluster = open(engine, 4, 3, { syncLimits });
-      cluster.cutOff(6);
+      cluster.isolate(6);
       for (const set of [
         [0, 1, 2, 4],
         [0, 1, 4, 5],
         [4, 5, 2, 3],
       ]) {
         cluster.propose(set[0] as number, set);
-        cluster.changed(set, undefined, [6]);
+        cluster.awaitProducers(set, undefined, [6]);
         for (let i = 0; i < 4; i++) cluster.commit(4);
       }
       cluster.heal();
-      cluster.until("node 6 is there", () => cluster.head(6).id === cluster.head(4).id, 30_000);
+      cluster.runUntil("node 6 is there", () => cluster.head(6).id === cluster.head(4).id, 30_000);
       // The node can be a producer as soon as it has caught up.
-      cluster.change(6, [4, 5, 6, 2]);
+      cluster.changeProducers(6, [4, 5, 6, 2]);
       cluster.settle();
     }
   });
@@ -165,18 +165,18 @@ describe("a fork at the block that proposes a set", () => {
       const cluster = open(engine, 3, 2);
       const old = cluster.leader;
       const rest = [0, 1, 2].filter((index) => index !== old);
-      cluster.part([old], cluster.others(old));
+      cluster.part([old], cluster.listOtherNodes(old));
       // A set without newcomers needs no confirmation.
       cluster.propose(old, [old, rest[0]]);
       cluster.advance(20);
       expect(cluster.head(old).setsAfter.next?.configuration.producers.length).toBe(2);
-      cluster.elect(old, 5_000);
+      cluster.awaitLeader(old, 5_000);
       const [at] = rest as [number];
       cluster.propose(at, [...rest, 4]);
-      cluster.until("the others have changed", () => cluster.producers(at).includes(4), 10_000);
+      cluster.runUntil("the others have changed", () => cluster.listProducers(at).includes(4), 10_000);
       const { height } = cluster.head(at);
       cluster.heal();
-      cluster.until("all know", () => cluster.up.every((index) => cluster.height(index) >= height), 20_000);
+      cluster.runUntil("all know", () => cluster.up.every((index) => cluster.height(index) >= height), 20_000);
       cluster.settle();
       // The set that the cut-off leader proposed may still be proposed, because its transaction waited.
       expect(cluster.up.every((index) => cluster.head(index).id === cluster.head(at).id)).toBe(true);
@@ -198,7 +198,7 @@ describe("a fork at the block that proposes a set", () => {
       cluster.advance(5_000);
       expect(Math.max(...[0, 1, 2, 3].map((index) => cluster.height(index)))).toBe(height);
       cluster.heal();
-      cluster.changed([0, 4, 5, 6], 30_000);
+      cluster.awaitProducers([0, 4, 5, 6], 30_000);
       cluster.commit(4);
       cluster.settle();
     }
@@ -227,7 +227,7 @@ function changedTwice(engine: EngineName) {
     changes: true,
     syncLimits: LIMITS,
     listener: {
-      stepped: (node, _, effects) => {
+      onStep: (node, _, effects) => {
         if (node.index !== AWAY) return;
         for (const effect of effects) {
           if (effect.kind === "log" && effect.message.includes("far behind")) seen.pulls++;
@@ -241,7 +241,7 @@ function changedTwice(engine: EngineName) {
     [1, 2, 0, AWAY],
     [2, 0, 1, AWAY],
   ]) {
-    cluster.change(0, set);
+    cluster.changeProducers(0, set);
     for (let i = 0; i < 10; i++) cluster.commit(0);
   }
   cluster.crash(0);
@@ -290,7 +290,7 @@ describe.each(ENGINE_NAMES)("a producer that was away during two changes of the 
     const { cluster, seen } = changedTwice(engine);
     withByzantine(cluster, changed);
     cluster.start(AWAY);
-    cluster.until("it has caught up", () => cluster.height(AWAY) >= cluster.height(1), CHAINS_HEARD_MS + 500);
+    cluster.runUntil("it has caught up", () => cluster.height(AWAY) >= cluster.height(1), CHAIN_PROOF_WAIT_MS + 500);
     expect(seen.pulls).toBe(1);
     expect(cluster.status(AWAY).faults["badSignature"]).toBe(blamed);
     cluster.submit(1);
@@ -303,22 +303,22 @@ it("A node that dropped the blocks of a change while it chose a chain blames nob
   const cluster = Cluster.open(4, { engine: "bft", followers: 2, changes: true });
   // The only neighbour streams blocks at once, but its proof is too late for the choice.
   cluster.intercept(source, (lane, parts) => (payloadOf(lane, parts)?.kind === "proofResponse" ? [] : [parts]));
-  cluster.part([late], cluster.others(source, late));
-  cluster.grow(source, 1);
-  cluster.advance(2 * CHAINS_HEARD_MS);
+  cluster.part([late], cluster.listOtherNodes(source, late));
+  cluster.growChain(source, 1);
+  cluster.advance(2 * CHAIN_PROOF_WAIT_MS);
   cluster.crash(late);
-  cluster.grow(source, 3);
+  cluster.growChain(source, 3);
   cluster.start(late);
-  cluster.until("it is linked", () => cluster.status(late).peers.length > 0, 2_000);
+  cluster.runUntil("it is linked", () => cluster.status(late).peers.length > 0, 2_000);
   cluster.propose(source, [successor]);
-  cluster.changed([successor], undefined, [late]);
-  cluster.advance(CHAINS_HEARD_MS / 2);
+  cluster.awaitProducers([successor], undefined, [late]);
+  cluster.advance(CHAIN_PROOF_WAIT_MS / 2);
   cluster.commit(successor);
   const before = cluster.head(late).height;
-  cluster.advance(CHAINS_HEARD_MS / 2);
+  cluster.advance(CHAIN_PROOF_WAIT_MS / 2);
   expect(cluster.head(late).height).toBe(before);
   cluster.commit(successor);
-  cluster.until("it has caught up", () => cluster.height(late) === cluster.height(source), 2_000);
+  cluster.runUntil("it has caught up", () => cluster.height(late) === cluster.height(source), 2_000);
   cluster.heal();
   cluster.settle();
 });
@@ -331,7 +331,7 @@ it("A node proves its state also while the newest block that it has begins a cha
     const { height, setsAfter } = cluster.node(index).replica.ledger.irreversible;
     return setsAfter.next?.height === height;
   };
-  cluster.until("the block is irreversible", () => cluster.up.some(begins), 5_000);
+  cluster.runUntil("the block is irreversible", () => cluster.up.some(begins), 5_000);
   assertStates(cluster.simulation);
 });
 
@@ -342,9 +342,9 @@ it("A certificate that overtakes a change of the producers counts as soon as the
   cluster.settle();
   cluster.simulation.network.clog(follower);
   cluster.propose(0, [0, 1]);
-  cluster.until("the set has changed", () => cluster.head(0).sets.members.length === 2, 5_000);
+  cluster.runUntil("the set has changed", () => cluster.head(0).sets.members.length === 2, 5_000);
   cluster.commit(0);
   cluster.advance(300);
   cluster.simulation.network.unclog(follower);
-  cluster.until("the last block is irreversible", () => cluster.height(follower) === cluster.height(0), 100);
+  cluster.runUntil("the last block is irreversible", () => cluster.height(follower) === cluster.height(0), 100);
 });

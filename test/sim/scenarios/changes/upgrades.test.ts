@@ -85,26 +85,26 @@ describe.each(ENGINE_NAMES)("upgrades under %s", (engine) => {
       cluster,
       migrations: () => migrations,
       install: (version: number) => void (newest = version),
-      versionsAt: (index: number) => cluster.node(index).replica.ledger.versionsAt("irreversible"),
+      getVersionsAt: (index: number) => cluster.node(index).replica.ledger.getVersionsAt("irreversible"),
     };
   }
 
   /** Crashes the leader and others, as many as the engine tolerates, while they migrate the state. */
   function crashInMigration({ cluster, migrations }: ReturnType<typeof open>): void {
     const before = migrations();
-    cluster.until("a producer migrates", () => migrations() > before, 10_000);
+    cluster.runUntil("a producer migrates", () => migrations() > before, 10_000);
     const { leader } = cluster;
-    const others = cluster.others(leader, FOLLOWER);
-    const crashed = [leader, ...others].slice(0, cluster.simulation.faultsTolerated(PRODUCERS));
+    const others = cluster.listOtherNodes(leader, FOLLOWER);
+    const crashed = [leader, ...others].slice(0, cluster.simulation.countToleratedFaults(PRODUCERS));
     for (const index of crashed) cluster.crash(index);
-    cluster.elect(undefined, 10_000);
+    cluster.awaitLeader(undefined, 10_000);
     for (const index of crashed) cluster.start(index);
   }
 
   it("All nodes go from the first rules to the newest ones, while producers crash in the migration", () => {
     const run = open([], { rules: 1 });
     const { cluster, versionsAt } = run;
-    cluster.underLoad(() => {
+    cluster.runUnderLoad(() => {
       cluster.advance(500);
       cluster.simulation.proposeVersions(0, { rules: RULES_VERSION, application: 2 });
       crashInMigration(run);
@@ -116,18 +116,18 @@ describe.each(ENGINE_NAMES)("upgrades under %s", (engine) => {
   it("All nodes skip a version whose migration throws: those that crash in it, replay it later, or join after it", () => {
     const snapshots = { snapshots: true, snapshotsEveryMs: 500, joinBlocks: 10, syncLimits: LIMITS };
     const neverJoins = { everyPeriods: Number.POSITIVE_INFINITY };
-    const run = open([2], { ...snapshots, snapshotHabitsOf: (index) => (index === REPLAYS ? neverJoins : {}) });
+    const run = open([2], { ...snapshots, getSnapshotTiming: (index) => (index === REPLAYS ? neverJoins : {}) });
     const { cluster, install, versionsAt } = run;
     cluster.crash(FOLLOWER);
-    cluster.underLoad(() => {
+    cluster.runUnderLoad(() => {
       cluster.advance(500);
       cluster.simulation.proposeVersions(0, { application: 2 });
       crashInMigration(run);
     });
     cluster.crash(REPLAYS);
     cluster.advance(EXPIRY_MS);
-    cluster.elect(REPLAYS, 10_000);
-    cluster.grow(cluster.leader, 20);
+    cluster.awaitLeader(REPLAYS, 10_000);
+    cluster.growChain(cluster.leader, 20);
     cluster.advance(5_000);
     cluster.commit(cluster.leader);
     cluster.advance(5_000);
@@ -137,9 +137,9 @@ describe.each(ENGINE_NAMES)("upgrades under %s", (engine) => {
     expect(cluster.up.map(versionsAt)).toEqual(Array(6).fill({ rules: RULES_VERSION, application: 1 }));
     expect(cluster.simulation.oracles.snapshots.joined).toBeGreaterThan(0);
 
-    for (const index of cluster.others()) cluster.crash(index);
+    for (const index of cluster.listOtherNodes()) cluster.crash(index);
     cluster.startAll();
-    cluster.elect(undefined, 10_000);
+    cluster.awaitLeader(undefined, 10_000);
     cluster.upgrade(0, { application: 3 });
     cluster.settle();
     expect(cluster.up.map(versionsAt)).toEqual(Array(6).fill({ rules: RULES_VERSION, application: 3 }));

@@ -1,17 +1,17 @@
 /** BFT: votes, view changes, turns, early votes, and Byzantine producers. All oracles check these runs, too. */
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
-import { lookupOf } from "../../../../chain/producers/producerSets.ts";
-import { decodeQuorumCertificate, handoffEntry } from "../../../../consensus/bft/certificates.ts";
-import { CONSENSUS_DEFAULTS, EARLY_VOTE_LIFE_MS } from "../../../../consensus/constants.ts";
+import { createStaticLookup } from "../../../../chain/producers/producerSets.ts";
+import { decodeQuorumCertificate, encodeHandoffEntry } from "../../../../consensus/bft/certificates.ts";
+import { CONSENSUS_DEFAULTS, EARLY_VOTE_TTL_MS } from "../../../../consensus/constants.ts";
 import { decodePayload, encodeBlockRequest, encodeVotes } from "../../../../consensus/messages.ts";
 import type { Effect } from "../../../../consensus/replica/types.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { assertConflictNoticed } from "../../../../tools/sim/oracles/convergence.ts";
 import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
 import { runSimulation } from "../../../../tools/sim/run.ts";
-import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { Cluster, misbehave, toolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { Cluster, misbehave, createToolkit, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { readWire } from "../../../../tools/sim/oracles/wire.ts";
 import { countViewChanges } from "../../../fixtures/viewChanges.ts";
 
@@ -32,12 +32,12 @@ describe("finality", () => {
     const { leader } = cluster;
     const height = cluster.height(leader);
     cluster.submit(leader);
-    const tookMs = cluster.others().map(() => 0);
+    const tookMs = cluster.listOtherNodes().map(() => 0);
     const began = cluster.simulation.nowMs;
-    cluster.until(
+    cluster.runUntil(
       "all have it",
       () => {
-        for (const index of cluster.others())
+        for (const index of cluster.listOtherNodes())
           if (cluster.height(index) > height) tookMs[index] ||= cluster.simulation.nowMs - began;
         return tookMs.every((each) => each > 0);
       },
@@ -51,14 +51,14 @@ describe("votes", () => {
   it("A producer that gets the commit votes before the prepare votes commits the block", () => {
     const cluster = openBftCluster(4, { faults: EVEN });
     const deaf = 3;
-    for (const index of cluster.others(deaf)) {
+    for (const index of cluster.listOtherNodes(deaf)) {
       cluster.intercept(index, (lane, parts, to) =>
         to === deaf && lane === "urgent" ? without("prepares", cluster, parts) : [parts],
       );
     }
     cluster.commit(0, 2);
     const committed = cluster.height(0);
-    cluster.until("it has committed, too", () => cluster.height(deaf) >= committed, 1_000);
+    cluster.runUntil("it has committed, too", () => cluster.height(deaf) >= committed, 1_000);
   });
 
   it("A producer that gets the certificate before its block commits the block", () => {
@@ -94,8 +94,8 @@ describe("view changes", () => {
     const old = cluster.leader;
     const before = view(cluster, old);
     cluster.crash(old);
-    const [id] = cluster.submit(cluster.others(old)[0] as number) as [string];
-    cluster.until("it is committed", () => cluster.placeOf(id) !== undefined, 8_000);
+    const [id] = cluster.submit(cluster.listOtherNodes(old)[0] as number) as [string];
+    cluster.runUntil("it is committed", () => cluster.findPosition(id) !== undefined, 8_000);
     cluster.settle();
     for (const index of cluster.up) expect(view(cluster, index)).toBe(before + 1);
   });
@@ -109,13 +109,15 @@ describe("view changes", () => {
     cluster.advance(5_000);
     expect(view(cluster, cluster.up[0] as number)).toBe(before);
     for (const [at, views] of [
-      [cluster.others(old)[0] as number, 1],
+      [cluster.listOtherNodes(old)[0] as number, 1],
       [4, 2],
     ] as const) {
       const [id] = cluster.submit(at) as [string];
       // The bound of 5 s is longer than the 2 s after which a transaction is forwarded again, and shorter than a view
       // timeout.
-      expect(cluster.until("it is committed", () => cluster.placeOf(id) !== undefined, 5_000)).toBeLessThan(500);
+      expect(cluster.runUntil("it is committed", () => cluster.findPosition(id) !== undefined, 5_000)).toBeLessThan(
+        500,
+      );
       cluster.settle();
       for (const index of cluster.up) expect(view(cluster, index)).toBe(before + views);
       if (views === 2) break;
@@ -130,17 +132,17 @@ describe("view changes", () => {
     const cluster = openBftCluster(4);
     const old = cluster.leader;
     const ids = cluster.submit(old, 3_000);
-    cluster.until("the leader is at it", () => cluster.node(old).replica.ledger.isProducing, 1_000);
-    cluster.cutOff(old);
-    const more = cluster.submit(cluster.others(old)[1] as number);
-    cluster.until(
+    cluster.runUntil("the leader is at it", () => cluster.node(old).replica.ledger.isProducing, 1_000);
+    cluster.isolate(old);
+    const more = cluster.submit(cluster.listOtherNodes(old)[1] as number);
+    cluster.runUntil(
       "another view is open",
-      () => cluster.simulation.leader() !== old && cluster.placeOf(more[0] as string) !== undefined,
+      () => cluster.simulation.findLeader() !== old && cluster.findPosition(more[0] as string) !== undefined,
       15_000,
     );
     cluster.heal();
     cluster.settle();
-    for (const id of [...ids, ...more]) expect(cluster.placeOf(id)).toBeDefined();
+    for (const id of [...ids, ...more]) expect(cluster.findPosition(id)).toBeDefined();
   });
 
   it("When the next two leaders fail during a view change, the third one leads", () => {
@@ -150,8 +152,8 @@ describe("view changes", () => {
     cluster.crash(old);
     cluster.crash((before + 1) % 7);
     const [id] = cluster.submit((before + 3) % 7) as [string];
-    cluster.until("a view change is under way", () => view(cluster, (before + 3) % 7) > before, 5_000);
-    cluster.until("it is committed", () => cluster.placeOf(id) !== undefined, 20_000);
+    cluster.runUntil("a view change is under way", () => view(cluster, (before + 3) % 7) > before, 5_000);
+    cluster.runUntil("it is committed", () => cluster.findPosition(id) !== undefined, 20_000);
     expect(view(cluster, (before + 3) % 7)).toBe(before + 2);
     cluster.startAll();
     cluster.settle();
@@ -167,10 +169,10 @@ describe("view changes", () => {
     for (let i = 0; i < 4; i++) cluster.commit(old);
     const committed = cluster.height(old);
     cluster.crash(old);
-    const [witness] = cluster.others(old, byzantine) as [number];
+    const [witness] = cluster.listOtherNodes(old, byzantine) as [number];
     const [id] = cluster.submit(witness) as [string];
-    cluster.until("it is committed", () => cluster.placeOf(id) !== undefined, 20_000);
-    expect(cluster.placeOf(id)?.height).toBeGreaterThan(committed);
+    cluster.runUntil("it is committed", () => cluster.findPosition(id) !== undefined, 20_000);
+    expect(cluster.findPosition(id)?.height).toBeGreaterThan(committed);
     expect(cluster.status(witness).producers.find(({ key }) => key === cluster.node(byzantine).key)).toMatchObject({
       state: "faulty",
       because: "a view change that reports less than was committed",
@@ -193,7 +195,7 @@ describe("a producer that makes two blocks", () => {
   it("All nodes detect a producer that makes two blocks, remember it after a restart, and tell new nodes", () => {
     const cluster = openBftCluster(4, { seed: 4, byzantine: 1, followers: 1 });
     const byzantine = cluster.leader;
-    const [one, follower] = [cluster.others(byzantine)[0] as number, 4];
+    const [one, follower] = [cluster.listOtherNodes(byzantine)[0] as number, 4];
     cluster.crash(follower);
     misbehave(cluster, byzantine, "bothBlocks");
     cluster.commit(one, 3);
@@ -203,32 +205,32 @@ describe("a producer that makes two blocks", () => {
         .producers.some(
           ({ key, because }) => key === cluster.node(byzantine).key && (because ?? "silent") !== "silent",
         );
-    const honest = cluster.others(byzantine, follower);
-    cluster.until("all know", () => honest.every(accused), 2_000);
+    const honest = cluster.listOtherNodes(byzantine, follower);
+    cluster.runUntil("all know", () => honest.every(accused), 2_000);
     cluster.crash(one);
     cluster.start(one);
     expect(accused(one)).toBe(true);
     cluster.start(follower);
-    cluster.until("who was away knows", () => accused(follower), 2_000);
+    cluster.runUntil("who was away knows", () => accused(follower), 2_000);
   });
 
   it("A producer with evidence against it gets no more turns, and the others lose no time for that", () => {
     const cluster = openBftCluster(4, { seed: 4, byzantine: 1, workload: BUSY });
     const byzantine = cluster.leader;
-    const [one] = cluster.others(byzantine) as [number];
+    const [one] = cluster.listOtherNodes(byzantine) as [number];
     misbehave(cluster, byzantine, "bothBlocks");
     cluster.commit(one, 3);
     cluster.advance(500);
     cluster.node(byzantine).hostile = {
       index: byzantine,
       garbles: true,
-      instead: (_, parts) => [parts],
-      healed: () => undefined,
+      rewriteFrame: (_, parts) => [parts],
+      onHeal: () => undefined,
     };
     const from = cluster.height(one);
-    cluster.underLoad(() => cluster.advance(8_000));
+    cluster.runUnderLoad(() => cluster.advance(8_000));
     const headers = cluster.simulation.oracles
-      .committedBlocks(cluster.height(one))
+      .listCommittedBlocks(cluster.height(one))
       .slice(from + 1)
       .map(({ header }) => header);
     expect(headers.at(-1).view).toBeGreaterThan(9);
@@ -246,12 +248,12 @@ describe("more Byzantine producers than BFT tolerates", () => {
   it("Two Byzantine producers of four make the others commit two chains. A node halts with both certificates as soon as they meet", () => {
     const cluster = Cluster.closed(4, { engine: "bft", seed: 4, byzantine: 2 });
     const byzantineNodes = cluster.simulation.byzantineNodes.map(({ index }) => index);
-    const honest = cluster.others(...byzantineNodes) as [number, number];
+    const honest = cluster.listOtherNodes(...byzantineNodes) as [number, number];
     const [leader] = byzantineNodes as [number];
     expect(leader).toBe(1);
     const halts: Extract<Effect, { kind: "halt" }>[] = [];
     cluster.simulation.listeners.push({
-      stepped: (_, __, effects) => {
+      onStep: (_, __, effects) => {
         for (const effect of effects) if (effect.kind === "halt") halts.push(effect);
       },
     });
@@ -259,30 +261,43 @@ describe("more Byzantine producers than BFT tolerates", () => {
     for (const index of honest) cluster.start(index);
     const scriptedPeers = byzantineNodes.map((index) => cluster.scriptPeer(index));
     for (const [i, index] of honest.entries()) {
-      const entry = handoffEntry(new Uint8Array(0));
+      const entry = encodeHandoffEntry(new Uint8Array(0));
       const zero = cluster.head(index);
-      const block = toolkitOf(cluster, leader).emptyChild(zero, 1, { time: zero.block.header.time + 1 + i }, { entry });
+      const block = createToolkit(cluster, leader).makeEmptyChild(
+        zero,
+        1,
+        { time: zero.block.header.time + 1 + i },
+        { entry },
+      );
       const ref = { view: 1, height: 1, id: block.id };
       for (const [at, scripted] of scriptedPeers.entries()) {
         scripted.connect(index);
-        scripted.answerStart(index);
-        if (at === 0) scripted.say(index, "chain", blockFrame(block));
-        const toolkit = toolkitOf(cluster, scripted.index);
-        scripted.unicast(index, "urgent", toolkit.votes([toolkit.vote(false, ref), toolkit.vote(true, ref)]));
+        scripted.answerStartupRequest(index);
+        if (at === 0) scripted.sendFrame(index, "chain", encodeBlockFrame(block));
+        const toolkit = createToolkit(cluster, scripted.index);
+        scripted.unicast(
+          index,
+          "urgent",
+          toolkit.encodeVotes([toolkit.signVote(false, ref), toolkit.signVote(true, ref)]),
+        );
       }
-      cluster.until("the Byzantine producers and this one have committed it", () => cluster.height(index) === 1, 1_000);
+      cluster.runUntil(
+        "the Byzantine producers and this one have committed it",
+        () => cluster.height(index) === 1,
+        1_000,
+      );
     }
     const [a, b] = honest.map((index) => cluster.head(index).id);
     expect(a).not.toBe(b);
     cluster.heal();
-    cluster.until("it is found out", () => halts.length > 0, 10_000);
+    cluster.runUntil("it is found out", () => halts.length > 0, 10_000);
     assertConflictNoticed(cluster.simulation);
     const [halt] = halts as [(typeof halts)[0]];
     expect(halt.reason.code).toBe("FINALITY_CONFLICT");
     const { chainId, configuration } = cluster.simulation.genesis;
     const context = {
       chainId,
-      ...lookupOf(configuration),
+      ...createStaticLookup(configuration),
       genesis: { view: 0, height: 0, id: cluster.simulation.genesisBlock.id },
     };
     const proven = halt.certificates.map((bytes) => {
@@ -317,7 +332,7 @@ it("A follower that was away takes a block at once that its neighbours have only
     Array(4).fill([committed, committed + 1]),
   );
   cluster.start(4);
-  cluster.until("the follower has it", () => cluster.head(4).height > committed, 1_000);
+  cluster.runUntil("the follower has it", () => cluster.head(4).height > committed, 1_000);
 });
 
 it("A follower beside producers that know of a commit from votes hears of it at once", () => {
@@ -333,8 +348,8 @@ it("A follower beside producers that know of a commit from votes hears of it at 
 it("A producer that missed all commits and the certificate of the last block gets the certificate within seconds", () => {
   const cluster = openBftCluster(4);
   cluster.settle();
-  const late = cluster.others(cluster.leader)[0]!;
-  for (const other of cluster.others(late)) {
+  const late = cluster.listOtherNodes(cluster.leader)[0]!;
+  for (const other of cluster.listOtherNodes(late)) {
     cluster.intercept(other, (lane, parts, to) => {
       const { kind, votes } = readWire(lane, parts);
       return to === late && (kind === "quorum" || (kind === "votes" && votes[0].commit)) ? [] : [parts];
@@ -342,9 +357,9 @@ it("A producer that missed all commits and the certificate of the last block get
   }
   cluster.commit(cluster.leader);
   expect(cluster.height(late)).toBeLessThan(cluster.height(cluster.leader));
-  for (const other of cluster.others(late)) cluster.node(other).hostile = undefined;
+  for (const other of cluster.listOtherNodes(late)) cluster.node(other).hostile = undefined;
   // Their votes are not repeated, since they have committed the block.
-  cluster.until("it commits the block", () => cluster.height(late) === cluster.height(cluster.leader), 3_000);
+  cluster.runUntil("it commits the block", () => cluster.height(late) === cluster.height(cluster.leader), 3_000);
 });
 
 // Turns: a leader closes its view itself, and one that does not is replaced.
@@ -361,11 +376,11 @@ describe("a turn", () => {
     const cluster = openBftCluster(4, { workload: BUSY, settings: { tenureMs: 500 } });
     const said: string[] = [];
     cluster.simulation.listeners.push({
-      stepped: (_, __, effects) => {
+      onStep: (_, __, effects) => {
         for (const effect of effects) if (effect.kind === "log") said.push(effect.message);
       },
     });
-    cluster.underLoad(() => cluster.advance(5_000));
+    cluster.runUnderLoad(() => cluster.advance(5_000));
     expect(leadersView(cluster)).toBeGreaterThan(3);
     expect(leadersView(cluster)).toBeLessThan(12);
     expect(said).not.toContain("asks for another view");
@@ -377,7 +392,7 @@ describe("a turn", () => {
     cluster.advance(500);
     const late: (() => void)[] = [];
     let isLate = true;
-    for (const index of cluster.others(next))
+    for (const index of cluster.listOtherNodes(next))
       cluster.intercept(index, (lane, parts, to) => {
         if (!isLate || to !== next) return [parts];
         if (lane !== "urgent") return index === leader ? [parts] : [];
@@ -385,7 +400,7 @@ describe("a turn", () => {
         // Release 0.3.0 does not pass the prepare certificate on in a summary.
         if (readWire(lane, parts).kind === "summary") return [];
         if (index === leader) return [parts];
-        late.push(() => cluster.node(index).say(next, lane, [frame]));
+        late.push(() => cluster.node(index).sendFrame(next, lane, [frame]));
         return [];
       });
     do {
@@ -395,7 +410,7 @@ describe("a turn", () => {
     expect(view(cluster, next)).toBe(1);
     isLate = false;
     for (const send of late) send();
-    cluster.until("the next view is open", () => view(cluster, leader) === 2, 100);
+    cluster.runUntil("the next view is open", () => view(cluster, leader) === 2, 100);
   });
 
   it("A view does not end while there is nothing to commit", () => {
@@ -407,25 +422,29 @@ describe("a turn", () => {
   it("With default settings each producer leads for a second of work, and nobody asks for another view", () => {
     const cluster = openBftCluster(4, { workload: BUSY });
     const viewChanges = countViewChanges(cluster);
-    cluster.underLoad(() => cluster.advance(8_500));
+    cluster.runUnderLoad(() => cluster.advance(8_500));
     expect([leadersView(cluster), viewChanges()]).toEqual([9, 0]);
   });
 
   it("A leader that never closes its view is replaced after one and a half seconds", () => {
     const FIRST = 1;
-    const cluster = openBftCluster(4, { workload: BUSY, settingsOf: (index) => (index === FIRST ? ENDLESS : {}) });
+    const cluster = openBftCluster(4, { workload: BUSY, getNodeSettings: (index) => (index === FIRST ? ENDLESS : {}) });
     expect(cluster.leader).toBe(FIRST);
-    cluster.underLoad(() => {
-      const tookMs = cluster.until("another leads", () => (cluster.simulation.leader() ?? FIRST) !== FIRST, 1_600);
+    cluster.runUnderLoad(() => {
+      const tookMs = cluster.runUntil(
+        "another leads",
+        () => (cluster.simulation.findLeader() ?? FIRST) !== FIRST,
+        1_600,
+      );
       expect(tookMs).toBeGreaterThan(1_400);
     });
   });
 
   it("A producer that alone finds a turn too long goes on voting, as beside producers of 0.3.0", () => {
-    const cluster = openBftCluster(4, { workload: BUSY, settingsOf: (index) => (index === 0 ? {} : ENDLESS) });
+    const cluster = openBftCluster(4, { workload: BUSY, getNodeSettings: (index) => (index === 0 ? {} : ENDLESS) });
     const viewChanges = countViewChanges(cluster);
     cluster.crash(2);
-    cluster.underLoad(() => cluster.advance(3_000));
+    cluster.runUnderLoad(() => cluster.advance(3_000));
     expect([leadersView(cluster), viewChanges()]).toEqual([1, 0]);
   });
 
@@ -434,7 +453,7 @@ describe("a turn", () => {
     const cluster = openBftCluster(4, { settings: { tenureBlocks: 4 } });
     cluster.advance(500);
     const viewChanges = countViewChanges(cluster);
-    for (const index of cluster.others(leader, next))
+    for (const index of cluster.listOtherNodes(leader, next))
       cluster.intercept(index, (lane, parts, to) =>
         to === next && readWire(lane, parts).kind !== "summary" ? [] : [parts],
       );
@@ -442,7 +461,7 @@ describe("a turn", () => {
       cluster.commit(leader);
       cluster.advance(20);
     }
-    cluster.until("the next view is open", () => cluster.head(leader).view === 2, 100);
+    cluster.runUntil("the next view is open", () => cluster.head(leader).view === 2, 100);
     expect(viewChanges()).toBe(0);
   });
 
@@ -487,7 +506,7 @@ it.each([1, 2, 3, 4])(
     const next = (view + 1) % 4;
     cluster.crash(cluster.leader);
     for (const index of cluster.up) cluster.submit(index);
-    cluster.until("the next leader asks for its view", () => cluster.status(next).engine.view > view, 10_000);
+    cluster.runUntil("the next leader asks for its view", () => cluster.status(next).engine.view > view, 10_000);
     for (const index of cluster.up) cluster.crash(index);
     cluster.advance(100);
     cluster.startAll();
@@ -500,7 +519,7 @@ it.each([1, 2, 3, 4])(
 describe("a quiet network", () => {
   it("Each producer tells each other once a second that it is there, and does so sooner when something changes", () => {
     let frames = 0;
-    const cluster = openBftCluster(4, { faults: EVEN, listener: { sent: () => void frames++ } });
+    const cluster = openBftCluster(4, { faults: EVEN, listener: { onSend: () => void frames++ } });
     cluster.advance(5_000);
     const framesIn = (ms: number): number => {
       frames = 0;
@@ -511,8 +530,8 @@ describe("a quiet network", () => {
     const quiet = framesIn(10_000);
     expect(quiet).toBeGreaterThanOrEqual(10 * 12);
     expect(quiet).toBeLessThan(30 * 12);
-    cluster.cutOff(cluster.leader);
-    cluster.submit(cluster.others(cluster.leader)[0]!);
+    cluster.isolate(cluster.leader);
+    cluster.submit(cluster.listOtherNodes(cluster.leader)[0]!);
     expect(framesIn(1_000)).toBeGreaterThan(1.5 * (quiet / 10));
   });
 });
@@ -530,7 +549,7 @@ function open(): { cluster: Cluster; leader: number; others: number[] } {
   const cluster = Cluster.open(4, QUIET);
   cluster.advance(1_000);
   const { leader } = cluster;
-  return { cluster, leader, others: cluster.others(leader) };
+  return { cluster, leader, others: cluster.listOtherNodes(leader) };
 }
 
 describe("votes that arrive before their block", () => {
@@ -545,10 +564,10 @@ describe("votes that arrive before their block", () => {
     expect(cluster.head(leader).height).toBe(cluster.height(leader) + 1);
     const { counted } = cluster.status(late).earlyVotes;
     cluster.simulation.network.unclog(late);
-    cluster.until("the block is committed", () => cluster.height(leader) === cluster.head(leader).height, 100);
+    cluster.runUntil("the block is committed", () => cluster.height(leader) === cluster.head(leader).height, 100);
     expect(early(cluster, late)).toBe(0);
     expect(cluster.status(late).earlyVotes).toMatchObject({ counted: counted + 2, dropped: 0, expired: 0 });
-    cluster.until(
+    cluster.runUntil(
       "on all",
       () => cluster.up.every((index) => cluster.height(index) === cluster.head(leader).height),
       100,
@@ -562,8 +581,8 @@ describe("votes that arrive before their block", () => {
     cluster.simulation.network.clog(late);
     cluster.submit(leader);
     cluster.advance(500);
-    cluster.cutOff(leader);
-    cluster.advance(EARLY_VOTE_LIFE_MS + 2 * QUIET.settings.heartbeatMs);
+    cluster.isolate(leader);
+    cluster.advance(EARLY_VOTE_TTL_MS + 2 * QUIET.settings.heartbeatMs);
     expect(early(cluster, late)).toBe(0);
     expect(cluster.status(late).earlyVotes.expired).toBeGreaterThan(0);
   });
@@ -581,7 +600,7 @@ describe("a peer that lacks a block", () => {
     const { id, height } = cluster.head(voter);
     expect(height).toBe(cluster.height(voter) + 1);
     scripted.heard.length = 0;
-    scripted.say(voter, "chain", encodeBlockRequest(id));
+    scripted.sendFrame(voter, "chain", encodeBlockRequest(id));
     cluster.advance(100);
     const kinds = scripted.heard.map(({ lane, frame }) =>
       lane === "urgent" ? frame[2 + 256 * (frame[0] as number) + (frame[1] as number)] : 0,

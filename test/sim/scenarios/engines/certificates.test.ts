@@ -3,8 +3,8 @@ import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { encodeBlockParts } from "../../../../chain/block/block.ts";
 import { decodeSyncMessage } from "../../../../consensus/messages.ts";
-import { Dice } from "../../../../tools/sim/world/dice.ts";
-import { falselySigned, MissigningProducer } from "../../../../tools/sim/byzantine/hostile.ts";
+import { SeededRandom } from "../../../../tools/sim/world/seededRandom.ts";
+import { withInvalidSignature, MissigningProducer } from "../../../../tools/sim/byzantine/hostile.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** Longer than a leader waits until it makes the next certificate, writes it down and sends a heartbeat. */
@@ -14,7 +14,7 @@ const SOON_MS = 300;
 function certifiedOn(cluster: Cluster, index: number): ReadonlySet<string> {
   const ids = new Set<string>();
   cluster.simulation.listeners.push({
-    persisted: (node, { irreversible }) => {
+    onPersist: (node, { irreversible }) => {
       for (const each of [irreversible, irreversible?.below])
         if (node.index === index && each !== undefined && each.certificate.length > 0) ids.add(each.id);
     },
@@ -27,7 +27,7 @@ describe.each(["raft", "vsr"] as const)("certificates of a leader, %s", (engine)
     const cluster = Cluster.open(3, { engine });
     const { leader } = cluster;
     const certified = certifiedOn(cluster, leader);
-    cluster.grow(leader, 20);
+    cluster.growChain(leader, 20);
     cluster.advance(SOON_MS);
     expect(certified).toContain(cluster.head(leader).id);
     expect(certified.size).toBeLessThan(15);
@@ -36,20 +36,20 @@ describe.each(["raft", "vsr"] as const)("certificates of a leader, %s", (engine)
   it("A wrong signature holds up the certificate and not the block, until the leader gets a right one", () => {
     const cluster = Cluster.open(3, { engine });
     const { leader, simulation } = cluster;
-    const [signer, absent] = cluster.others(leader) as [number, number];
+    const [signer, absent] = cluster.listOtherNodes(leader) as [number, number];
     const { key } = cluster.node(signer);
     cluster.crash(absent);
     cluster.advance(SOON_MS);
     const certified = certifiedOn(cluster, leader);
-    const missigning = new MissigningProducer(signer, 1, simulation.genesis.chainId, new Dice(1));
-    cluster.intercept(signer, (lane, parts) => missigning.instead(lane, parts));
-    simulation.oracles.mayBeAccused(key);
+    const missigning = new MissigningProducer(signer, 1, simulation.genesis.chainId, new SeededRandom(1));
+    cluster.intercept(signer, (lane, parts) => missigning.rewriteFrame(lane, parts));
+    simulation.oracles.allowAccusation(key);
     cluster.commit(leader);
     cluster.advance(SOON_MS);
     const { id } = cluster.head(leader);
     expect([cluster.height(leader), [...certified]]).toEqual([cluster.head(leader).height, []]);
     expect(cluster.height(signer)).toBeLessThan(cluster.height(leader));
-    missigning.healed();
+    missigning.onHeal();
     cluster.advance(SOON_MS);
     expect([...certified]).toEqual([id]);
     expect(cluster.height(signer)).toBe(cluster.height(leader));
@@ -64,14 +64,14 @@ describe.each(["raft", "vsr"] as const)("certificates of a leader, %s", (engine)
       const decoded = lane === "chain" ? decodeSyncMessage(frame) : undefined;
       if (decoded?.ok !== true || !("block" in decoded.value)) return [parts];
       damaged.add(decoded.value.block.id);
-      return [[frame.subarray(0, 1), ...encodeBlockParts(falselySigned(decoded.value.block))]];
+      return [[frame.subarray(0, 1), ...encodeBlockParts(withInvalidSignature(decoded.value.block))]];
     });
-    simulation.oracles.mayBeAccused(cluster.node(leader).key);
+    simulation.oracles.allowAccusation(cluster.node(leader).key);
     const { height } = simulation.oracles.finality;
     cluster.submit(leader);
     cluster.advance(SOON_MS);
     expect(damaged).toContain(cluster.head(leader).id);
     expect(simulation.oracles.finality.height).toBe(height);
-    for (const other of cluster.others(leader)) expect(cluster.head(other).height).toBe(height);
+    for (const other of cluster.listOtherNodes(leader)) expect(cluster.head(other).height).toBe(height);
   });
 });

@@ -38,7 +38,7 @@ function submitAmong(
 }
 
 function areCommitted(cluster: Cluster, ids: readonly string[]): boolean {
-  return ids.every((id) => cluster.placeOf(id) !== undefined);
+  return ids.every((id) => cluster.findPosition(id) !== undefined);
 }
 
 describe.each(ENGINES)("%s: one producer of four with another result", (engine) => {
@@ -47,19 +47,19 @@ describe.each(ENGINES)("%s: one producer of four with another result", (engine) 
     const odd = role === "leads" ? leader : (leader + 1) % 4;
     const cluster = clusterOf("aaaa".slice(0, odd) + "b" + "aaaa".slice(odd + 1), { engine });
     expect(cluster.leader).toBe(leader);
-    const { disputed, others } = submitAmong(cluster, cluster.others(odd)[0] as number, 5);
-    cluster.until("all is committed", () => areCommitted(cluster, [disputed, ...others]), SOON_MS);
-    cluster.until("the odd one halts", () => cluster.status(odd).halted !== undefined, SOON_MS);
+    const { disputed, others } = submitAmong(cluster, cluster.listOtherNodes(odd)[0] as number, 5);
+    cluster.runUntil("all is committed", () => areCommitted(cluster, [disputed, ...others]), SOON_MS);
+    cluster.runUntil("the odd one halts", () => cluster.status(odd).halted !== undefined, SOON_MS);
     expect(cluster.status(odd).halted).toMatchObject({
       code: "EXECUTION_DIFFERS",
       cause: { detail: expect.stringMatching(/transactions? (\w+ )?has another result here/) },
     });
-    for (const each of cluster.others(odd)) expect(cluster.status(each).halted).toBeUndefined();
+    for (const each of cluster.listOtherNodes(odd)) expect(cluster.status(each).halted).toBeUndefined();
 
     // With the same application the node halts again. With the application of the others it goes on.
     cluster.crash(odd);
     cluster.start(odd);
-    cluster.until("it halts again", () => cluster.status(odd).halted !== undefined, SOON_MS);
+    cluster.runUntil("it halts again", () => cluster.status(odd).halted !== undefined, SOON_MS);
     cluster.crash(odd);
     cluster.simulation.differing = (_, payload) => (fromUtf8(payload)?.includes("disputed") === true ? "a" : undefined);
     cluster.start(odd);
@@ -87,13 +87,13 @@ describe.each(ENGINES)("%s: no quorum for any result", (engine) => {
     // Under BFT a single producer that refuses a block does not replace the leader. The others wait until they see no
     // progress.
     const isSlow = engine === "bft" && down.length > 0;
-    cluster.until("the others are committed", () => areCommitted(cluster, others), isSlow ? SLOW_MS : SOON_MS);
+    cluster.runUntil("the others are committed", () => areCommitted(cluster, others), isSlow ? SLOW_MS : SOON_MS);
     const later = cluster.submit(at, 3);
-    cluster.until("what comes later is committed", () => areCommitted(cluster, later), SOON_MS);
+    cluster.runUntil("what comes later is committed", () => areCommitted(cluster, later), SOON_MS);
     cluster.advance(SOON_MS);
     const view = Math.max(...cluster.up.map((each) => cluster.status(each).engine.view));
-    cluster.until("its submitter is told", () => cluster.simulation.workload.unresolved.length === 0, 65_000);
-    expect(cluster.placeOf(disputed)).toBeUndefined();
+    cluster.runUntil("its submitter is told", () => cluster.simulation.workload.unresolved.length === 0, 65_000);
+    expect(cluster.findPosition(disputed)).toBeUndefined();
     expect(cluster.simulation.workload.counts.expired).toBe(1);
     expect(cluster.up.map((each) => cluster.status(each).halted)).toEqual(cluster.up.map(() => undefined));
     // The disputed transaction causes no further change of the leader.
@@ -105,8 +105,8 @@ describe.each(ENGINES)("%s: no quorum for any result", (engine) => {
   it("One disputed transaction among two thousand in a block delays the others only by seconds", () => {
     const cluster = clusterOf("abcd", { engine });
     const { disputed, others } = submitAmong(cluster, cluster.leader, 1_000);
-    cluster.until("the others are committed", () => areCommitted(cluster, others), SOON_MS);
-    expect(cluster.placeOf(disputed)).toBeUndefined();
+    cluster.runUntil("the others are committed", () => areCommitted(cluster, others), SOON_MS);
+    expect(cluster.findPosition(disputed)).toBeUndefined();
   });
 });
 
@@ -117,26 +117,26 @@ describe.each(["raft", "vsr"] as const)("%s: a leader that has given up its bloc
     const { view } = cluster.status(leader).engine;
     // The other producer still asks for another view, because its link broke a moment ago.
     cluster.simulation.network.breakLink(0, 1);
-    cluster.until("the link is there again", () => cluster.simulation.network.isLinked(0, 1), SOON_MS);
+    cluster.runUntil("the link is there again", () => cluster.simulation.network.isLinked(0, 1), SOON_MS);
     cluster.advance(5);
     cluster.write(leader, "disputed");
-    cluster.until("it gives up its block", () => cluster.status(leader).engine.status !== "leader", SOON_MS);
+    cluster.runUntil("it gives up its block", () => cluster.status(leader).engine.status !== "leader", SOON_MS);
     const isOpen = (): boolean => cluster.up.every((each) => cluster.head(each).view > view);
-    cluster.until("another view opens", isOpen, CONSENSUS_DEFAULTS.electionTimeoutMs / 2);
+    cluster.runUntil("another view opens", isOpen, CONSENSUS_DEFAULTS.electionTimeoutMs / 2);
   });
 
   it("The chain goes on without the block after a restart, also when another application finds it invalid", () => {
     const cluster = clusterOf("ab", { engine });
     const { leader } = cluster;
     cluster.write(leader, "disputed");
-    cluster.until("it gives up its block", () => cluster.status(leader).engine.status !== "leader", SOON_MS);
-    cluster.cutOff(leader);
+    cluster.runUntil("it gives up its block", () => cluster.status(leader).engine.status !== "leader", SOON_MS);
+    cluster.isolate(leader);
     cluster.advance(50);
     cluster.crash(leader);
     cluster.heal();
     cluster.simulation.differing = (_, payload) => (fromUtf8(payload)?.includes("disputed") === true ? "c" : undefined);
     cluster.start(leader);
-    cluster.elect();
+    cluster.awaitLeader();
     cluster.commit(cluster.leader);
     cluster.settle();
   });
@@ -154,9 +154,9 @@ it("A leader never gives up a block that the new producers have committed, altho
   const cluster = Cluster.open(3, { ...options, differingResults: differing });
   expect(cluster.leader).toBe(leader);
   cluster.commit(leader);
-  const good = cluster.others(...odd);
+  const good = cluster.listOtherNodes(...odd);
   cluster.propose(leader, [0, 1, 2, 3, 4]);
-  cluster.until("the set is proposed", () => cluster.head(leader).setsAfter.next !== undefined, 1_000);
+  cluster.runUntil("the set is proposed", () => cluster.head(leader).setsAfter.next !== undefined, 1_000);
   const id = cluster.write(leader, "disputed");
   // The two old producers are cut off when the leader has made the block that ends the change.
   for (let i = 0; i < 50_000 && cluster.head(leader).setsAfter.next !== undefined; i++) cluster.advance(0.1);
@@ -165,7 +165,11 @@ it("A leader never gives up a block that the new producers have committed, altho
     good.find(
       (each) => cluster.head(each).sets.members.length === 5 && cluster.height(each) === cluster.head(each).height,
     );
-  cluster.until("the new set commits", () => committedAt() !== undefined && cluster.placeOf(id) !== undefined, 20_000);
+  cluster.runUntil(
+    "the new set commits",
+    () => committedAt() !== undefined && cluster.findPosition(id) !== undefined,
+    20_000,
+  );
   // The leader dies before the others hear of the commit, and the two old producers are back.
   const first = committedAt() as number;
   cluster.crash(first);
@@ -187,7 +191,7 @@ it.each(["raft", "vsr"] as EngineName[])(
     cluster.block(silent, leader);
     cluster.block(silent, odd);
     cluster.write(leader, "disputed");
-    cluster.until(
+    cluster.runUntil(
       "it has the block",
       () =>
         cluster.head(silent).height === cluster.head(leader).height &&

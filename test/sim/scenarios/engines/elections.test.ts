@@ -16,8 +16,8 @@ describe("quorum", () => {
     [7, 3],
   ])("%d producers commit with %d of them down, and not with one more", (producers, tolerated) => {
     const cluster = Cluster.open(producers);
-    for (const victim of cluster.others(cluster.leader).slice(0, tolerated)) cluster.crash(victim);
-    cluster.commit(cluster.elect());
+    for (const victim of cluster.listOtherNodes(cluster.leader).slice(0, tolerated)) cluster.crash(victim);
+    cluster.commit(cluster.awaitLeader());
     cluster.advance(200);
     const victim = cluster.up.find((index) => index !== cluster.leader) ?? cluster.leader;
     cluster.crash(victim);
@@ -27,7 +27,7 @@ describe("quorum", () => {
       cluster.submit(survivor);
       cluster.advance(10_000);
       expect(cluster.height(survivor)).toBe(height);
-      expect(cluster.simulation.leader()).toBeUndefined();
+      expect(cluster.simulation.findLeader()).toBeUndefined();
     }
     cluster.startAll();
     cluster.settle();
@@ -38,15 +38,15 @@ describe("quorum", () => {
     cluster.commit(0);
     cluster.part([0, 1], [2, 3]);
     cluster.advance(8_000);
-    expect(cluster.simulation.leader()).toBeUndefined();
+    expect(cluster.simulation.findLeader()).toBeUndefined();
     const height = Math.max(...cluster.up.map((index) => cluster.height(index)));
     const ids = cluster.up.flatMap((index) => cluster.submit(index));
     cluster.advance(5_000);
     for (const index of cluster.up) expect(cluster.height(index)).toBeLessThanOrEqual(height);
     cluster.heal();
-    cluster.elect();
+    cluster.awaitLeader();
     cluster.settle();
-    for (const id of ids) expect(cluster.placeOf(id)).toBeDefined();
+    for (const id of ids) expect(cluster.findPosition(id)).toBeDefined();
   });
 });
 
@@ -54,17 +54,17 @@ describe("crashes", () => {
   it("Random producers crash every 10 s for 5 minutes: acknowledged transactions stay, and the chain goes on", () => {
     const cluster = Cluster.open(5, { seed: 3, workload: { ...NO_WORKLOAD, transactionsPerSecond: 4 } });
     const { dice, workload } = cluster.simulation;
-    cluster.underLoad(() => {
+    cluster.runUnderLoad(() => {
       for (let round = 0; round < 30; round++) {
-        const victims = dice.shuffled(cluster.others()).slice(0, dice.integer(1, 5));
+        const victims = dice.shuffled(cluster.listOtherNodes()).slice(0, dice.integer(1, 5));
         for (const victim of victims) cluster.crash(victim, dice.chance(0.5));
         cluster.advance(dice.between(0, 9_000));
         const before = workload.counts.irreversible;
         cluster.startAll();
         cluster.advance(10_000 - (cluster.simulation.nowMs % 10_000));
         if (round % 5 === 4) {
-          cluster.elect();
-          cluster.until("the chain goes on", () => workload.counts.irreversible > before, 10_000);
+          cluster.awaitLeader();
+          cluster.runUntil("the chain goes on", () => workload.counts.irreversible > before, 10_000);
         }
       }
     });
@@ -79,7 +79,7 @@ describe("crashes", () => {
       const cluster = Cluster.open(3);
       const old = cluster.leader;
       cluster.crash(old, silent);
-      cluster.until("another leader", () => cluster.simulation.leader() !== undefined, boundMs);
+      cluster.runUntil("another leader", () => cluster.simulation.findLeader() !== undefined, boundMs);
       expect(cluster.leader).not.toBe(old);
     }
   });
@@ -90,10 +90,10 @@ describe("crashes", () => {
       followers: 1,
       workload: { ...NO_WORKLOAD, transactionsPerSecond: 50 },
     });
-    cluster.underLoad(() => {
+    cluster.runUnderLoad(() => {
       for (let round = 0; round < 15; round++) {
         cluster.advance(1_500);
-        for (const index of cluster.others()) cluster.crash(index, true);
+        for (const index of cluster.listOtherNodes()) cluster.crash(index, true);
         cluster.startAll();
       }
       cluster.advance(2_000);
@@ -103,7 +103,7 @@ describe("crashes", () => {
 
   it("A single producer loses no transaction that it has acknowledged", () => {
     const cluster = Cluster.open(1, { seed: 12, workload: { ...NO_WORKLOAD, transactionsPerSecond: 50 } });
-    cluster.underLoad(() => {
+    cluster.runUnderLoad(() => {
       for (let round = 0; round < 15; round++) {
         cluster.advance(2_000);
         cluster.crash(0);
@@ -119,11 +119,11 @@ describe("start of all producers at once", () => {
   const AT_ONCE_MS = 100;
   const link = (cluster: Cluster): void => {
     const isLinked = (index: number): boolean => cluster.status(index).peers.length === cluster.up.length - 1;
-    cluster.until("all are linked", () => cluster.up.every(isLinked), 1_000);
+    cluster.runUntil("all are linked", () => cluster.up.every(isLinked), 1_000);
   };
   const electAtOnce = (cluster: Cluster): number => {
     link(cluster);
-    return cluster.elect(undefined, AT_ONCE_MS);
+    return cluster.awaitLeader(undefined, AT_ONCE_MS);
   };
 
   it.each([1, 2, 3, 5])("%d producers soon have a leader, in a new chain and after all were down", (producers) => {
@@ -135,8 +135,8 @@ describe("start of all producers at once", () => {
         cluster.commit(cluster.leader, 2);
         const { leader } = cluster;
         const { view } = cluster.status(leader).engine;
-        for (const index of cluster.others()) cluster.crash(index, true);
-        for (const index of cluster.simulation.dice.shuffled(cluster.others())) {
+        for (const index of cluster.listOtherNodes()) cluster.crash(index, true);
+        for (const index of cluster.simulation.dice.shuffled(cluster.listOtherNodes())) {
           cluster.start(index);
           cluster.advance(3);
         }
@@ -155,10 +155,10 @@ describe("start of all producers at once", () => {
     for (let seed = 1; seed <= 5; seed++) {
       const cluster = Cluster.closed(producers, { engine, seed });
       cluster.startAll();
-      for (const crashed of [cluster.others(), [1], cluster.others()]) {
+      for (const crashed of [cluster.listOtherNodes(), [1], cluster.listOtherNodes()]) {
         link(cluster);
         const [id] = cluster.submit(0) as [string];
-        cluster.until("a transaction is committed", () => cluster.placeOf(id) !== undefined, AT_ONCE_MS);
+        cluster.runUntil("a transaction is committed", () => cluster.findPosition(id) !== undefined, AT_ONCE_MS);
         cluster.advance(2_000);
         for (const index of crashed) cluster.crash(index, true);
         for (const index of crashed) cluster.start(index);
@@ -173,10 +173,10 @@ describe("start of all producers at once", () => {
       const old = cluster.leader;
       cluster.commit(old);
       cluster.crash(old);
-      const leader = cluster.elect(old);
+      const leader = cluster.awaitLeader(old);
       cluster.commit(leader);
       const { view } = cluster.status(leader).engine;
-      const [one, other] = cluster.others(old, leader) as [number, number];
+      const [one, other] = cluster.listOtherNodes(old, leader) as [number, number];
       for (const index of [one, other]) cluster.crash(index, true);
       for (const index of [old, one, other]) cluster.start(index);
       cluster.advance(3_000);
@@ -191,25 +191,25 @@ describe("partitions", () => {
   it("The uncommitted blocks of a leader that was cut off are replaced by those of the new leader", () => {
     const cluster = Cluster.open(3, { settings: { electionTimeoutMs: 400 } });
     const old = cluster.leader;
-    cluster.cutOff(old);
+    cluster.isolate(old);
     const [lost] = cluster.submit(old);
-    cluster.until("a block that nobody hears of", () => cluster.head(old).height > cluster.height(old), 1_000);
+    cluster.runUntil("a block that nobody hears of", () => cluster.head(old).height > cluster.height(old), 1_000);
     const abandoned = cluster.head(old).id;
-    cluster.commit(cluster.elect(old), 3);
-    cluster.until("the old one gives up", () => cluster.status(old).engine.status !== "leader", 1_000);
+    cluster.commit(cluster.awaitLeader(old), 3);
+    cluster.runUntil("the old one gives up", () => cluster.status(old).engine.status !== "leader", 1_000);
     cluster.heal();
     cluster.settle();
     const { chain } = cluster.node(old).replica;
-    cluster.until("its block is dropped", () => chain.highestAncestorOf(abandoned) === undefined, 1_000);
+    cluster.runUntil("its block is dropped", () => chain.findCommonHeight(abandoned) === undefined, 1_000);
     // The transaction of the lost block is still committed, because the node that accepted it keeps it.
-    expect(cluster.placeOf(lost as string)).toBeDefined();
+    expect(cluster.findPosition(lost as string)).toBeDefined();
   });
 
   it("A leader that is not heard is replaced, and steps down when it hears of the new one", () => {
     const cluster = Cluster.open(5);
     const mute = cluster.leader;
-    for (const other of cluster.others(mute)) cluster.block(mute, other);
-    const leader = cluster.elect(mute, 6_000);
+    for (const other of cluster.listOtherNodes(mute)) cluster.block(mute, other);
+    const leader = cluster.awaitLeader(mute, 6_000);
     cluster.commit(leader);
     expect(cluster.status(mute).engine.status).not.toBe("leader");
     cluster.heal();
@@ -219,10 +219,10 @@ describe("partitions", () => {
   it("A leader that hears nobody steps down, because no quorum answers", () => {
     const cluster = Cluster.open(5);
     const deaf = cluster.leader;
-    for (const other of cluster.others(deaf)) cluster.block(other, deaf);
+    for (const other of cluster.listOtherNodes(deaf)) cluster.block(other, deaf);
     const { electionTimeoutMs } = cluster.simulation.settings;
-    cluster.until("it gives up", () => cluster.status(deaf).engine.status !== "leader", 2 * electionTimeoutMs);
-    cluster.commit(cluster.elect(deaf, 6_000));
+    cluster.runUntil("it gives up", () => cluster.status(deaf).engine.status !== "leader", 2 * electionTimeoutMs);
+    cluster.commit(cluster.awaitLeader(deaf, 6_000));
     cluster.heal();
     cluster.settle();
   });
@@ -230,8 +230,8 @@ describe("partitions", () => {
   it("A node that returns from a partition does not disturb the leader, and the view stays the same", () => {
     const cluster = Cluster.open(3);
     const { leader } = cluster;
-    const away = cluster.others(leader)[0] as number;
-    cluster.cutOff(away);
+    const away = cluster.listOtherNodes(leader)[0] as number;
+    cluster.isolate(away);
     cluster.advance(8_000);
     cluster.commit(leader);
     const { view } = cluster.status(leader).engine;
@@ -252,7 +252,7 @@ describe("candidates", () => {
       const cluster = Cluster.open(4, { seed, settings: { brokenLinkJitterMs: 0 } });
       cluster.simulation.network.profile = { ...cluster.simulation.profile, latency };
       cluster.crash(cluster.leader);
-      cluster.until("a leader", () => cluster.simulation.leader() !== undefined, 5_000);
+      cluster.runUntil("a leader", () => cluster.simulation.findLeader() !== undefined, 5_000);
     }
   });
 
@@ -261,9 +261,9 @@ describe("candidates", () => {
     for (let round = 0; round < 2; round++) {
       const old = cluster.leader;
       cluster.crash(old);
-      cluster.until("a leader", () => cluster.simulation.leader() !== undefined, 3_000);
+      cluster.runUntil("a leader", () => cluster.simulation.findLeader() !== undefined, 3_000);
     }
-    cluster.commit(cluster.elect());
+    cluster.commit(cluster.awaitLeader());
     cluster.startAll();
     cluster.settle();
   });
@@ -271,14 +271,14 @@ describe("candidates", () => {
   it("A candidate whose chain is behind gets no vote, however high its view is [S1]", () => {
     const cluster = Cluster.open(3);
     const { leader } = cluster;
-    const [behind, other] = cluster.others(leader) as [number, number];
+    const [behind, other] = cluster.listOtherNodes(leader) as [number, number];
     // The node gets votes, but no blocks.
     cluster.simulation.network.clog(behind);
     cluster.commit(leader, 3);
     const irreversible = cluster.height(leader);
     expect(cluster.head(behind).height).toBeLessThan(irreversible);
     cluster.crash(leader);
-    cluster.until("a leader", () => cluster.simulation.leader() !== undefined, 3_000);
+    cluster.runUntil("a leader", () => cluster.simulation.findLeader() !== undefined, 3_000);
     expect(cluster.leader).toBe(other);
     cluster.heal();
     cluster.startAll();
@@ -291,8 +291,8 @@ describe("leaders", () => {
     const cluster = Cluster.open(3);
     const { leader } = cluster;
     cluster.commit(leader);
-    for (const other of cluster.others(leader)) cluster.crash(other, true);
-    cluster.until("it steps down", () => cluster.simulation.leader() === undefined, 1_000);
+    for (const other of cluster.listOtherNodes(leader)) cluster.crash(other, true);
+    cluster.runUntil("it steps down", () => cluster.simulation.findLeader() === undefined, 1_000);
     const { id } = cluster.head(leader);
     cluster.submit(leader, 5);
     cluster.advance(10_000);
@@ -304,19 +304,19 @@ describe("leaders", () => {
   it("A leader that hears of a higher view while it fills a block gives the block up. Its transactions are committed later, once", () => {
     const cluster = Cluster.open(4);
     const { leader } = cluster;
-    const usurper = cluster.scriptPeer(cluster.others(leader)[0] as number);
+    const usurper = cluster.scriptPeer(cluster.listOtherNodes(leader)[0] as number);
     usurper.connect(leader);
     cluster.advance(200);
     const ids = cluster.submit(leader, 5_000);
-    cluster.until("it is filling a block", () => cluster.node(leader).replica.ledger.isProducing, 1_000);
+    cluster.runUntil("it is filling a block", () => cluster.node(leader).replica.ledger.isProducing, 1_000);
     const { view } = cluster.status(leader).engine;
     // The reply has a higher view, like one of a leader that was elected behind a partition.
-    usurper.signed(leader, { kind: "heartbeatReply", content: { view: view + 1, round: 1 } });
-    cluster.until("it follows", () => cluster.status(leader).engine.status !== "leader", 100);
-    cluster.until("it gives the block up", () => !cluster.node(leader).replica.ledger.isProducing, 10);
-    cluster.elect();
+    usurper.sendSigned(leader, { kind: "heartbeatReply", content: { view: view + 1, round: 1 } });
+    cluster.runUntil("it follows", () => cluster.status(leader).engine.status !== "leader", 100);
+    cluster.runUntil("it gives the block up", () => !cluster.node(leader).replica.ledger.isProducing, 10);
+    cluster.awaitLeader();
     cluster.settle();
-    for (const id of ids) expect(cluster.placeOf(id)).toBeDefined();
+    for (const id of ids) expect(cluster.findPosition(id)).toBeDefined();
   });
 
   it("An idle leader that gets a transaction after a long time keeps its view, even with a slow disk", () => {
@@ -338,14 +338,14 @@ const collect = runInNewContext("gc") as () => void;
 it("A former leader with an uncommitted block does not keep the following blocks in memory", async () => {
   const cluster = Cluster.open(3);
   const old = cluster.leader;
-  const [asked, other] = cluster.others(old) as [number, number];
+  const [asked, other] = cluster.listOtherNodes(old) as [number, number];
   const { height } = cluster.head(old);
   cluster.submit(asked);
-  cluster.until("the leader has a block of what was passed on", () => cluster.head(old).height > height, 1_000);
+  cluster.runUntil("the leader has a block of what was passed on", () => cluster.head(old).height > height, 1_000);
   // The others get the block, and their acks are lost.
   cluster.block(asked, old);
   cluster.block(other, old);
-  cluster.until("another one leads", () => ![old, undefined].includes(cluster.simulation.leader()), 10_000);
+  cluster.runUntil("another one leads", () => ![old, undefined].includes(cluster.simulation.findLeader()), 10_000);
   cluster.heal();
   cluster.settle();
   const later: WeakRef<object>[] = [];

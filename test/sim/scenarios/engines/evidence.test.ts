@@ -5,10 +5,10 @@
 import { describe, expect, it } from "vitest";
 import { utf8 } from "../../../../base/bytes.ts";
 import { sha256Hex } from "../../../../base/hash.ts";
-import { evidenceOfVotes } from "../../../../consensus/bft/evidence.ts";
-import { type SignedVote, voteDigest } from "../../../../consensus/bft/messages.ts";
+import { encodeVoteEvidence } from "../../../../consensus/bft/evidence.ts";
+import { type SignedVote, hashVote } from "../../../../consensus/bft/messages.ts";
 import { encodeEvidencePayload } from "../../../../consensus/messages.ts";
-import { DUPLICATES_BEYOND_REASON, SCORE_BOUND } from "../../../../consensus/replica/constants.ts";
+import { EXCESS_DUPLICATES_MAX, SCORE_DISCONNECT } from "../../../../consensus/replica/constants.ts";
 import { FAULT_WEIGHTS } from "../../../../consensus/replica/peers/faults.ts";
 import { type Cluster, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { assertAttackerPays, type ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
@@ -19,7 +19,7 @@ const BYZANTINE = 3;
 const TELLER = 4;
 const HONEST = [0, 1, 2];
 /** Largest number of repeated messages that a link may carry before it is closed. */
-const MOST = (DUPLICATES_BEYOND_REASON + 1) * Math.ceil((2 * SCORE_BOUND) / FAULT_WEIGHTS.duplicates);
+const MOST = (EXCESS_DUPLICATES_MAX + 1) * Math.ceil((2 * SCORE_DISCONNECT) / FAULT_WEIGHTS.duplicates);
 
 function scene(): { readonly cluster: Cluster; readonly teller: ScriptedPeer } {
   const cluster = openBftCluster(4, { followers: 1 });
@@ -39,13 +39,13 @@ function signedBy(
 ): SignedVote {
   const { keys } = cluster.simulation;
   const vote = { view: 1, height: 2, id: sha256Hex(utf8(name)) };
-  return { commit: true, vote, signature: keys.sign(cluster.node(signer).key, voteDigest(chainId, true, vote)) };
+  return { commit: true, vote, signature: keys.sign(cluster.node(signer).key, hashVote(chainId, true, vote)) };
 }
 
 /** Evidence of two votes by the Byzantine producer at the same place. */
 function piece(cluster: Cluster, first = "a", second = "b"): Uint8Array {
   const { key } = cluster.node(BYZANTINE);
-  return evidenceOfVotes(key, signedBy(cluster, first), signedBy(cluster, second), []);
+  return encodeVoteEvidence(key, signedBy(cluster, first), signedBy(cluster, second), []);
 }
 
 function tell(teller: ScriptedPeer, evidence: Uint8Array): boolean {
@@ -60,7 +60,7 @@ describe("true evidence", () => {
     const { cluster, teller } = scene();
     tell(teller, piece(cluster));
     const { key } = cluster.node(BYZANTINE);
-    cluster.until("all name it", () => HONEST.every((index) => namedAt(cluster, index)[0] === key), 1_000);
+    cluster.runUntil("all name it", () => HONEST.every((index) => namedAt(cluster, index)[0] === key), 1_000);
     cluster.advance(100);
     for (const index of HONEST) cluster.crash(index);
     cluster.advance(100);
@@ -81,7 +81,7 @@ describe("true evidence", () => {
     tell(teller, piece(cluster));
     cluster.advance(1_000);
     cluster.start(2);
-    cluster.until("the late one names it", () => namedAt(cluster, 2).length === 1, 1_000);
+    cluster.runUntil("the late one names it", () => namedAt(cluster, 2).length === 1, 1_000);
   });
 
   it("A node keeps one piece of each kind, and writes no further ones", () => {
@@ -110,14 +110,14 @@ describe("false evidence", () => {
   it.each<[string, (cluster: Cluster) => Uint8Array]>([
     [
       "with a signature that is not the accused's",
-      (cluster) => evidenceOfVotes(cluster.node(1).key, signedBy(cluster, "a"), signedBy(cluster, "b"), []),
+      (cluster) => encodeVoteEvidence(cluster.node(1).key, signedBy(cluster, "a"), signedBy(cluster, "b"), []),
     ],
     [
       "of another chain",
       (cluster) => {
         const other = sha256Hex(utf8("another chain"));
         const votes = ["a", "b"].map((name) => signedBy(cluster, name, BYZANTINE, other)) as [SignedVote, SignedVote];
-        return evidenceOfVotes(cluster.node(BYZANTINE).key, ...votes, []);
+        return encodeVoteEvidence(cluster.node(BYZANTINE).key, ...votes, []);
       },
     ],
     ["that shows one vote twice", (cluster) => piece(cluster, "a", "a")],
@@ -135,7 +135,7 @@ describe("false evidence", () => {
   it("Evidence against a node that may have become a producer in a newer chain costs a peer no more than known evidence", () => {
     const { cluster, teller } = scene();
     const votes = ["a", "b"].map((name) => signedBy(cluster, name, TELLER)) as [SignedVote, SignedVote];
-    const evidence = evidenceOfVotes(cluster.node(TELLER).key, ...votes, []);
+    const evidence = encodeVoteEvidence(cluster.node(TELLER).key, ...votes, []);
     tell(teller, evidence);
     cluster.advance(200);
     expect(teller.closed).toEqual([]);

@@ -6,10 +6,10 @@ import { describe, expect, it } from "vitest";
 import { concatBytes, toHex, utf8 } from "../../../../base/bytes.ts";
 import type { Block } from "../../../../chain/block/block.ts";
 import { encodeList } from "../../../../chain/block/byteList.ts";
-import { encodeTransaction, transactionId } from "../../../../chain/block/transaction.ts";
+import { encodeTransaction, computeTransactionId } from "../../../../chain/block/transaction.ts";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
-import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
-import { voteDigest } from "../../../../consensus/bft/messages.ts";
+import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
+import { hashVote } from "../../../../consensus/bft/messages.ts";
 import { CONSENSUS_DEFAULTS } from "../../../../consensus/constants.ts";
 import {
   decodeSyncMessage,
@@ -17,11 +17,11 @@ import {
   encodeTransactionForward,
 } from "../../../../consensus/messages.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
-import { attract } from "../../../../tools/sim/byzantine/hostile.ts";
+import { advertiseFalseRoutes } from "../../../../tools/sim/byzantine/hostile.ts";
 import type { BehaviourName } from "../../../../tools/sim/byzantine/producer.ts";
 import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
-import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { type Cluster, misbehave, toolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { type Cluster, misbehave, createToolkit, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { countViewChanges } from "../../../fixtures/viewChanges.ts";
 
 /** With seed 4 the Byzantine producer leads the first view. */
@@ -40,8 +40,8 @@ function transaction(
 ): { readonly id: string; readonly bytes: Uint8Array } {
   const expiresAt = Math.floor(cluster.node(0).timeMs) + expiresInMs;
   const bytes = encodeTransaction({ payload, nonce: new Uint8Array(16).fill(nonce), expiresAt });
-  const id = toHex(transactionId(bytes));
-  cluster.simulation.oracles.transactions.submitted(id);
+  const id = toHex(computeTransactionId(bytes));
+  cluster.simulation.oracles.transactions.onSubmit(id);
   return { id, bytes };
 }
 
@@ -53,12 +53,12 @@ describe("a Byzantine leader", () => {
     const cluster = openBftCluster(4, WITH_BYZANTINE);
     const byzantine = cluster.leader;
     misbehave(cluster, byzantine, how);
-    const [one] = cluster.others(byzantine) as [number];
+    const [one] = cluster.listOtherNodes(byzantine) as [number];
     const since = new Map<string, number>();
     let longestMs = 0;
     const look = (): void => {
       for (const [id, from] of since) {
-        if (cluster.placeOf(id) === undefined) continue;
+        if (cluster.findPosition(id) === undefined) continue;
         longestMs = Math.max(longestMs, cluster.simulation.nowMs - from);
         since.delete(id);
       }
@@ -72,7 +72,7 @@ describe("a Byzantine leader", () => {
       // The Byzantine leader makes progress all the time.
       if (cluster.leader === byzantine) expect(cluster.height(one)).toBeGreaterThanOrEqual(first + i);
     }
-    cluster.until("all are committed", () => (look(), since.size === 0), COMMITTED_MS);
+    cluster.runUntil("all are committed", () => (look(), since.size === 0), COMMITTED_MS);
     expect(longestMs).toBeGreaterThan(COMMITTED_MS / 4);
     expect(longestMs).toBeLessThan(COMMITTED_MS);
     expect(cluster.leader).not.toBe(byzantine);
@@ -82,16 +82,16 @@ describe("a Byzantine leader", () => {
     const cluster = openBftCluster(4, WITH_BYZANTINE);
     const byzantine = cluster.leader;
     misbehave(cluster, byzantine, "censorship");
-    const honest = cluster.others(byzantine);
+    const honest = cluster.listOtherNodes(byzantine);
     const failing = Array.from(
       { length: 64 },
       (_, i) => transaction(cluster, new Uint8Array(20).fill(255), i + 1).bytes,
     );
-    const toolkit = toolkitOf(cluster, byzantine);
-    for (const to of honest) toolkit.tell(to, "bulk", encodeTransactionForward(encodeList(failing)));
+    const toolkit = createToolkit(cluster, byzantine);
+    for (const to of honest) toolkit.sendPayload(to, "bulk", encodeTransactionForward(encodeList(failing)));
     cluster.advance(100);
     const [id] = cluster.submit(honest[0] as number) as [string];
-    cluster.until("it is committed", () => cluster.placeOf(id) !== undefined, COMMITTED_MS);
+    cluster.runUntil("it is committed", () => cluster.findPosition(id) !== undefined, COMMITTED_MS);
     expect(cluster.leader).not.toBe(byzantine);
   });
 
@@ -99,19 +99,19 @@ describe("a Byzantine leader", () => {
     const windowBlocks = 8;
     const cluster = openBftCluster(4, { ...WITH_BYZANTINE, settings: { windowBlocks } });
     const byzantine = cluster.leader;
-    const honest = cluster.others(byzantine) as [number, number, number];
+    const honest = cluster.listOtherNodes(byzantine) as [number, number, number];
     cluster.commit(honest[0]);
     const { block } = cluster.head(honest[0]);
     // The tower has as many blocks as a node accepts without asking for them. Blocks above it would be too far ahead.
-    const tower = cluster.blockMaker.chain(block, block.header.view, byzantine, 3 * windowBlocks);
+    const tower = cluster.blockMaker.makeChain(block, block.header.view, byzantine, 3 * windowBlocks);
     const scripted = cluster.scriptPeer(byzantine);
     for (const index of honest) scripted.connect(index);
     cluster.submit(honest[0]);
     const asks = (index: number): boolean => cluster.status(index).engine.status === "candidate";
-    cluster.until("somebody asks for another view", () => honest.some(asks), 5_000);
-    for (const each of tower) for (const index of honest) scripted.say(index, "chain", blockFrame(each));
+    cluster.runUntil("somebody asks for another view", () => honest.some(asks), 5_000);
+    for (const each of tower) for (const index of honest) scripted.sendFrame(index, "chain", encodeBlockFrame(each));
     expect(Math.max(...honest.map((index) => cluster.head(index).height))).toBe(tower.at(-1)?.header.height);
-    cluster.until("what waits is committed", () => cluster.simulation.workload.counts.irreversible === 2, 2_000);
+    cluster.runUntil("what waits is committed", () => cluster.simulation.workload.counts.irreversible === 2, 2_000);
     expect(cluster.height(honest[0])).toBeLessThan(tower[2]?.header.height as number);
   });
 
@@ -119,13 +119,13 @@ describe("a Byzantine leader", () => {
     const windowBlocks = 8;
     const cluster = openBftCluster(4, { ...WITH_BYZANTINE, settings: { windowBlocks } });
     const byzantine = cluster.leader;
-    const honest = cluster.others(byzantine) as [number, number, number];
+    const honest = cluster.listOtherNodes(byzantine) as [number, number, number];
     cluster.commit(honest[0]);
     const { block } = cluster.head(honest[0]);
-    const tower = cluster.blockMaker.chain(block, block.header.view, byzantine, 3 * windowBlocks);
+    const tower = cluster.blockMaker.makeChain(block, block.header.view, byzantine, 3 * windowBlocks);
     const top = tower.at(-1) as Block;
     const { genesis, keys } = cluster.simulation;
-    const digest = voteDigest(genesis.chainId, false, { ...top.header, id: top.id });
+    const digest = hashVote(genesis.chainId, false, { ...top.header, id: top.id });
     const { producers } = genesis.configuration;
     const signatures = producers.slice(0, 3).map((key, signer) => ({ signer, signature: keys.sign(key, digest) }));
     const scripted = cluster.scriptPeer(byzantine);
@@ -133,11 +133,11 @@ describe("a Byzantine leader", () => {
     cluster.submit(honest[0]);
     // From this moment on the producers commit nothing of the Byzantine producer's view.
     const asks = (index: number): boolean => cluster.status(index).engine.status === "candidate";
-    cluster.until("all ask for another view", () => honest.every(asks), 5_000);
-    for (const each of tower) for (const index of honest) scripted.say(index, "chain", blockFrame(each));
+    cluster.runUntil("all ask for another view", () => honest.every(asks), 5_000);
+    for (const each of tower) for (const index of honest) scripted.sendFrame(index, "chain", encodeBlockFrame(each));
     const certificate = encodeCertificatePayload(encodeQuorumCertificate(false, top.headerBytes, signatures));
     for (const index of honest) scripted.unicast(index, "urgent", certificate);
-    cluster.until("what waits is committed", () => cluster.simulation.workload.counts.irreversible === 2, 10_000);
+    cluster.runUntil("what waits is committed", () => cluster.simulation.workload.counts.irreversible === 2, 10_000);
     expect(cluster.height(honest[0])).toBeGreaterThan(top.header.height);
   });
 
@@ -150,20 +150,20 @@ describe("a Byzantine leader", () => {
     cluster.node(byzantine).hostile = {
       index: byzantine,
       garbles: true,
-      instead: (lane, parts, to) => {
+      rewriteFrame: (lane, parts, to) => {
         const sent = lane === "chain" ? decodeSyncMessage(concatBytes(...parts)) : undefined;
         const isLast = sent?.ok === true && sent.value.kind === "block" && sent.value.block.header.closing;
         isSilent ||= isLast;
         if (isLast) late.push({ to, parts });
         return isSilent ? [] : [parts];
       },
-      healed: () => undefined,
+      onHeal: () => undefined,
     };
     cluster.propose(0, [4, 3, 2, 0]);
     const asks = (index: number): boolean => cluster.status(index).engine.status === "candidate";
-    cluster.until("the others ask for another view", () => [0, 2, 3].every(asks), 5_000);
-    for (const { to, parts } of late) cluster.node(byzantine).say(to, "chain", parts);
-    cluster.changed([4, 3, 2, 0], 10_000, [byzantine]);
+    cluster.runUntil("the others ask for another view", () => [0, 2, 3].every(asks), 5_000);
+    for (const { to, parts } of late) cluster.node(byzantine).sendFrame(to, "chain", parts);
+    cluster.awaitProducers([4, 3, 2, 0], 10_000, [byzantine]);
   });
 });
 
@@ -179,11 +179,11 @@ describe("a correct leader", () => {
     const payload = encodeKvPayload([{ kind: "put", key: utf8("untold"), value: utf8("") }]);
     const { id, bytes } = transaction(cluster, payload, 3);
     const scripted = cluster.scriptPeer(4);
-    for (const index of cluster.others(leader, 4)) {
+    for (const index of cluster.listOtherNodes(leader, 4)) {
       scripted.connect(index);
       scripted.unicast(index, "bulk", encodeTransactionForward(encodeList([bytes])));
     }
-    cluster.until("it is committed", () => cluster.placeOf(id) !== undefined, 1_200);
+    cluster.runUntil("it is committed", () => cluster.findPosition(id) !== undefined, 1_200);
     cluster.advance(2_000);
     expect(viewChanges()).toBe(0);
   });
@@ -196,9 +196,9 @@ describe("a correct leader", () => {
     });
     const { leader } = cluster;
     const viewChanges = countViewChanges(cluster);
-    const ids = cluster.submit(cluster.others(leader)[0] as number, 1_200);
-    const isCommitted = (): boolean => cluster.placeOf(ids.at(-1) as string) !== undefined;
-    const tookMs = cluster.until("all are committed", isCommitted, 10_000);
+    const ids = cluster.submit(cluster.listOtherNodes(leader)[0] as number, 1_200);
+    const isCommitted = (): boolean => cluster.findPosition(ids.at(-1) as string) !== undefined;
+    const tookMs = cluster.runUntil("all are committed", isCommitted, 10_000);
     expect(tookMs).toBeGreaterThan(COMMITTED_MS);
     expect(viewChanges()).toBe(0);
   });
@@ -217,7 +217,7 @@ describe("a Byzantine follower", () => {
     const { expiryAheadMs } = cluster.simulation.genesis.limits;
     for (let n = 0; n < 12; n++) {
       const { bytes } = transaction(cluster, payload, n, Math.min(expiresInMs, expiryAheadMs + 990));
-      for (const index of cluster.others(cluster.leader, 4)) {
+      for (const index of cluster.listOtherNodes(cluster.leader, 4)) {
         scripted.connect(index);
         scripted.unicast(index, "bulk", encodeTransactionForward(encodeList([bytes])));
       }
@@ -231,7 +231,7 @@ describe("a Byzantine follower", () => {
     const wired = (a: number, b: number): boolean => Math.max(a, b) < origin || Math.min(a, b) >= byzantine;
     const cluster = openBftCluster(4, { followers: 3, wired });
     cluster.intercept(byzantine, (lane, parts) =>
-      lane === "chain" ? [parts] : attract(cluster.node(byzantine).key, parts),
+      lane === "chain" ? [parts] : advertiseFalseRoutes(cluster.node(byzantine).key, parts),
     );
     cluster.crash(honest);
     cluster.advance(6_000);
@@ -241,36 +241,36 @@ describe("a Byzantine follower", () => {
       new Set(
         cluster
           .node(origin)
-          .replica.routes()
+          .replica.listRoutes()
           .map(({ via }) => via),
       ),
     ).toEqual(new Set([cluster.node(byzantine).key]));
     const id = cluster.write(origin, "around");
-    cluster.until("it is committed", () => cluster.placeOf(id) !== undefined, INCLUSION_MS);
+    cluster.runUntil("it is committed", () => cluster.findPosition(id) !== undefined, INCLUSION_MAX_MS);
   });
 });
 
 it("A producer that alone waits for another view gives its transactions to the leader of the others", () => {
   const cluster = openBftCluster(4);
   const { leader } = cluster;
-  const [alone] = cluster.others(leader) as [number];
+  const [alone] = cluster.listOtherNodes(leader) as [number];
   cluster.advance(1_000);
   cluster.submit(alone);
   cluster.simulation.network.breakLink(alone, leader);
-  cluster.until("it asks for another view", () => cluster.status(alone).engine.status === "candidate", 1_000);
+  cluster.runUntil("it asks for another view", () => cluster.status(alone).engine.status === "candidate", 1_000);
   cluster.advance(5_000);
-  expect(cluster.others(alone).map((index) => view(cluster, index))).toEqual([1, 1, 1]);
+  expect(cluster.listOtherNodes(alone).map((index) => view(cluster, index))).toEqual([1, 1, 1]);
   for (let i = 0; i < 3; i++) {
     const [id] = cluster.submit(alone) as [string];
-    cluster.until("it is committed at once", () => cluster.placeOf(id) !== undefined, 500);
+    cluster.runUntil("it is committed at once", () => cluster.findPosition(id) !== undefined, 500);
   }
 });
 
 it("A former producer whose lost record was confirmed gives its transactions to the present leader", () => {
   const cluster = openBftCluster(5, { changes: true });
   const { leader } = cluster;
-  const [former] = cluster.others(leader) as [number];
-  cluster.change(leader, cluster.others(former));
+  const [former] = cluster.listOtherNodes(leader) as [number];
+  cluster.changeProducers(leader, cluster.listOtherNodes(former));
   cluster.commit(leader);
   cluster.crash(former);
   cluster.damageDisk(former, "confirmed");
@@ -279,6 +279,6 @@ it("A former producer whose lost record was confirmed gives its transactions to 
   expect(view(cluster, former)).toBeGreaterThan(view(cluster, leader));
   for (let i = 0; i < 3; i++) {
     const [id] = cluster.submit(former) as [string];
-    cluster.until("it is committed at once", () => cluster.placeOf(id) !== undefined, 500);
+    cluster.runUntil("it is committed at once", () => cluster.findPosition(id) !== undefined, 500);
   }
 });

@@ -5,7 +5,7 @@
 import { describe, expect, it } from "vitest";
 import type { EngineName } from "../../../../chain/genesis.ts";
 import { CONSENSUS_DEFAULTS } from "../../../../consensus/constants.ts";
-import { HAND_OVER_TIMEOUTS } from "../../../../consensus/replica/constants.ts";
+import { SHUTDOWN_TIMEOUTS } from "../../../../consensus/replica/constants.ts";
 import { NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
@@ -35,17 +35,17 @@ describe("leadership transfer", () => {
       const before = simulation.nowMs;
       let committedAt: number | undefined;
       simulation.listeners.push({
-        stepped: (_, __, effects) => {
+        onStep: (_, __, effects) => {
           const isNext = effects.some((effect) => effect.kind === "irreversible" && effect.block.view > view);
           if (isNext) committedAt ??= simulation.nowMs;
         },
       });
-      cluster.stop(old, HAND_OVER_TIMEOUTS * electionTimeoutMs);
-      cluster.until("the next view commits", () => committedAt !== undefined, electionTimeoutMs);
+      cluster.stop(old, SHUTDOWN_TIMEOUTS * electionTimeoutMs);
+      cluster.runUntil("the next view commits", () => committedAt !== undefined, electionTimeoutMs);
       expect((committedAt as number) - before).toBeLessThan(FEW_ROUND_TRIPS_MS);
       expect(simulation.oracles.finality.height).toBeGreaterThan(height);
       expect(cluster.leader).not.toBe(old);
-      for (const id of held) expect(cluster.placeOf(id)).toBeDefined();
+      for (const id of held) expect(cluster.findPosition(id)).toBeDefined();
       if (producers === 2) cluster.start(old);
       simulation.endWorkload();
       cluster.settle();
@@ -58,7 +58,7 @@ describe("leadership transfer", () => {
   it("The leader asks a producer that has its newest block, and none that lags behind", () => {
     const cluster = Cluster.open(3);
     const old = cluster.leader;
-    const [lagging, near] = cluster.others(old) as [number, number];
+    const [lagging, near] = cluster.listOtherNodes(old) as [number, number];
     cluster.block(old, lagging);
     cluster.block(near, lagging);
     cluster.commit(old, 5);
@@ -66,7 +66,7 @@ describe("leadership transfer", () => {
     // If the leader asked the producer that lags behind, its question would be lost, and it would ask another one only
     // after half a timeout.
     expect(cluster.stop(old)).toBeLessThan(electionTimeoutMs / 2);
-    expect(cluster.simulation.leader()).toBe(near);
+    expect(cluster.simulation.findLeader()).toBe(near);
     cluster.heal();
     cluster.settle();
   });
@@ -81,13 +81,13 @@ describe("leadership transfer", () => {
       for (let i = 0; i < 6; i++) {
         const { leader } = cluster;
         cluster.node(leader).step({ kind: "passLead" });
-        cluster.until("another one leads", () => cluster.simulation.leader() !== leader, electionTimeoutMs / 2);
-        cluster.commit(cluster.elect(), 1);
+        cluster.runUntil("another one leads", () => cluster.simulation.findLeader() !== leader, electionTimeoutMs / 2);
+        cluster.commit(cluster.awaitLeader(), 1);
         expect(cluster.leader).not.toBe(leader);
         leaders.push(cluster.leader);
       }
       expect(leaders.indexOf(first, 1)).toBeGreaterThan(0);
-      cluster.node(cluster.others(cluster.leader)[0] as number).step({ kind: "passLead" }); // a follower has none to pass
+      cluster.node(cluster.listOtherNodes(cluster.leader)[0] as number).step({ kind: "passLead" }); // a follower has none to pass
       cluster.settle();
     },
   );
@@ -99,26 +99,26 @@ describe("leadership transfer", () => {
     cluster.advance(50);
     const asked: number[] = [];
     cluster.simulation.listeners.push({
-      sent: (node, to, lane, parts) => {
+      onSend: (node, to, lane, parts) => {
         if (node.index !== old || lane !== "urgent" || parts.at(-1)?.[0] !== 21) return;
         if (asked.length === 0) cluster.simulation.node(to).pause(2_000);
         asked.push(to);
       },
     });
-    cluster.stop(old, HAND_OVER_TIMEOUTS * electionTimeoutMs);
+    cluster.stop(old, SHUTDOWN_TIMEOUTS * electionTimeoutMs);
     expect(new Set(asked).size).toBe(2);
-    expect(cluster.elect(old)).toBe(asked[1]);
+    expect(cluster.awaitLeader(old)).toBe(asked[1]);
     cluster.settle();
   });
 
   it("When nobody can take over, the leader gets its transactions committed and stops in time", () => {
     const cluster = Cluster.open(3);
     const old = cluster.leader;
-    for (const index of cluster.others(old)) cluster.node(index).pause(10_000);
+    for (const index of cluster.listOtherNodes(old)) cluster.node(index).pause(10_000);
     cluster.submit(old, 5);
     expect(cluster.stop(old)).toBeGreaterThanOrEqual(electionTimeoutMs);
     cluster.advance(10_000);
-    cluster.elect(old);
+    cluster.awaitLeader(old);
     cluster.start(old);
     cluster.settle();
   });
@@ -127,7 +127,7 @@ describe("leadership transfer", () => {
     const cluster = Cluster.open(1);
     const held = cluster.submit(0, 50);
     expect(cluster.stop(0)).toBeLessThan(50);
-    for (const id of held) expect(cluster.placeOf(id)).toBeDefined();
+    for (const id of held) expect(cluster.findPosition(id)).toBeDefined();
   });
 
   it.each<EngineName>(["raft", "vsr", "bft"])(
@@ -151,11 +151,11 @@ describe("leadership transfer", () => {
   it("A producer that does not lead sends its transactions to the leader before it stops, and costs no view", () => {
     const cluster = Cluster.open(3);
     const { leader } = cluster;
-    const [follower] = cluster.others(leader) as [number];
+    const [follower] = cluster.listOtherNodes(leader) as [number];
     const { view } = cluster.status(leader).engine;
     const held = cluster.submit(follower, 50);
     cluster.stop(follower);
-    for (const id of held) expect(cluster.placeOf(id)).toBeDefined();
+    for (const id of held) expect(cluster.findPosition(id)).toBeDefined();
     cluster.advance(2_000);
     expect(cluster.status(leader).engine).toMatchObject({ view, status: "leader" });
   });
@@ -164,9 +164,9 @@ describe("leadership transfer", () => {
     const cluster = Cluster.open(3);
     const { leader } = cluster;
     cluster.commit(leader);
-    for (const index of cluster.others(leader)) cluster.node(index).step({ kind: "handOver" });
+    for (const index of cluster.listOtherNodes(leader)) cluster.node(index).step({ kind: "handOver" });
     cluster.node(leader).step({ kind: "handOver" });
-    for (const index of cluster.others(leader)) cluster.crash(index);
+    for (const index of cluster.listOtherNodes(leader)) cluster.crash(index);
     expect(cluster.stop(leader)).toBeLessThan(50);
   });
 });
@@ -198,10 +198,10 @@ describe("a producer is stopped and started again under load", () => {
       simulation.beginWorkload();
       cluster.advance(700 + 7 * seed);
       const { leader } = cluster;
-      const one = who === "leader" ? leader : (cluster.others(leader)[seed % (producers - 1)] as number);
+      const one = who === "leader" ? leader : (cluster.listOtherNodes(leader)[seed % (producers - 1)] as number);
       let [height, since, longestMs] = [finality.height, simulation.nowMs, 0];
       simulation.listeners.push({
-        stepped: () => {
+        onStep: () => {
           if (finality.height === height) return;
           longestMs = Math.max(longestMs, simulation.nowMs - since);
           [height, since] = [finality.height, simulation.nowMs];
@@ -214,13 +214,17 @@ describe("a producer is stopped and started again under load", () => {
       cluster.start(one);
       const held = cluster.submit(one, 5);
       const { network } = simulation;
-      cluster.until("its links are up", () => cluster.others(one).every((each) => network.isLinked(one, each)), 2_000);
+      cluster.runUntil(
+        "its links are up",
+        () => cluster.listOtherNodes(one).every((each) => network.isLinked(one, each)),
+        2_000,
+      );
       const before = height;
-      cluster.until("more is committed", () => height > before, LITTLE_MS);
+      cluster.runUntil("more is committed", () => height > before, LITTLE_MS);
       if (needsAll(engine, producers)) longestMs = 0;
-      cluster.until(
+      cluster.runUntil(
         "what it was given is committed",
-        () => held.every((id) => cluster.placeOf(id) !== undefined),
+        () => held.every((id) => cluster.findPosition(id) !== undefined),
         LITTLE_MS,
       );
       cluster.advance(1_000);

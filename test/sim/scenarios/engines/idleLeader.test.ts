@@ -10,7 +10,7 @@ describe.each(["raft", "vsr"] as const)("%s", (engine) => {
     const cluster = Cluster.open(3, { engine });
     let heartbeats = 0;
     cluster.simulation.listeners.push({
-      sent: (node, _, lane, parts) => {
+      onSend: (node, _, lane, parts) => {
         if (node.index === cluster.leader && lane === "urgent" && HEARTBEATS.includes(parts.at(-1)?.[0])) heartbeats++;
       },
     });
@@ -23,7 +23,7 @@ describe.each(["raft", "vsr"] as const)("%s", (engine) => {
     expect(sentWithin(2_000)).toBeGreaterThanOrEqual(18);
     cluster.advance(IDLE_AFTER_MS);
     expect(sentWithin(3_000)).toBeLessThanOrEqual(11);
-    const [asking] = cluster.others(cluster.leader) as [number];
+    const [asking] = cluster.listOtherNodes(cluster.leader) as [number];
     cluster.read(asking);
     expect(sentWithin(2_000)).toBeGreaterThanOrEqual(18);
     const { view } = cluster.status(cluster.leader).engine;
@@ -38,11 +38,11 @@ describe.each(["raft", "vsr"] as const)("%s", (engine) => {
       cluster.advance(20_000 + 37 * seed);
       const old = cluster.leader;
       cluster.crash(old, true);
-      for (const index of cluster.others(old)) cluster.submit(index);
+      for (const index of cluster.listOtherNodes(old)) cluster.submit(index);
       const { electionTimeoutMs } = cluster.simulation.settings;
       const timeouts = engine === "raft" ? 2 : 4;
-      const another = (): boolean => cluster.simulation.leader() !== undefined;
-      cluster.until("another leader", another, timeouts * electionTimeoutMs + 100);
+      const another = (): boolean => cluster.simulation.findLeader() !== undefined;
+      cluster.runUntil("another leader", another, timeouts * electionTimeoutMs + 100);
     }
   });
 });

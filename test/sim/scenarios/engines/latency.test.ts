@@ -1,6 +1,6 @@
 /** BFT saves messages while all is well. Writes must not wait for them when a node misses something. */
 import { expect, it } from "vitest";
-import { CERTIFICATES_EVERY_MS } from "../../../../consensus/replica/constants.ts";
+import { CERTIFICATE_INTERVAL_MS } from "../../../../consensus/replica/constants.ts";
 import { GRAFT_AFTER_MS } from "../../../../consensus/sync/constants.ts";
 import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
 import { type Cluster, type ClusterOptions, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
@@ -35,8 +35,8 @@ it("A producer that misses the votes of others learns of each commit from the le
   const cluster = open();
   const { leader } = cluster;
   const deaf = (leader + 1) % 4;
-  for (const from of cluster.others(leader, deaf)) cluster.block(from, deaf);
-  expect(Math.max(...timeWrites(cluster, 3, deaf))).toBeLessThan(7 * HOP_MS + CERTIFICATES_EVERY_MS);
+  for (const from of cluster.listOtherNodes(leader, deaf)) cluster.block(from, deaf);
+  expect(Math.max(...timeWrites(cluster, 3, deaf))).toBeLessThan(7 * HOP_MS + CERTIFICATE_INTERVAL_MS);
   timeWrites(cluster, 5, leader);
   expect(cluster.height(deaf)).toBeGreaterThanOrEqual(cluster.height(leader) - 1);
 });

@@ -4,12 +4,12 @@
  * Byzantine producer answers with a low view.
  */
 import { expect, it } from "vitest";
-import { handoffEntry } from "../../../../consensus/bft/certificates.ts";
+import { encodeHandoffEntry } from "../../../../consensus/bft/certificates.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
 import { decodePayload } from "../../../../consensus/messages.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
-import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { type Cluster, toolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { type Cluster, createToolkit, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** The Byzantine producer shows its blocks long after it has made them, so these chains tolerate any time. */
 function open(): Cluster {
@@ -34,14 +34,16 @@ it.each([
   if (!watches) {
     const { bftPromises, views } = cluster.simulation.oracles;
     Object.assign(bftPromises, { sent: () => {}, durable: () => {}, issued: () => {} });
-    Object.assign(views, { seen: (_node: number, block: Parameters<typeof views.admit>[0]) => views.admit(block) });
+    Object.assign(views, {
+      seen: (_node: number, block: Parameters<typeof views.addUnchecked>[0]) => views.addUnchecked(block),
+    });
   }
   const { chainId } = cluster.simulation.genesis;
   expect(cluster.leader).toBe(FIRST);
   cluster.commit(FIRST, 3);
   cluster.settle();
   const byzantine = cluster.scriptPeer(BYZANTINE);
-  const toolkit = toolkitOf(cluster, BYZANTINE);
+  const toolkit = createToolkit(cluster, BYZANTINE);
   for (const to of [LOSER, FIRST, THIRD]) byzantine.connect(to);
 
   // The first leader closes its view. The Byzantine producer leads the next one.
@@ -50,7 +52,7 @@ it.each([
     [LOSER, FIRST, THIRD].every(
       (i) => cluster.head(i).block.header.closing && cluster.height(i) === cluster.head(i).height,
     );
-  cluster.until("the view is closed", closed, 5_000);
+  cluster.runUntil("the view is closed", closed, 5_000);
   const closing = cluster.head(LOSER);
   const certificate = recordOf(cluster, FIRST).highQcBytes;
   expect(recordOf(cluster, FIRST).highQc.id).toBe(closing.id);
@@ -58,14 +60,14 @@ it.each([
   // The Byzantine producer opens its view for one producer only, and asks that producer for the view after it.
   cluster.part([LOSER], [FIRST, THIRD]);
   cluster.advance(10_000);
-  const entry = handoffEntry(certificate);
+  const entry = encodeHandoffEntry(certificate);
   const view = closing.view + 1;
-  const opening = toolkit.emptyChild(closing, view, { time: closing.block.header.time + 1 }, { entry });
-  byzantine.say(LOSER, "chain", blockFrame(opening));
+  const opening = toolkit.makeEmptyChild(closing, view, { time: closing.block.header.time + 1 }, { entry });
+  byzantine.sendFrame(LOSER, "chain", encodeBlockFrame(opening));
   cluster.advance(100);
   const report = { view: closing.view, height: closing.height, id: closing.id };
   const ask = { kind: "viewChange", content: { view: view + 1, highQc: report } } as const;
-  byzantine.signed(LOSER, ask, certificate);
+  byzantine.sendSigned(LOSER, ask, certificate);
   cluster.advance(200);
   const payloads = (from: number) =>
     byzantine.heard.flatMap(({ from: by, lane, frame }) => {
@@ -86,14 +88,14 @@ it.each([
   cluster.loseDisk(LOSER);
   cluster.heal();
   cluster.start(LOSER);
-  cluster.until("it has the chain again", () => cluster.height(LOSER) === closing.height, 20_000);
+  cluster.runUntil("it has the chain again", () => cluster.height(LOSER) === closing.height, 20_000);
   cluster.crash(LOSER);
   cluster.damageDisk(LOSER, "confirmed");
   (byzantine.heard as unknown[]).length = 0;
   cluster.start(LOSER);
   byzantine.connect(LOSER);
   cluster.advance(500);
-  byzantine.answerStart(LOSER);
+  byzantine.answerStartupRequest(LOSER);
   cluster.advance(500);
 
   // The Byzantine producer opens its view for all, between two questions of the recovering producer.
@@ -103,46 +105,46 @@ it.each([
       return decoded.ok && decoded.value.kind === "signed" && decoded.value.message.kind === "summary";
     }).length;
   const before = questions();
-  cluster.until("it asks again", () => questions() > before, 5_000);
+  cluster.runUntil("it asks again", () => questions() > before, 5_000);
   cluster.advance(20);
   const ref = { view, height: opening.header.height, id: opening.id };
   const votes = (to: number, of: typeof ref, commit = true) =>
     byzantine.unicast(
       to,
       "urgent",
-      toolkit.votes([toolkit.vote(false, of), ...(commit ? [toolkit.vote(true, of)] : [])]),
+      toolkit.encodeVotes([toolkit.signVote(false, of), ...(commit ? [toolkit.signVote(true, of)] : [])]),
     );
-  for (const to of [FIRST, THIRD, LOSER]) byzantine.say(to, "chain", blockFrame(opening));
+  for (const to of [FIRST, THIRD, LOSER]) byzantine.sendFrame(to, "chain", encodeBlockFrame(opening));
   for (const to of [FIRST, THIRD, LOSER]) votes(to, ref);
-  cluster.until("it is open", () => [LOSER, FIRST, THIRD].every((i) => cluster.height(i) === ref.height), 5_000);
-  cluster.until("it takes part", () => cluster.status(LOSER).engine.status !== "recovering", 5_000);
+  cluster.runUntil("it is open", () => [LOSER, FIRST, THIRD].every((i) => cluster.height(i) === ref.height), 5_000);
+  cluster.runUntil("it takes part", () => cluster.status(LOSER).engine.status !== "recovering", 5_000);
 
   // A vote of the producer that lost its record is missing here, and nothing can go wrong.
-  cluster.cutOff(THIRD);
+  cluster.isolate(THIRD);
   cluster.advance(5_000);
   const parent = cluster.head(LOSER);
-  const committed = toolkit.emptyChild(parent, view, { time: parent.block.header.time + 1 });
+  const committed = toolkit.makeEmptyChild(parent, view, { time: parent.block.header.time + 1 });
   const committedRef = { view, height: parent.height + 1, id: committed.id };
-  for (const to of [FIRST, LOSER]) byzantine.say(to, "chain", blockFrame(committed));
+  for (const to of [FIRST, LOSER]) byzantine.sendFrame(to, "chain", encodeBlockFrame(committed));
   votes(LOSER, committedRef, false);
   votes(FIRST, committedRef);
   for (let ms = 0; ms < 500 && cluster.height(FIRST) < committedRef.height; ms += 10) cluster.advance(10);
   if (cluster.height(FIRST) < committedRef.height) return; // the one that lost its record gave no vote: nothing can go wrong
-  cluster.cutOff(FIRST);
+  cluster.isolate(FIRST);
 
   // The third producer hears the old view change, and opens the view after it.
   const openRef = recordOf(cluster, THIRD).highQc;
-  byzantine.signed(
+  byzantine.sendSigned(
     THIRD,
     { kind: "viewChange", content: { view: view + 1, highQc: openRef } },
     recordOf(cluster, THIRD).highQcBytes,
   );
   // Evidence against the one that lost its disk is another consequence. The oracles go on without it.
   if (!watches) cluster.simulation.oracles.distrust(cluster.node(LOSER).key);
-  byzantine.pass(LOSER, THIRD, "urgent", asked);
-  cluster.until("the third one leads", () => cluster.head(THIRD).view === view + 1, 5_000);
+  byzantine.sendAs(LOSER, THIRD, "urgent", asked);
+  cluster.runUntil("the third one leads", () => cluster.head(THIRD).view === view + 1, 5_000);
   const second = cluster.head(THIRD);
-  byzantine.say(LOSER, "chain", blockFrame(second.block));
+  byzantine.sendFrame(LOSER, "chain", encodeBlockFrame(second.block));
   const secondRef = { view: second.view, height: second.height, id: second.id };
   for (const to of [THIRD, LOSER]) votes(to, secondRef);
   for (let i = 0; i < 50; i++) {
@@ -153,7 +155,7 @@ it.each([
     ] as const)
       for (const payload of payloads(from)) {
         const decoded = decodePayload(chainId, payload);
-        if (decoded.ok && decoded.value.kind === "votes") byzantine.pass(from, to, "urgent", payload);
+        if (decoded.ok && decoded.value.kind === "votes") byzantine.sendAs(from, to, "urgent", payload);
       }
   }
   expect(cluster.height(THIRD)).toBeLessThan(committedRef.height);
@@ -167,27 +169,27 @@ it("A prepare that only a Byzantine producer remembers is not contradicted [B4]"
   cluster.commit(FIRST, 3);
   cluster.settle();
   const byzantine = cluster.scriptPeer(BYZANTINE);
-  const toolkit = toolkitOf(cluster, BYZANTINE);
+  const toolkit = createToolkit(cluster, BYZANTINE);
   for (const to of [LOSER, FIRST, THIRD]) byzantine.connect(to);
   cluster.node(FIRST).step({ kind: "handOver" });
   const closed = () =>
     [LOSER, FIRST, THIRD].every(
       (i) => cluster.head(i).block.header.closing && cluster.height(i) === cluster.head(i).height,
     );
-  cluster.until("the view is closed", closed, 5_000);
+  cluster.runUntil("the view is closed", closed, 5_000);
   const closing = cluster.head(LOSER);
   const certificate = recordOf(cluster, FIRST).highQcBytes;
   cluster.part([LOSER], [FIRST, THIRD]);
   cluster.advance(10_000);
   const view = closing.view + 1;
-  const opening = toolkit.emptyChild(closing, view, {}, { entry: handoffEntry(certificate) });
-  byzantine.say(LOSER, "chain", blockFrame(opening));
+  const opening = toolkit.makeEmptyChild(closing, view, {}, { entry: encodeHandoffEntry(certificate) });
+  byzantine.sendFrame(LOSER, "chain", encodeBlockFrame(opening));
   cluster.advance(100);
   const opener = cluster.head(LOSER);
   expect(opener.id).toBe(opening.id);
-  const one = toolkit.emptyChild(opener, view);
-  const other = toolkit.emptyChild(opener, view, { time: one.header.time + 1 });
-  byzantine.say(LOSER, "chain", blockFrame(one));
+  const one = toolkit.makeEmptyChild(opener, view);
+  const other = toolkit.makeEmptyChild(opener, view, { time: one.header.time + 1 });
+  byzantine.sendFrame(LOSER, "chain", encodeBlockFrame(one));
   cluster.advance(100);
   expect(recordOf(cluster, LOSER).lastPrepared?.id).toBe(one.id);
 
@@ -196,29 +198,29 @@ it("A prepare that only a Byzantine producer remembers is not contradicted [B4]"
   cluster.loseDisk(LOSER);
   cluster.heal();
   cluster.start(LOSER);
-  cluster.until("it has the chain again", () => cluster.height(LOSER) === closing.height, 20_000);
+  cluster.runUntil("it has the chain again", () => cluster.height(LOSER) === closing.height, 20_000);
   cluster.crash(LOSER);
   cluster.damageDisk(LOSER, "confirmed");
   (byzantine.heard as unknown[]).length = 0;
   cluster.start(LOSER);
   byzantine.connect(LOSER);
   cluster.advance(500);
-  byzantine.answerStart(LOSER);
+  byzantine.answerStartupRequest(LOSER);
   // Between two questions of the producer that recovers, the Byzantine producer opens its view for all.
   const asks = () => byzantine.heard.filter(({ from, lane }) => from === LOSER && lane === "urgent").length;
   const before = asks();
-  cluster.until("it asks again", () => asks() > before, 5_000);
+  cluster.runUntil("it asks again", () => asks() > before, 5_000);
   cluster.advance(20);
   const vote = (to: number, { id, header: { height } }: typeof opening) =>
     byzantine.unicast(
       to,
       "urgent",
-      toolkit.votes([false, true].map((commit) => toolkit.vote(commit, { view, height, id }))),
+      toolkit.encodeVotes([false, true].map((commit) => toolkit.signVote(commit, { view, height, id }))),
     );
-  for (const to of [FIRST, THIRD, LOSER]) byzantine.say(to, "chain", blockFrame(opening));
+  for (const to of [FIRST, THIRD, LOSER]) byzantine.sendFrame(to, "chain", encodeBlockFrame(opening));
   for (const to of [FIRST, THIRD, LOSER]) vote(to, opening);
   cluster.advance(2_000);
-  for (const to of [FIRST, LOSER]) byzantine.say(to, "chain", blockFrame(other));
+  for (const to of [FIRST, LOSER]) byzantine.sendFrame(to, "chain", encodeBlockFrame(other));
   for (const to of [FIRST, LOSER]) vote(to, other);
   cluster.advance(2_000);
   expect(recordOf(cluster, LOSER).lastPrepared?.id).not.toBe(other.id);

@@ -2,17 +2,17 @@
 import { describe, expect, it } from "vitest";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";
 import { decodePayload, encodeReadIndexReply } from "../../../../consensus/messages.ts";
-import { READ_PATIENCE_MS, READ_QUESTION_EVERY_MS } from "../../../../consensus/replica/constants.ts";
+import { READ_TIMEOUT_MS, QUORUM_READ_INTERVAL_MS } from "../../../../consensus/replica/constants.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import type { HostileNode } from "../../../../tools/sim/byzantine/hostile.ts";
 import { readWire } from "../../../../tools/sim/oracles/wire.ts";
-import { Cluster, misbehave, toolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { Cluster, misbehave, createToolkit, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** Begins a read, and waits for its end. @returns "readable", or why it was refused */
 function read(cluster: Cluster, index: number): string {
   let verdict: string | undefined;
   cluster.simulation.listeners.push({
-    stepped: (node, _, effects) => {
+    onStep: (node, _, effects) => {
       for (const effect of node.index === index ? effects : []) {
         if (effect.kind === "readable") verdict ??= effect.kind;
         if (effect.kind === "readRefused") verdict ??= effect.why;
@@ -20,7 +20,7 @@ function read(cluster: Cluster, index: number): string {
     },
   });
   cluster.read(index);
-  cluster.until("the read ends", () => verdict !== undefined, READ_PATIENCE_MS + 100);
+  cluster.runUntil("the read ends", () => verdict !== undefined, READ_TIMEOUT_MS + 100);
   return verdict as string;
 }
 
@@ -32,8 +32,8 @@ function keepBehind(cluster: Cluster, ...behind: number[]): void {
   for (const index of cluster.up) {
     if (cluster.node(index).hostile === undefined) cluster.intercept(index, (_, parts) => [parts]);
     const hostile = cluster.node(index).hostile as HostileNode;
-    const instead = hostile.instead.bind(hostile);
-    hostile.instead = (lane, parts, to) =>
+    const instead = hostile.rewriteFrame.bind(hostile);
+    hostile.rewriteFrame = (lane, parts, to) =>
       behind.includes(to) && !passes.has(readWire(lane, parts).kind) ? [] : instead(lane, parts, to);
   }
 }
@@ -60,22 +60,22 @@ describe("Linearizable reads under BFT", () => {
     const cluster = settled(4, { followers: 1 });
     cluster.crash(cluster.leader, true);
     for (const index of cluster.up) expect(read(cluster, index)).toBe("readable");
-    expect(cluster.simulation.leader()).toBeUndefined();
+    expect(cluster.simulation.findLeader()).toBeUndefined();
   });
 
   it("A node asks at a bounded rate, however many reads come", () => {
     const cluster = settled(4, { followers: 1 });
     let questions = 0;
     cluster.simulation.listeners.push({
-      sent: (_, to, lane, parts) => void (to === 0 && readWire(lane, parts).kind === "readIndex" && questions++),
+      onSend: (_, to, lane, parts) => void (to === 0 && readWire(lane, parts).kind === "readIndex" && questions++),
     });
     for (let ms = 0; ms < 200; ms++) {
       for (let i = 0; i < 10; i++) cluster.read(4);
       cluster.advance(1);
     }
-    cluster.until("all are answered", () => cluster.reads.seen === 2_000, 100);
+    cluster.runUntil("all are answered", () => cluster.reads.seen === 2_000, 100);
     expect(questions).toBeGreaterThan(0);
-    expect(questions).toBeLessThanOrEqual(200 / READ_QUESTION_EVERY_MS + 1);
+    expect(questions).toBeLessThanOrEqual(200 / QUORUM_READ_INTERVAL_MS + 1);
   });
 
   it("A read is refused if no quorum answers, as when the other producers run a release without such reads", () => {
@@ -88,7 +88,7 @@ describe("Linearizable reads under BFT", () => {
   it("A Byzantine producer and a producer that is behind cannot make a node read an old state", () => {
     const cluster = settled(4, { followers: 1, byzantine: 1 });
     const byzantine = cluster.simulation.byzantineNodes[0]?.index as number;
-    const [late, writer] = cluster.others(byzantine, cluster.leader) as [number, number];
+    const [late, writer] = cluster.listOtherNodes(byzantine, cluster.leader) as [number, number];
     misbehave(cluster, byzantine, "falseReads");
     keepBehind(cluster, late, 4);
     cluster.commit(writer);
@@ -103,7 +103,7 @@ describe("Linearizable reads under BFT", () => {
 
   it("A read sees a block that only one producer knows to be irreversible", () => {
     const cluster = settled(4, { followers: 1 });
-    const [knowing] = cluster.others(cluster.leader) as [number];
+    const [knowing] = cluster.listOtherNodes(cluster.leader) as [number];
     const { height } = cluster.head(knowing);
     // Commits and certificates reach one producer only.
     for (const index of cluster.up)
@@ -113,12 +113,12 @@ describe("Linearizable reads under BFT", () => {
         return tells && to !== knowing ? [] : [parts];
       });
     cluster.submit(cluster.leader);
-    cluster.until("one producer has committed", () => cluster.height(knowing) > height, 100);
+    cluster.runUntil("one producer has committed", () => cluster.height(knowing) > height, 100);
     cluster.read(4);
     cluster.advance(100);
     expect([cluster.height(4), cluster.reads.seen]).toEqual([height, 0]);
     for (const index of cluster.up) cluster.intercept(index, (_, parts) => [parts]);
-    cluster.until("the read is answered", () => cluster.reads.seen === 1, READ_PATIENCE_MS);
+    cluster.runUntil("the read is answered", () => cluster.reads.seen === 1, READ_TIMEOUT_MS);
   });
 
   it("A relay cannot answer a question with the answers to an earlier one", () => {
@@ -149,12 +149,12 @@ describe("Linearizable reads across changes", () => {
   function readThrough(cluster: Cluster, hasEnded: () => boolean): void {
     let begun = 0;
     for (let ms = 0; !hasEnded(); ms += 2) {
-      expect(ms).toBeLessThan(READ_PATIENCE_MS);
+      expect(ms).toBeLessThan(READ_TIMEOUT_MS);
       for (const index of cluster.up) cluster.read(index);
       begun += cluster.up.length;
       cluster.advance(2);
     }
-    cluster.advance(READ_PATIENCE_MS);
+    cluster.advance(READ_TIMEOUT_MS);
     expect(cluster.reads).toEqual({ seen: begun, refused: 0 });
   }
 
@@ -175,7 +175,7 @@ describe("Linearizable reads across changes", () => {
       cluster.up.every(
         (index) =>
           cluster.node(index).replica.ledger.irreversible.sets.members.includes(cluster.node(4).key) &&
-          cluster.producers(index)[0] === 4,
+          cluster.listProducers(index)[0] === 4,
       ),
     );
   });
@@ -186,30 +186,34 @@ describe("Linearizable reads across changes", () => {
     const { leader } = cluster;
     keepBehind(cluster, 4);
     cluster.propose(0, [0, 1, 2, 3], "bft");
-    cluster.until("BFT runs", () => cluster.others(4).every((index) => cluster.node(index).engine === "bft"), 5_000);
+    cluster.runUntil(
+      "BFT runs",
+      () => cluster.listOtherNodes(4).every((index) => cluster.node(index).engine === "bft"),
+      5_000,
+    );
     expect(cluster.status(4).engine.leader).toBe(cluster.node(leader).key);
     expect(read(cluster, 4)).toBe("noLeader");
   });
 
   /** Lets a node answer each question of a read at once with height 0. */
   function answerWithZero(cluster: Cluster, byzantine: number): void {
-    const toolkit = toolkitOf(cluster, byzantine);
+    const toolkit = createToolkit(cluster, byzantine);
     cluster.simulation.corrupt(cluster.node(byzantine));
     cluster.node(byzantine).hostile = {
       index: byzantine,
       garbles: true,
-      instead: (_, parts) => [parts],
-      healed: () => undefined,
+      rewriteFrame: (_, parts) => [parts],
+      onHeal: () => undefined,
     };
     cluster.simulation.listeners.push({
-      stepped: (node, input) => {
+      onStep: (node, input) => {
         if (node.index !== byzantine || input.kind !== "received" || input.lane !== "urgent") return;
         const opened = decodeEnvelope(input.frame);
         const decoded = opened && decodePayload(toolkit.chainId, opened.payload);
         if (opened === undefined || decoded?.ok !== true || decoded.value.kind !== "readIndex") return;
         const answer = { reader: opened.envelope.source, number: decoded.value.number, height: 0 };
         const reply = encodeReadIndexReply(toolkit.chainId, toolkit.key, answer, (digest) => toolkit.sign(digest));
-        toolkit.tell(cluster.simulation.indexOf(answer.reader), "urgent", reply);
+        toolkit.sendPayload(cluster.simulation.indexOf(answer.reader), "urgent", reply);
       },
     });
   }
@@ -220,7 +224,7 @@ describe("Linearizable reads across changes", () => {
     const { leader } = cluster;
     cluster.crash(4);
     cluster.propose(0, [0, 1, 2, 3], "bft");
-    cluster.until("BFT runs", () => cluster.up.every((index) => cluster.node(index).engine === "bft"), 5_000);
+    cluster.runUntil("BFT runs", () => cluster.up.every((index) => cluster.node(index).engine === "bft"), 5_000);
     cluster.commit(0);
     answerWithZero(cluster, leader);
     cluster.start(4);
@@ -236,9 +240,9 @@ describe("Linearizable reads across changes", () => {
       const cluster = open("bft", 1);
       cluster.advance(3_000);
       const { leader } = cluster;
-      const staying = cluster.others(leader, 4);
+      const staying = cluster.listOtherNodes(leader, 4);
       cluster.propose(leader, staying, to);
-      cluster.until("the follower has the last block", () => cluster.node(4).replica.ledger.isEngineOver, 5_000);
+      cluster.runUntil("the follower has the last block", () => cluster.node(4).replica.ledger.isEngineOver, 5_000);
       answerWithZero(cluster, leader);
       keepBehind(cluster, 4);
       cluster.commit(staying[0] as number);
@@ -251,7 +255,7 @@ describe("Linearizable reads across changes", () => {
     const cluster = open("raft", 1);
     cluster.advance(3_000);
     cluster.propose(0, [0, 1, 2, 3], "bft");
-    cluster.until("the follower has the proposal", () => cluster.head(4).setsAfter.next !== undefined, 1_000);
+    cluster.runUntil("the follower has the proposal", () => cluster.head(4).setsAfter.next !== undefined, 1_000);
     let questions = 0;
     cluster.intercept(4, (lane, parts) => {
       if (readWire(lane, parts).kind === "readIndex" && cluster.node(4).engine === "raft") questions++;

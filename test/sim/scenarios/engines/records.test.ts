@@ -4,13 +4,13 @@
  */
 import { describe, expect, it, vi } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
-import { handoffEntry } from "../../../../consensus/bft/certificates.ts";
+import { encodeHandoffEntry } from "../../../../consensus/bft/certificates.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
 import { type ConsensusMessage, decodePayload } from "../../../../consensus/messages.ts";
 import { raftRecordMessage } from "../../../../consensus/raft/record.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
-import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { Cluster, toolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { Cluster, createToolkit, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import type { ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
 import { readWire } from "../../../../tools/sim/oracles/wire.ts";
 
@@ -34,7 +34,7 @@ it("A BFT producer that starts before the others waits for a quorum, and reports
   cluster.advance(2_000);
   expect(cluster.status(0).abstention).toEqual({ code: "AWAITS_QUORUM" });
   for (const index of [1, 2]) cluster.start(index);
-  cluster.until("it votes", () => cluster.status(0).abstention === undefined, 5_000);
+  cluster.runUntil("it votes", () => cluster.status(0).abstention === undefined, 5_000);
   expect(cluster.status(0).engine.status).not.toBe("recovering");
 });
 
@@ -58,10 +58,10 @@ describe("a BFT producer restored from an old backup", () => {
     const zero = cluster.simulation.genesisBlock;
     const byzantine = cluster.scriptPeer(1);
     const node = cluster.node(0).replica.ledger.get(zero.id) ?? cluster.node(VOTER).replica.ledger.oldest;
-    const entry = handoffEntry(new Uint8Array(0));
-    const block = toolkitOf(cluster, 1).emptyChild(node, 1, { time: zero.header.time + 99 }, { entry });
+    const entry = encodeHandoffEntry(new Uint8Array(0));
+    const block = createToolkit(cluster, 1).makeEmptyChild(node, 1, { time: zero.header.time + 99 }, { entry });
     byzantine.connect(VOTER);
-    byzantine.say(VOTER, "chain", blockFrame(block));
+    byzantine.sendFrame(VOTER, "chain", encodeBlockFrame(block));
   }
 
   it("It learns from the producers that heard its votes that its record is old, and does not vote again in their places, even after a restart", () => {
@@ -69,7 +69,7 @@ describe("a BFT producer restored from an old backup", () => {
     // Only urgent messages reach the producer, so that it knows its votes from its record and from the others.
     cluster.simulation.network.clog(VOTER);
     cluster.start(VOTER);
-    cluster.until("it knows that its record is old", () => isOutdated(cluster, VOTER), 2_000);
+    cluster.runUntil("it knows that its record is old", () => isOutdated(cluster, VOTER), 2_000);
     secondBlock(cluster);
     cluster.advance(3_000);
     expect(cluster.head(VOTER).height).toBe(1);
@@ -99,7 +99,7 @@ describe("a BFT producer restored from an old backup", () => {
 
   it("It does not vote before it has heard from a quorum", () => {
     const cluster = restored();
-    cluster.cutOff(VOTER);
+    cluster.isolate(VOTER);
     cluster.start(VOTER);
     secondBlock(cluster);
     cluster.advance(3_000);
@@ -115,14 +115,14 @@ describe("a BFT producer restored from an old backup", () => {
     for (const index of [0, 3]) cluster.block(VOTER, index);
     cluster.simulation.network.clog(VOTER);
     cluster.start(VOTER);
-    cluster.until("it knows that its record is old", () => isOutdated(cluster, VOTER), 5_000);
+    cluster.runUntil("it knows that its record is old", () => isOutdated(cluster, VOTER), 5_000);
   });
 
   it("It ignores answers from an earlier start that a Byzantine producer has kept", () => {
     const cluster = openBftCluster(4, { backsUp: true });
     const kept: { readonly from: number; readonly payload: Uint8Array }[] = [];
     cluster.simulation.listeners.push({
-      stepped: ({ index }, _, effects) => {
+      onStep: ({ index }, _, effects) => {
         for (const effect of effects) {
           if (effect.kind !== "send" || effect.lane !== "urgent" || effect.to !== cluster.node(VOTER).key) continue;
           const { payload } = decodeEnvelope(concatBytes(...effect.parts))!;
@@ -138,10 +138,10 @@ describe("a BFT producer restored from an old backup", () => {
     cluster.crash(VOTER);
     cluster.damageDisk(VOTER, "backup");
     const byzantine = cluster.scriptPeer(1);
-    cluster.cutOff(VOTER);
+    cluster.isolate(VOTER);
     cluster.start(VOTER);
     byzantine.connect(VOTER);
-    for (const { from, payload } of early) byzantine.pass(from, VOTER, "urgent", payload);
+    for (const { from, payload } of early) byzantine.sendAs(from, VOTER, "urgent", payload);
     secondBlock(cluster);
     cluster.advance(3_000);
     expect(cluster.status(VOTER).engine.status).toBe("recovering");
@@ -174,7 +174,7 @@ describe.each([
     const cluster = Cluster.open(producers, { engine });
     const { leader } = cluster;
     cluster.commit(leader, 3);
-    const loser = cluster.others(leader)[0] as number;
+    const loser = cluster.listOtherNodes(leader)[0] as number;
     cluster.crash(loser);
     cluster.damageDisk(loser, confirmed ? "confirmed" : "record");
     cluster.start(loser);
@@ -189,8 +189,8 @@ describe.each([
     const before = view(cluster, leader);
     if (cluster.leader === leader) cluster.stop(leader);
     cluster.start(leader);
-    const [third] = cluster.others(leader, loser) as [number];
-    cluster.until("another view is open", () => view(cluster, third) > before, 10_000);
+    const [third] = cluster.listOtherNodes(leader, loser) as [number];
+    cluster.runUntil("another view is open", () => view(cluster, third) > before, 10_000);
     cluster.commit(third);
   }
 
@@ -212,30 +212,30 @@ describe.each([
     cluster.damageDisk(loser, "confirmed");
     let completeIn: number | undefined;
     cluster.simulation.listeners.push({
-      stepped: ({ index, replica }) => {
-        if (index === loser && replica.status().knowsPromises) completeIn ??= replica.ledger.head.view;
+      onStep: ({ index, replica }) => {
+        if (index === loser && replica.getStatus().knowsPromises) completeIn ??= replica.ledger.head.view;
       },
     });
     cluster.start(loser);
-    cluster.until("its record is complete", () => completeIn !== undefined, 10_000);
+    cluster.runUntil("its record is complete", () => completeIn !== undefined, 10_000);
     expect(completeIn).toBeGreaterThan(known);
   });
 
   it("The producer names the producers whose answers it lacks", () => {
     const { cluster, loser } = lost(true);
     cluster.crash(loser);
-    cluster.cutOff(loser);
+    cluster.isolate(loser);
     cluster.start(loser);
     expect(cluster.status(loser).abstention).toEqual({
       code: "AWAITS_PRODUCERS",
-      producers: expect.arrayContaining(cluster.others(loser).map((index) => cluster.node(index).key)),
+      producers: expect.arrayContaining(cluster.listOtherNodes(loser).map((index) => cluster.node(index).key)),
     });
   });
 
   it("The producer takes part in the next view, and in commits that need it", () => {
     const { cluster, loser } = lost(true);
-    cluster.until("it takes part again", () => status(cluster, loser) !== "recovering", 10_000);
-    const [spare] = cluster.others(loser, cluster.leader) as [number];
+    cluster.runUntil("it takes part again", () => status(cluster, loser) !== "recovering", 10_000);
+    const [spare] = cluster.listOtherNodes(loser, cluster.leader) as [number];
     cluster.crash(spare);
     cluster.commit(loser, 2);
     // The producer also takes part after a restart.
@@ -271,14 +271,14 @@ describe("a Raft voter that lost its record when only a candidate knows its vote
     cluster.commit(cluster.leader);
     cluster.settle();
     const dead = cluster.leader;
-    const others = cluster.others(dead);
+    const others = cluster.listOtherNodes(dead);
     const [candidate, voter] = others as [number, number];
     letOneHear(cluster, voter, candidate, others);
     const before = cluster.status(voter).engine.view;
     cluster.crash(dead);
-    cluster.until("it has voted in two views", () => cluster.status(voter).engine.view >= before + 2, 60_000);
+    cluster.runUntil("it has voted in two views", () => cluster.status(voter).engine.view >= before + 2, 60_000);
     const votedIn = cluster.status(voter).engine.view;
-    cluster.cutOff(candidate);
+    cluster.isolate(candidate);
     cluster.crash(voter);
     cluster.damageDisk(voter, "confirmed");
     for (const index of others) cluster.node(index).hostile = undefined;
@@ -290,7 +290,7 @@ describe("a Raft voter that lost its record when only a candidate knows its vote
   it("It does not vote until the candidate has told its view, and then only in later views [S13]", () => {
     const { cluster, voter, votedIn } = lost();
     for (let i = 0; i < 3; i++) {
-      const leader = cluster.elect(undefined, 10_000);
+      const leader = cluster.awaitLeader(undefined, 10_000);
       cluster.commit(leader);
       cluster.crash(leader);
       cluster.advance(2_000);
@@ -299,18 +299,18 @@ describe("a Raft voter that lost its record when only a candidate knows its vote
       cluster.advance(2_000);
     }
     cluster.heal();
-    cluster.until("it takes part again", () => cluster.status(voter).engine.status !== "recovering", 20_000);
+    cluster.runUntil("it takes part again", () => cluster.status(voter).engine.status !== "recovering", 20_000);
     expect(cluster.head(voter).view).toBeGreaterThan(votedIn);
     cluster.settle();
   });
 
   it("It stays out of the earlier views when the candidate tells its view to the voter alone [S13]", () => {
     const { cluster, candidate, voter, votedIn } = lost();
-    cluster.commit(cluster.elect(undefined, 10_000));
+    cluster.commit(cluster.awaitLeader(undefined, 10_000));
     expect(cluster.head(voter).view).toBeLessThanOrEqual(votedIn);
     cluster.join([candidate], [voter]);
     const takesPart = (): boolean => cluster.status(voter).engine.status !== "recovering";
-    cluster.until("it takes part again", takesPart, 20_000);
+    cluster.runUntil("it takes part again", takesPart, 20_000);
     expect(cluster.head(voter).view).toBeGreaterThan(votedIn);
   });
 });
@@ -324,7 +324,7 @@ describe("an old backup of a producer whose loss was once confirmed", () => {
     cluster.crash(VOTER);
     cluster.damageDisk(VOTER, "confirmed");
     cluster.start(VOTER);
-    cluster.until("it takes part again", () => cluster.status(VOTER).engine.status !== "recovering", 10_000);
+    cluster.runUntil("it takes part again", () => cluster.status(VOTER).engine.status !== "recovering", 10_000);
     cluster.commit(1);
     cluster.crash(VOTER);
     cluster.start(VOTER);
@@ -335,31 +335,31 @@ describe("an old backup of a producer whose loss was once confirmed", () => {
     const cluster = takesPartAgain();
     // Node 2 hears that the voter stands for election, and then follows a later view, of which it lacks the last
     // blocks.
-    cluster.cutOff(1);
-    if (cluster.elect(1, 10_000) !== VOTER) {
+    cluster.isolate(1);
+    if (cluster.awaitLeader(1, 10_000) !== VOTER) {
       cluster.commit(2);
       cluster.node(2).step({ kind: "passLead" });
     }
-    cluster.until("the voter leads", () => cluster.simulation.leader() === VOTER, 10_000);
+    cluster.runUntil("the voter leads", () => cluster.simulation.findLeader() === VOTER, 10_000);
     cluster.heal();
     cluster.settle();
-    cluster.cutOff(2);
+    cluster.isolate(2);
     cluster.node(VOTER).step({ kind: "handOver" });
-    cluster.until("1 leads", () => cluster.simulation.leader() === 1, 10_000);
+    cluster.runUntil("1 leads", () => cluster.simulation.findLeader() === 1, 10_000);
     cluster.heal();
     cluster.settle();
-    cluster.cutOff(2);
+    cluster.isolate(2);
     cluster.commit(1, 3);
     cluster.crash(VOTER);
     cluster.damageDisk(VOTER, "backup");
-    cluster.cutOff(1);
+    cluster.isolate(1);
     cluster.join([2], [VOTER]);
     cluster.start(VOTER);
     cluster.advance(10_000);
     expect(cluster.status(VOTER).engine.status).toBe("recovering");
-    expect(cluster.simulation.leader([cluster.node(2), cluster.node(VOTER)])).toBeUndefined();
+    expect(cluster.simulation.findLeader([cluster.node(2), cluster.node(VOTER)])).toBeUndefined();
     cluster.heal();
-    cluster.elect(undefined, 15_000);
+    cluster.awaitLeader(undefined, 15_000);
     cluster.settle();
   });
 });
@@ -370,39 +370,39 @@ describe.each(["raft", "vsr"] as const)("a restored %s producer that meets only 
 
   it.each([
     ["the certificate of a block", (): void => undefined],
-    ["the proof that the producers have changed", (cluster: Cluster): unknown => cluster.change(0, [1, 0, 2])],
+    ["the proof that the producers have changed", (cluster: Cluster): unknown => cluster.changeProducers(0, [1, 0, 2])],
   ])("It learns from %s that its record is old", (_, before) => {
     const cluster = Cluster.open(3, { engine, followers: 1, backsUp: true, changes: "proposed", syncLimits });
     before(cluster);
-    cluster.cutOff(AWAY);
-    cluster.commit(cluster.elect(AWAY, 10_000), 8);
+    cluster.isolate(AWAY);
+    cluster.commit(cluster.awaitLeader(AWAY, 10_000), 8);
     cluster.advance(1_000);
     cluster.crash(VOTER);
     cluster.damageDisk(VOTER, "backup");
     cluster.crash(0);
     cluster.start(VOTER);
     const isRecovering = (): boolean => cluster.status(VOTER).engine.status === "recovering";
-    cluster.until("it knows that its record is old", isRecovering, 1_000);
+    cluster.runUntil("it knows that its record is old", isRecovering, 1_000);
     cluster.join([AWAY], [VOTER]);
     cluster.advance(5_000);
-    expect(cluster.simulation.leader([cluster.node(AWAY), cluster.node(VOTER)])).toBeUndefined();
+    expect(cluster.simulation.findLeader([cluster.node(AWAY), cluster.node(VOTER)])).toBeUndefined();
   });
 
   it("It learns that its record is old although it has entered a later view since its start", () => {
     const FOLLOWER = 3;
     const cluster = Cluster.open(3, { engine, followers: 1, backsUp: true, syncLimits });
     const first = cluster.leader;
-    const [restored, next] = cluster.others(first, FOLLOWER) as [number, number];
-    cluster.cutOff(next);
+    const [restored, next] = cluster.listOtherNodes(first, FOLLOWER) as [number, number];
+    cluster.isolate(next);
     cluster.commit(first, 8);
     cluster.advance(1_000);
     cluster.crash(restored);
     cluster.damageDisk(restored, "backup");
     cluster.heal();
-    cluster.cutOff(FOLLOWER);
+    cluster.isolate(FOLLOWER);
     cluster.advance(3_000);
     cluster.node(first).step({ kind: "passLead" });
-    cluster.elect(first, 10_000);
+    cluster.awaitLeader(first, 10_000);
     // The new leader has heard no ack of the restored producer, and sends it nothing but heartbeats.
     cluster.part([restored], [first]);
     cluster.intercept(next, (lane, parts, to) => {
@@ -411,12 +411,12 @@ describe.each(["raft", "vsr"] as const)("a restored %s producer that meets only 
     });
     cluster.start(restored);
     const viewOf = (index: number): number => cluster.status(index).engine.view;
-    cluster.until("it is in the later view", () => viewOf(restored) === viewOf(next), 5_000);
+    cluster.runUntil("it is in the later view", () => viewOf(restored) === viewOf(next), 5_000);
     const isRecovering = (): boolean => cluster.status(restored).engine.status === "recovering";
     expect(isRecovering()).toBe(false);
-    cluster.cutOff(restored);
+    cluster.isolate(restored);
     cluster.join([restored], [FOLLOWER]);
-    cluster.until("it knows that its record is old", isRecovering, 10_000);
+    cluster.runUntil("it knows that its record is old", isRecovering, 10_000);
   });
 });
 
@@ -450,7 +450,7 @@ describe("a BFT producer with a new record, and Byzantine producers that were re
       const question = message?.kind === "summary" ? message.content.question : undefined;
       if (question === undefined) continue;
       const answer = { asker, question, votes: [] };
-      byzantine.signed(LOSER, { kind: "summary", content: { view: NEVER_REACHED, irreversibleHeight: 0, answer } });
+      byzantine.sendSigned(LOSER, { kind: "summary", content: { view: NEVER_REACHED, irreversibleHeight: 0, answer } });
     }
   }
 
@@ -469,7 +469,7 @@ describe("a BFT producer with a new record, and Byzantine producers that were re
     loseRecord(cluster);
     mislead(cluster, byzantine);
     cluster.advance(1_000);
-    cluster.change(1, [0, 1, 2, 4, 5, 6], 60_000);
+    cluster.changeProducers(1, [0, 1, 2, 4, 5, 6], 60_000);
     expectTakesPart(cluster);
   });
 
@@ -489,7 +489,7 @@ describe("a BFT producer with a new record, and Byzantine producers that were re
       const producers = [0, 1, 2, 4, 5, 6, index];
       cluster.beginChange(1, producers);
       const byzantine = cluster.scriptPeer(index);
-      cluster.changed(producers, 60_000);
+      cluster.awaitProducers(producers, 60_000);
       mislead(cluster, byzantine);
     }
     expect(cluster.status(LOSER).engine.status).toBe("recovering");
@@ -506,18 +506,18 @@ it("A producer with a new record does not vote in views that it was told, even w
   cluster.commit(cluster.leader);
   cluster.settle();
   const first = cluster.leader;
-  const others = cluster.others(first);
+  const others = cluster.listOtherNodes(first);
   const [candidate, voter, dead] = others as [number, number, number];
   letOneHear(cluster, voter, candidate, others);
   const before = cluster.status(voter).engine.view;
   cluster.crash(first);
-  cluster.until("it has voted in three views", () => cluster.status(voter).engine.view >= before + 3, 90_000);
+  cluster.runUntil("it has voted in three views", () => cluster.status(voter).engine.view >= before + 3, 90_000);
   const votedIn = cluster.status(voter).engine.view;
   const recordOf = (index: number) => {
     const record = raftRecordMessage.decode(cluster.node(index).disk.record as Uint8Array);
     return record.ok ? record.value : undefined;
   };
-  cluster.cutOff(candidate);
+  cluster.isolate(candidate);
   cluster.crash(voter);
   cluster.damageDisk(voter, "confirmed");
   cluster.crash(dead);
@@ -526,7 +526,7 @@ it("A producer with a new record does not vote in views that it was told, even w
   cluster.start(candidate);
   for (const index of others) cluster.node(index).hostile = undefined;
   cluster.start(first);
-  cluster.elect(undefined, 20_000);
+  cluster.awaitLeader(undefined, 20_000);
   cluster.commit(cluster.leader);
   // The candidate tells the voter its view, and is cut off again.
   cluster.start(voter);
@@ -560,7 +560,7 @@ it("A producer with a new record does not vote in views that it was told, even w
 it("A BFT producer with an old record reports no less than it has committed, although nobody kept its votes [B7]", () => {
   const cluster = openBftCluster(4);
   const { leader } = cluster;
-  const voter = cluster.others(leader, leader + 1)[0] as number;
+  const voter = cluster.listOtherNodes(leader, leader + 1)[0] as number;
   cluster.advance(500);
   cluster.intercept(voter, (lane, parts) =>
     lane === "urgent" && readWire(lane, parts).kind === "votes" ? [] : [parts],

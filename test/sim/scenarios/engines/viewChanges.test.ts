@@ -1,8 +1,8 @@
 /** View changes and recovery of VSR. All oracles check these runs, too. */
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
-import { refOf } from "../../../../chain/block/header.ts";
-import { primaryOf } from "../../../../consensus/leading/headerRules.ts";
+import { toBlockRef } from "../../../../chain/block/header.ts";
+import { getPrimary } from "../../../../consensus/leading/headerRules.ts";
 import { encodeSigned } from "../../../../consensus/messages.ts";
 import { Incarnations } from "../../../../consensus/vsr/incarnations.ts";
 import { vsrRecordMessage } from "../../../../consensus/vsr/record.ts";
@@ -21,8 +21,8 @@ function departure(cluster: Cluster, of: number, view: number, to?: number): Uin
   const { keys, genesis } = cluster.simulation;
   const { key } = cluster.node(of);
   const { setsAfter } = cluster.head(of);
-  const primary = to === undefined ? primaryOf(setsAfter, view) : cluster.node(to).key;
-  const content = { view, head: refOf(cluster.head(of)), incarnations: [], primary, config: setsAfter.hash };
+  const primary = to === undefined ? getPrimary(setsAfter, view) : cluster.node(to).key;
+  const content = { view, head: toBlockRef(cluster.head(of)), incarnations: [], primary, config: setsAfter.hash };
   return encodeSigned(genesis.chainId, key, { kind: "doViewChange", content }, (digest) => keys.sign(key, digest));
 }
 
@@ -52,7 +52,7 @@ function recovers(cluster: Cluster, index: number): void {
   cluster.crash(index);
   cluster.loseDisk(index);
   cluster.start(index);
-  cluster.until("it follows", () => cluster.status(index).engine.status === "follower", 20_000);
+  cluster.runUntil("it follows", () => cluster.status(index).engine.status === "follower", 20_000);
 }
 
 /** Newest incarnation of a replica that is in its own record. */
@@ -60,17 +60,17 @@ function incarnationOf(cluster: Cluster, index: number): number {
   const { disk, key } = cluster.node(index);
   const record = vsrRecordMessage.decode(disk.record as Uint8Array);
   if (!record.ok) throw new Error("no record was written yet");
-  return new Incarnations(record.value.incarnations).of(key);
+  return new Incarnations(record.value.incarnations).get(key);
 }
 
 /** The primary makes a block and commits it with this backup alone. The others hear nothing more of either. */
 function commitWith(cluster: Cluster, primary: number, backup: number): void {
-  cluster.part(cluster.others(primary, backup), [primary, backup]);
+  cluster.part(cluster.listOtherNodes(primary, backup), [primary, backup]);
   const { height } = cluster.head(backup);
   cluster.submit(primary);
-  cluster.until("the backup has acknowledged it", () => cluster.head(backup).height > height, 2_000);
+  cluster.runUntil("the backup has acknowledged it", () => cluster.head(backup).height > height, 2_000);
   cluster.block(primary, backup);
-  cluster.until("it is committed", () => cluster.height(primary) > height, 2_000);
+  cluster.runUntil("it is committed", () => cluster.height(primary) > height, 2_000);
 }
 
 describe("view changes", () => {
@@ -84,9 +84,9 @@ describe("view changes", () => {
     const cluster = open(producers);
     cluster.commit(cluster.leader);
     const primary = cluster.leader;
-    const victims = [primary, ...cluster.others(primary)].slice(0, tolerated);
+    const victims = [primary, ...cluster.listOtherNodes(primary)].slice(0, tolerated);
     for (const victim of victims) cluster.crash(victim);
-    cluster.commit(cluster.elect());
+    cluster.commit(cluster.awaitLeader());
     cluster.startAll();
     cluster.settle();
   });
@@ -96,7 +96,7 @@ describe("view changes", () => {
     const view = viewOf(cluster, cluster.leader);
     const doomed = [0, 1, 2].map((after) => (view + after) % 7);
     for (const index of doomed) cluster.crash(index, true);
-    const leader = cluster.elect(undefined, 20_000);
+    const leader = cluster.awaitLeader(undefined, 20_000);
     expect(doomed).not.toContain(leader);
     cluster.commit(leader);
   });
@@ -104,8 +104,8 @@ describe("view changes", () => {
   it("A cut-off replica causes no view change, neither while it is away nor when it is back", () => {
     const cluster = open(3);
     const view = viewOf(cluster, cluster.leader);
-    const away = cluster.others(cluster.leader)[0] as number;
-    cluster.cutOff(away);
+    const away = cluster.listOtherNodes(cluster.leader)[0] as number;
+    cluster.isolate(away);
     cluster.advance(20_000);
     cluster.commit(cluster.leader);
     expect(viewOf(cluster, away)).toBe(view);
@@ -118,9 +118,9 @@ describe("view changes", () => {
     const cluster = open(5);
     const old = cluster.leader;
     cluster.commit(old);
-    cluster.cutOff(old);
+    cluster.isolate(old);
     cluster.submit(old);
-    const leader = cluster.elect(old, 5_000);
+    const leader = cluster.awaitLeader(old, 5_000);
     cluster.commit(leader);
     expect(cluster.status(old).engine.status).not.toBe("leader");
     cluster.heal();
@@ -134,7 +134,7 @@ describe("view changes", () => {
     const view = viewOf(cluster, old);
     cluster.crash(old);
     cluster.start(old);
-    cluster.commit(cluster.elect());
+    cluster.commit(cluster.awaitLeader());
     expect(viewOf(cluster, cluster.leader)).toBeGreaterThan(view);
     cluster.settle();
   });
@@ -144,13 +144,13 @@ describe("a lost record [V2]", () => {
   it("A replica that lost its disk takes part again when the others have told what it may have promised", () => {
     const cluster = open(3);
     cluster.commit(cluster.leader);
-    const victim = cluster.others(cluster.leader)[0] as number;
+    const victim = cluster.listOtherNodes(cluster.leader)[0] as number;
     cluster.crash(victim);
     cluster.loseDisk(victim);
     cluster.start(victim);
-    cluster.until("it follows", () => cluster.status(victim).engine.status === "follower", 5_000);
+    cluster.runUntil("it follows", () => cluster.status(victim).engine.status === "follower", 5_000);
     // The other backup may die now, because the recovered one makes a majority with the primary.
-    cluster.crash(cluster.others(cluster.leader, victim)[0] as number);
+    cluster.crash(cluster.listOtherNodes(cluster.leader, victim)[0] as number);
     cluster.commit(cluster.leader);
   });
 
@@ -161,15 +161,15 @@ describe("a lost record [V2]", () => {
     cluster.crash(old);
     cluster.loseDisk(old);
     cluster.start(old);
-    cluster.elect(old, 5_000);
-    cluster.until("it follows", () => cluster.status(old).engine.status === "follower", 10_000);
+    cluster.awaitLeader(old, 5_000);
+    cluster.runUntil("it follows", () => cluster.status(old).engine.status === "follower", 10_000);
     cluster.settle();
   });
 
   it("Two replicas of three that lost their disks at the same time wait for an operator", () => {
     const cluster = open(3);
     cluster.commit(cluster.leader);
-    for (const victim of cluster.others(cluster.leader)) {
+    for (const victim of cluster.listOtherNodes(cluster.leader)) {
       cluster.crash(victim);
       cluster.loseDisk(victim);
       cluster.start(victim);
@@ -177,7 +177,7 @@ describe("a lost record [V2]", () => {
     cluster.advance(20_000);
     const recovering = cluster.up.filter((index) => cluster.status(index).engine.status === "recovering");
     expect(recovering).toHaveLength(2);
-    expect(cluster.simulation.leader()).toBeUndefined();
+    expect(cluster.simulation.findLeader()).toBeUndefined();
   });
 
   it.each([
@@ -191,17 +191,17 @@ describe("a lost record [V2]", () => {
       const primary = cluster.leader;
       const view = viewOf(cluster, primary);
       const next = (view + 1) % 3;
-      const left = cluster.others(primary, next)[0] as number;
+      const left = cluster.listOtherNodes(primary, next)[0] as number;
       cluster.crash(primary);
-      if (between) cluster.until("it leaves", () => viewOf(cluster, left) > view, 5_000);
+      if (between) cluster.runUntil("it leaves", () => viewOf(cluster, left) > view, 5_000);
       cluster.crash(next);
       expect(cluster.head(left).view).toBe(view);
       cluster.loseDisk(primary);
       cluster.damageDisk(next, "confirmed");
       cluster.start(primary);
       cluster.start(next);
-      cluster.commit(cluster.elect(undefined, 30_000));
-      cluster.until(
+      cluster.commit(cluster.awaitLeader(undefined, 30_000));
+      cluster.runUntil(
         "both are back",
         () => cluster.up.every((index) => cluster.status(index).engine.status !== "recovering"),
         30_000,
@@ -223,14 +223,14 @@ describe("a lost record [V2]", () => {
     network.clog(loser);
     cluster.simulation.restart(primary);
     cluster.start(loser);
-    cluster.until("all links are up", () => network.isWhole(nodes), 5_000);
+    cluster.runUntil("all links are up", () => network.areAllLinksUp(nodes), 5_000);
     cluster.advance(500);
     cluster.crash(primary);
     cluster.heal();
     cluster.advance(10_000);
     expect(cluster.status(loser).engine.status).toBe("recovering");
     cluster.start(primary);
-    cluster.commit(cluster.elect(undefined, 30_000));
+    cluster.commit(cluster.awaitLeader(undefined, 30_000));
   });
 
   it("A DoViewChange counts only for the primary that it names, whoever delivers it [S8]", () => {
@@ -239,14 +239,14 @@ describe("a lost record [V2]", () => {
     cluster.commit(cluster.leader);
     const view = viewOf(cluster, cluster.leader);
     const next = (view + 1) % 5;
-    const other = cluster.others(cluster.leader, next, relay)[0] as number;
+    const other = cluster.listOtherNodes(cluster.leader, next, relay)[0] as number;
     arrives(cluster, departure(cluster, other, view + 1, cluster.leader), other, relay, next);
     cluster.advance(100);
     expect(viewOf(cluster, next)).toBe(view);
     // The primary that gets the message leaves its view, too. The test ends before the next heartbeat tells the others,
     // because the oracles do not know that the other replica has signed this.
     arrives(cluster, departure(cluster, other, view + 1), other, relay, next);
-    cluster.until("it leaves", () => viewOf(cluster, next) === view + 1, 5);
+    cluster.runUntil("it leaves", () => viewOf(cluster, next) === view + 1, 5);
   });
 
   it("A DoViewChange from before the loss opens no view, even if the primary has lost its own record since", () => {
@@ -256,7 +256,7 @@ describe("a lost record [V2]", () => {
     const primary = cluster.leader;
     const view = viewOf(cluster, primary);
     const next = (view + 1) % 3;
-    const other = cluster.others(primary, next, relay)[0] as number;
+    const other = cluster.listOtherNodes(primary, next, relay)[0] as number;
     const early = departure(cluster, other, view + 1);
     recovers(cluster, other);
     cluster.commit(primary);
@@ -270,7 +270,7 @@ describe("a lost record [V2]", () => {
   it("A replica that loses its record again gets a greater incarnation, even if its clock shows the same time", () => {
     const cluster = open(3);
     cluster.commit(cluster.leader);
-    const [index] = cluster.others(cluster.leader) as [number];
+    const [index] = cluster.listOtherNodes(cluster.leader) as [number];
     recovers(cluster, index);
     cluster.advance(100);
     const first = incarnationOf(cluster, index);
@@ -289,18 +289,18 @@ describe("a lost record [V2]", () => {
     cluster.commit(cluster.leader);
     // This replica loses its record, which the others of the first set remember, and is the only one of that set that
     // stays.
-    const stays = cluster.others(cluster.leader, 3, 4, relay)[0] as number;
+    const stays = cluster.listOtherNodes(cluster.leader, 3, 4, relay)[0] as number;
     const views = Array.from({ length: 20 }, (__, view) => view);
     const early = new Map(
       [undefined, 3, 4].map((to) => [to, views.map((view) => departure(cluster, stays, view, to))]),
     );
     recovers(cluster, stays);
     cluster.commit(cluster.leader);
-    cluster.change(cluster.leader, [stays, 3, 4]);
+    cluster.changeProducers(cluster.leader, [stays, 3, 4]);
     cluster.advance(500);
     cluster.commit(cluster.leader);
     const primary = cluster.leader;
-    const producers = cluster.producers(primary);
+    const producers = cluster.listProducers(primary);
     const next = producers.find((index) => index !== primary && index !== stays) as number;
     const backup = producers.find((index) => index !== primary && index !== next) as number;
     const view = views.find((each) => each > viewOf(cluster, primary) && producers[each % 3] === next) as number;

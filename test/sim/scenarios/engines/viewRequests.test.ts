@@ -1,7 +1,7 @@
 /** A BFT producer with a new vote record asks the others for the view from which it may vote [B11]. */
 import { expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
-import { VIEW_REQUEST } from "../../../../consensus/bft/viewRequests.ts";
+import { VIEW_REQUEST_ID } from "../../../../consensus/bft/viewRequests.ts";
 import { decodePayload } from "../../../../consensus/messages.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { type Cluster, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
@@ -19,12 +19,12 @@ it.each([0, 1, 2, 3])(
     cluster.commit(0);
     cluster.settle();
     loseDisk(cluster, loser);
-    cluster.until("it votes again", () => cluster.status(loser).engine.status !== "recovering", 5_000);
+    cluster.runUntil("it votes again", () => cluster.status(loser).engine.status !== "recovering", 5_000);
     const { view } = cluster.head(loser);
     cluster.advance(5_000);
     expect(cluster.head(loser).view).toBe(view);
     // The next commit needs its vote, in the same view.
-    cluster.crash(cluster.others(loser, cluster.leader)[0] as number);
+    cluster.crash(cluster.listOtherNodes(loser, cluster.leader)[0] as number);
     cluster.commit(loser);
     expect(cluster.head(loser).view).toBe(view);
   },
@@ -38,7 +38,7 @@ it("A producer comes back although a busy leader ignores its request", () => {
     const payload = lane === "urgent" && to === leader ? decodeEnvelope(concatBytes(...parts))?.payload : undefined;
     const decoded = payload && decodePayload(chainId, payload);
     const message = decoded?.ok === true && decoded.value.kind === "signed" ? decoded.value.message : undefined;
-    return message?.kind === "summary" && message.content.question === VIEW_REQUEST ? [] : [parts];
+    return message?.kind === "summary" && message.content.question === VIEW_REQUEST_ID ? [] : [parts];
   });
   loseDisk(cluster, 0);
   for (let ms = 0; ms < 6_000 && cluster.status(0).engine.status === "recovering"; ms += 200) {
@@ -56,8 +56,8 @@ it("A Byzantine producer that asks for later views all the time gets ever fewer 
   const viewsIn = (seconds: number, ahead: number): number => {
     const before = cluster.status(0).engine.view;
     for (let second = 0; second < seconds; second++) {
-      const content = { view: cluster.status(0).engine.view + ahead, irreversibleHeight: 0, question: VIEW_REQUEST };
-      for (const to of honest) byzantine.signed(to, { kind: "summary", content });
+      const content = { view: cluster.status(0).engine.view + ahead, irreversibleHeight: 0, question: VIEW_REQUEST_ID };
+      for (const to of honest) byzantine.sendSigned(to, { kind: "summary", content });
       cluster.advance(1_000);
     }
     return cluster.status(0).engine.view - before;

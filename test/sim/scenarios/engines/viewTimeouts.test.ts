@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { CONSENSUS_DEFAULTS } from "../../../../consensus/constants.ts";
 import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
 import { Cluster, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
-import { commitOne, highestView, turnOf } from "../../../../tools/sim/scenarios/conformance.ts";
+import { commitOne, getHighestView, getLeaderIndex } from "../../../../tools/sim/scenarios/conformance.ts";
 import { countViewChanges } from "../../../fixtures/viewChanges.ts";
 
 const { viewTimeoutMs } = CONSENSUS_DEFAULTS;
@@ -12,17 +12,17 @@ const { viewTimeoutMs } = CONSENSUS_DEFAULTS;
 function write(cluster: Cluster, count: number): number[] {
   return Array.from({ length: count }, (_, n) => {
     const id = cluster.write(n % 4, `key ${n}`);
-    return cluster.until("a write is committed", () => cluster.placeOf(id) !== undefined, 50_000);
+    return cluster.runUntil("a write is committed", () => cluster.findPosition(id) !== undefined, 50_000);
   });
 }
 
 /** Lets the leader die silently while all others have a transaction. @returns the time until the next view, ms */
 function failover(cluster: Cluster): number {
-  const view = highestView(cluster);
-  const leader = turnOf(cluster, view);
+  const view = getHighestView(cluster);
+  const leader = getLeaderIndex(cluster, view);
   cluster.crash(leader, true);
   for (const index of cluster.up) cluster.submit(index);
-  const tookMs = cluster.until("the view changes", () => highestView(cluster) > view, 10 * viewTimeoutMs);
+  const tookMs = cluster.runUntil("the view changes", () => getHighestView(cluster) > view, 10 * viewTimeoutMs);
   commitOne(cluster, cluster.up[0] as number, 10 * viewTimeoutMs);
   return tookMs;
 }
@@ -45,7 +45,7 @@ it("After a slow time a fast network replaces a silent leader as quickly as befo
   const { network } = cluster.simulation;
   network.profile = { ...NO_FAULTS, latency: { ...NO_FAULTS.latency, tailChance: 1, tailMs: 1_200 } };
   write(cluster, 10);
-  expect(highestView(cluster)).toBeGreaterThan(1);
+  expect(getHighestView(cluster)).toBeGreaterThan(1);
   network.profile = NO_FAULTS;
   cluster.advance(5_000);
   write(cluster, 25);

@@ -1,6 +1,6 @@
 /** Calls without priority get their share of a busy chain, and leave the rest to submitted transactions [Q3]. */
 import { describe, expect, it } from "vitest";
-import { STEPS_A_MS } from "../../../../chain/execution/isolation.ts";
+import { STEPS_PER_MS } from "../../../../chain/execution/isolation.ts";
 import { HARD_LIMITS } from "../../../../chain/constants.ts";
 import { createCallApplication, encodeOrder, schedulePlanned } from "../../../../tools/sim/flood/calls.ts";
 import { beginLoad } from "../../../../tools/sim/flood/members.ts";
@@ -22,26 +22,26 @@ function measure(engine, jobs: string[], { underWay = 1, steps = 3_000_000, slow
       if (jobs.includes("migration")) schedulePlanned(scheduler, time, plan("migration"));
     },
   });
-  const heavy = ([first]) => ((slowness - 1) * 1_000 * (first === 0x7b ? steps : 1_340_000)) / STEPS_A_MS;
+  const heavy = ([first]) => ((slowness - 1) * 1_000 * (first === 0x7b ? steps : 1_340_000)) / STEPS_PER_MS;
   const cluster = Cluster.closed(4, { engine, costs: true, limits: HARD_LIMITS, application, heavy });
   const { simulation } = cluster;
   const { workload, oracles } = simulation;
   oracles.transactions.allowsCalls = true;
   cluster.startAll();
-  cluster.elect();
+  cluster.awaitLeader();
   const node = cluster.node(1);
   if (jobs.includes("member"))
     workload.submit(node, [workload.sign(node, encodeOrder({ schedule: [plan("member")] }), 9)]);
   const inclusion = new InclusionOracle(() => simulation.nowMs);
-  simulation.listeners.push({ stepped: (_, __, effects) => inclusion.stepped(effects) });
+  simulation.listeners.push({ onStep: (_, __, effects) => inclusion.onStep(effects) });
   beginLoad(simulation, node, { load: { underWay, operations: 20 } }, inclusion);
   // The calls may take the share of a second at once.
   cluster.advance(2_000);
   const [from, writesBefore] = [node.replica.ledger.irreversible.height, inclusion.count];
   cluster.advance(MEASURED_MS);
-  const blocks = oracles.committedBlocks(node.replica.ledger.irreversible.height).slice(from);
+  const blocks = oracles.listCommittedBlocks(node.replica.ledger.irreversible.height).slice(from);
   const findShare = (key: string): number =>
-    (blocks.filter(({ body }) => Buffer.from(body).includes(`"${key}"`)).length * steps) / STEPS_A_MS / MEASURED_MS;
+    (blocks.filter(({ body }) => Buffer.from(body).includes(`"${key}"`)).length * steps) / STEPS_PER_MS / MEASURED_MS;
   return {
     migration: findShare("migration"),
     member: findShare("member"),

@@ -1,29 +1,29 @@
 /** A cap binds a member whichever way it submits, also as a faulty leader, and takes nothing from the others. */
 import { describe, expect, it } from "vitest";
 import { concatBytes, toHex } from "../../../../base/bytes.ts";
-import { billMessage, readBill, voucherDigest } from "../../../../chain/block/bill.ts";
+import { billMessage, readBill, computeVoucherDigest } from "../../../../chain/block/bill.ts";
 import { encodeList } from "../../../../chain/block/byteList.ts";
-import { decodeTransaction, transactionId } from "../../../../chain/block/transaction.ts";
-import { countFee } from "../../../../chain/execution/cost.ts";
+import { decodeTransaction, computeTransactionId } from "../../../../chain/block/transaction.ts";
+import { computeFee } from "../../../../chain/execution/cost.ts";
 import { findCaps } from "../../../../chain/producers/caps.ts";
-import { evidenceOfBlocks } from "../../../../consensus/bft/evidence.ts";
-import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
+import { encodeBlockEvidence } from "../../../../consensus/bft/evidence.ts";
+import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
 import { encodeEvidencePayload, encodeTransactionForward } from "../../../../consensus/messages.ts";
 import { encodeEnvelope } from "../../../../net/transport/envelope.ts";
-import { forge } from "../../../../tools/sim/byzantine/forgery.ts";
+import { forgeBlock } from "../../../../tools/sim/byzantine/forgery.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
 const PRIVATE = { private: true, changes: "proposed" } as const;
 const BYTES = 400;
-const FEE = countFee(new Uint8Array(BYTES));
+const FEE = computeFee(new Uint8Array(BYTES));
 
 /** @param caps `STEPS,BYTES` by the index of the producer */
 function decide(cluster: Cluster, at: number, caps: Record<number, string>): void {
   const clauses = Object.entries(caps).map(([index, cap]) => [`cap/${cluster.node(+index).key}`, `${index},${cap}`]);
   cluster.simulation.proposeClauses(at, Object.fromEntries(clauses));
   const isDone = (index) => findCaps(cluster.node(index).replica.ledger.irreversible.sets).size === clauses.length;
-  cluster.until("the caps are in force", () => cluster.up.every(isDone), 20_000);
+  cluster.runUntil("the caps are in force", () => cluster.up.every(isDone), 20_000);
 }
 
 /** Four producers, of which the first leader is going to have a cap. Node 4 is its follower, and node 5 another member's. */
@@ -31,23 +31,23 @@ function open(engine, options = {}) {
   const cluster = Cluster.open(4, { ...PRIVATE, engine, followers: 2, ...options });
   const { gates, workload, listeners } = cluster.simulation;
   const capped = cluster.leader;
-  const [other] = cluster.others(capped);
-  gates.decide(capped, [4], true);
-  gates.decide(other, [5], true);
+  const [other] = cluster.listOtherNodes(capped);
+  gates.setAdmission(capped, [4], true);
+  gates.setAdmission(other, [5], true);
   cluster.settle();
   const answers = [];
   listeners.push({
-    stepped: (_node, _input, effects) => answers.push(...effects.flatMap((each) => each.answers ?? [])),
+    onStep: (_node, _input, effects) => answers.push(...effects.flatMap((each) => each.answers ?? [])),
   });
   const submit = (at: number, count = 1) => {
     const node = cluster.node(at);
     workload.submit(
       node,
-      Array.from({ length: count }, () => workload.ofSize(node, BYTES)),
+      Array.from({ length: count }, () => workload.makeSizedTransaction(node, BYTES)),
     );
     return answers.slice(-count);
   };
-  const countCommitted = (some) => some.filter(({ id }) => cluster.placeOf(id) !== undefined).length;
+  const countCommitted = (some) => some.filter(({ id }) => cluster.findPosition(id) !== undefined).length;
   return { cluster, capped, other, submit, countCommitted };
 }
 
@@ -74,7 +74,7 @@ describe.each(["raft", "bft"] as const)("Under %s", (engine) => {
     const { cluster, capped, other, countCommitted } = open(engine, { costs: true });
     decide(cluster, other, { [capped]: "500000," });
     const { workload } = cluster.simulation;
-    const { payload } = decodeTransaction(workload.ofSize(cluster.node(capped), BYTES)).value;
+    const { payload } = decodeTransaction(workload.makeSizedTransaction(cluster.node(capped), BYTES)).value;
     const submitAs = (at, author) =>
       workload.submit(cluster.node(at), [workload.sign(cluster.node(at), payload, author)]);
     const ids = [];
@@ -116,7 +116,7 @@ it("A member that submits one by one signs a voucher for several transactions", 
   decide(cluster, other, { [capped]: "0," });
   const sent = Array.from({ length: 100 }, () => (cluster.advance(0.5), submit(other)[0]));
   cluster.advance(50);
-  const blocks = cluster.simulation.oracles.committedBlocks(cluster.height(other));
+  const blocks = cluster.simulation.oracles.listCommittedBlocks(cluster.height(other));
   expect(countCommitted(sent)).toBe(100);
   expect(blocks.flatMap(({ bill }) => readBill(bill).vouchers).length).toBeLessThan(20);
 });
@@ -130,18 +130,18 @@ it.each([
   "A member that vouches %s another and runs out does not hold it up, with blocks of %i",
   (when, blockTransactions) => {
     const { cluster, capped: leader, countCommitted } = open("raft", { settings: { blockTransactions } });
-    const [poor, rich] = cluster.others(leader);
+    const [poor, rich] = cluster.listOtherNodes(leader);
     decide(cluster, leader, { [poor]: ",100", [rich]: ",1000000" });
     const { workload, oracles, keys, genesis } = cluster.simulation;
-    const transactions = Array.from({ length: 8 }, () => workload.ofSize(cluster.node(rich), BYTES));
-    const ids = transactions.map((bytes) => toHex(transactionId(bytes)));
-    for (const id of ids) oracles.transactions.submitted(id);
+    const transactions = Array.from({ length: 8 }, () => workload.makeSizedTransaction(cluster.node(rich), BYTES));
+    const ids = transactions.map((bytes) => toHex(computeTransactionId(bytes)));
+    for (const id of ids) oracles.transactions.onSubmit(id);
     // A block in flight lets both frames arrive before the next one.
     cluster.write(leader, "first");
     const node = cluster.node(cluster.leader);
     for (const index of when === "before" ? [poor, rich] : [rich, poor]) {
       const from = cluster.node(index).key;
-      const voucher = { signer: from, ids, signature: keys.sign(from, voucherDigest(genesis.chainId, ids)) };
+      const voucher = { signer: from, ids, signature: keys.sign(from, computeVoucherDigest(genesis.chainId, ids)) };
       const envelope = { source: from, destinations: [node.key], ttl: 1, broadcast: false };
       const parts = encodeEnvelope(envelope, encodeTransactionForward(encodeList(transactions), [voucher]));
       node.step({ kind: "received", from, lane: "bulk", frame: concatBytes(...parts) });
@@ -160,11 +160,11 @@ it("The use of a cap outlasts a restart of all nodes, and reaches a node that jo
   submit(capped);
   for (let round = 0; round < 4; round++) {
     cluster.advance(5_000);
-    cluster.grow(other, 20);
+    cluster.growChain(other, 20);
   }
   for (const index of cluster.up) cluster.crash(index);
   cluster.startAll();
-  cluster.elect();
+  cluster.awaitLeader();
   cluster.settle();
   expect(cluster.simulation.oracles.snapshots.joined).toBeGreaterThan(0);
   for (const at of [capped, 4]) expect(submit(at)).toMatchObject([{ code: "CAP_REACHED" }]);
@@ -176,15 +176,15 @@ describe("a faulty leader whose cap is used up", () => {
       decide(cluster, 0, { 0: ",10000", 1: ",10000", 2: ",10000", 3: ",10000" });
       const { workload } = cluster.simulation;
       const leader = cluster.node(cluster.leader);
-      workload.submit(leader, [workload.ofSize(leader, 11_000)]);
+      workload.submit(leader, [workload.makeSizedTransaction(leader, 11_000)]);
     });
     const { cluster, honest, toolkit, byzantine } = faulty;
     const { workload, oracles } = cluster.simulation;
     expect(readBill(cluster.head(honest[0]).block.bill).uses).toMatchObject([{ account: byzantine }]);
-    const bytes = workload.ofSize(cluster.node(honest[0]), BYTES);
-    const id = toHex(transactionId(bytes));
-    oracles.transactions.submitted(id);
-    const digest = voucherDigest(toolkit.chainId, [id]);
+    const bytes = workload.makeSizedTransaction(cluster.node(honest[0]), BYTES);
+    const id = toHex(computeTransactionId(bytes));
+    oracles.transactions.onSubmit(id);
+    const digest = computeVoucherDigest(toolkit.chainId, [id]);
     const stranger = cluster.simulation.keys.makeKey("stranger");
     const vouchers = {
       "no voucher": [],
@@ -196,7 +196,7 @@ describe("a faulty leader whose cap is used up", () => {
     };
     /** @returns why an honest producer refuses a block with this content */
     const judge = (content): string | undefined => {
-      const { block } = forge(toolkit, cluster.head(honest[0]), { time: faulty.timeMs() }, content);
+      const { block } = forgeBlock(toolkit, cluster.head(honest[0]), { time: faulty.timeMs() }, content);
       faulty.show(block);
       cluster.advance(5);
       const known = cluster.node(honest[0]).replica.ledger.get(block.id);
@@ -219,9 +219,9 @@ describe("a faulty leader whose cap is used up", () => {
       expect(cluster.node(to).replica.mempool.get(id)).toBeUndefined();
     }
     cluster.commit(honest[0]);
-    expect(cluster.placeOf(id)).toBeUndefined();
+    expect(cluster.findPosition(id)).toBeUndefined();
     cluster.simulation.workload.submit(cluster.node(honest[1]), [bytes]);
-    cluster.until("another member can pay for it", () => cluster.placeOf(id) !== undefined, INCLUSION_MS);
+    cluster.runUntil("another member can pay for it", () => cluster.findPosition(id) !== undefined, INCLUSION_MAX_MS);
   });
 
   it("It cannot forget its use", () => {
@@ -243,13 +243,13 @@ it.each([
   const { cluster, honest, toolkit, tell, peer, show, timeMs } = withFaultyLeader({ rules });
   const { replica } = cluster.node(honest[0]);
   const [one, other] = [1, 2].map(
-    (n) => forge(toolkit, replica.ledger.head, { time: timeMs() }, { bill: Uint8Array.of(n) }).block,
+    (n) => forgeBlock(toolkit, replica.ledger.head, { time: timeMs() }, { bill: Uint8Array.of(n) }).block,
   );
-  const bytes = cluster.simulation.workload.ofSize(cluster.node(honest[0]), BYTES);
-  const ids = [toHex(transactionId(bytes))];
-  const voucher = { signer: toolkit.key, ids, signature: toolkit.sign(voucherDigest(toolkit.chainId, ids)) };
+  const bytes = cluster.simulation.workload.makeSizedTransaction(cluster.node(honest[0]), BYTES);
+  const ids = [toHex(computeTransactionId(bytes))];
+  const voucher = { signer: toolkit.key, ids, signature: toolkit.sign(computeVoucherDigest(toolkit.chainId, ids)) };
   peer.unicast(honest[0], "bulk", encodeTransactionForward(encodeList([bytes]), [voucher]));
-  tell(encodeEvidencePayload(evidenceOfBlocks(one, other)));
+  tell(encodeEvidencePayload(encodeBlockEvidence(one, other)));
   expect([replica.mempool.count > 0, replica.sizes.evidence > 0]).toEqual([isKept, isKept]);
   show(one);
   expect(replica.ledger.get(one.id)).toBeUndefined();

@@ -1,22 +1,22 @@
 /** Under BFT a leader cannot use a change of the producers to make the others wait for blocks that nobody serves. */
 import { expect, it } from "vitest";
-import { hexBytes, toHex } from "../../../../base/bytes.ts";
+import { fromTrustedHex, toHex } from "../../../../base/bytes.ts";
 import type { Block } from "../../../../chain/block/block.ts";
 import type { BlockRef } from "../../../../chain/block/header.ts";
-import { encodeTransaction, transactionId } from "../../../../chain/block/transaction.ts";
-import { append, leafHash } from "../../../../chain/history/merkle.ts";
+import { encodeTransaction, computeTransactionId } from "../../../../chain/block/transaction.ts";
+import { appendLeaf, hashLeaf } from "../../../../chain/history/merkle.ts";
 import { type Configuration, encodeConfiguration } from "../../../../chain/producers/configuration.ts";
-import { jointSets } from "../../../../chain/producers/producerSets.ts";
+import { makeJointSets } from "../../../../chain/producers/producerSets.ts";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
 import { encodeProofResponse } from "../../../../consensus/messages.ts";
-import { forge } from "../../../../tools/sim/byzantine/forgery.ts";
+import { forgeBlock } from "../../../../tools/sim/byzantine/forgery.ts";
 import { readWire } from "../../../../tools/sim/oracles/wire.ts";
 import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
-import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { toolkitOf } from "../../../../tools/sim/scenarios/cluster.ts";
+import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { createToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
 import type { ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
-import { proposalPayload } from "../../../../tools/sim/world/application.ts";
+import { encodeProposalPayload } from "../../../../tools/sim/world/application.ts";
 import { FAR_AHEAD, sayHello } from "./falseHellos.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
@@ -40,31 +40,31 @@ it.each([
 
   const top = cluster.head(ahead);
   const { highQc, highQcBytes } = bftRecordMessage.decode(cluster.node(ahead).disk.record).value;
-  peer.signed(ahead, { kind: "viewChange", content: { view: top.view + 1, highQc } }, highQcBytes);
-  const payload = proposalPayload(top.setsAfter.members.toReversed());
+  peer.sendSigned(ahead, { kind: "viewChange", content: { view: top.view + 1, highQc } }, highQcBytes);
+  const payload = encodeProposalPayload(top.setsAfter.members.toReversed());
   const proposal = encodeTransaction({ payload, nonce: new Uint8Array(16), expiresAt: top.block.header.time + 50_000 });
-  oracles.transactions.submitted(toHex(transactionId(proposal)));
-  const block = toolkit.changed(cluster.blockMaker.block(top.block, top.view, byzantine, [proposal]), {
+  oracles.transactions.onSubmit(toHex(computeTransactionId(proposal)));
+  const block = toolkit.withHeaderFields(cluster.blockMaker.makeBlock(top.block, top.view, byzantine, [proposal]), {
     time: timeMs(),
   });
   const producers = block.nextConfiguration as Configuration;
-  const { hash: configuration } = jointSets(top.setsAfter.current, producers, block.header.height);
-  const begun = { block, frontier: append(top.frontier, leafHash(hexBytes(block.id))) };
+  const { hash: configuration } = makeJointSets(top.setsAfter.current, producers, block.header.height);
+  const begun = { block, frontier: appendLeaf(top.frontier, hashLeaf(fromTrustedHex(block.id))) };
   // A proof that stops at a change would only make the node ask for the next page.
-  const blocks = [block, forge(toolkit, begun, { configuration }).block];
+  const blocks = [block, forgeBlock(toolkit, begun, { configuration }).block];
   const refOf = ({ header, id }: Block): BlockRef => ({ ...header, id });
   let isHidden = true;
   for (const index of voters) {
     cluster.intercept(index, (lane, parts, to) => (isHidden && to === ahead && lane === "chain" ? [] : [parts]));
-    for (const each of blocks) peer.say(index, "chain", blockFrame(each));
-    peer.unicast(index, "urgent", toolkit.votes(blocks.map((each) => toolkit.vote(false, refOf(each)))));
+    for (const each of blocks) peer.sendFrame(index, "chain", encodeBlockFrame(each));
+    peer.unicast(index, "urgent", toolkit.encodeVotes(blocks.map((each) => toolkit.signVote(false, refOf(each)))));
   }
   cluster.advance(50);
   isHidden = false;
   const steps = blocks.map((each) => {
     const commits = [byzantine, ...voters].map((signer) => ({
       signer,
-      signature: toolkitOf(cluster, signer).vote(true, refOf(each)).signature,
+      signature: createToolkit(cluster, signer).signVote(true, refOf(each)).signature,
     }));
     const certificate = encodeQuorumCertificate(true, each.headerBytes, commits);
     return each === block ? { certificate, producers: encodeConfiguration(producers) } : { certificate };

@@ -2,10 +2,10 @@
 import { expect, it } from "vitest";
 import { encodeTransaction } from "../../../../chain/block/transaction.ts";
 import { SHARE_RULES } from "../../../../chain/versions.ts";
-import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
-import { forge } from "../../../../tools/sim/byzantine/forgery.ts";
+import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
+import { forgeBlock } from "../../../../tools/sim/byzantine/forgery.ts";
 import { openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
-import { payloadOfSize } from "../../../../tools/sim/workload.ts";
+import { makeSizedPayload } from "../../../../tools/sim/workload.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
 const limits = { duplicateWindowCount: 400 };
@@ -16,7 +16,11 @@ it.each([SHARE_RULES - 1, SHARE_RULES])("Under rules %i, a flood beyond the wind
   for (const member of [1, 2, 3]) {
     cluster.advance(1_000);
     const id = cluster.write(member, "other");
-    cluster.until("another member's transaction commits", () => cluster.placeOf(id) !== undefined, INCLUSION_MS);
+    cluster.runUntil(
+      "another member's transaction commits",
+      () => cluster.findPosition(id) !== undefined,
+      INCLUSION_MAX_MS,
+    );
   }
 });
 
@@ -27,9 +31,9 @@ it.each([
 ])("Under rules %i, a faulty leader's block with a quarter of the window fails with %s", (rules, code) => {
   const { cluster, honest, toolkit, timeMs, show } = withFaultyLeader({ rules, limits });
   const transactions = Array.from({ length: 100 }, (_, n) =>
-    encodeTransaction({ payload: payloadOfSize(0), nonce: new Uint8Array(16).fill(n), expiresAt: timeMs() + 5_000 }),
+    encodeTransaction({ payload: makeSizedPayload(0), nonce: new Uint8Array(16).fill(n), expiresAt: timeMs() + 5_000 }),
   );
-  const { block } = forge(toolkit, cluster.head(honest[0]), { time: timeMs() }, { transactions });
+  const { block } = forgeBlock(toolkit, cluster.head(honest[0]), { time: timeMs() }, { transactions });
   show(block);
   cluster.advance(5);
   expect(cluster.node(honest[0]).replica.ledger.get(block.id)?.invalid?.code).toBe(code);

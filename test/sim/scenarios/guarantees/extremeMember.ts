@@ -1,12 +1,12 @@
 /** Runs a private BFT chain whose terms have changed, and one of whose members signs extreme data. */
 import { LIMIT_RANGES } from "../../../../chain/constants.ts";
-import { clausesFault } from "../../../../chain/producers/clauseRules.ts";
-import { CLAUSE, clausesText } from "../../../../chain/producers/clauses.ts";
+import { findClausesError } from "../../../../chain/producers/clauseRules.ts";
+import { CLAUSE, formatClauses } from "../../../../chain/producers/clauses.ts";
 import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { makeMemberSource } from "../../../../tools/sim/extreme/memberSource.ts";
 import { EXTREME_MESSAGES, sendExtreme } from "../../../../tools/sim/extreme/messages.ts";
 import { DEFAULT_WORKLOAD } from "../../../../tools/sim/profile.ts";
-import { type Cluster, openBftCluster, toolkitOf } from "../../../../tools/sim/scenarios/cluster.ts";
+import { type Cluster, openBftCluster, createToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** Each limit that is a number, at both ends of its range. */
 export const CHANGED_TERMS = Object.entries(LIMIT_RANGES).flatMap(([limit, range]) =>
@@ -16,7 +16,8 @@ export const CHANGED_TERMS = Object.entries(LIMIT_RANGES).flatMap(([limit, range
 /** Sets a limit as near to a value as a proposal can. */
 export function changeLimit(cluster: Cluster, limit: string, wanted: number): void {
   const { limits } = cluster.simulation.genesis;
-  const isAllowed = (value: number) => !clausesFault(clausesText([[CLAUSE.limit + limit, `${value}`]]), [], limits);
+  const isAllowed = (value: number) =>
+    !findClausesError(formatClauses([[CLAUSE.limit + limit, `${value}`]]), [], limits);
   let [allowed, refused] = [isAllowed(wanted) ? wanted : limits[limit], wanted];
   while (Math.abs(allowed - refused) > 1) {
     const middle = Math.floor((allowed + refused) / 2);
@@ -25,7 +26,7 @@ export function changeLimit(cluster: Cluster, limit: string, wanted: number): vo
   cluster.simulation.proposeClauses(0, { [CLAUSE.limit + limit]: `${allowed}` });
   const isInForce = (index: number) =>
     cluster.node(index).replica.ledger.irreversible.sets.current.clauses !== undefined;
-  cluster.until("the limit is in force", () => [0, 1, 2, 3].every(isInForce), 10_000);
+  cluster.runUntil("the limit is in force", () => [0, 1, 2, 3].every(isInForce), 10_000);
 }
 
 export function openWithLimit(seed: number, limit: string, value: number): Cluster {
@@ -48,7 +49,7 @@ export function runExtremeMember(cluster: Cluster, durationMs: number, rounds: n
   simulation.corrupt(cluster.node(3)).begin("extreme", Infinity);
   simulation.beginWorkload();
   cluster.advance(durationMs);
-  const toolkit = toolkitOf(cluster, 3);
+  const toolkit = createToolkit(cluster, 3);
   for (let round = 0; round < rounds; round++) {
     for (const kind of Object.keys(EXTREME_MESSAGES)) sendExtreme(makeMemberSource(toolkit, 2_048), kind, round % 3);
     cluster.advance(50);
@@ -59,5 +60,5 @@ export function runExtremeMember(cluster: Cluster, durationMs: number, rounds: n
   for (const index of [0, 1, 2]) cluster.start(index);
   cluster.advance(1_000);
   const [id] = cluster.submit(0);
-  cluster.until("the honest producers commit", () => cluster.placeOf(id) !== undefined, 15_000);
+  cluster.runUntil("the honest producers commit", () => cluster.findPosition(id) !== undefined, 15_000);
 }

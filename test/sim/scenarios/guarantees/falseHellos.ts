@@ -12,5 +12,5 @@ export function sayHello(peer: ScriptedPeer, to: number, seq: number, { view, he
   );
   const echo = Math.max(0, ...heard.map((each) => (each.ok && each.value.kind === "hello" ? each.value.hello.seq : 0)));
   const head = { view, height, id };
-  peer.say(to, "chain", encodeHello({ seq, echo, head, certified: head, locator: [{ height, id }] }));
+  peer.sendFrame(to, "chain", encodeHello({ seq, echo, head, certified: head, locator: [{ height, id }] }));
 }

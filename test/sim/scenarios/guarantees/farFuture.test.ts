@@ -1,7 +1,7 @@
 /** Blocks that are dated far ahead are neither stored nor executed, unless a quorum has certified them. */
 import { expect, it } from "vitest";
-import { toStoredBlock } from "../../../../chain/stored.ts";
-import { forge } from "../../../../tools/sim/byzantine/forgery.ts";
+import { toStoredBlock } from "../../../../chain/storedRecords.ts";
+import { forgeBlock } from "../../../../tools/sim/byzantine/forgery.ts";
 import { openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { changeLimit } from "./extremeMember.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
@@ -13,8 +13,8 @@ const LAST_TIME = Number.MAX_SAFE_INTEGER - 3;
 function forgeFrom(chooseTime: (now: number) => number) {
   const scene = withFaultyLeader({ changes: "proposed" }, (cluster) => changeLimit(cluster, "expiryAheadMs", 300_000));
   const { cluster, honest, toolkit, timeMs } = scene;
-  const branch = [forge(toolkit, cluster.head(honest[0]), { time: chooseTime(timeMs()) })];
-  while (branch.length < 4) branch.push(forge(toolkit, branch.at(-1)));
+  const branch = [forgeBlock(toolkit, cluster.head(honest[0]), { time: chooseTime(timeMs()) })];
+  while (branch.length < 4) branch.push(forgeBlock(toolkit, branch.at(-1)));
   return { ...scene, witness: cluster.node(honest[0]), blocks: branch.map(({ block }) => block) };
 }
 
@@ -26,8 +26,8 @@ it.each([
   const { cluster, witness, blocks, show } = forgeFrom(chooseTime);
   for (const block of blocks) show(block);
   cluster.advance(300);
-  expect(blocks.filter(({ id }) => witness.disk.everHeld(id))).toHaveLength(stored);
-  expect(witness.replica.status().faults.invalidBlock).toBe(0);
+  expect(blocks.filter(({ id }) => witness.disk.wasEverStored(id))).toHaveLength(stored);
+  expect(witness.replica.getStatus().faults.invalidBlock).toBe(0);
   cluster.commit(witness.index);
 });
 
@@ -44,19 +44,19 @@ it("A node starts with stored blocks that are dated at the end of the integers",
 
 it("A node catches up with a chain that all clocks have once moved a year ahead", () => {
   const cluster = openBftCluster(4);
-  const [witness, absent] = cluster.others(cluster.leader);
+  const [witness, absent] = cluster.listOtherNodes(cluster.leader);
   cluster.intercept(absent, (lane, parts) => (lane === "chain" ? [] : [parts]));
   cluster.crash(absent);
   for (const jumpMs of [365 * DAY_MS, -365 * DAY_MS]) {
     for (const index of cluster.up) cluster.node(index).jumpClock(jumpMs);
     cluster.advance(30_000);
-    if (jumpMs > 0) cluster.grow(witness, 5);
+    if (jumpMs > 0) cluster.growChain(witness, 5);
   }
   // The node learns the common time before it gets any block.
   cluster.start(absent);
-  cluster.until("the time is known", () => cluster.node(absent).replica.isTimeKnown, 5_000);
+  cluster.runUntil("the time is known", () => cluster.node(absent).replica.isTimeKnown, 5_000);
   cluster.node(absent).hostile = undefined;
-  for (const index of cluster.others(absent)) cluster.simulation.network.close(absent, index);
+  for (const index of cluster.listOtherNodes(absent)) cluster.simulation.network.close(absent, index);
   cluster.settle();
   expect(cluster.head(absent).block.header.time - cluster.simulation.genesis.time).toBeGreaterThan(300 * DAY_MS);
 });

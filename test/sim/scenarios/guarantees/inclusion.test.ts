@@ -2,11 +2,11 @@
 import { describe, expect, it } from "vitest";
 import { HARD_LIMITS } from "../../../../chain/constants.ts";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
-import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
+import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
-import { type Base, forge } from "../../../../tools/sim/byzantine/forgery.ts";
-import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { toolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { type ParentBlock, forgeBlock } from "../../../../tools/sim/byzantine/forgery.ts";
+import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { createToolkit, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
 const BEAT_MS = 500;
@@ -15,29 +15,29 @@ describe("inclusion under BFT", () => {
   it("A leader that commits empty blocks, each beside a closing block from the future, censors nobody", () => {
     const { cluster, honest, toolkit, timeMs, show, tell } = withFaultyLeader();
     const [member, witness] = honest;
-    let top: Base = cluster.head(witness);
+    let top: ParentBlock = cluster.head(witness);
     const { view, height } = top.block.header;
-    let coming: Base | undefined;
+    let coming: ParentBlock | undefined;
     const id = cluster.write(member, "censored");
-    for (let waitedMs = 0; waitedMs < INCLUSION_MS; waitedMs += BEAT_MS) {
+    for (let waitedMs = 0; waitedMs < INCLUSION_MAX_MS; waitedMs += BEAT_MS) {
       if (coming !== undefined) {
         top = coming;
         show(top.block);
         const ref = { ...top.block.header, id: top.block.id };
-        tell(toolkit.votes([toolkit.vote(false, ref), toolkit.vote(true, ref)]));
+        tell(toolkit.encodeVotes([toolkit.signVote(false, ref), toolkit.signVote(true, ref)]));
       }
       const time = Math.max(timeMs(), top.block.header.time + 1);
-      coming = forge(toolkit, top, { time });
+      coming = forgeBlock(toolkit, top, { time });
       // The closing block comes before its parent, so that it is the head as soon as the parent is there.
-      show(forge(toolkit, coming, { time: time + 60_000, closing: true }).block);
+      show(forgeBlock(toolkit, coming, { time: time + 60_000, closing: true }).block);
       cluster.advance(BEAT_MS);
     }
-    const first = cluster.simulation.oracles.committedBlocks(height + 1).at(-1);
+    const first = cluster.simulation.oracles.listCommittedBlocks(height + 1).at(-1);
     expect(first?.header, "the Byzantine node's first empty block has committed").toMatchObject({
       view,
       producer: toolkit.key,
     });
-    expect(cluster.placeOf(id)).toBeDefined();
+    expect(cluster.findPosition(id)).toBeDefined();
     expect(cluster.node(witness).replica.ledger.irreversible.view).toBeGreaterThan(view);
   });
 
@@ -46,31 +46,31 @@ describe("inclusion under BFT", () => {
     const [next, voter, absent] = [1, 2, 3].map((after) => (byzantine + after) % 4) as [number, number, number];
     const top = cluster.head(next);
     const { highQc, highQcBytes } = bftRecordMessage.decode(cluster.node(next).disk.record).value;
-    peer.signed(absent, { kind: "viewChange", content: { view: top.view + 1, highQc } }, highQcBytes);
+    peer.sendSigned(absent, { kind: "viewChange", content: { view: top.view + 1, highQc } }, highQcBytes);
     let held: (() => void)[] | undefined = [];
     for (const index of [voter, absent])
       cluster.intercept(index, (lane, parts, to) => {
         if (held === undefined || to !== next || lane !== "urgent") return [parts];
-        held.push(() => cluster.node(index).say(to, lane, parts));
+        held.push(() => cluster.node(index).sendFrame(to, lane, parts));
         return [];
       });
-    const secret = forge(toolkit, top, { time: timeMs() });
+    const secret = forgeBlock(toolkit, top, { time: timeMs() });
     const { block } = secret;
-    for (const to of [next, voter, absent]) peer.say(to, "chain", blockFrame(block));
+    for (const to of [next, voter, absent]) peer.sendFrame(to, "chain", encodeBlockFrame(block));
     const ref = { ...block.header, id: block.id };
     const prepares = [byzantine, next, voter]
       .sort((a, b) => a - b)
-      .map((signer) => ({ signer, signature: toolkitOf(cluster, signer).vote(false, ref).signature }));
+      .map((signer) => ({ signer, signature: createToolkit(cluster, signer).signVote(false, ref).signature }));
     // An invalid block makes the next leader ask for its view.
-    peer.say(next, "chain", blockFrame(forge(toolkit, secret, { stateHash: "f".repeat(64) }).block));
+    peer.sendFrame(next, "chain", encodeBlockFrame(forgeBlock(toolkit, secret, { stateHash: "f".repeat(64) }).block));
     cluster.advance(30);
     const certificate = encodeQuorumCertificate(false, block.headerBytes, prepares);
-    peer.signed(next, { kind: "summary", content: { view: 0, irreversibleHeight: 0 } }, certificate);
+    peer.sendSigned(next, { kind: "summary", content: { view: 0, irreversibleHeight: 0 } }, certificate);
     const late = held;
     held = undefined;
     for (const send of late) send();
     cluster.commit(next);
-    const opener = cluster.simulation.oracles.committedBlocks(ref.height + 1)[ref.height];
+    const opener = cluster.simulation.oracles.listCommittedBlocks(ref.height + 1)[ref.height];
     expect(opener?.header).toMatchObject({ view: top.view + 1, parent: block.id });
     expect(cluster.head(next).view).toBe(top.view + 1);
   });
@@ -81,13 +81,13 @@ describe("inclusion under BFT", () => {
     cluster.commit(far);
     cluster.block(near, 0);
     const id = cluster.write(near, "lost");
-    cluster.until("the far follower has it", () => cluster.status(far).mempool.count === 1, INCLUSION_MS);
+    cluster.runUntil("the far follower has it", () => cluster.status(far).mempool.count === 1, INCLUSION_MAX_MS);
     cluster.crash(near);
     cluster.advance(3_000);
     cluster.heal();
     cluster.start(near);
-    expect(cluster.placeOf(id)).toBeUndefined();
-    cluster.until("the write commits", () => cluster.placeOf(id) !== undefined, INCLUSION_MS);
+    expect(cluster.findPosition(id)).toBeUndefined();
+    cluster.runUntil("the write commits", () => cluster.findPosition(id) !== undefined, INCLUSION_MAX_MS);
   });
 
   it.each([
@@ -107,7 +107,7 @@ describe("inclusion under BFT", () => {
         for (const { length } of parts) sentBytes += length;
         return [];
       });
-      const waiting = Array.from({ length: count }, () => workload.ofSize(follower, bytes));
+      const waiting = Array.from({ length: count }, () => workload.makeSizedTransaction(follower, bytes));
       workload.submit(follower, waiting);
       cluster.advance(900);
       expect(sentBytes).toBeGreaterThan(200_000);
@@ -122,8 +122,12 @@ describe("inclusion under BFT", () => {
       const { workload } = cluster.simulation;
       const asked = cluster.node((cluster.leader + 2) % 4);
       const write = (bytes: number): void => {
-        const [id] = workload.submit(asked, [workload.ofSize(asked, bytes)]) as [string];
-        cluster.until(`a write of ${bytes} bytes commits`, () => cluster.placeOf(id) !== undefined, INCLUSION_MS);
+        const [id] = workload.submit(asked, [workload.makeSizedTransaction(asked, bytes)]) as [string];
+        cluster.runUntil(
+          `a write of ${bytes} bytes commits`,
+          () => cluster.findPosition(id) !== undefined,
+          INCLUSION_MAX_MS,
+        );
       };
       write(largeBytes);
       cluster.advance(1_000);

@@ -1,14 +1,14 @@
 /** Under BFT the blocks of a leader that never commit hold up neither transactions nor nodes. */
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
-import { hexBytes } from "../../../../base/bytes.ts";
+import { fromTrustedHex } from "../../../../base/bytes.ts";
 import { encodeTransaction } from "../../../../chain/block/transaction.ts";
 import { HARD_LIMITS } from "../../../../chain/constants.ts";
-import { append, leafHash } from "../../../../chain/history/merkle.ts";
-import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
+import { appendLeaf, hashLeaf } from "../../../../chain/history/merkle.ts";
+import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
 import { application, collection, fail } from "../../../../src/application/index.ts";
 import { encodePayload } from "../../../../src/application/json.ts";
-import { forge } from "../../../../tools/sim/byzantine/forgery.ts";
+import { forgeBlock } from "../../../../tools/sim/byzantine/forgery.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
 const door = application("door", { flags: collection<true>() })
@@ -22,8 +22,8 @@ describe("blocks that never commit", () => {
     const witness = cluster.node(honest[0]);
     const top = cluster.head(witness.index);
     for (let i = 0; i < 5; i++) {
-      const transactions = [0, 1].map(() => cluster.simulation.workload.ofSize(witness, 0));
-      show(forge(toolkit, top, { time: timeMs() }, { transactions }).block);
+      const transactions = [0, 1].map(() => cluster.simulation.workload.makeSizedTransaction(witness, 0));
+      show(forgeBlock(toolkit, top, { time: timeMs() }, { transactions }).block);
     }
     cluster.advance(200);
     expect(witness.replica.mempool.suspected).toBe(2);
@@ -47,12 +47,12 @@ describe("blocks that never commit", () => {
       }),
     ) as [Uint8Array, ...Uint8Array[]];
     const top = cluster.head(next);
-    const block = cluster.blockMaker.block(top.block, top.view, byzantine, [lock]);
-    const locked = { block, frontier: append(top.frontier, leafHash(hexBytes(block.id))) };
+    const block = cluster.blockMaker.makeBlock(top.block, top.view, byzantine, [lock]);
+    const locked = { block, frontier: appendLeaf(top.frontier, hashLeaf(fromTrustedHex(block.id))) };
     // The child comes first, and takes longer than the turn, so the head never moves.
-    show(forge(toolkit, locked, { time: timeMs() }, { transactions: slow }).block);
+    show(forgeBlock(toolkit, locked, { time: timeMs() }, { transactions: slow }).block);
     show(block);
-    cluster.until("the write commits", () => cluster.placeOf(id) !== undefined, INCLUSION_MS);
+    cluster.runUntil("the write commits", () => cluster.findPosition(id) !== undefined, INCLUSION_MAX_MS);
   });
 
   it("A node that starts with a slow block on its disk does not execute all of it before it takes part", () => {
@@ -60,8 +60,10 @@ describe("blocks that never commit", () => {
     const heavy = (): number => (executed++, 50_000);
     const { cluster, honest, toolkit, timeMs, show } = withFaultyLeader({ heavy, limits: HARD_LIMITS });
     const witness = cluster.node(honest[0]);
-    const transactions = Array.from({ length: 200 }, () => cluster.simulation.workload.ofSize(witness, 0));
-    const { block } = forge(toolkit, cluster.head(witness.index), { time: timeMs() }, { transactions });
+    const transactions = Array.from({ length: 200 }, () =>
+      cluster.simulation.workload.makeSizedTransaction(witness, 0),
+    );
+    const { block } = forgeBlock(toolkit, cluster.head(witness.index), { time: timeMs() }, { transactions });
     show(block);
     cluster.advance(300);
     cluster.crash(witness.index);

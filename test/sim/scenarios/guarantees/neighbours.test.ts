@@ -1,11 +1,11 @@
 /** Under BFT a Byzantine neighbour cannot use an honest node's relaying, routing or sync against it. */
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
-import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
+import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
 import { encodeProofResponse } from "../../../../consensus/messages.ts";
 import { encodeEnvelope } from "../../../../net/transport/envelope.ts";
-import { attract } from "../../../../tools/sim/byzantine/hostile.ts";
-import { toolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { advertiseFalseRoutes } from "../../../../tools/sim/byzantine/hostile.ts";
+import { createToolkit, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { FAR_AHEAD, sayHello } from "./falseHellos.ts";
 
 describe("Byzantine followers", () => {
@@ -17,14 +17,14 @@ describe("Byzantine followers", () => {
       const wired = (a: number, b: number): boolean => Math.min(a, b) >= 4 || Math.abs(a - b) === 4;
       const cluster = openBftCluster(4, { followers: 5, wired });
       const { key } = cluster.node(byzantine);
-      cluster.intercept(byzantine, (lane, parts) => (lane === "chain" ? [parts] : attract(key, parts)));
+      cluster.intercept(byzantine, (lane, parts) => (lane === "chain" ? [parts] : advertiseFalseRoutes(key, parts)));
       // The routes of the Byzantine follower come first.
       for (const index of restarting) cluster.crash(index);
       cluster.advance(1_000);
       for (const index of restarting) cluster.start(index);
       cluster.advance(8_000);
       const id = cluster.write(0, "around");
-      cluster.until("the write commits", () => cluster.placeOf(id) !== undefined, INCLUSION_MS);
+      cluster.runUntil("the write commits", () => cluster.findPosition(id) !== undefined, INCLUSION_MAX_MS);
     },
   );
 
@@ -68,7 +68,7 @@ describe("Byzantine followers", () => {
       let held: (() => void)[] | undefined = [];
       cluster.intercept(upstream, (lane, parts, to) => {
         if (held === undefined || to !== victim) return [parts];
-        held.push(() => cluster.node(upstream).say(to, lane, parts));
+        held.push(() => cluster.node(upstream).sendFrame(to, lane, parts));
         return [];
       });
       cluster.commit(0);
@@ -89,9 +89,12 @@ it("A Byzantine producer cannot get an honest one blamed by having it relay its 
   const [byzantine, relay, next] = [3, 1, 2];
   const peer = cluster.scriptPeer(byzantine);
   peer.connect(relay);
-  const summary = toolkitOf(cluster, relay).signed({ kind: "summary", content: { view: 1, irreversibleHeight: 0 } });
+  const summary = createToolkit(cluster, relay).signMessage({
+    kind: "summary",
+    content: { view: 1, irreversibleHeight: 0 },
+  });
   const envelope = { source: peer.key, destinations: [cluster.node(next).key], ttl: 2, broadcast: false };
-  peer.say(relay, "urgent", concatBytes(...encodeEnvelope(envelope, summary)));
+  peer.sendFrame(relay, "urgent", concatBytes(...encodeEnvelope(envelope, summary)));
   cluster.advance(200);
   expect([relay, next].map((index) => cluster.status(index).faults["refusedMessage"])).toEqual([1, 0]);
 });

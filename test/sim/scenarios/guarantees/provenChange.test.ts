@@ -3,7 +3,7 @@
  * streams and pulls a range, and the Byzantine followers have its oldest links.
  */
 import { expect, it } from "vitest";
-import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
+import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
 import {
   decodePayload,
   encodeProofRequest,
@@ -14,7 +14,7 @@ import {
 import type { RangeRequest } from "../../../../consensus/sync/bulk/range.ts";
 import { RANGE_TIMEOUT_MS } from "../../../../consensus/sync/constants.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
-import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { type Cluster, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import type { ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
 import { FAR_AHEAD, sayHello } from "./falseHellos.ts";
@@ -45,12 +45,12 @@ function changeUnseen(): { cluster: Cluster; peers: ScriptedPeer[]; proof: Uint8
   let held: (() => void)[] | undefined = [];
   cluster.intercept(UPSTREAM, (lane, parts, to) => {
     if (held === undefined || to !== VICTIM) return [parts];
-    held.push(() => cluster.node(UPSTREAM).say(to, lane, parts));
+    held.push(() => cluster.node(UPSTREAM).sendFrame(to, lane, parts));
     return [];
   });
-  cluster.grow(0, 4);
+  cluster.growChain(0, 4);
   cluster.propose(0, [1, 2, 3, 0]);
-  cluster.changed([1, 2, 3, 0], 1_000, [VICTIM]);
+  cluster.awaitProducers([1, 2, 3, 0], 1_000, [VICTIM]);
   const proof = askProducer(cluster, peers[0] as ScriptedPeer, encodeProofRequest(0));
   const deliver = (): void => {
     const late = held ?? [];
@@ -96,7 +96,7 @@ it.each(Object.entries(ANSWERS))("Sources of the range cannot each hold up the f
   const { height } = cluster.head(0);
   prove(scene);
   const due: { at: number; peer: ScriptedPeer; request: RangeRequest }[] = [];
-  for (const end = simulation.nowMs + INCLUSION_MS; simulation.nowMs < end; cluster.advance(STEP_MS)) {
+  for (const end = simulation.nowMs + INCLUSION_MAX_MS; simulation.nowMs < end; cluster.advance(STEP_MS)) {
     const at = simulation.nowMs + RANGE_TIMEOUT_MS - 10 * STEP_MS;
     for (const peer of peers) for (const request of takeRequests(cluster, peer)) due.push({ at, peer, request });
     const next = due[0] !== undefined && due[0].at <= simulation.nowMs ? due.shift() : undefined;
@@ -112,8 +112,8 @@ it("Neighbours cannot each hold up the follower by streaming a block while it pu
   prove(scene);
   cluster.commit(0);
   const { block, height } = cluster.head(0);
-  for (const peer of peers) peer.say(VICTIM, "chain", blockFrame(block));
-  cluster.until("the follower has the block", () => cluster.height(VICTIM) >= height, INCLUSION_MS);
+  for (const peer of peers) peer.sendFrame(VICTIM, "chain", encodeBlockFrame(block));
+  cluster.runUntil("the follower has the block", () => cluster.height(VICTIM) >= height, INCLUSION_MAX_MS);
 });
 
 it("A follower that has not stored a change takes one answer to its request for a proof", () => {

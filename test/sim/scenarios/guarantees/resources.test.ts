@@ -3,11 +3,16 @@ import { describe, expect, it } from "vitest";
 import { encodeTransaction } from "../../../../chain/block/transaction.ts";
 import { EMPTY_BLOCKS_MAX, UNCERTIFIED_BLOCKS_MAX } from "../../../../consensus/bft/guarantees.ts";
 import { DISK_STUCK_MS } from "../../../../consensus/replica/constants.ts";
-import { baitFor, type Base, forge, inventProducers } from "../../../../tools/sim/byzantine/forgery.ts";
-import { assertLinksKept, judgeDamage } from "../../../../tools/sim/oracles/guarantees/damage.ts";
-import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import {
+  forgeBaitChild,
+  type ParentBlock,
+  forgeBlock,
+  inventProducers,
+} from "../../../../tools/sim/byzantine/forgery.ts";
+import { assertLinksKept, checkNoLastingDamage } from "../../../../tools/sim/oracles/guarantees/damage.ts";
+import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
-import { payloadOfSize } from "../../../../tools/sim/workload.ts";
+import { makeSizedPayload } from "../../../../tools/sim/workload.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
 /** Number of certified blocks that a node may hold besides the quota, until its disk has them as irreversible. */
@@ -19,9 +24,9 @@ describe("resources under BFT", () => {
     const [witness] = honest;
     const held = (): number => cluster.node(witness).replica.ledger.sizes.blocks;
     const began = timeMs();
-    let top: Base = cluster.head(witness);
+    let top: ParentBlock = cluster.head(witness);
     const add = (time: number): void => {
-      top = forge(toolkit, top, { time });
+      top = forgeBlock(toolkit, top, { time });
       show(top.block);
     };
     // One block becomes ripe every 0.8 s, so the others would see progress for two minutes.
@@ -32,8 +37,8 @@ describe("resources under BFT", () => {
     const transactions = [new Uint8Array(4_096).fill(1)];
     let most = 0;
     for (let i = 0; i < 3_000; i++) {
-      const made = forge(toolkit, base, { time: began + 200_000 + i }, { transactions });
-      show(baitFor(toolkit, made));
+      const made = forgeBlock(toolkit, base, { time: began + 200_000 + i }, { transactions });
+      show(forgeBaitChild(toolkit, made));
       show(made.block, true);
       cluster.advance(20);
       most = Math.max(most, held());
@@ -46,14 +51,14 @@ describe("resources under BFT", () => {
   it("A leader commits no more empty blocks by leaving out another voter each time", () => {
     const { cluster, honest, peer, toolkit, timeMs, show, tell } = withFaultyLeader();
     for (const index of honest) cluster.intercept(index, (lane, parts) => (lane === "chain" ? [] : [parts]));
-    let top: Base = cluster.head(honest[0]);
+    let top: ParentBlock = cluster.head(honest[0]);
     const { height } = top.block.header;
     for (let i = 0; i < 1.5 * EMPTY_BLOCKS_MAX; i++) {
-      top = forge(toolkit, top, { time: timeMs() });
+      top = forgeBlock(toolkit, top, { time: timeMs() });
       const { block } = top;
       const ref = { ...block.header, id: block.id };
-      for (const to of honest) if (to !== honest[i % 3]) peer.say(to, "chain", blockFrame(block));
-      tell(toolkit.votes([toolkit.vote(false, ref), toolkit.vote(true, ref)]));
+      for (const to of honest) if (to !== honest[i % 3]) peer.sendFrame(to, "chain", encodeBlockFrame(block));
+      tell(toolkit.encodeVotes([toolkit.signVote(false, ref), toolkit.signVote(true, ref)]));
       cluster.advance(15);
       // The third voter gets the block when it is committed.
       show(block);
@@ -68,8 +73,8 @@ describe("resources under BFT", () => {
   ])("An invalid block that is dated %s leaves %s transactions disputed", (_, __, aheadMs, disputed) => {
     const { cluster, honest, toolkit, timeMs, show } = withFaultyLeader();
     const time = timeMs() + aheadMs;
-    const content = { payload: payloadOfSize(0), nonce: new Uint8Array(16), expiresAt: time + 30_000 };
-    show(forge(toolkit, cluster.head(honest[0]), { time }, { transactions: [encodeTransaction(content)] }).block);
+    const content = { payload: makeSizedPayload(0), nonce: new Uint8Array(16), expiresAt: time + 30_000 };
+    show(forgeBlock(toolkit, cluster.head(honest[0]), { time }, { transactions: [encodeTransaction(content)] }).block);
     cluster.advance(200);
     expect(cluster.node(honest[0]).replica.mempool.suspected).toBe(disputed);
   });
@@ -84,7 +89,7 @@ describe("resources under BFT", () => {
     const id = cluster.write(0, "second");
     cluster.advance(1_000);
     expect(cluster.head(0).height).toBe(height);
-    cluster.until("the write commits", () => cluster.placeOf(id) !== undefined, 20_000);
+    cluster.runUntil("the write commits", () => cluster.findPosition(id) !== undefined, 20_000);
   });
 
   it("Keys that only unexecuted blocks propose are no producers, and evidence against them parts no honest nodes", () => {
@@ -92,11 +97,12 @@ describe("resources under BFT", () => {
     const [witness] = honest;
     const { simulation } = cluster;
     simulation.byzantineNodes.push(cluster.node(byzantine));
-    simulation.listeners.push({ stepped: (node, _, effects) => assertLinksKept(simulation, node, effects) });
+    simulation.listeners.push({ onStep: (node, _, effects) => assertLinksKept(simulation, node, effects) });
     // The invalid blocks hang beside a run of valid ones, so nobody executes them.
     const began = timeMs();
-    const valid: Base[] = [];
-    for (let i = 0; i < 8; i++) valid.push(forge(toolkit, valid.at(-1) ?? cluster.head(witness), { time: began + i }));
+    const valid: ParentBlock[] = [];
+    for (let i = 0; i < 8; i++)
+      valid.push(forgeBlock(toolkit, valid.at(-1) ?? cluster.head(witness), { time: began + i }));
     for (const { block } of valid) show(block);
     for (const parent of valid.slice(0, 4)) {
       const { block, evidence } = inventProducers(toolkit, parent, 200);
@@ -112,6 +118,6 @@ describe("resources under BFT", () => {
     cluster.start(witness);
     for (const each of honest)
       expect(cluster.node(each).replica.evidence.filter(({ producer }) => producer !== peer.key)).toEqual([]);
-    simulation.run(judgeDamage(simulation));
+    simulation.run(checkNoLastingDamage(simulation));
   });
 });

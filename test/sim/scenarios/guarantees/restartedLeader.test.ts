@@ -5,7 +5,7 @@ import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
 import { decodePayload } from "../../../../consensus/messages.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
-import { openBftCluster, toolkitOf } from "../../../../tools/sim/scenarios/cluster.ts";
+import { openBftCluster, createToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** A change of the producers has ended, and the first leader of the new order is about to open its view. */
 function withNewLeader() {
@@ -29,11 +29,14 @@ function withNewLeader() {
 
   // The last leader of the old order makes the first one of the new order ask for its own view.
   cluster.propose(leader, [1, 2, 3, 0]);
-  cluster.until("the change ends", () => cluster.head(leader).block.header.closing, 1_000);
+  cluster.runUntil("the change ends", () => cluster.head(leader).block.header.closing, 1_000);
   const closing = cluster.head(leader);
   const view = closing.view + 1;
   const { highQc, highQcBytes } = bftRecordMessage.decode(next.disk.record).value;
-  relay(leader, toolkitOf(cluster, leader).signed({ kind: "viewChange", content: { view, highQc } }, highQcBytes));
+  relay(
+    leader,
+    createToolkit(cluster, leader).signMessage({ kind: "viewChange", content: { view, highQc } }, highQcBytes),
+  );
   const hasOpened = (): boolean => cluster.head(next.index).view === view;
   return { cluster, next, closing, relay, isViewChange, hasOpened };
 }
@@ -41,18 +44,18 @@ function withNewLeader() {
 it("A leader of new producers that restarts without the end of the change does not open its view again", () => {
   const { cluster, next, closing, relay, isViewChange, hasOpened } = withNewLeader();
   cluster.intercept(next.index, (lane, parts) => (lane === "chain" && hasOpened() ? [] : [parts]));
-  cluster.until("the view is opened", hasOpened, 1_000);
+  cluster.runUntil("the view is opened", hasOpened, 1_000);
 
   let isWaiting = true;
-  for (const index of cluster.others())
+  for (const index of cluster.listOtherNodes())
     cluster.intercept(index, (lane, parts) => (isWaiting && lane === "urgent" && isViewChange(parts) ? [] : [parts]));
   cluster.crash(next.index);
   cluster.damageDisk(next.index, "block");
   cluster.start(next.index);
-  cluster.until("the lost block is back", () => cluster.head(next.index).id === closing.id, 1_000);
-  for (const index of cluster.others(next.index)) {
-    const toolkit = toolkitOf(cluster, index);
-    relay(index, toolkit.votes([toolkit.vote(false, closing)]));
+  cluster.runUntil("the lost block is back", () => cluster.head(next.index).id === closing.id, 1_000);
+  for (const index of cluster.listOtherNodes(next.index)) {
+    const toolkit = createToolkit(cluster, index);
+    relay(index, toolkit.encodeVotes([toolkit.signVote(false, closing)]));
   }
   cluster.advance(400);
   expect(cluster.head(next.index).id).toBe(closing.id);
@@ -62,15 +65,15 @@ it("A leader of new producers that restarts without the end of the change does n
 
 it("A leader that restarts without the end of the change does not continue its view when the others return its first block", () => {
   const { cluster, next, hasOpened } = withNewLeader();
-  cluster.until("the view is opened", hasOpened, 1_000);
+  cluster.runUntil("the view is opened", hasOpened, 1_000);
   const opener = cluster.head(next.index);
   // The leader hears no more votes, so nothing is irreversible on its disk.
-  for (const index of cluster.others(next.index)) cluster.block(index, next.index);
+  for (const index of cluster.listOtherNodes(next.index)) cluster.block(index, next.index);
   cluster.advance(200);
   let isLost = true;
   cluster.intercept(next.index, (_, parts) => (isLost ? [] : [parts]));
   cluster.write(next.index, "lost");
-  cluster.until("a second block is made", () => cluster.head(next.index) !== opener, 1_000);
+  cluster.runUntil("a second block is made", () => cluster.head(next.index) !== opener, 1_000);
   cluster.crash(next.index);
   cluster.damageDisk(next.index, "block");
   isLost = false;

@@ -1,20 +1,20 @@
 /** Scheduled calls run on time under every engine, and neither a leader nor an application can stall them or the chain. */
 import { describe, expect, it } from "vitest";
 import { fromUtf8, utf8 } from "../../../../base/bytes.ts";
-import { scheduledNonce, scheduledTimeOf } from "../../../../chain/block/scheduledCall.ts";
-import { elementAt } from "../../../../chain/block/byteList.ts";
+import { encodeScheduledNonce, getScheduledTime } from "../../../../chain/block/scheduledCall.ts";
+import { getElement } from "../../../../chain/block/byteList.ts";
 import { decodeTransaction, encodeTransaction } from "../../../../chain/block/transaction.ts";
 import type { Application } from "../../../../chain/execution/application.ts";
 import {
   addCall,
   SCHEDULE_PREFIX,
-  transactionOf,
+  encodeCallTransaction,
   type WaitingCall,
-  waitingCalls,
+  listFirstWaitingCalls,
 } from "../../../../chain/execution/schedule.ts";
-import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
+import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
 import { withStepLimit } from "../../../../src/application/trusted/sandbox.ts";
-import { forge } from "../../../../tools/sim/byzantine/forgery.ts";
+import { forgeBlock } from "../../../../tools/sim/byzantine/forgery.ts";
 import { assertStates } from "../../../../tools/sim/oracles/convergence.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { simulate } from "../../../../tools/sim/testing.ts";
@@ -42,7 +42,7 @@ function encoded(cluster: Cluster, at: number, json: unknown): Uint8Array {
 /** Submits a transaction, and waits until it is irreversible. */
 function commit(cluster: Cluster, at: number, json: unknown): void {
   const [id = ""] = cluster.simulation.workload.submit(cluster.node(at), [encoded(cluster, at, json)]);
-  cluster.until("the transaction is irreversible", () => cluster.placeOf(id) !== undefined, INCLUSION_MS);
+  cluster.runUntil("the transaction is irreversible", () => cluster.findPosition(id) !== undefined, INCLUSION_MAX_MS);
   cluster.advance(50);
 }
 
@@ -67,13 +67,13 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
     const [rungAt = 0, ...again] = viewOf(cluster, 4).rung.get("a") ?? [];
     expect([rungAt >= first, rungAt < first + 50, again]).toEqual([true, true, []]);
     cluster.crash(cluster.leader, true);
-    cluster.until("the second call runs", () => viewOf(cluster, 4).rung.has("b"), 2_000 + INCLUSION_MS);
+    cluster.runUntil("the second call runs", () => viewOf(cluster, 4).rung.has("b"), 2_000 + INCLUSION_MAX_MS);
     assertStates(cluster.simulation);
   });
 
   it("Trusted code schedules nothing, and a waiting call fails without it, so differing results stall nothing", () => {
     let runs = 0;
-    const nonce = scheduledNonce(START_TIME_MS + 3_000, { height: 0, index: 0, ordinal: 0 });
+    const nonce = encodeScheduledNonce(START_TIME_MS + 3_000, { height: 0, index: 0, ordinal: 0 });
     const trusted: Application = {
       ...withStepLimit(alarms),
       initialize: (_, state) =>
@@ -85,7 +85,7 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
     cluster.advance(4_000);
     commit(cluster, 0, { set: { id: "b", at: timeOf(cluster, 0) + 60_000 } });
     const { failed } = cluster.simulation.workload.counts;
-    expect([runs, failed, waitingCalls(stateOf(cluster, 0), 1)]).toEqual([0, 1, []]);
+    expect([runs, failed, listFirstWaitingCalls(stateOf(cluster, 0), 1)]).toEqual([0, 1, []]);
   });
 
   it("Calls that multiply for ever keep out neither transactions nor other calls", () => {
@@ -93,7 +93,7 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
     commit(cluster, 0, { set: { id: "s", at: 0, call: "split" } });
     // A block has room for 32 of them.
     cluster.advance(100);
-    expect(waitingCalls(stateOf(cluster, 0), 1_000).length).toBeGreaterThan(64);
+    expect(listFirstWaitingCalls(stateOf(cluster, 0), 1_000).length).toBeGreaterThan(64);
     commit(cluster, 1, { set: { id: "a", at: 0 } });
     commit(cluster, 1, { look: { id: "a" } });
     expect(viewOf(cluster, 1).looked.get("a")).toBe(true);
@@ -114,9 +114,9 @@ it("All due calls run before a waiting transaction, even if they need several bl
   cluster.advance(at - timeOf(cluster, leader));
   commit(cluster, leader, { look: { id: "a99" } });
   expect(viewOf(cluster, leader).looked.get("a99")).toBe(true);
-  const blocks = cluster.simulation.oracles.committedBlocks(cluster.height(leader)).filter(({ transactions }) => {
-    const first = transactions.count > 0 ? decodeTransaction(elementAt(transactions, 0)) : undefined;
-    return first?.ok === true && scheduledTimeOf(first.value) === at;
+  const blocks = cluster.simulation.oracles.listCommittedBlocks(cluster.height(leader)).filter(({ transactions }) => {
+    const first = transactions.count > 0 ? decodeTransaction(getElement(transactions, 0)) : undefined;
+    return first?.ok === true && getScheduledTime(first.value) === at;
   });
   expect(blocks.length).toBeGreaterThan(5);
   assertStates(cluster.simulation);
@@ -129,7 +129,7 @@ it("Calls that were booked under rules 6 run after the upgrade, and free the roo
   commit(cluster, 0, [...calls, { set: { id: "late", at: at + 60_000 } }]);
   cluster.upgrade(0, { rules: 7 });
   commit(cluster, 0, { unset: { id: "late" } });
-  cluster.until("all calls have run", () => [...viewOf(cluster, 0).rung.keys()].length === 10, 15_000);
+  cluster.runUntil("all calls have run", () => [...viewOf(cluster, 0).rung.keys()].length === 10, 15_000);
   const records = stateOf(cluster, 0).range(`${SCHEDULE_PREFIX}r`, `${SCHEDULE_PREFIX}s`, 9);
   // Only the second of the last calls is left, with its one party.
   expect(records).toHaveLength(2);
@@ -145,9 +145,9 @@ describe("a Byzantine leader", () => {
     });
     const { cluster, honest, timeMs } = faulty;
     cluster.advance(at - timeMs() + 10);
-    const calls = waitingCalls(stateOf(cluster, honest[0]), 3) as [WaitingCall, WaitingCall, WaitingCall];
-    const [a, b, c] = calls.map(transactionOf) as [Uint8Array, Uint8Array, Uint8Array];
-    const changed = transactionOf({ ...calls[0], payload: '{"ring":{"id":"c"}}' });
+    const calls = listFirstWaitingCalls(stateOf(cluster, honest[0]), 3) as [WaitingCall, WaitingCall, WaitingCall];
+    const [a, b, c] = calls.map(encodeCallTransaction) as [Uint8Array, Uint8Array, Uint8Array];
+    const changed = encodeCallTransaction({ ...calls[0], payload: '{"ring":{"id":"c"}}' });
     return { ...faulty, parts: { a, b, c, changed, look: encoded(cluster, honest[0], { look: { id: "b" } }) } };
   }
 
@@ -165,25 +165,25 @@ describe("a Byzantine leader", () => {
       const { cluster, honest, toolkit, timeMs, show, parts } = withDueCalls();
       const [witness] = honest;
       const transactions = names.map((name) => parts[name]);
-      const { block } = forge(toolkit, cluster.head(witness), { time: timeMs() }, { transactions });
+      const { block } = forgeBlock(toolkit, cluster.head(witness), { time: timeMs() }, { transactions });
       show(block);
       cluster.advance(100);
       expect(cluster.node(witness).replica.ledger.get(block.id)?.invalid?.code).toBe(code);
-      cluster.until("the calls run", () => viewOf(cluster, witness).rung.has("b"), INCLUSION_MS);
+      cluster.runUntil("the calls run", () => viewOf(cluster, witness).rung.has("b"), INCLUSION_MAX_MS);
       expect([...viewOf(cluster, witness).rung.keys()]).toEqual(["a", "b"]);
     },
   );
 
   it("A leader that stays connected and makes no block is replaced", () => {
     const { cluster, honest } = withDueCalls();
-    cluster.until("the calls run", () => viewOf(cluster, honest[0]).rung.has("b"), INCLUSION_MS);
+    cluster.runUntil("the calls run", () => viewOf(cluster, honest[0]).rung.has("b"), INCLUSION_MAX_MS);
   });
 });
 
 it("A copy of a waiting call cannot be submitted", () => {
   const cluster = Cluster.open(1, { tested });
   commit(cluster, 0, { set: { id: "a", at: timeOf(cluster, 0) + 60_000 } });
-  const copy = transactionOf(waitingCalls(stateOf(cluster, 0), 1)[0] as WaitingCall);
+  const copy = encodeCallTransaction(listFirstWaitingCalls(stateOf(cluster, 0), 1)[0] as WaitingCall);
   expect(fromUtf8(copy.subarray(2, 9))).toBe('{"ring"');
   cluster.simulation.workload.submit(cluster.node(0), [copy]);
   cluster.advance(1_000);

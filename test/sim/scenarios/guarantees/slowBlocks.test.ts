@@ -1,10 +1,10 @@
 /** Under BFT a faulty leader's slow blocks take no more than its turns, and an honest leader's slow blocks commit [B15]. */
 import { expect, it } from "vitest";
 import { toHex } from "../../../../base/bytes.ts";
-import { transactionId } from "../../../../chain/block/transaction.ts";
+import { computeTransactionId } from "../../../../chain/block/transaction.ts";
 import { CALL_STEPS_MAX } from "../../../../chain/execution/isolation.ts";
 import { SlowSteps } from "../../../../consensus/bft/slowSteps.ts";
-import { TIMELY } from "../../../../tools/sim/attack/attack.ts";
+import { TIMELY_NETWORK } from "../../../../tools/sim/attack/attack.ts";
 import { Attacker } from "../../../../tools/sim/attack/attacker.ts";
 import { countWork, createWorkApplication, encodeWork, type Work } from "../../../../tools/sim/flood/application.ts";
 import { beginLoad } from "../../../../tools/sim/flood/members.ts";
@@ -15,19 +15,19 @@ import { countViewChanges } from "../../../fixtures/viewChanges.ts";
 
 /** @param busy nodes that keep a quick transaction under way */
 function openChain(busy: number[]) {
-  const cluster = openBftCluster(4, { costs: true, application: createWorkApplication, faults: TIMELY });
+  const cluster = openBftCluster(4, { costs: true, application: createWorkApplication, faults: TIMELY_NETWORK });
   const { simulation } = cluster;
   const { workload, queue } = simulation;
   cluster.advance(1_000);
   const inclusion = new InclusionOracle(() => simulation.nowMs);
-  simulation.listeners.push({ stepped: (_, __, effects) => inclusion.stepped(effects) });
+  simulation.listeners.push({ onStep: (_, __, effects) => inclusion.onStep(effects) });
   for (const index of busy)
     beginLoad(simulation, cluster.node(index), { load: { underWay: 1, operations: 20 } }, inclusion);
   const node = cluster.node(0);
   const submitUntilAccepted = (bytes: Uint8Array): string => {
-    const id = toHex(transactionId(bytes));
+    const id = toHex(computeTransactionId(bytes));
     simulation.listeners.push({
-      stepped(_, __, effects) {
+      onStep(_, __, effects) {
         for (const { retryAfterMs } of effects.flatMap(({ answers = [] }) => answers).filter((each) => each.id === id))
           if (retryAfterMs > 0)
             queue.schedule(queue.now + 1_000 * retryAfterMs, () => workload.submit(node, [bytes]), node);
@@ -37,7 +37,7 @@ function openChain(busy: number[]) {
   };
   const commit = (work: Work, length: number, boundMs: number): string[] => {
     const ids = Array.from({ length }, () => submitUntilAccepted(workload.sign(node, encodeWork(work), 0)));
-    cluster.until("the slow transactions commit", () => ids.every((id) => cluster.placeOf(id)), boundMs);
+    cluster.runUntil("the slow transactions commit", () => ids.every((id) => cluster.findPosition(id)), boundMs);
     return ids;
   };
   return { cluster, simulation, inclusion, commit, viewChanges: countViewChanges(cluster) };
@@ -47,7 +47,7 @@ it("A leader that sends slow blocks without end delays nobody for over 3.5 s, an
   const { cluster, simulation, inclusion } = openChain([0, 1]);
   wasteTurns(new Attacker(simulation, cluster.node(2)), "slow", () => undefined);
   const reachView = (view: number): number =>
-    cluster.until("the view begins", () => cluster.head(0).view >= view, 10_000);
+    cluster.runUntil("the view begins", () => cluster.head(0).view >= view, 10_000);
   reachView(5);
   expect(inclusion.longestMs).toBeGreaterThan(2_000);
   expect(inclusion.longestMs).toBeLessThan(3_500);
@@ -56,9 +56,11 @@ it("A leader that sends slow blocks without end delays nobody for over 3.5 s, an
 
 it("A slow block earns time only for the other leaders", () => {
   const steps = new SlowSteps();
-  steps.note({ view: 1, producer: "b" }, 3_000);
+  steps.record({ view: 1, producer: "b" }, 3_000);
   const producers = ["a", "b", "c", "d"];
-  expect(producers.map((leader) => steps.estimateMs(5, leader, { producers }))).toEqual([3_000, 0, 3_000, 3_000]);
+  expect(producers.map((leader) => steps.estimateSilenceMs(5, leader, { producers }))).toEqual([
+    3_000, 0, 3_000, 3_000,
+  ]);
 });
 
 // After ten quick transactions the turn is too old for the check, and after five only for the execution.
@@ -76,7 +78,7 @@ it("Beside other traffic, a transaction at the step limit commits in its own mem
   const { cluster, simulation, commit, viewChanges } = openChain([1, 2]);
   cluster.advance(300);
   const [id] = commit({ check: 0, execute: CALL_STEPS_MAX }, 1, 15_000);
-  const blocks = simulation.oracles.committedBlocks(cluster.placeOf(id).height);
+  const blocks = simulation.oracles.listCommittedBlocks(cluster.findPosition(id).height);
   expect(blocks.at(-1).header.producer).toBe(cluster.node(0).key);
   expect(viewChanges()).toBe(0);
 });
@@ -85,7 +87,7 @@ it("A lone member's long transaction never runs in the turn before its own", () 
   const { cluster, simulation, commit } = openChain([]);
   const leaders = Array.from({ length: 8 }, () => {
     const [id] = commit({ check: 0, execute: CALL_STEPS_MAX }, 1, 15_000);
-    return simulation.oracles.committedBlocks(cluster.placeOf(id).height).at(-1).header.producer;
+    return simulation.oracles.listCommittedBlocks(cluster.findPosition(id).height).at(-1).header.producer;
   });
   expect(new Set(leaders)).toEqual(new Set([0, 1, 2].map((index) => cluster.node(index).key)));
 });

@@ -1,9 +1,9 @@
 /** Under BFT a leader cannot date a block back. Deadlines of proposals, approvals and applications rest on that time. */
 import { describe, expect, it } from "vitest";
 import { toHex } from "../../../../base/bytes.ts";
-import { encodeTransaction, transactionId } from "../../../../chain/block/transaction.ts";
-import { approvalDigest, encodeProducerChange } from "../../../../chain/producers/producerChange.ts";
-import { BLOCK_TIME_OFF_MS } from "../../../../consensus/bft/guarantees.ts";
+import { encodeTransaction, computeTransactionId } from "../../../../chain/block/transaction.ts";
+import { computeApprovalDigest, encodeProducerChange } from "../../../../chain/producers/producerChange.ts";
+import { BLOCK_TIME_SKEW_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
 import { encodeSigned } from "../../../../consensus/messages.ts";
 import { Attacker } from "../../../../tools/sim/attack/attacker.ts";
 import { interpret } from "../../../../tools/sim/attack/interpreter.ts";
@@ -29,20 +29,20 @@ describe("time under BFT", () => {
       producers: staying.map((key) => ({ key, name: "", address: "" })),
       expiresAt: timeMs() + 60_000,
     };
-    const digest = approvalDigest(genesis.chainId, proposal);
+    const digest = computeApprovalDigest(genesis.chainId, proposal);
     const approvals = producers.map((producer) => ({ producer, signature: keys.sign(producer, digest) }));
     cluster.advance(20 * 60_000);
 
     const payload = encodeProducerChange({ proposal, approvals });
     const expiresAt = parent.header.time + 1_000;
     const transaction = encodeTransaction({ payload, nonce: new Uint8Array(16), expiresAt });
-    oracles.transactions.submitted(toHex(transactionId(transaction)));
-    const block = cluster.blockMaker.block(parent, parent.header.view, byzantine, [transaction]);
+    oracles.transactions.onSubmit(toHex(computeTransactionId(transaction)));
+    const block = cluster.blockMaker.makeBlock(parent, parent.header.view, byzantine, [transaction]);
     expect(block.nextConfiguration, "the block accepts the proposal").toBeDefined();
     show(block);
     cluster.advance(10_000);
     cluster.commit(witness);
-    expect(oracles.finality.idAt(block.header.height)).not.toBe(block.id);
+    expect(oracles.finality.getBlockId(block.header.height)).not.toBe(block.id);
     expect(cluster.head(witness).setsAfter.hash).toBe(setsAfter.hash);
   });
 
@@ -53,16 +53,19 @@ describe("time under BFT", () => {
     const { leader, simulation } = cluster;
     const byzantine = (leader + 1) % 4;
     const ages: number[] = [];
-    simulation.listeners.push({ committed: ({ header }) => ages.push(cluster.node(leader).timeMs - header.time) });
+    simulation.listeners.push({ onCommit: ({ header }) => ages.push(cluster.node(leader).timeMs - header.time) });
     const attacker = new Attacker(simulation, cluster.node(byzantine));
     interpret(attacker, readProgram("producer,holdAll:0,dated:-2420,wait:1300,vote:0,wait:10000").value.steps);
     // Only the voters hear the request for the next view, so they wait in vain for the leader to close this one.
     const view = cluster.status(leader).engine.view + 1;
     const content = { view, irreversibleHeight: cluster.height(leader), question: 0 };
-    attacker.tell(attacker.toolkit.signed({ kind: "summary", content }), cluster.others(leader, byzantine));
+    attacker.sendPayload(
+      attacker.toolkit.signMessage({ kind: "summary", content }),
+      cluster.listOtherNodes(leader, byzantine),
+    );
     cluster.advance(8_000);
     expect(ages).not.toEqual([]);
-    expect(Math.max(...ages)).toBeLessThanOrEqual(BLOCK_TIME_OFF_MS);
+    expect(Math.max(...ages)).toBeLessThanOrEqual(BLOCK_TIME_SKEW_MAX_MS);
   });
 
   it("A replayed summary from a time when an honest clock was wrong does not move the common time", () => {
@@ -75,13 +78,13 @@ describe("time under BFT", () => {
       content: { view: 0, irreversibleHeight: 0, clock: { clock: wrong, time: wrong } },
     } as const;
     const { key } = cluster.node(corrected);
-    peer.pass(
+    peer.sendAs(
       corrected,
       witness,
       "urgent",
       encodeSigned(genesis.chainId, key, summary, (digest) => keys.sign(key, digest)),
     );
-    peer.signed(witness, summary);
+    peer.sendSigned(witness, summary);
     cluster.advance(10);
     expect(timeMs()).toBeLessThan(wrong - 3_600_000);
   });

@@ -1,13 +1,13 @@
 /** Under BFT a leader can neither take its successor's turn nor prolong its own by sending one voter ahead to the next view. */
 import { describe, expect, it } from "vitest";
 import type { BlockRef } from "../../../../chain/block/header.ts";
-import { encodeQuorumCertificate, handoffEntry } from "../../../../consensus/bft/certificates.ts";
-import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
+import { encodeQuorumCertificate, encodeHandoffEntry } from "../../../../consensus/bft/certificates.ts";
+import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
-import { type Base, forge } from "../../../../tools/sim/byzantine/forgery.ts";
+import { type ParentBlock, forgeBlock } from "../../../../tools/sim/byzantine/forgery.ts";
 import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
-import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { openBftCluster, toolkitOf } from "../../../../tools/sim/scenarios/cluster.ts";
+import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { openBftCluster, createToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
 import { countViewChanges } from "../../../fixtures/viewChanges.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
@@ -23,18 +23,19 @@ function withVoterAhead(producers: number, after: number, blocks: number) {
   const faulty = withFaultyLeader({}, undefined, producers);
   const { cluster, byzantine, honest, peer, toolkit, timeMs, show } = faulty;
   const ahead = (byzantine + after) % producers;
-  let top: Base = cluster.head(ahead);
+  let top: ParentBlock = cluster.head(ahead);
   const { view } = top.block.header;
   const { highQc, highQcBytes } = bftRecordMessage.decode(cluster.node(ahead).disk.record).value;
-  peer.signed(ahead, { kind: "viewChange", content: { view: view + 1, highQc } }, highQcBytes);
+  peer.sendSigned(ahead, { kind: "viewChange", content: { view: view + 1, highQc } }, highQcBytes);
   const refs = Array.from({ length: blocks }, (_, index): BlockRef => {
-    top = forge(toolkit, top, { time: timeMs() + index, closing: index === blocks - 1 });
+    top = forgeBlock(toolkit, top, { time: timeMs() + index, closing: index === blocks - 1 });
     show(top.block);
     return { ...top.block.header, id: top.block.id };
   });
   const vote = (commit: boolean, ref: BlockRef): void => {
     for (const to of honest)
-      if (to !== ahead && cluster.node(to).isUp) peer.unicast(to, "urgent", toolkit.votes([toolkit.vote(commit, ref)]));
+      if (to !== ahead && cluster.node(to).isUp)
+        peer.unicast(to, "urgent", toolkit.encodeVotes([toolkit.signVote(commit, ref)]));
   };
   for (const ref of refs) vote(false, ref);
   return { ...faulty, ahead, view, refs, vote };
@@ -46,7 +47,7 @@ function withSlowTurn(delayMs: number) {
   const { cluster, honest, toolkit, timeMs, show } = withFaultyLeader({ faults: { ...NO_FAULTS, latency } });
   for (const index of honest) cluster.write(index, "waits");
   const make = (closing: boolean): void =>
-    show(forge(toolkit, cluster.head(honest[0]), { time: timeMs(), closing }).block);
+    show(forgeBlock(toolkit, cluster.head(honest[0]), { time: timeMs(), closing }).block);
   // A commit restarts the timeouts, so that the turn ends first.
   cluster.advance(500);
   make(false);
@@ -58,7 +59,8 @@ describe("turns under BFT", () => {
     const delayMs = 150;
     const unclosed = withSlowTurn(delayMs);
     // A voter asks for the next view one message after the end of the turn, when it has heard an ally.
-    const leftMs = unclosed.cluster.until("the turn ends", () => unclosed.viewChanges() > 0, INCLUSION_MS) - delayMs;
+    const leftMs =
+      unclosed.cluster.runUntil("the turn ends", () => unclosed.viewChanges() > 0, INCLUSION_MAX_MS) - delayMs;
     const { cluster, close, viewChanges } = withSlowTurn(delayMs);
     cluster.advance(leftMs - delayMs / 2);
     close();
@@ -77,11 +79,11 @@ describe("turns under BFT", () => {
     const { cluster, byzantine, ahead, refs, vote } = withVoterAhead(7, 2, 10);
     cluster.crash((byzantine + 1) % 7);
     const id = cluster.write(ahead, "censored");
-    for (const ref of refs.slice(0, Math.floor(INCLUSION_MS / BEAT_MS))) {
+    for (const ref of refs.slice(0, Math.floor(INCLUSION_MAX_MS / BEAT_MS))) {
       cluster.advance(BEAT_MS);
       vote(true, ref);
     }
-    expect(cluster.placeOf(id)).toBeDefined();
+    expect(cluster.findPosition(id)).toBeDefined();
   });
 
   it("The next leader cannot keep a closing block from committing by sending a voter ahead before it has the certificate", () => {
@@ -95,7 +97,7 @@ describe("turns under BFT", () => {
     const { queue } = cluster.simulation;
     cluster.intercept(far, (lane, parts, to) => {
       if (to !== near) return [parts];
-      queue.schedule(queue.now + 20_000, () => cluster.node(far).say(to, lane, parts));
+      queue.schedule(queue.now + 20_000, () => cluster.node(far).sendFrame(to, lane, parts));
       return [];
     });
     while (!cluster.head(near).block.header.closing) {
@@ -106,12 +108,16 @@ describe("turns under BFT", () => {
     const closing = cluster.head(near);
     const prepares = [byzantine, leader, near].map((signer) => ({
       signer,
-      signature: toolkitOf(cluster, signer).vote(false, closing).signature,
+      signature: createToolkit(cluster, signer).signVote(false, closing).signature,
     }));
-    const entry = handoffEntry(encodeQuorumCertificate(false, closing.block.headerBytes, prepares));
+    const entry = encodeHandoffEntry(encodeQuorumCertificate(false, closing.block.headerBytes, prepares));
     // An invalid block makes its receiver ask for the next view.
     const fields = { view: closing.view + 1, stateHash: "f".repeat(64) };
-    peer.say(near, "chain", blockFrame(forge(toolkitOf(cluster, byzantine), closing, fields, { entry }).block));
+    peer.sendFrame(
+      near,
+      "chain",
+      encodeBlockFrame(forgeBlock(createToolkit(cluster, byzantine), closing, fields, { entry }).block),
+    );
     cluster.advance(100);
     expect(cluster.status(near).engine.view).toBe(closing.view + 2);
     expect(cluster.height(leader)).toBe(closing.height);

@@ -3,9 +3,9 @@
  * block.
  */
 import { describe, expect, it } from "vitest";
-import { CERTIFICATES_EVERY_MS } from "../../../../consensus/replica/constants.ts";
+import { CERTIFICATE_INTERVAL_MS } from "../../../../consensus/replica/constants.ts";
 import { LINKS_SETTLE_MS } from "../../../../consensus/sync/constants.ts";
-import { measureBroadcast, regularGraph, type BroadcastRow } from "../../../../tools/bench/broadcast.ts";
+import { measureBroadcast, buildRegularGraph, type BroadcastRow } from "../../../../tools/bench/broadcast.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 type Pairs = readonly (readonly [number, number])[];
@@ -29,7 +29,7 @@ describe("broadcast of blocks", () => {
     ["a mesh of three producers", 3, 3, mesh(3)],
     ["a mesh of four producers", 4, 4, mesh(4)],
     ["followers with links to everybody", 8, 3, mesh(8)],
-    ["twelve nodes of four links", 12, 3, regularGraph(12, 4, 3, 2)],
+    ["twelve nodes of four links", 12, 3, buildRegularGraph(12, 4, 3, 2)],
   ])(
     "%s: Each node gets one copy of a block, also soon after the leader crashed and came back",
     (_name, nodes, producers, pairs) => {
@@ -78,7 +78,7 @@ it.each(["raft", "vsr"])(
     };
     commitFor(LINKS_SETTLE_MS + 500);
     simulation.listeners.push({
-      stepped: ({ index }, _, effects) => {
+      onStep: ({ index }, _, effects) => {
         for (const effect of effects) {
           if (effect.kind !== "persist" || effect.irreversible === undefined) continue;
           const { irreversible } = effect;
@@ -93,7 +93,7 @@ it.each(["raft", "vsr"])(
     });
     commitFor(1_000);
     expect(newest.size).toBe(4);
-    expect(longestMs).toBeLessThan(5 * CERTIFICATES_EVERY_MS);
+    expect(longestMs).toBeLessThan(5 * CERTIFICATE_INTERVAL_MS);
   },
 );
 
@@ -106,7 +106,7 @@ it.each([1, 3])("A leader of %i producers that stops stores the certificate of i
   cluster.commit(leader);
   const written = [];
   cluster.simulation.listeners.push({
-    stepped: (stepped, _, effects) => {
+    onStep: (stepped, _, effects) => {
       if (stepped === node) written.push(...effects.filter(({ kind }) => kind === "persist"));
     },
   });
@@ -126,7 +126,7 @@ it("The broadcast tree stays the same while a leader makes one block after the o
     commitFor(LINKS_SETTLE_MS + 500);
     let changes = 0;
     simulation.listeners.push({
-      sent: (_, __, lane, parts) => {
+      onSend: (_, __, lane, parts) => {
         if (lane === "urgent" && TREE_CHANGES.includes(parts.at(-1)?.[0])) changes++;
       },
     });
@@ -154,7 +154,7 @@ it.each([
     let writes = 0;
     const cluster = Cluster.open(producers, {
       engine,
-      listener: { sent: () => void frames++, persisted: () => void writes++ },
+      listener: { onSend: () => void frames++, onPersist: () => void writes++ },
     });
     cluster.settle();
     // The first blocks find the tree of links, and neighbours exchange more messages until it is stable.

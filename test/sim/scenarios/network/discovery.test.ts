@@ -3,10 +3,14 @@
  * addresses do no harm, and many followers do not overload the producers.
  */
 import { describe, expect, it } from "vitest";
-import { signingDigest } from "../../../../chain/block/signing.ts";
-import { OUTBOUND_PEERS, RECORDS_A_SECOND, RECORDS_AT_ONCE } from "../../../../consensus/replica/constants.ts";
+import { computeSigningDigest } from "../../../../chain/block/signing.ts";
+import {
+  OUTBOUND_PEERS,
+  ADDRESS_RECORDS_PER_SECOND,
+  ADDRESS_RECORD_BURST,
+} from "../../../../consensus/replica/constants.ts";
 import { encodeAddressRecords, makeAddressRecord, RECORDS_MAX } from "../../../../net/transport/addressMessages.ts";
-import { DIAL_PATIENCE_MS, TOLD_BY_ONE_MAX } from "../../../../net/transport/constants.ts";
+import { DIAL_CANDIDATE_TIMEOUT_MS, RECORDS_PER_NEIGHBOUR_MAX } from "../../../../net/transport/constants.ts";
 import { measureFollowers } from "../../../../tools/bench/broadcast.ts";
 import { Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
 
@@ -24,18 +28,18 @@ const size = (cluster: Cluster, index: number): number => cluster.status(index).
 describe("a node with one configured address", () => {
   it("Five such nodes soon become a mesh", () => {
     const cluster = Cluster.open(1, { followers: 4, ...ONE_ADDRESS });
-    cluster.until("all are linked", () => links(cluster) === 10, 10_000);
+    cluster.runUntil("all are linked", () => links(cluster) === 10, 10_000);
     cluster.commit(4);
     cluster.settle();
   });
 
   it("A node that starts late finds the others", () => {
     const cluster = Cluster.closed(3, { followers: 3, ...ONE_ADDRESS });
-    for (const index of cluster.others(5)) cluster.start(index);
-    cluster.elect();
-    cluster.until("the others are linked", () => links(cluster) === 10, 10_000);
+    for (const index of cluster.listOtherNodes(5)) cluster.start(index);
+    cluster.awaitLeader();
+    cluster.runUntil("the others are linked", () => links(cluster) === 10, 10_000);
     cluster.start(5);
-    cluster.until("so is the newcomer", () => links(cluster) === 15, 10_000);
+    cluster.runUntil("so is the newcomer", () => links(cluster) === 15, 10_000);
     cluster.settle();
   });
 
@@ -43,20 +47,20 @@ describe("a node with one configured address", () => {
     const cluster = Cluster.closed(1, { followers: 4, ...ONE_ADDRESS });
     cluster.node(4).jumpClock(days * 24 * 3_600_000);
     cluster.startAll();
-    cluster.until("all are linked", () => links(cluster) === 10, 60_000);
+    cluster.runUntil("all are linked", () => links(cluster) === 10, 60_000);
     // Each node accepts the address that another node gives for itself.
-    cluster.until("all know each other", () => cluster.up.every((index) => size(cluster, index) === 4), 120_000);
+    cluster.runUntil("all know each other", () => cluster.up.every((index) => size(cluster, index) === 4), 120_000);
   });
 
   it("A restarted node finds the others from its stored addresses, when its configured peer is gone", () => {
     const cluster = Cluster.open(1, { followers: 4, ...ONE_ADDRESS });
-    cluster.until("all are linked", () => links(cluster) === 10, 10_000);
+    cluster.runUntil("all are linked", () => links(cluster) === 10, 10_000);
     cluster.advance(15_000);
-    for (const index of cluster.others()) cluster.crash(index);
-    for (const index of [1, 3, 4]) cluster.simulation.dialing.keep(index, []);
+    for (const index of cluster.listOtherNodes()) cluster.crash(index);
+    for (const index of [1, 3, 4]) cluster.simulation.dialing.storeAddresses(index, []);
     cluster.advance(1_000);
     for (const index of [1, 2, 3, 4]) cluster.start(index);
-    cluster.until("they are linked, all by way of it", () => links(cluster) === 6, 10_000);
+    cluster.runUntil("they are linked, all by way of it", () => links(cluster) === 6, 10_000);
   });
 
   it("A node dials as many peers as it should, and replaces one that is gone", () => {
@@ -71,7 +75,7 @@ describe("a node with one configured address", () => {
     );
     expect(Math.min(...before)).toBeGreaterThanOrEqual(OUTBOUND_PEERS);
     for (const index of [0, 3, 7]) cluster.crash(index);
-    cluster.advance(2 * DIAL_PATIENCE_MS);
+    cluster.advance(2 * DIAL_CANDIDATE_TIMEOUT_MS);
     for (const index of cluster.up) {
       const others = cluster.up.filter((peer) => peer !== index && linked(cluster, index, peer)).length;
       expect(others, `links of node ${index}`).toBeGreaterThanOrEqual(OUTBOUND_PEERS - 1);
@@ -93,7 +97,8 @@ describe("a neighbour that misreports addresses", () => {
           key,
           cluster.node(1).clockMs,
           [`/ip4/9.9.${(from + i) >> 8}.${(from + i) & 255}/tcp/1`],
-          (content) => keys.sign(forged ? scripted.key : key, signingDigest("addresses", genesis.chainId, content)),
+          (content) =>
+            keys.sign(forged ? scripted.key : key, computeSigningDigest("addresses", genesis.chainId, content)),
         );
       });
       return scripted.unicast(1, "bulk", encodeAddressRecords(records));
@@ -121,18 +126,20 @@ describe("a neighbour that misreports addresses", () => {
       cluster.advance(100);
     }
     const seconds = (6_000 / RECORDS_MAX) * 0.1;
-    expect(size(cluster, 1)).toBe(known + TOLD_BY_ONE_MAX);
+    expect(size(cluster, 1)).toBe(known + RECORDS_PER_NEIGHBOUR_MAX);
     // The node checks only a few of the signatures that come over one link.
-    expect(scripted.takeCost().signatureChecks).toBeLessThanOrEqual(RECORDS_AT_ONCE + RECORDS_A_SECOND * seconds + 1);
+    expect(scripted.takeCost().signatureChecks).toBeLessThanOrEqual(
+      ADDRESS_RECORD_BURST + ADDRESS_RECORDS_PER_SECOND * seconds + 1,
+    );
     for (let from = 6_000; from < 12_000; from += RECORDS_MAX) {
       scripted.disconnect(1);
       scripted.connect(1);
       say(RECORDS_MAX, from, false);
       cluster.advance(20);
     }
-    expect(size(cluster, 1)).toBeLessThanOrEqual(known + TOLD_BY_ONE_MAX);
+    expect(size(cluster, 1)).toBeLessThanOrEqual(known + RECORDS_PER_NEIGHBOUR_MAX);
     cluster.advance(10_000);
-    const kept = cluster.simulation.dialing.kept(1).map(({ record }) => record.node);
+    const kept = cluster.simulation.dialing.getStoredAddresses(1).map(({ record }) => record.node);
     expect(kept).toEqual(expect.arrayContaining([cluster.node(0).key, cluster.node(2).key]));
     cluster.commit(1);
   });
@@ -164,7 +171,7 @@ describe("many followers", () => {
   it("Followers soon have the next block when all those crash that got their blocks from the producer", () => {
     const cluster = Cluster.open(1, { followers: 20, wired: (_, address) => address === 0, learnsAddresses: true });
     cluster.advance(15_000);
-    cluster.until("others pass blocks on", () => followersOf(cluster, 0, 1).length === OUTBOUND_PEERS, 40_000);
+    cluster.runUntil("others pass blocks on", () => followersOf(cluster, 0, 1).length === OUTBOUND_PEERS, 40_000);
     for (const index of followersOf(cluster, 0, 1)) cluster.crash(index);
     expect(cluster.up).toHaveLength(1 + 20 - OUTBOUND_PEERS);
     cluster.commit(0);
@@ -176,9 +183,9 @@ describe("producers whose links are all taken by followers", () => {
   const maxPeers = 16;
   const open = () => {
     const cluster = Cluster.closed(PRODUCERS, { followers: 21, wired, maxPeers });
-    for (const index of cluster.others(23)) cluster.start(index);
-    cluster.elect();
-    cluster.until("no follower has room", () => followersOf(cluster, 0).length >= maxPeers - PRODUCERS, 5_000);
+    for (const index of cluster.listOtherNodes(23)) cluster.start(index);
+    cluster.awaitLeader();
+    cluster.runUntil("no follower has room", () => followersOf(cluster, 0).length >= maxPeers - PRODUCERS, 5_000);
     return cluster;
   };
 
@@ -190,13 +197,13 @@ describe("producers whose links are all taken by followers", () => {
       cluster.start(producer);
       const others = [0, 1, 2].filter((index) => index !== producer);
       const { network } = cluster.simulation;
-      cluster.until(
+      cluster.runUntil(
         "it has a link with each other one",
         () => others.every((o) => network.isLinked(producer, o)),
         2_000,
       );
     }
-    cluster.elect();
+    cluster.awaitLeader();
     cluster.commit(cluster.leader);
   });
 
@@ -205,6 +212,6 @@ describe("producers whose links are all taken by followers", () => {
     cluster.commit(cluster.leader, 5);
     cluster.advance(20_000);
     cluster.start(23);
-    cluster.until("it has the chain", () => cluster.height(23) === cluster.height(cluster.leader), 4_000);
+    cluster.runUntil("it has the chain", () => cluster.height(23) === cluster.height(cluster.leader), 4_000);
   });
 });

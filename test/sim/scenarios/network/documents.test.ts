@@ -1,7 +1,7 @@
 /** Private documents in whole replicas. Nodes 0 to 3 hold for north, south, east and west, and node 4 for north. */
 import { expect, test } from "vitest";
 import { NODES_MAX, PART_BYTES } from "../../../../chain/documents/records.ts";
-import { OPEN_REQUESTS } from "../../../../consensus/replica/documents/exchange.ts";
+import { OPEN_REQUEST_LIMITS } from "../../../../consensus/replica/documents/exchange.ts";
 import { encodeGossip } from "../../../../consensus/replica/gossip/messages.ts";
 import { readDocumentFrame } from "../../../../tools/sim/documents/oracle.ts";
 import { DocumentParties } from "../../../../tools/sim/documents/parties.ts";
@@ -22,10 +22,10 @@ function open(options = {}, prepare = (_cluster: Cluster): unknown => undefined)
     const edit = new DocumentEdit(cluster.node(0).replica.ledger);
     const result = change(edit);
     const id = simulation.workload.propose(cluster.node(0), edit.encode());
-    cluster.until("the edit is committed", () => cluster.height(0) >= cluster.placeOf(id)?.height, 20_000);
+    cluster.runUntil("the edit is committed", () => cluster.height(0) >= cluster.findPosition(id)?.height, 20_000);
     return result;
   };
-  commit((edit) => parties.nameNodes(edit));
+  commit((edit) => parties.assignHolderNodes(edit));
   const listStates = (index: number, id: string): string[] =>
     cluster
       .node(0)
@@ -38,7 +38,8 @@ function open(options = {}, prepare = (_cluster: Cluster): unknown => undefined)
     commit,
     listStates,
     attach: (to: string[], size = 100) => commit((edit) => parties.attach(edit, cluster.node(0), "north", to, size)),
-    listHolders: (id: string) => cluster.others().filter((index) => cluster.node(index).documentFiles?.hasBytes(id)),
+    listHolders: (id: string) =>
+      cluster.listOtherNodes().filter((index) => cluster.node(index).documentFiles?.hasBytes(id)),
     /** No client asks meanwhile, so the nodes act by themselves. */
     settle: (ms = 2_000) => {
       cluster.advance(ms);
@@ -48,10 +49,10 @@ function open(options = {}, prepare = (_cluster: Cluster): unknown => undefined)
     findCopies: (id: string) => {
       const found = [];
       simulation.listeners.push({
-        stepped: (_node, _input, effects) => found.push(...effects.filter(({ kind }) => kind === "documentCopies")),
+        onStep: (_node, _input, effects) => found.push(...effects.filter(({ kind }) => kind === "documentCopies")),
       });
       cluster.node(0).step({ kind: "findDocumentCopies", request: 1, id });
-      cluster.until("the search ends", () => found.length > 0, 3_000);
+      cluster.runUntil("the search ends", () => found.length > 0, 3_000);
       return found[0].copies.map(({ organisation }) => organisation);
     },
   };
@@ -153,13 +154,14 @@ test("A node that is restored from before an erasure serves nothing while it is 
   settle();
   cluster.crash(4);
   cluster.damageDisk(4, "backup");
-  for (const index of cluster.others(4)) cluster.intercept(index, (lane, parts, to) => (to === 4 ? [] : [parts]));
+  for (const index of cluster.listOtherNodes(4))
+    cluster.intercept(index, (lane, parts, to) => (to === 4 ? [] : [parts]));
   cluster.start(4);
   cluster.advance(2_000);
   parties.request(cluster.node(1), 4, { id, organisation: "south" });
   cluster.advance(1_000);
   expect(listHolders(id)).toEqual([4]);
-  for (const index of cluster.others(4)) cluster.node(index).hostile = undefined;
+  for (const index of cluster.listOtherNodes(4)) cluster.node(index).hostile = undefined;
   cluster.simulation.restart(4);
   settle(5_000);
   expect(listHolders(id)).toEqual([]);
@@ -170,10 +172,10 @@ test("A piece that arrives after the erasure is not stored", () => {
   const delayed = [];
   tamper(cluster, 0, (answer) => (answer.data?.length > 0 && delayed.push(answer) ? [] : [answer]));
   const id = attach(["south"]);
-  cluster.until("both files are on their way", () => delayed.length === 2, 3_000);
+  cluster.runUntil("both files are on their way", () => delayed.length === 2, 3_000);
   commit((edit) => edit.erase(id));
   cluster.advance(1_000);
-  for (const answer of delayed) cluster.node(0).say(1, "bulk", [encodeGossip(answer).frame]);
+  for (const answer of delayed) cluster.node(0).sendFrame(1, "bulk", [encodeGossip(answer).frame]);
   settle();
   expect(listHolders(id)).toEqual([]);
 });
@@ -211,7 +213,7 @@ test("A member that floods a relay and announces documents without answering del
     parties.request(cluster.node(0), 1, { id: "", organisation: "", holder: cluster.node(3).key });
   const id = attach(["east"]);
   cluster.advance(1_500);
-  expect(cluster.status(1).sizes.documentRequests).toBe(before + OPEN_REQUESTS.perMember);
+  expect(cluster.status(1).sizes.documentRequests).toBe(before + OPEN_REQUEST_LIMITS.perMember);
   expect(listStates(2, id)).toEqual(["held", "held"]);
 });
 
@@ -221,7 +223,7 @@ test("A node that holds for nobody reads no state and takes no step for document
     const start = { organisations: [], index: { readCursors: () => new Map() }, readState: expect.unreachable };
     if (hasFolders) cluster.node(0).documentFiles = { open: () => start, makeBackup: () => {} };
     cluster.startAll();
-    cluster.commit(cluster.elect());
+    cluster.commit(cluster.awaitLeader());
     cluster.advance(5_000);
     return cluster.simulation.oracles.steps;
   };
@@ -238,7 +240,7 @@ test("A holder on a busy chain sends a large file without a burst", () => {
     files.enqueue = (...task) => (enqueue(...task), 1);
   }
   const id = attach(["south"], 40 * PART_BYTES);
-  cluster.until("the file is held", () => listStates(1, id)[0] === "held", 5_000);
+  cluster.runUntil("the file is held", () => listStates(1, id)[0] === "held", 5_000);
   expect(times.filter((time) => time < times[0] + 100).length).toBeLessThanOrEqual(20);
 });
 
@@ -246,10 +248,10 @@ test("Requests beyond the work account wait, but pause no lane and throttle no m
   const { cluster, parties } = open();
   const kinds = new Set<string>();
   cluster.simulation.listeners.push({
-    stepped: (_node, _input, effects) => effects.map(({ kind }) => kinds.add(kind)),
+    onStep: (_node, _input, effects) => effects.map(({ kind }) => kinds.add(kind)),
   });
   for (let i = 0; i < 3_000; i++) parties.request(cluster.node(1), 0, { id: "", organisation: "" });
-  cluster.until("requests wait", () => cluster.node(0).replica.sizes.backlogBytes > 0, 1_000);
+  cluster.runUntil("requests wait", () => cluster.node(0).replica.sizes.backlogBytes > 0, 1_000);
   expect(cluster.status(0).peerWork.filter(({ isThrottled }) => isThrottled)).toEqual([]);
   expect(kinds).not.toContain("pauseLane");
 });
@@ -258,14 +260,14 @@ test("A member that replays the requests which it gets takes no places from thei
   const { cluster, parties, attach, listStates } = open({ followers: 1, wired: linking("01 02 03 13 23 14") });
   const [asker, stranger] = [cluster.node(4), cluster.node(3)];
   const captured = [];
-  asker.say = (...sent) => void captured.push(sent);
-  for (let i = 0; i < OPEN_REQUESTS.perMember; i++)
+  asker.sendFrame = (...sent) => void captured.push(sent);
+  for (let i = 0; i < OPEN_REQUEST_LIMITS.perMember; i++)
     parties.request(asker, 1, { id: "", organisation: "", holder: stranger.key });
-  delete asker.say;
+  delete asker.sendFrame;
   tamper(cluster, 3, () => []);
-  for (const [to, lane, parts] of captured) stranger.say(to, lane, parts);
+  for (const [to, lane, parts] of captured) stranger.sendFrame(to, lane, parts);
   cluster.advance(500);
-  expect(cluster.status(0).sizes.documentRequests).toBe(OPEN_REQUESTS.perMember);
+  expect(cluster.status(0).sizes.documentRequests).toBe(OPEN_REQUEST_LIMITS.perMember);
   const id = attach([]);
   cluster.advance(3_000);
   expect(listStates(4, id)).toEqual(["held", "held"]);
@@ -276,13 +278,13 @@ test("A new link gives a member no further places at a relay", () => {
   let passedOn = 0;
   tamper(cluster, 3, () => (passedOn++, []));
   for (let links = 0; links < 2; links++) {
-    for (let i = 0; i < OPEN_REQUESTS.perMember; i++)
+    for (let i = 0; i < OPEN_REQUEST_LIMITS.perMember; i++)
       parties.request(cluster.node(2), 1, { id: "", organisation: "", holder: cluster.node(3).key });
     cluster.advance(500);
     cluster.simulation.restart(2);
     cluster.advance(2_000);
   }
-  expect(passedOn).toBe(OPEN_REQUESTS.perMember);
+  expect(passedOn).toBe(OPEN_REQUEST_LIMITS.perMember);
 });
 
 test("A document passes a relay that holds back each piece almost until the timeout", () => {
@@ -291,11 +293,11 @@ test("A document passes a relay that holds back each piece almost until the time
     const { queue } = cluster.simulation;
     tamper(cluster, relay, (sent) => {
       if (!(sent.data?.length > 0)) return [sent];
-      queue.schedule(queue.now + 9e6, () => cluster.node(relay).say(2, "bulk", [encodeGossip(sent).frame]));
+      queue.schedule(queue.now + 9e6, () => cluster.node(relay).sendFrame(2, "bulk", [encodeGossip(sent).frame]));
       return [];
     });
     const ids = Array.from({ length: 10 }, () => attach(["east"]));
-    cluster.until("all are held", () => ids.every((id) => listStates(2, id).join() === "held,held"), 45_000);
+    cluster.runUntil("all are held", () => ids.every((id) => listStates(2, id).join() === "held,held"), 45_000);
   }
 });
 
@@ -309,5 +311,5 @@ test("A recipient that names silent nodes does not hold up the sender's document
   tamper(cluster, 0, (sent) => [sent.data?.length > 0 && refusals-- > 0 ? { ...sent, data: new Uint8Array() } : sent]);
   attach(["south", "west"]);
   const id = attach(["south"]);
-  cluster.until("the other document is held", () => listStates(1, id).join() === "held,held", 15_000);
+  cluster.runUntil("the other document is held", () => listStates(1, id).join() === "held,held", 15_000);
 });

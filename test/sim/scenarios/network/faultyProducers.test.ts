@@ -3,12 +3,12 @@
  * them are faulty, and who leads.
  */
 import { describe, expect, it } from "vitest";
-import { LEADER_SIGN_TIMEOUTS } from "../../../../consensus/leading/watchedLeader.ts";
-import { SILENT_AFTER_MS, WATCH_EVERY_MS } from "../../../../consensus/replica/constants.ts";
+import { LEADER_EXPIRY_TIMEOUTS } from "../../../../consensus/leading/observedLeader.ts";
+import { SILENT_AFTER_MS, SILENCE_CHECK_INTERVAL_MS } from "../../../../consensus/replica/constants.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** Longest time until a silent producer is reported, in ms. */
-const SHOWN_MS = SILENT_AFTER_MS + 2 * WATCH_EVERY_MS;
+const SHOWN_MS = SILENT_AFTER_MS + 2 * SILENCE_CHECK_INTERVAL_MS;
 
 /** Health of producer `of` in the status of each node that is up. */
 function views(cluster: Cluster, of: number): string[] {
@@ -24,13 +24,13 @@ describe("a producer that crashes", () => {
     "All nodes report it as faulty in bounded time, and as active when it is back (silent crash: %s)",
     (silent) => {
       const cluster = Cluster.open(4, { followers: 2 });
-      const victim = cluster.others(cluster.leader).find((index) => cluster.node(index).isProducer) as number;
+      const victim = cluster.listOtherNodes(cluster.leader).find((index) => cluster.node(index).isProducer) as number;
       cluster.crash(victim, silent);
-      cluster.until("it is shown as faulty", () => all(cluster, victim, "faulty"), SHOWN_MS);
+      cluster.runUntil("it is shown as faulty", () => all(cluster, victim, "faulty"), SHOWN_MS);
       for (const other of [0, 1, 2, 3].filter((index) => index !== victim))
         expect(all(cluster, other, "active")).toBe(true);
       cluster.start(victim);
-      cluster.until("it is shown as active", () => all(cluster, victim, "active"), SHOWN_MS);
+      cluster.runUntil("it is shown as active", () => all(cluster, victim, "active"), SHOWN_MS);
       cluster.commit(cluster.leader);
       cluster.settle();
     },
@@ -38,15 +38,15 @@ describe("a producer that crashes", () => {
 
   it("Nodes that do not hear a producer that is cut off report that", () => {
     const cluster = Cluster.open(3, { followers: 1 });
-    const victim = cluster.others(cluster.leader)[0] as number;
-    cluster.cutOff(victim);
-    cluster.until(
+    const victim = cluster.listOtherNodes(cluster.leader)[0] as number;
+    cluster.isolate(victim);
+    cluster.runUntil(
       "it is shown as faulty",
       () => cluster.up.length === 4 && all(cluster, victim, "faulty"),
       2 * SHOWN_MS,
     );
     cluster.heal();
-    cluster.until("it is shown as active", () => all(cluster, victim, "active"), SHOWN_MS);
+    cluster.runUntil("it is shown as active", () => all(cluster, victim, "active"), SHOWN_MS);
   });
 });
 
@@ -61,7 +61,7 @@ describe("no producer is faulty", () => {
 
   it("A producer that stopped as planned counts as stopped, and as active after its next start", () => {
     const cluster = Cluster.open(4, { followers: 1 });
-    const victim = cluster.others(cluster.leader)[0] as number;
+    const victim = cluster.listOtherNodes(cluster.leader)[0] as number;
     // A process that stops as planned still sends its last messages. A crash loses them.
     cluster.node(victim).step({ kind: "handOver" });
     cluster.advance(100);
@@ -69,7 +69,7 @@ describe("no producer is faulty", () => {
     cluster.advance(3 * SILENT_AFTER_MS);
     expect(views(cluster, victim)).toEqual(["stopped", "stopped", "stopped", "stopped"]);
     cluster.start(victim);
-    cluster.until("it is shown as active", () => all(cluster, victim, "active"), SHOWN_MS);
+    cluster.runUntil("it is shown as active", () => all(cluster, victim, "active"), SHOWN_MS);
   });
 });
 
@@ -98,11 +98,11 @@ describe("the leader as a follower reports it", () => {
     const leader = cluster.node(cluster.leader).key;
     for (const index of [0, 1, 2]) cluster.crash(index);
     expect(named(cluster)).toBe(leader);
-    cluster.advance(LEADER_SIGN_TIMEOUTS * TIMEOUT_MS + 50);
+    cluster.advance(LEADER_EXPIRY_TIMEOUTS * TIMEOUT_MS + 50);
     expect(cluster.status(OBSERVER).peers).toHaveLength(1);
     expect(named(cluster)).toBeUndefined();
     cluster.startAll();
-    cluster.elect();
+    cluster.awaitLeader();
     cluster.settle();
     expect(named(cluster)).toBe(cluster.node(cluster.leader).key);
   });
@@ -111,12 +111,12 @@ describe("the leader as a follower reports it", () => {
     const cluster = open();
     const { leader } = cluster;
     cluster.part([OBSERVER], [leader]);
-    cluster.until(
+    cluster.runUntil(
       "the link is down",
       () => cluster.status(OBSERVER).peers.every(({ peer }) => peer !== cluster.node(leader).key),
       60_000,
     );
-    cluster.advance(LEADER_SIGN_TIMEOUTS * TIMEOUT_MS + 50);
+    cluster.advance(LEADER_EXPIRY_TIMEOUTS * TIMEOUT_MS + 50);
     expect(named(cluster)).toBe(cluster.node(leader).key);
     cluster.part(
       [OBSERVER],

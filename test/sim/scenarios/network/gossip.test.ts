@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { utf8 } from "../../../../base/bytes.ts";
 import { sha256Hex } from "../../../../base/hash.ts";
-import { encodeGossip, featureOf } from "../../../../consensus/replica/gossip/messages.ts";
+import { encodeGossip, findFrameFeature } from "../../../../consensus/replica/gossip/messages.ts";
 import { Proposers } from "../../../../tools/sim/proposers.ts";
 import { runSimulation } from "../../../../tools/sim/run.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
@@ -14,7 +14,7 @@ const FOLLOWER = 3;
 
 const open = (options = {}) => Cluster.open(3, { followers: 1, gossip: true, ...options });
 const viewsAt = (cluster: Cluster, index: number) =>
-  cluster.node(index).replica.proposals.views(cluster.node(index).timeMs);
+  cluster.node(index).replica.proposals.listProposals(cluster.node(index).timeMs);
 
 test("A halted node reports its halt, learns proposals and fetches their code, and sends and writes nothing else", () => {
   const cluster = open();
@@ -25,12 +25,12 @@ test("A halted node reports its halt, learns proposals and fetches their code, a
   });
   const done = new Set<string>();
   cluster.simulation.listeners.push({
-    stepped: (node, _, effects) => {
+    onStep: (node, _, effects) => {
       for (const effect of node === halted ? effects : [])
-        done.add(effect.kind === "send" ? (featureOf(effect.lane, effect.parts[0]) ?? "send") : effect.kind);
+        done.add(effect.kind === "send" ? (findFrameFeature(effect.lane, effect.parts[0]) ?? "send") : effect.kind);
     },
   });
-  for (const index of cluster.others(FOLLOWER)) cluster.simulation.network.breakLink(FOLLOWER, index);
+  for (const index of cluster.listOtherNodes(FOLLOWER)) cluster.simulation.network.breakLink(FOLLOWER, index);
   cluster.node(0).gossipFiles.code.set(code, FILE);
   cluster.node(0).publish(proposalOf(cluster, 0, { code }));
   cluster.commit(cluster.leader);
@@ -51,7 +51,7 @@ test("A peer that lists no feature, as commands do, gets no gossip, and its goss
     { kind: "peerUp", peer },
     { kind: "received", from: peer, lane, frame },
   ].flatMap((input) => node.replica.step(input, 0, node.clockMs));
-  expect(effects.filter((each) => each.kind === "send" && featureOf(each.lane, each.parts[0]))).toEqual([]);
+  expect(effects.filter((each) => each.kind === "send" && findFrameFeature(each.lane, each.parts[0]))).toEqual([]);
   expect(cluster.status(0).faults.refusedMessage).toBe(1);
 });
 
@@ -59,7 +59,7 @@ test("A follower whose gossip does not decode loses its link", () => {
   const cluster = open();
   const peer = cluster.scriptPeer(FOLLOWER);
   peer.connect(0);
-  peer.say(0, "urgent", Uint8Array.of(0xf0, 0x7b));
+  peer.sendFrame(0, "urgent", Uint8Array.of(0xf0, 0x7b));
   cluster.advance(10);
   expect([peer.isConnected(0), cluster.status(0).faults.undecodable]).toEqual([false, 1]);
 });
@@ -69,10 +69,10 @@ test("An approved proposal takes effect by one transaction, which every node nam
   cluster.advance(2_000);
   for (const index of [0, 1]) cluster.node(index + 2).publish(proposalOf(cluster, 0, { code }, [index]));
   cluster.simulation.listeners.push({
-    committed: ({ transactionIds }) =>
-      cluster.simulation.oracles.transactions.submitted(Buffer.from(transactionIds).toString("hex")),
+    onCommit: ({ transactionIds }) =>
+      cluster.simulation.oracles.transactions.onSubmit(Buffer.from(transactionIds).toString("hex")),
   });
-  cluster.until("the follower has the change", () => viewsAt(cluster, FOLLOWER)[0].state === "accepted", 10_000);
+  cluster.runUntil("the follower has the change", () => viewsAt(cluster, FOLLOWER)[0].state === "accepted", 10_000);
   cluster.crash(FOLLOWER);
   cluster.start(FOLLOWER);
   cluster.advance(20_000);
@@ -87,7 +87,7 @@ test("A node does not submit an approval that its disk has damaged, and says so"
   const cluster = Cluster.open(1, { gossip: true });
   const node = cluster.node(0);
   const signed = proposalOf(cluster, 0, { code }, [0]);
-  const [held] = node.replica.proposals.judge(signed, node.timeMs).value.board;
+  const [held] = node.replica.proposals.validate(signed, node.timeMs).value.board;
   cluster.crash(0);
   node.gossipFiles.board = [
     { ...held, signed: { ...signed, approvals: [{ producer: node.key, signature: signed.signature }] } },
@@ -112,7 +112,7 @@ test("A drawn run with gossip has proposals that are accepted, withdrawn and exp
     faults: "crashing",
     changes: true,
     gossip: true,
-    listener: { stepped: ({ gossipFiles }) => gossipFiles.board.forEach(({ end }) => states.add(end?.state)) },
+    listener: { onStep: ({ gossipFiles }) => gossipFiles.board.forEach(({ end }) => states.add(end?.state)) },
   });
   expect(violation).toBeUndefined();
   expect([...states]).toEqual(expect.arrayContaining(["accepted", "withdrawn", "expired"]));
@@ -124,9 +124,9 @@ test("Right after an upgrade of the rules, the simulated operator of a single pr
   const { ledger } = cluster.node(0).replica;
   const decided = () => ledger.irreversible.setsAfter.current.versions?.rules;
   const proposers = new Proposers(simulation);
-  cluster.until("the upgrade ends", () => decided() === 2, 30_000);
-  expect(ledger.versionsAt("irreversible").rules).toBe(1);
+  cluster.runUntil("the upgrade ends", () => decided() === 2, 30_000);
+  expect(ledger.getVersionsAt("irreversible").rules).toBe(1);
   simulation.faults.heal();
-  simulation.run(proposers.awaitEffect(simulation.nodes, 0));
-  cluster.until("the next upgrade ends", () => decided() === 3, 5_000);
+  simulation.run(proposers.awaitProposalApplied(simulation.nodes, 0));
+  cluster.runUntil("the next upgrade ends", () => decided() === 3, 5_000);
 });

@@ -9,8 +9,8 @@ import { describe, expect, it } from "vitest";
 import { concatBytes, toHex, utf8 } from "../../../../base/bytes.ts";
 import { BLOCK_MAX_BYTES } from "../../../../chain/block/block.ts";
 import { encodeList } from "../../../../chain/block/byteList.ts";
-import { encodeTransaction, transactionId } from "../../../../chain/block/transaction.ts";
-import { EARLY_VOTE_LIFE_MS } from "../../../../consensus/constants.ts";
+import { encodeTransaction, computeTransactionId } from "../../../../chain/block/transaction.ts";
+import { EARLY_VOTE_TTL_MS } from "../../../../consensus/constants.ts";
 import {
   encodeBlockRequest,
   encodeCertificatePayload,
@@ -22,9 +22,9 @@ import { SEND_BUDGET_BYTES } from "../../../../consensus/sync/constants.ts";
 import { encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { LANES } from "../../../../net/types.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
-import { Dice } from "../../../../tools/sim/world/dice.ts";
+import { SeededRandom } from "../../../../tools/sim/world/seededRandom.ts";
 import { NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
-import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
 import { assertAttackerPays, type ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
 
@@ -60,19 +60,19 @@ describe("a peer that reads slowly", () => {
     while (cluster.simulation.oracles.finality.height < 40) cluster.commit(victim, 8);
     attacker.connect(victim);
     const genesis = { view: 0, height: 0, id: cluster.blockMaker.genesis.id };
-    attacker.say(
+    attacker.sendFrame(
       victim,
       "chain",
       encodeHello({ seq: 1, echo: 1, head: genesis, certified: genesis, locator: [genesis] }),
     );
     const head = cluster.head(victim).id;
-    for (let i = 0; i < 100; i++) attacker.say(victim, "chain", encodeBlockRequest(head));
+    for (let i = 0; i < 100; i++) attacker.sendFrame(victim, "chain", encodeBlockRequest(head));
     cluster.commit(victim, 8);
     cluster.advance(5_000);
     const { bytesOut } = attacker.takeCost();
     expect(bytesOut).toBeGreaterThan(SEND_BUDGET_BYTES);
     expect(bytesOut).toBeLessThan(SEND_BUDGET_BYTES + BLOCK_MAX_BYTES);
-    cluster.node(victim).drained(attacker.index, "chain", 1024 * 1024);
+    cluster.node(victim).onDrained(attacker.index, "chain", 1024 * 1024);
     cluster.advance(100);
     expect(attacker.takeCost().bytesOut).toBeGreaterThan(512 * 1024);
     assertUnharmed(cluster, attacker);
@@ -82,7 +82,7 @@ describe("a peer that reads slowly", () => {
 describe("floods", () => {
   it("A node with a full mempool refuses further transactions at once and gets the rest committed", () => {
     const cluster = Cluster.open(3, { settings: { mempoolTransactions: 500 } });
-    const at = cluster.others(cluster.leader)[0] as number;
+    const at = cluster.listOtherNodes(cluster.leader)[0] as number;
     const before = cluster.simulation.workload.counts;
     cluster.submit(at, 2_000);
     expect(cluster.status(at).mempool.count).toBe(500);
@@ -96,7 +96,8 @@ describe("floods", () => {
     attacker.connect(victim);
     for (let round = 0; round < 10; round++) {
       const transactions = Array.from({ length: 300 }, (_, i) => junkTransaction(cluster, 300 * round + i));
-      for (const each of transactions) cluster.simulation.oracles.transactions.submitted(toHex(transactionId(each)));
+      for (const each of transactions)
+        cluster.simulation.oracles.transactions.onSubmit(toHex(computeTransactionId(each)));
       attacker.unicast(victim, "bulk", encodeTransactionForward(encodeList(transactions)));
       expect(cluster.status(victim).mempool.count).toBeLessThanOrEqual(500);
     }
@@ -111,7 +112,7 @@ describe("floods", () => {
       attacker.connect(victim);
       const transactions = Array.from({ length: 200 }, (_, i) => junkTransaction(cluster, i, attacker.key));
       attacker.unicast(victim, "bulk", encodeTransactionForward(encodeList(transactions)));
-      cluster.until("the link is closed", () => !attacker.isConnected(victim), 1_000);
+      cluster.runUntil("the link is closed", () => !attacker.isConnected(victim), 1_000);
       cluster.advance(20);
     }
     assertUnharmed(cluster, attacker);
@@ -122,7 +123,11 @@ describe("floods", () => {
     attacker.connect(victim);
     const genesis = { view: 0, height: 0, id: cluster.blockMaker.genesis.id };
     for (let seq = 1; seq <= 2_000; seq++) {
-      attacker.say(victim, "chain", encodeHello({ seq, echo: 0, head: genesis, certified: genesis, locator: [] }));
+      attacker.sendFrame(
+        victim,
+        "chain",
+        encodeHello({ seq, echo: 0, head: genesis, certified: genesis, locator: [] }),
+      );
       if (seq % 10 === 0) cluster.advance(1);
     }
     assertAttackerPays(attacker.takeCost());
@@ -131,11 +136,11 @@ describe("floods", () => {
 
   it("Many blocks with false signatures cost the sender its link, and the node at most two signature checks", () => {
     const { cluster, victim, attacker } = besieged();
-    const head = cluster.simulation.oracles.block(cluster.head(victim).id);
-    const junk = cluster.blockMaker.unsigned(cluster.blockMaker.block(head, 50, 0));
+    const head = cluster.simulation.oracles.getBlock(cluster.head(victim).id);
+    const junk = cluster.blockMaker.withInvalidSignature(cluster.blockMaker.makeBlock(head, 50, 0));
     attacker.connect(victim);
     for (let i = 0; i < 1_000; i++)
-      attacker.say(victim, "chain", blockFrame({ ...junk, signature: falseSignature(i) }));
+      attacker.sendFrame(victim, "chain", encodeBlockFrame({ ...junk, signature: falseSignature(i) }));
     cluster.advance(100);
     const bill = attacker.takeCost();
     expect(bill.signatureChecks).toBeLessThanOrEqual(2);
@@ -181,7 +186,7 @@ describe("invalid frames", () => {
           locator: [{ height, id }],
         }),
       ],
-      ["chain", blockFrame(cluster.simulation.oracles.block(id))],
+      ["chain", encodeBlockFrame(cluster.simulation.oracles.getBlock(id))],
       ["chain", encodeBlockRequest(id)],
       [
         "bulk",
@@ -194,7 +199,7 @@ describe("invalid frames", () => {
       const cuts = Array.from({ length: 24 }, (_, i) => Math.floor((frame.length * i) / 24));
       for (const cut of [...cuts.map((end) => frame.slice(0, end)), concatBytes(frame, new Uint8Array(200_000))]) {
         attacker.connect(victim);
-        if (attacker.say(victim, lane, cut)) harmless++;
+        if (attacker.sendFrame(victim, lane, cut)) harmless++;
         else expect(attacker.closed.splice(0)).toMatchObject([{ by: victim }]);
         cluster.advance(1);
       }
@@ -209,9 +214,9 @@ describe("invalid frames", () => {
 
   it("Random bytes and true frames with a changed byte do no more harm than to close the link", () => {
     const { cluster, victim, attacker } = besieged();
-    const dice = new Dice(1);
-    const head = cluster.simulation.oracles.block(cluster.head(victim).id);
-    const real = blockFrame(cluster.blockMaker.block(head, 50, 0));
+    const dice = new SeededRandom(1);
+    const head = cluster.simulation.oracles.getBlock(cluster.head(victim).id);
+    const real = encodeBlockFrame(cluster.blockMaker.makeBlock(head, 50, 0));
     for (let i = 0; i < 1_000; i++) {
       const lane = dice.pick(LANES);
       const frame = dice.chance(0.5)
@@ -222,7 +227,7 @@ describe("invalid frames", () => {
       if (dice.chance(0.5) && lane === "chain") frame[0] = dice.integer(1, 4);
       if (toHex(frame) === toHex(real)) continue;
       attacker.connect(victim);
-      attacker.say(victim, lane, frame);
+      attacker.sendFrame(victim, lane, frame);
       if (i % 10 === 0) cluster.advance(5);
     }
     cluster.advance(100);
@@ -236,14 +241,14 @@ describe("an attacker with the key of a producer", () => {
     const cluster = Cluster.closed(5, { followers: 1 });
     const attacker = cluster.scriptPeer(4);
     cluster.startAll();
-    cluster.elect();
+    cluster.awaitLeader();
     for (let i = 0; i < 5; i++) cluster.commit(0);
     const victim = cluster.leader;
     attacker.connect(victim);
-    const forked = cluster.blockMaker.chain(cluster.blockMaker.genesis, 1, 4, 100);
+    const forked = cluster.blockMaker.makeChain(cluster.blockMaker.genesis, 1, 4, 100);
     attacker.takeCost();
     // The first blocks are missing, so that the others cannot be checked. Their view is one that was really open.
-    for (const block of forked.slice(10)) attacker.say(victim, "chain", blockFrame(block));
+    for (const block of forked.slice(10)) attacker.sendFrame(victim, "chain", encodeBlockFrame(block));
     cluster.advance(5_000);
     expect(cluster.status(victim).sizes["blockRequests"]).toBeLessThanOrEqual(1);
     assertAttackerPays(attacker.takeCost(), { signatures: forked.length });
@@ -257,7 +262,7 @@ describe("an attacker with the key of a producer", () => {
     const cluster = Cluster.closed(4);
     const attacker = cluster.scriptPeer(3);
     cluster.startAll();
-    cluster.elect();
+    cluster.awaitLeader();
     cluster.commit(0);
     const victim = cluster.leader;
     cluster.advance(1_000);
@@ -267,8 +272,8 @@ describe("an attacker with the key of a producer", () => {
     attacker.takeCost();
     for (let i = 0; i < 500; i++) {
       const id = i.toString(16).padStart(64, "0");
-      attacker.signed(victim, { kind: "ack", content: { view, height: before.head.height + 1 + i, id } });
-      attacker.signed(victim, {
+      attacker.sendSigned(victim, { kind: "ack", content: { view, height: before.head.height + 1 + i, id } });
+      attacker.sendSigned(victim, {
         kind: "vote",
         content: { view, candidate: cluster.node(victim).key, granted: true, preVote: false },
       });
@@ -283,7 +288,7 @@ describe("an attacker with the key of a producer", () => {
       irreversible: before.irreversible,
       sizes: { ...before.sizes, earlyVotes: 500, arrivals, broadcastsKept, broadcastBytesKept, workAccounts },
     });
-    cluster.advance(EARLY_VOTE_LIFE_MS);
+    cluster.advance(EARLY_VOTE_TTL_MS);
     cluster.commit(victim);
     expect(cluster.status(victim).sizes.earlyVotes).toBe(0);
     cluster.settle();

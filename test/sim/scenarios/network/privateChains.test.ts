@@ -1,7 +1,7 @@
 /** Only admitted nodes get links on a private chain (docs/design/network.md, "Private chains"). */
 import { describe, expect, it } from "vitest";
 import { ENGINE_NAMES } from "../../../../chain/producers/engineName.ts";
-import { decisionDigest } from "../../../../consensus/replica/membership/followerList.ts";
+import { hashDecision } from "../../../../consensus/replica/membership/followerList.ts";
 import { type GateFrame, gateFrameMessage } from "../../../../consensus/replica/membership/memberGate.ts";
 import { describeFailure } from "../../../../tools/sim/command.ts";
 import { Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
@@ -22,21 +22,21 @@ function open(producers: number, followers: number, options: ClusterOptions = {}
   const { network } = cluster.simulation;
   const isLinked = (a: number, b: number): boolean => network.isLinked(a, b);
   const awaitLink = (a: number, b: number): number =>
-    cluster.until("two nodes link", () => isLinked(a, b), 2 * REDIAL_MS);
+    cluster.runUntil("two nodes link", () => isLinked(a, b), 2 * REDIAL_MS);
   return { cluster, network, gates: cluster.simulation.gates as Gates, isLinked, awaitLink };
 }
 
 /** Connects a stranger with the gate of a node, and lets it send frames. */
 function knock(gates: Gates, at: number, frames: readonly Partial<GateFrame>[], hasGate = true) {
   const seen: unknown[] = [];
-  const connection = gates.of(at).connect({
+  const connection = gates.getGate(at).connect({
     peer: STRANGER,
     isDialed: false,
     hasGate,
     isVeiled: true,
     send: (frame) => void seen.push(gateFrameMessage.decode(frame)),
-    unveil: () => void seen.push("unveil"),
-    pass: () => void seen.push("pass"),
+    sendFullInit: () => void seen.push("unveil"),
+    admit: () => void seen.push("pass"),
     close: (reason) => void seen.push(reason),
   });
   for (const frame of frames) connection.receive(gateFrameMessage.encode({ asks: false, ...frame }));
@@ -48,11 +48,11 @@ describe.each(ENGINE_NAMES)("Under %s", (engine) => {
   it("a node that was away drops a removed producer before it gets a block, also after a restart", () => {
     const [removed, away, newcomer] = [3, 4, 5];
     const { cluster, network, gates, isLinked, awaitLink } = open(4, 2, { engine });
-    gates.decide(0, [away], true);
+    gates.setAdmission(0, [away], true);
     awaitLink(away, removed);
     for (const index of [removed, away]) cluster.crash(index);
-    cluster.change(0, [0, 1, 2, newcomer], 30_000);
-    cluster.grow(0, 3);
+    cluster.changeProducers(0, [0, 1, 2, newcomer], 30_000);
+    cluster.growChain(0, 3);
     const others = [0, 1, 2, newcomer];
     cluster.part([removed, away], others);
     for (const index of [removed, away]) cluster.start(index);
@@ -70,16 +70,16 @@ describe.each(ENGINE_NAMES)("Under %s", (engine) => {
     expect(isLinked(away, removed)).toBe(false);
 
     cluster.heal();
-    cluster.until("the node catches up", () => cluster.height(away) === cluster.height(0), 20_000);
+    cluster.runUntil("the node catches up", () => cluster.height(away) === cluster.height(0), 20_000);
     expect(cluster.height(removed)).toBeLessThanOrEqual(height);
   });
 
   it("the only producer hands the chain to another engine and producer, and loses its link and its follower then", () => {
     const { cluster, gates, isLinked, awaitLink } = open(1, 2, { engine });
-    gates.decide(0, [2], true);
+    gates.setAdmission(0, [2], true);
     awaitLink(0, 2);
     cluster.propose(0, [1], engine === "bft" ? "raft" : "bft");
-    cluster.changed([1], 30_000, [0, 2]);
+    cluster.awaitProducers([1], 30_000, [0, 2]);
     cluster.commit(1);
     cluster.advance(REDIAL_MS);
     expect([isLinked(0, 1), isLinked(1, 2)]).toEqual([false, false]);
@@ -89,11 +89,11 @@ describe.each(ENGINE_NAMES)("Under %s", (engine) => {
 it("A node that has missed the closing of the chain drops the outsider before it gets a block, until the chain opens", () => {
   const [away, outsider] = [1, 2];
   const { cluster, network, gates, isLinked, awaitLink } = open(1, 2, { private: "proposed" });
-  gates.decide(0, [away], true);
+  gates.setAdmission(0, [away], true);
   cluster.part([0], [away, outsider]);
   for (const index of [away, outsider]) network.breakLink(0, index);
   cluster.simulation.proposePrivate(0, true);
-  cluster.until("the chain is closed", () => gates.of(0).isPrivate, 5_000);
+  cluster.runUntil("the chain is closed", () => gates.getGate(0).isPrivate, 5_000);
   cluster.commit(0);
   awaitLink(away, outsider);
   network.clog(away);
@@ -108,16 +108,16 @@ it("A node that has missed the closing of the chain drops the outsider before it
 it("A follower stays admitted while its producer is down, and a node that missed its revocation learns it first", () => {
   const [follower, away] = [3, 4];
   const { cluster, gates, isLinked, awaitLink } = open(3, 2);
-  gates.decide(0, [follower], true);
-  gates.decide(1, [away], true);
+  gates.setAdmission(0, [follower], true);
+  gates.setAdmission(1, [away], true);
   awaitLink(follower, away);
   for (const index of [0, 2, follower]) cluster.crash(index);
   for (const index of [2, follower]) cluster.start(index);
   awaitLink(2, follower);
   cluster.crash(away);
-  gates.decide(0, [follower], false);
+  gates.setAdmission(0, [follower], false);
   cluster.start(0);
-  cluster.until("the follower is cut off", () => !isLinked(1, follower) && !isLinked(2, follower), REDIAL_MS);
+  cluster.runUntil("the follower is cut off", () => !isLinked(1, follower) && !isLinked(2, follower), REDIAL_MS);
   cluster.start(away);
   awaitLink(1, away);
   expect(isLinked(away, follower)).toBe(false);
@@ -126,10 +126,10 @@ it("A follower stays admitted while its producer is down, and a node that missed
 it("A node that has missed the end of its own key rotation gets a link with the old key, until it has switched", () => {
   const [old, next, follower] = [2, 3, 4];
   const { cluster, gates, isLinked, awaitLink } = open(3, 2);
-  gates.decide(old, [follower], true);
+  gates.setAdmission(old, [follower], true);
   cluster.crash(old);
   cluster.propose(0, [0, 1, next]);
-  cluster.changed([0, 1, next], 30_000, [follower]);
+  cluster.awaitProducers([0, 1, next], 30_000, [follower]);
   cluster.node(old).otherKey = { role: "next", key: cluster.node(next).key };
   gates.everAdmitted.add(cluster.node(old).key);
   cluster.start(old);
@@ -146,10 +146,10 @@ describe("The gate of a producer", () => {
   const { keys, genesis } = cluster.simulation;
   const listOf = (producer: number, signer: number, chainId = genesis.chainId, at = 1): Partial<GateFrame> => {
     const decision = { key: STRANGER, name: "", at, admitted: true };
-    const signature = keys.sign(cluster.node(signer).key, decisionDigest(chainId, decision));
+    const signature = keys.sign(cluster.node(signer).key, hashDecision(chainId, decision));
     return { list: { producer: cluster.node(producer).key, decisions: [{ ...decision, signature }] } };
   };
-  gates.decide(0, [1], true);
+  gates.setAdmission(0, [1], true);
 
   it("tells a stranger only that it is not admitted, and tells a node without a gate nothing", () => {
     expect(knock(gates, 0, [{ admits: true, asks: true }])).toEqual([UNKNOWN, "notAdmitted"]);
@@ -182,8 +182,8 @@ describe("The gate of a producer", () => {
       lists.map((list) => ({ ...list, admits: true })),
     );
     expect(seen.length).toBeLessThan(20);
-    gates.of(0).tick();
-    expect(gates.of(0).members.lists[0]?.decisions[0]?.at).toBe(1_099);
+    gates.getGate(0).tick();
+    expect(gates.getGate(0).members.lists[0]?.decisions[0]?.at).toBe(1_099);
   });
 });
 
@@ -192,14 +192,14 @@ describe("Proofs of later producers", () => {
   const handedTo = (next: number) => {
     const { cluster, gates } = open(1, 3);
     cluster.propose(0, [next]);
-    cluster.changed([next], 30_000, cluster.others(next));
+    cluster.awaitProducers([next], 30_000, cluster.listOtherNodes(next));
     cluster.commit(next);
-    return [...gates.of(next).members.proveAbove(0)];
+    return [...gates.getGate(next).members.proveAbove(0)];
   };
   const admittedAfter = (steps: ReturnType<typeof handedTo>): number[] => {
     const { cluster, gates } = open(1, 3);
     knock(gates, 3, [...steps.map((step) => ({ step })), { admits: true }]);
-    return cluster.others().filter((index) => gates.of(3).members.isAdmitted(cluster.node(index).key));
+    return cluster.listOtherNodes().filter((index) => gates.getGate(3).members.isAdmitted(cluster.node(index).key));
   };
 
   it("The old set stays admitted until the new set has certified a block alone", () => {
@@ -235,11 +235,11 @@ it("Every node knows which producers admit a follower, until they revoke it", ()
   const { cluster, gates } = open(3, 1);
   const findAdmitters = (): number[] => {
     cluster.advance(REDIAL_MS);
-    const keys = gates.of(2).members.findAdmitters(cluster.node(3).key);
+    const keys = gates.getGate(2).members.findAdmitters(cluster.node(3).key);
     return keys.map((key) => cluster.simulation.indexOf(key)).toSorted((a, b) => a - b);
   };
-  for (const producer of [0, 1]) gates.decide(producer, [3], true);
+  for (const producer of [0, 1]) gates.setAdmission(producer, [3], true);
   expect(findAdmitters()).toEqual([0, 1]);
-  gates.decide(0, [3], false);
+  gates.setAdmission(0, [3], false);
   expect(findAdmitters()).toEqual([1]);
 });

@@ -1,11 +1,11 @@
 /** Producers that are not neighbours and reach each other through other nodes. */
 import { describe, expect, it } from "vitest";
-import { Dice } from "../../../../tools/sim/world/dice.ts";
-import { attract } from "../../../../tools/sim/byzantine/hostile.ts";
+import { SeededRandom } from "../../../../tools/sim/world/seededRandom.ts";
+import { advertiseFalseRoutes } from "../../../../tools/sim/byzantine/hostile.ts";
 import { assertNoLoop } from "../../../../tools/sim/oracles/links.ts";
 import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
 import { Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
-import { TOPOLOGIES, wiredAs } from "../../../../tools/sim/world/topologies.ts";
+import { TOPOLOGIES, buildTopology } from "../../../../tools/sim/world/topologies.ts";
 
 type Edge = readonly [number, number];
 
@@ -22,7 +22,7 @@ function watched(cluster: Cluster): Cluster {
     indexOf: (key: string) => simulation.indexOf(key),
     isLinked: (a: number, b: number) => simulation.network.isLinked(a, b),
   };
-  simulation.listeners.push({ stepped: () => assertNoLoop(routers) });
+  simulation.listeners.push({ onStep: () => assertNoLoop(routers) });
   return cluster;
 }
 
@@ -37,10 +37,10 @@ const TURN_MS = 200;
  */
 function converges(cluster: Cluster): void {
   const { nodes, network } = cluster.simulation;
-  cluster.until("all links are up", () => network.isWhole(nodes), 5_000);
+  cluster.runUntil("all links are up", () => network.areAllLinksUp(nodes), 5_000);
   cluster.advance(3 * ROUND_TRIP_MS * (nodes.length - 1) + 2 * TURN_MS);
   for (const node of nodes)
-    for (const { producer, via } of node.replica.routes())
+    for (const { producer, via } of node.replica.listRoutes())
       expect(via, `way from ${node.index} to ${cluster.simulation.indexOf(producer)}`).toBeDefined();
 }
 
@@ -50,12 +50,12 @@ describe("producers that are not neighbours", () => {
     // followers.
     const cluster = watched(Cluster.open(3, { followers: 2, ...wiredBy([0, 3], [3, 4], [4, 1], [4, 2]) }));
     for (let i = 0; i < 3; i++) {
-      for (const index of cluster.others()) cluster.commit(index, 2);
-      for (const index of cluster.others()) cluster.read(index);
+      for (const index of cluster.listOtherNodes()) cluster.commit(index, 2);
+      for (const index of cluster.listOtherNodes()) cluster.read(index);
       cluster.advance(1_000);
       const { leader } = cluster;
       cluster.crash(leader);
-      cluster.elect(leader);
+      cluster.awaitLeader(leader);
       cluster.start(leader);
       cluster.advance(3_000);
     }
@@ -66,13 +66,13 @@ describe("producers that are not neighbours", () => {
   it.each(TOPOLOGIES)(
     "On a %s, transactions of all nodes are committed after links have broken and relays have restarted",
     (topology) => {
-      const wired = wiredAs(topology, 8, new Dice(3));
+      const wired = buildTopology(topology, 8, new SeededRandom(3));
       const links = Array.from({ length: 64 }, (_, at) => [at >> 3, at & 7] as const).filter(
         ([a, b]) => a < b && wired(a, b),
       );
       const cluster = watched(Cluster.open(5, { followers: 3, wired }));
       converges(cluster);
-      for (const index of cluster.others()) cluster.commit(index);
+      for (const index of cluster.listOtherNodes()) cluster.commit(index);
       for (let i = 0; i < 4; i++) {
         const [a, b] = links[(i * 3) % links.length] as Edge;
         expect(cluster.simulation.network.isLinked(a, b)).toBe(true);
@@ -83,7 +83,7 @@ describe("producers that are not neighbours", () => {
         converges(cluster);
         cluster.advance(2_000);
       }
-      for (const index of cluster.others()) cluster.commit(index);
+      for (const index of cluster.listOtherNodes()) cluster.commit(index);
       cluster.settle();
     },
   );
@@ -101,14 +101,14 @@ describe("producers that are not neighbours", () => {
     const used = (from: number, to: number): number | undefined => {
       const route = cluster
         .node(from)
-        .replica.routes()
+        .replica.listRoutes()
         .find(({ producer }) => producer === cluster.node(to).key);
       return route?.via === undefined ? undefined : cluster.simulation.indexOf(route.via);
     };
     const relay = used(0, 1) as number;
     cluster.crash(relay, true);
-    cluster.until("the other way is taken", () => used(0, 1) === 7 - relay && used(1, 0) === 7 - relay, 2_500);
-    cluster.elect();
+    cluster.runUntil("the other way is taken", () => used(0, 1) === 7 - relay && used(1, 0) === 7 - relay, 2_500);
+    cluster.awaitLeader();
     for (const index of [0, 1, 2]) cluster.commit(index);
     cluster.start(relay);
     cluster.settle();
@@ -136,11 +136,11 @@ describe("producers that are not neighbours", () => {
   });
 
   it("In a random network of fifty nodes, each node reaches each producer, and a transaction is committed", () => {
-    const wired = wiredAs("random", 50, new Dice(5));
+    const wired = buildTopology("random", 50, new SeededRandom(5));
     const cluster = Cluster.open(7, { followers: 43, wired });
     cluster.advance(1_000);
     for (const { replica } of cluster.simulation.nodes)
-      for (const route of replica.routes()) expect(route.via).toBeDefined();
+      for (const route of replica.listRoutes()) expect(route.via).toBeDefined();
     cluster.commit(49);
     cluster.settle();
   });
@@ -160,11 +160,11 @@ describe.each(["raft", "vsr", "bft"] as const)("a follower that attracts message
     const toByzantine = Array.from({ length: 7 }, (__, at): Edge => [at, byzantine]);
     const cluster = Cluster.closed(7, { engine, followers: 1, ...wiredBy(...edges, ...toByzantine) });
     const { key } = cluster.node(byzantine);
-    cluster.intercept(byzantine, (lane, parts) => (lane === "chain" ? [parts] : attract(key, parts)));
+    cluster.intercept(byzantine, (lane, parts) => (lane === "chain" ? [parts] : advertiseFalseRoutes(key, parts)));
     // The producers know the Byzantine node before they know each other.
     cluster.start(byzantine);
     cluster.startAll();
-    cluster.elect();
+    cluster.awaitLeader();
     for (let index = 0; index < 7; index++) cluster.commit(index);
     const { leader } = cluster;
     cluster.crash(leader);
@@ -183,11 +183,11 @@ it("A halted node has no routes, so the old ones form no loop with those of a ne
   const hops = (index: number) =>
     cluster
       .node(index)
-      .replica.routes()
+      .replica.listRoutes()
       .map(({ via }) => via);
   cluster.startAll();
   cluster.part([relay], [end]);
-  cluster.elect();
+  cluster.awaitLeader();
   cluster.advance(7_000);
   expect(hops(end)).toEqual([cluster.node(halted).key]);
   differs = true;

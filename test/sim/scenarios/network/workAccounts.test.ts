@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { concatBytes, utf8 } from "../../../../base/bytes.ts";
 import { encodeList } from "../../../../chain/block/byteList.ts";
-import { unsignedOf } from "../../../../chain/block/transaction.ts";
+import { prepareForSigning } from "../../../../chain/block/transaction.ts";
 import { NONCE_BYTES } from "../../../../chain/constants.ts";
 import {
   encodeBlockRequest,
@@ -14,9 +14,9 @@ import {
 import { HOPS_MAX } from "../../../../net/transport/constants.ts";
 import { encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
-import { forge } from "../../../../tools/sim/byzantine/forgery.ts";
-import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { Cluster, openBftCluster, toolkitOf } from "../../../../tools/sim/scenarios/cluster.ts";
+import { forgeBlock } from "../../../../tools/sim/byzantine/forgery.ts";
+import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { Cluster, openBftCluster, createToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** Signature checks that take a tenth of a second. */
 const TENTH_CHECKS = 1_000;
@@ -27,7 +27,7 @@ function signTransactions(cluster: Cluster, length: number, expiresAt = 1, signe
   return Array.from({ length }, () => {
     const payload = encodeKvPayload([{ kind: "put", key: utf8("key"), value: utf8(`${count++}`) }]);
     const content = { payload, nonce: new Uint8Array(NONCE_BYTES), expiresAt };
-    const { digest, encode } = unsignedOf(genesis.chainId, content, cluster.node(0).key);
+    const { digest, encode } = prepareForSigning(genesis.chainId, content, cluster.node(0).key);
     return encode(keys.sign(cluster.node(signer).key, digest));
   });
 }
@@ -44,7 +44,7 @@ function address(cluster: Cluster, source: number, to: readonly number[], payloa
 function watch({ simulation }: Cluster, index: number) {
   const seen = { checks: 0, paused: new Set<number>(), resumed: new Set<number>() };
   simulation.listeners.push({
-    stepped: (node, _, effects) => {
+    onStep: (node, _, effects) => {
       if (node.index !== index) return;
       seen.checks += node.checksInStep;
       for (const effect of effects)
@@ -62,7 +62,7 @@ function writeDuring(cluster: Cluster, at: number, seconds: number, flood: () =>
     flood();
     const id = cluster.write(at, "honest");
     cluster.advance(200);
-    expect(cluster.placeOf(id)).toBeDefined();
+    expect(cluster.findPosition(id)).toBeDefined();
   }
 }
 
@@ -87,7 +87,7 @@ describe("A flood", () => {
   it("Followers share their producer's account, and delay neither its votes nor its transactions", () => {
     const followers = [4, 5, 6, 7];
     const cluster = openBftCluster(4, { followers: followers.length, private: true, changes: "proposed" });
-    cluster.simulation.gates?.decide(3, followers, true);
+    cluster.simulation.gates?.setAdmission(3, followers, true);
     const peers = followers.map((index) => cluster.scriptPeer(index));
     for (const peer of peers) peer.connect(0);
     const flood = (): void => {
@@ -120,10 +120,10 @@ describe("A flood", () => {
     const cluster = Cluster.open(1, { followers: 1 });
     const peer = cluster.scriptPeer(1);
     const { workload } = cluster.simulation;
-    workload.submit(cluster.node(0), [workload.ofSize(cluster.node(0), 60_000)]);
+    workload.submit(cluster.node(0), [workload.makeSizedTransaction(cluster.node(0), 60_000)]);
     cluster.advance(100);
     peer.connect(0);
-    for (let i = 0; i < 100; i++) peer.say(0, "chain", encodeBlockRequest(cluster.head(0).id));
+    for (let i = 0; i < 100; i++) peer.sendFrame(0, "chain", encodeBlockRequest(cluster.head(0).id));
     expect(cluster.status(0).peerWork[0]?.ms).toBeGreaterThan(25);
   });
 
@@ -148,7 +148,7 @@ describe("A flood", () => {
     const answer = { reader: cluster.node(2).key, number: 1, height: 0 };
     const reply = encodeReadIndexReply(genesis.chainId, from, answer, (digest) => keys.sign(from, digest));
     writeDuring(cluster, 1, 1, () => {
-      peer.say(1, "bulk", address(cluster, 4, [2], encodeForward(signTransactions(cluster, 300))));
+      peer.sendFrame(1, "bulk", address(cluster, 4, [2], encodeForward(signTransactions(cluster, 300))));
       for (let i = 0; i < 300; i++)
         cluster.node(2).step({ kind: "received", from, lane: "urgent", frame: address(cluster, 1, [2], reply) });
     });
@@ -175,7 +175,7 @@ describe("A flood", () => {
     });
     writeDuring(cluster, 0, 2, () => {
       for (let i = 0; i < 1_000; i++)
-        for (const [source, frame] of replays.entries()) peer.say(source + 4, "urgent", frame);
+        for (const [source, frame] of replays.entries()) peer.sendFrame(source + 4, "urgent", frame);
     });
     expect(cluster.status(6).sizes["backlogBytes"]).toBeGreaterThan(0);
   });
@@ -186,14 +186,14 @@ describe("A flood", () => {
   ])("A block %s costs its producer, and another member only if it is repeated or forged", (_, fields) => {
     const cluster = openBftCluster(4);
     cluster.commit(0);
-    const toolkit = toolkitOf(cluster, 3);
+    const toolkit = createToolkit(cluster, 3);
     cluster.simulation.oracles.distrust(toolkit.key);
     const isCharged = (sender: number, { signer = 0, copies = 1 } = {}): boolean => {
       const from = cluster.node(sender).key;
       const readMs = (): number => cluster.status(0).peerWork.find(({ payer }) => payer === from)?.ms ?? 0;
       const before = readMs();
       const transactions = signTransactions(cluster, TENTH_CHECKS / 5, 1, signer);
-      const frame = blockFrame(forge(toolkit, cluster.head(0), fields, { transactions }).block);
+      const frame = encodeBlockFrame(forgeBlock(toolkit, cluster.head(0), fields, { transactions }).block);
       for (let i = 0; i < copies; i++) cluster.node(0).step({ kind: "received", from, lane: "chain", frame });
       cluster.advance(100);
       return readMs() > before + 10;
@@ -209,17 +209,17 @@ describe("A flood", () => {
   ])("Three followers of a member bring %s, signed by node %i, and %i are checked", (_, producer, checked) => {
     const followers = [4, 5, 6];
     const cluster = openBftCluster(4, { followers: followers.length, private: true, changes: "proposed" });
-    cluster.simulation.gates?.decide(3, followers, true);
+    cluster.simulation.gates?.setAdmission(3, followers, true);
     cluster.settle();
     cluster.commit(0);
-    const toolkit = toolkitOf(cluster, producer);
+    const toolkit = createToolkit(cluster, producer);
     const transactions = Array(3 * TENTH_CHECKS).fill(signTransactions(cluster, 1)[0]);
     const seen = watch(cluster, 0);
     for (const index of followers) {
-      const { block } = forge(toolkit, cluster.head(0), { parent: `${index}`.repeat(64) }, { transactions });
+      const { block } = forgeBlock(toolkit, cluster.head(0), { parent: `${index}`.repeat(64) }, { transactions });
       cluster
         .node(0)
-        .step({ kind: "received", from: cluster.node(index).key, lane: "chain", frame: blockFrame(block) });
+        .step({ kind: "received", from: cluster.node(index).key, lane: "chain", frame: encodeBlockFrame(block) });
     }
     cluster.advance(500);
     expect(Math.round(seen.checks / transactions.length)).toBe(checked);
@@ -247,7 +247,7 @@ it("A busy member's transactions go through a relay in order, far faster than it
     signTransactions(cluster, 8 * TENTH_CHECKS, node.timeMs + 20_000),
   );
   cluster.advance(1_000);
-  const places = ids.flatMap((id) => cluster.placeOf(id) ?? []);
+  const places = ids.flatMap((id) => cluster.findPosition(id) ?? []);
   expect([places.length, cluster.height(3)]).toEqual([ids.length, cluster.height(0)]);
   expect(places).toEqual(places.toSorted((a, b) => a.height - b.height || a.index - b.index));
 });

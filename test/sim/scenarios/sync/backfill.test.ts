@@ -13,10 +13,10 @@ const LIMITS = { farBehindBlocks: 8, rangeBlocks: 2, rangeBytes: 16 * 1024, pull
 function join(producers: number, answer?, options = {}) {
   const cluster = Cluster.open(producers, { followers: 1, syncLimits: LIMITS, snapshots: true, ...options });
   cluster.crash(producers);
-  cluster.grow(cluster.leader, 60);
+  cluster.growChain(cluster.leader, 60);
   for (const ms of [61_000, 5_000, 5_000]) {
     cluster.advance(ms);
-    cluster.grow(cluster.leader, 2);
+    cluster.growChain(cluster.leader, 2);
   }
   const { oracles } = cluster.simulation;
   const asked = [];
@@ -30,10 +30,10 @@ function join(producers: number, answer?, options = {}) {
     return said === undefined ? [] : [encodeEnvelope(opened.envelope, encodeHistoryPiece(said))];
   });
   cluster.start(producers);
-  cluster.until("it has joined", () => oracles.snapshots.joined === 1, 30_000);
+  cluster.runUntil("it has joined", () => oracles.snapshots.joined === 1, 30_000);
   const node = cluster.node(producers);
   const complete = (boundMs) =>
-    cluster.until("it has its history", () => node.isUp && node.history.isComplete, boundMs);
+    cluster.runUntil("it has its history", () => node.isUp && node.history.isComplete, boundMs);
   return { cluster, node, complete, asked };
 }
 
@@ -46,8 +46,8 @@ test("A node gets all blocks and receipts, although it crashes after every page"
   const { cluster, node } = join(3);
   let crashes = 0;
   for (; !node.history.isComplete; crashes++) {
-    const { firstWhole } = node.history;
-    cluster.until("a page is stored", () => node.history.firstWhole < firstWhole, 10_000);
+    const { firstCompleteHeight: firstWhole } = node.history;
+    cluster.runUntil("a page is stored", () => node.history.firstCompleteHeight < firstWhole, 10_000);
     cluster.crash(3);
     cluster.start(3);
   }
@@ -78,7 +78,7 @@ test.for([
 ])("A neighbour that %s costs at most one timeout", ([, answer]) => {
   const { cluster, complete, asked } = join(3, answer);
   for (const other of [1, 2]) cluster.crash(other);
-  cluster.until("it is asked", () => asked.length > 0, 10_000);
+  cluster.runUntil("it is asked", () => asked.length > 0, 10_000);
   for (const other of [1, 2]) cluster.start(other);
   complete(8_000);
   expect(asked.filter(({ offset }) => offset === 0).length).toBeLessThanOrEqual(2);
@@ -93,6 +93,6 @@ test("A block that is larger than a piece comes in several", () => {
 test("A pruning node fetches only the page that its settings need", () => {
   const { cluster, node, complete } = join(1, undefined, { prunes: (index) => (index === 1 ? 30 : undefined) });
   complete(10_000);
-  const kept = cluster.height(1) + 1 - node.history.firstWhole;
+  const kept = cluster.height(1) + 1 - node.history.firstCompleteHeight;
   expect(kept >= 30 && kept < 38).toBe(true);
 });

@@ -3,9 +3,9 @@ import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { encodeConfiguration } from "../../../../chain/producers/configuration.ts";
 import { decodePayload, encodeProofResponse, encodeSnapshotPiece } from "../../../../consensus/messages.ts";
-import { PIECE } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
+import { PIECE_INDEX } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
 import { PIECE_LOST_MS } from "../../../../consensus/sync/constants.ts";
-import { proofAbove } from "../../../../consensus/sync/missingProof.ts";
+import { buildCatchUpProof } from "../../../../consensus/sync/catchUpProof.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
@@ -27,7 +27,7 @@ function replace(cluster, index, kind, forge) {
 }
 
 function catchesUp(cluster, index, boundMs = 30_000) {
-  cluster.until("it catches up", () => cluster.height(index) >= cluster.simulation.oracles.finality.height, boundMs);
+  cluster.runUntil("it catches up", () => cluster.height(index) >= cluster.simulation.oracles.finality.height, boundMs);
 }
 
 describe("a chain whose producers change from A to B, back to A, and to C", () => {
@@ -40,7 +40,7 @@ describe("a chain whose producers change from A to B, back to A, and to C", () =
     cluster.crash(NEWCOMER);
     const certificates = [];
     cluster.simulation.listeners.push({
-      stepped: (_node, _input, effects) => {
+      onStep: (_node, _input, effects) => {
         for (const { kind, lane, parts } of effects) {
           const message = kind === "send" && lane === "urgent" ? opened(parts)?.message : undefined;
           if (message?.kind === "certificate") certificates.push(Buffer.from(message.bytes));
@@ -48,17 +48,17 @@ describe("a chain whose producers change from A to B, back to A, and to C", () =
       },
     });
     for (const producers of [[0, 1], [0], [1, 0]]) {
-      cluster.grow(0, 6);
-      cluster.change(0, producers, 60_000);
+      cluster.growChain(0, 6);
+      cluster.changeProducers(0, producers, 60_000);
     }
-    cluster.grow(0, 12);
+    cluster.growChain(0, 12);
     cluster.advance(2_000);
     const { disk } = cluster.node(0);
-    const log = disk.log(() => false);
-    const steps = proofAbove(0, (height) => log.changeProving(height), undefined);
+    const log = disk.openBlockLog(() => false);
+    const steps = buildCatchUpProof(0, (height) => log.findChangeProof(height), undefined);
     expect(steps).toHaveLength(3);
-    const first = log.changeProving(0);
-    const jointHeader = Buffer.from(disk.blockAt(first.height + 1).headerBytes);
+    const first = log.findChangeProof(0);
+    const jointHeader = Buffer.from(disk.readBlock(first.height + 1).headerBytes);
     const certificate = new Uint8Array(certificates.findLast((bytes) => bytes.includes(jointHeader)));
     const shows = (index, shown) => {
       cluster.simulation.oracles.distrust(cluster.node(index).key);
@@ -86,16 +86,16 @@ describe("a chain whose producers change from A to B, back to A, and to C", () =
 const deleted = (piece) => [encodeSnapshotPiece({ ...piece, content: new Uint8Array() })];
 
 it.each([
-  ["sends nothing of it", PIECE.hashes, () => [], 30_000],
-  ["sends only its hashes", PIECE.parts, () => [], 10_000 + PIECE_LOST_MS],
-  ["denies having its hashes, again and again", PIECE.hashes, deleted, 30_000],
-  ["denies having its parts, again and again", PIECE.parts, deleted, 10_000 + PIECE_LOST_MS],
+  ["sends nothing of it", PIECE_INDEX.hashes, () => [], 30_000],
+  ["sends only its hashes", PIECE_INDEX.parts, () => [], 10_000 + PIECE_LOST_MS],
+  ["denies having its hashes, again and again", PIECE_INDEX.hashes, deleted, 30_000],
+  ["denies having its parts, again and again", PIECE_INDEX.parts, deleted, 10_000 + PIECE_LOST_MS],
 ])("A new node fetches blocks when the only neighbour that offers a snapshot %s", (_what, from, forge, boundMs) => {
   const cluster = Cluster.open(1, { engine: "bft", followers: 2, syncLimits: LIMITS, snapshots: true });
   cluster.crash(2);
-  cluster.grow(0, 50);
+  cluster.growChain(0, 50);
   cluster.advance(61_000);
-  cluster.grow(0, 60);
+  cluster.growChain(0, 60);
   cluster.advance(5_000);
   cluster.commit(0);
   cluster.advance(5_000);
@@ -113,14 +113,14 @@ it("A new node asks its neighbour again if that was below the trusted block at f
     followers: 2,
     syncLimits: LIMITS,
     wired: (a, b) => Math.abs(a - b) === 1,
-    trustedBy: (index) => trusted.get(index),
+    getTrustedBlock: (index) => trusted.get(index),
   });
   cluster.crash(2);
-  cluster.grow(0, 10);
+  cluster.growChain(0, 10);
   catchesUp(cluster, 1);
   cluster.part([0], [1]);
-  cluster.grow(0, 20);
-  trusted.set(2, { height: 25, id: cluster.simulation.oracles.finality.idAt(25) });
+  cluster.growChain(0, 20);
+  trusted.set(2, { height: 25, id: cluster.simulation.oracles.finality.getBlockId(25) });
   cluster.start(2);
   cluster.advance(3_000);
   cluster.heal();

@@ -4,13 +4,13 @@
  */
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
-import { FORWARD_AGAIN_MS } from "../../../../consensus/constants.ts";
+import { FORWARD_RETRY_MS } from "../../../../consensus/constants.ts";
 import { decodePayload } from "../../../../consensus/messages.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
-import { CHAINS_HEARD_MS, GAP_BLOCKS } from "../../../../consensus/replica/constants.ts";
+import { CHAIN_PROOF_WAIT_MS, GAP_MIN_BLOCKS } from "../../../../consensus/replica/constants.ts";
 import { RANGE_TIMEOUT_MAX_MS } from "../../../../consensus/sync/constants.ts";
 import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
-import { comeToRest } from "../../../../tools/sim/run.ts";
+import { awaitQuiescence } from "../../../../tools/sim/run.ts";
 import { calmNetwork, Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
 import { readWire } from "../../../../tools/sim/oracles/wire.ts";
 
@@ -37,7 +37,7 @@ function farBehind(
     syncLimits: LIMITS,
     ...options,
     listener: {
-      stepped: (node, input, effects) => {
+      onStep: (node, input, effects) => {
         if (node.index !== FOLLOWER) return;
         if (input.kind === "received" && input.lane === "chain") {
           const message = readWire("chain", [input.frame]);
@@ -45,7 +45,7 @@ function farBehind(
         }
         for (const effect of effects)
           if (effect.kind === "log" && effect.message.includes("far behind")) watched.pulls++;
-        const { sync, sizes, head } = node.replica.status();
+        const { sync, sizes, head } = node.replica.getStatus();
         if ((sizes["pullRanges"] ?? 0) > 0) expect(sync.state).toBe("syncing");
         if (head.height === 0 && watched.isBehind) expect(sync.state).not.toBe("synced");
       },
@@ -58,7 +58,7 @@ function farBehind(
 }
 
 function caughtUp(cluster: Cluster, boundMs = 30_000): void {
-  cluster.until(
+  cluster.runUntil(
     "it has caught up",
     () => cluster.height(FOLLOWER) >= cluster.simulation.oracles.finality.height,
     boundMs,
@@ -73,27 +73,27 @@ describe("a follower that is far behind", () => {
     expect(watched.pulls).toBe(1);
     // Only blocks inside the window are streamed, by at most three producers.
     expect(watched.streamed).toBeLessThanOrEqual(3 * 256);
-    cluster.simulation.run(comeToRest(cluster.simulation));
+    cluster.simulation.run(awaitQuiescence(cluster.simulation));
   });
 
   it("It catches up while the chain grows, and fetches ranges again when it falls behind again", () => {
     const { cluster, watched } = farBehind(200, { workload: { ...NO_WORKLOAD, transactionsPerSecond: 60 } });
     cluster.simulation.beginWorkload();
     cluster.start(FOLLOWER);
-    cluster.advance(CHAINS_HEARD_MS + 2_000);
+    cluster.advance(CHAIN_PROOF_WAIT_MS + 2_000);
     expect(cluster.height(FOLLOWER)).toBeGreaterThan(cluster.height(cluster.leader) - LIMITS.farBehindBlocks);
     // A second pull may fetch what was committed while it chose a chain.
     const { pulls } = watched;
     expect(pulls).toBeLessThanOrEqual(2);
     cluster.simulation.network.clog(FOLLOWER);
-    cluster.cutOff(FOLLOWER);
+    cluster.isolate(FOLLOWER);
     cluster.advance(12_000);
     cluster.simulation.network.clearAll();
     cluster.advance(8_000);
     expect(watched.pulls).toBeGreaterThan(pulls);
     expect(cluster.height(FOLLOWER)).toBeGreaterThan(cluster.height(cluster.leader) - LIMITS.farBehindBlocks);
     cluster.simulation.endWorkload();
-    cluster.simulation.run(comeToRest(cluster.simulation));
+    cluster.simulation.run(awaitQuiescence(cluster.simulation));
   });
 
   it("It catches up over links on which each range takes longer than its timeout", () => {
@@ -102,13 +102,13 @@ describe("a follower that is far behind", () => {
     const { workload, network } = cluster.simulation;
     cluster.crash(1);
     for (let height = cluster.height(0); height < blocks; height++) {
-      workload.submit(cluster.node(0), [workload.ofSize(cluster.node(0), blockBytes)]);
-      cluster.until("the block commits", () => cluster.height(0) > height, 5_000);
+      workload.submit(cluster.node(0), [workload.makeSizedTransaction(cluster.node(0), blockBytes)]);
+      cluster.runUntil("the block commits", () => cluster.height(0) > height, 5_000);
     }
     network.profile = { ...NO_FAULTS, bytesPerMs };
     cluster.start(1);
     const transferMs = (blocks * blockBytes) / bytesPerMs;
-    cluster.until("it has caught up", () => cluster.height(1) >= blocks, 1.2 * transferMs);
+    cluster.runUntil("it has caught up", () => cluster.height(1) >= blocks, 1.2 * transferMs);
   });
 
   it.each([
@@ -120,15 +120,17 @@ describe("a follower that is far behind", () => {
     const { workload, network } = cluster.simulation;
     cluster.crash(1);
     for (let height = cluster.height(0); height < small + large; height++) {
-      workload.submit(cluster.node(0), [workload.ofSize(cluster.node(0), height < small ? 100 : blockBytes)]);
-      cluster.until("the block commits", () => cluster.height(0) > height, 5_000);
+      workload.submit(cluster.node(0), [
+        workload.makeSizedTransaction(cluster.node(0), height < small ? 100 : blockBytes),
+      ]);
+      cluster.runUntil("the block commits", () => cluster.height(0) > height, 5_000);
     }
     let requests = 0;
     cluster.intercept(1, (lane, parts) => (lane === "bulk" && ++requests === lost ? [] : [parts]));
     network.profile = { ...NO_FAULTS, bytesPerMs, lanesShareLine: true };
     cluster.start(1);
     const transferMs = (large * blockBytes) / bytesPerMs;
-    cluster.until("it has caught up", () => cluster.height(1) >= small + large, slack * transferMs);
+    cluster.runUntil("it has caught up", () => cluster.height(1) >= small + large, slack * transferMs);
   });
 
   it("It catches up soon although its only peer has slowed it for a fault", () => {
@@ -142,22 +144,22 @@ describe("a follower that is far behind", () => {
       return [[new Uint8Array(1)]];
     };
     cluster.simulation.oracles.distrust(cluster.node(1).key);
-    cluster.node(1).hostile = { index: 1, garbles: true, instead: garbleOnce, healed: () => undefined };
+    cluster.node(1).hostile = { index: 1, garbles: true, rewriteFrame: garbleOnce, onHeal: () => undefined };
     cluster.start(1);
-    cluster.until("it has caught up", () => cluster.height(1) >= 140, RANGE_TIMEOUT_MAX_MS);
+    cluster.runUntil("it has caught up", () => cluster.height(1) >= 140, RANGE_TIMEOUT_MAX_MS);
     expect(cluster.status(0).peers).toMatchObject([{ slowed: true }]);
   });
 
   it("It goes on with other peers when one peer stalls or crashes", () => {
     const { cluster, watched } = farBehind(600);
-    const [stalled, dying] = cluster.others(cluster.leader, FOLLOWER) as [number, number];
+    const [stalled, dying] = cluster.listOtherNodes(cluster.leader, FOLLOWER) as [number, number];
     cluster.start(FOLLOWER);
-    cluster.until("the pull is under way", () => cluster.height(FOLLOWER) >= 32, 10_000);
+    cluster.runUntil("the pull is under way", () => cluster.height(FOLLOWER) >= 32, 10_000);
     // The paused node stays connected, and nothing that it sends arrives.
     cluster.node(stalled).pause(60_000);
-    cluster.until("it goes on without it", () => cluster.height(FOLLOWER) >= 300, 10_000);
+    cluster.runUntil("it goes on without it", () => cluster.height(FOLLOWER) >= 300, 10_000);
     cluster.crash(dying, true);
-    cluster.until("it goes on without both", () => cluster.height(FOLLOWER) >= 560, 20_000);
+    cluster.runUntil("it goes on without both", () => cluster.height(FOLLOWER) >= 560, 20_000);
     expect(watched.pulls).toBe(1);
     cluster.start(dying);
     caughtUp(cluster);
@@ -165,7 +167,7 @@ describe("a follower that is far behind", () => {
 
   it("It accepts nothing from a Byzantine peer, and does not need that peer", () => {
     const { cluster } = farBehind(300, { followers: 2, faults: { ...NO_FAULTS, lies: true } });
-    cluster.until("the Byzantine node has the chain", () => cluster.height(4) === cluster.height(0), 2_000);
+    cluster.runUntil("the Byzantine node has the chain", () => cluster.height(4) === cluster.height(0), 2_000);
     cluster.start(FOLLOWER);
     caughtUp(cluster);
     cluster.settle();
@@ -173,12 +175,12 @@ describe("a follower that is far behind", () => {
 
   it("It calls itself synced only when it has the blocks of a lone peer that has no certificate", () => {
     const { cluster } = farBehind(100, { followers: 2 });
-    cluster.until("the source has the chain", () => cluster.height(4) === cluster.height(0), 2_000);
+    cluster.runUntil("the source has the chain", () => cluster.height(4) === cluster.height(0), 2_000);
     cluster.crash(4);
     cluster.part([FOLLOWER, 4], [0, 1, 2]);
     cluster.start(4);
     cluster.start(FOLLOWER);
-    cluster.until("it is synced", () => cluster.status(FOLLOWER).sync.state === "synced", 10_000);
+    cluster.runUntil("it is synced", () => cluster.status(FOLLOWER).sync.state === "synced", 10_000);
     expect(cluster.status(FOLLOWER).head.height).toBe(cluster.head(4).height);
   });
 
@@ -196,26 +198,26 @@ describe("a follower that is far behind", () => {
     cluster.start(late);
     cluster.advance(1_500);
     if (!goesOn) cluster.simulation.endWorkload();
-    const isThere = (): boolean => cluster.height(0) - cluster.height(late) < GAP_BLOCKS;
-    cluster.until("it has caught up", isThere, CHAINS_HEARD_MS);
+    const isThere = (): boolean => cluster.height(0) - cluster.height(late) < GAP_MIN_BLOCKS;
+    cluster.runUntil("it has caught up", isThere, CHAIN_PROOF_WAIT_MS);
   });
 
   it("It fetches a long gap in its streams in ranges, because single blocks would come too slowly", () => {
     const late = 4;
     const cluster = Cluster.open(4, calmNetwork({ engine: "bft", followers: 1, seed: 3, latencyMs: 100, load: 60 }));
     cluster.simulation.beginWorkload();
-    const gapEnd = cluster.height(0) + 4 * GAP_BLOCKS;
+    const gapEnd = cluster.height(0) + 4 * GAP_MIN_BLOCKS;
     const instead = (lane: Lane, parts: readonly Uint8Array[], to: number) =>
       to === late && cluster.height(0) < gapEnd && readWire(lane, parts)?.kind === "block" ? [] : [parts];
-    for (const index of cluster.others(late))
-      cluster.node(index).hostile = { index, garbles: true, instead, healed: () => undefined };
-    cluster.until("the gap is there", () => cluster.height(0) >= gapEnd, 30_000);
-    cluster.until("it has caught up", () => cluster.height(late) >= gapEnd, 4_000);
+    for (const index of cluster.listOtherNodes(late))
+      cluster.node(index).hostile = { index, garbles: true, rewriteFrame: instead, onHeal: () => undefined };
+    cluster.runUntil("the gap is there", () => cluster.height(0) >= gapEnd, 30_000);
+    cluster.runUntil("it has caught up", () => cluster.height(late) >= gapEnd, 4_000);
   });
 
   it.each([
-    ["all producers answer", [FOLLOWER], 0, CHAINS_HEARD_MS / 4],
-    ["a producer is down", [FOLLOWER, 2], CHAINS_HEARD_MS, CHAINS_HEARD_MS + 500],
+    ["all producers answer", [FOLLOWER], 0, CHAIN_PROOF_WAIT_MS / 4],
+    ["a producer is down", [FOLLOWER, 2], CHAIN_PROOF_WAIT_MS, CHAIN_PROOF_WAIT_MS + 500],
   ])(
     "It gets no stream of the blocks that it pulls, and waits only as long as it must if %s",
     (_, down, least, most) => {
@@ -225,11 +227,11 @@ describe("a follower that is far behind", () => {
       cluster.advance(3_000);
       watched.streamed = 0;
       cluster.start(FOLLOWER);
-      cluster.until("it is linked", () => cluster.status(FOLLOWER).peers.length > 0, 2_000);
+      cluster.runUntil("it is linked", () => cluster.status(FOLLOWER).peers.length > 0, 2_000);
       const linkedAt = cluster.simulation.nowMs;
       caughtUp(cluster, most);
       expect(cluster.simulation.nowMs - linkedAt).toBeGreaterThanOrEqual(least);
-      cluster.until("it is synced", () => cluster.status(FOLLOWER).sync.state === "synced", 100);
+      cluster.runUntil("it is synced", () => cluster.status(FOLLOWER).sync.state === "synced", 100);
       expect([watched.pulls, watched.streamed]).toEqual([1, 0]);
       cluster.commit(cluster.leader);
       caughtUp(cluster, 100);
@@ -243,22 +245,22 @@ describe("a follower that is far behind", () => {
       cluster.start(FOLLOWER);
       // The follower keeps the blocks, and hears again that the last of them are irreversible.
       expect(cluster.head(FOLLOWER).height).toBeGreaterThanOrEqual(before);
-      cluster.until(`it is at ${at}`, () => cluster.height(FOLLOWER) >= at, 20_000);
+      cluster.runUntil(`it is at ${at}`, () => cluster.height(FOLLOWER) >= at, 20_000);
       before = cluster.height(FOLLOWER);
       cluster.crash(FOLLOWER, true);
     }
     cluster.start(FOLLOWER);
     caughtUp(cluster);
     expect(watched.pulls).toBe(5);
-    cluster.simulation.run(comeToRest(cluster.simulation));
+    cluster.simulation.run(awaitQuiescence(cluster.simulation));
   });
 
   it("It reports that no peer has the blocks when that is so", () => {
     // The chain is longer than what is asked for at once, so that requests are under way when the node is cut off.
     const { cluster } = farBehind(300);
     cluster.start(FOLLOWER);
-    cluster.until("the pull is under way", () => cluster.height(FOLLOWER) >= 16, 10_000);
-    cluster.cutOff(FOLLOWER);
+    cluster.runUntil("the pull is under way", () => cluster.height(FOLLOWER) >= 16, 10_000);
+    cluster.isolate(FOLLOWER);
     cluster.advance(10_000);
     const { sync } = cluster.status(FOLLOWER);
     expect([sync.state, sync.stall?.code]).toEqual(["syncing", "BLOCKS_NOT_SERVED"]);
@@ -280,9 +282,9 @@ it("A BFT follower that pulls old blocks reminds nobody of its transactions, whi
     return isSlow && kind === "rangeRequest" ? [] : [parts];
   });
   cluster.start(FOLLOWER);
-  cluster.until("it pulls", () => cluster.status(FOLLOWER).sizes["pullRanges"] > 0, 5_000);
+  cluster.runUntil("it pulls", () => cluster.status(FOLLOWER).sizes["pullRanges"] > 0, 5_000);
   cluster.write(FOLLOWER, "early");
-  cluster.advance(4 * FORWARD_AGAIN_MS);
+  cluster.advance(4 * FORWARD_RETRY_MS);
   expect(forwards).toBeLessThanOrEqual(5);
   isSlow = false;
   cluster.settle(30_000);

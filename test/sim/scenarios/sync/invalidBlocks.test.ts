@@ -1,12 +1,12 @@
 /** BFT leaders that make invalid blocks. */
 import { describe, expect, it } from "vitest";
 import type { Block } from "../../../../chain/block/block.ts";
-import { handoffEntry } from "../../../../consensus/bft/certificates.ts";
+import { encodeHandoffEntry } from "../../../../consensus/bft/certificates.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
 import type { Effect } from "../../../../consensus/replica/types.ts";
 import { UNCERTIFIED_BLOCKS_MAX } from "../../../../consensus/bft/guarantees.ts";
-import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { Cluster, toolkitOf } from "../../../../tools/sim/scenarios/cluster.ts";
+import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { Cluster, createToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
 import type { ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
 
 const LEADER = 1;
@@ -32,15 +32,17 @@ function clusterOf(honest: readonly number[]): { readonly cluster: Cluster; read
 function invalidBlock(cluster: Cluster, seenBy: number): Block {
   const zero = cluster.head(seenBy);
   const fields = { time: zero.block.header.time + 1, stateHash: "f".repeat(64) };
-  return toolkitOf(cluster, LEADER).emptyChild(zero, 1, fields, { entry: handoffEntry(new Uint8Array(0)) });
+  return createToolkit(cluster, LEADER).makeEmptyChild(zero, 1, fields, {
+    entry: encodeHandoffEntry(new Uint8Array(0)),
+  });
 }
 
 it("The producers replace a leader at once when its block is invalid, without a transaction that waits", () => {
   const { cluster, byzantine } = clusterOf(HONEST);
   const block = invalidBlock(cluster, 0);
-  for (const each of HONEST) byzantine.say(each, "chain", blockFrame(block));
-  cluster.until("another view is open", () => HONEST.every((each) => cluster.head(each).view > 1), 2_000);
-  cluster.until(
+  for (const each of HONEST) byzantine.sendFrame(each, "chain", encodeBlockFrame(block));
+  cluster.runUntil("another view is open", () => HONEST.every((each) => cluster.head(each).view > 1), 2_000);
+  cluster.runUntil(
     "it is committed",
     () => HONEST.every((each) => cluster.node(each).replica.ledger.committed.view > 1),
     2_000,
@@ -53,14 +55,14 @@ it("A node that cannot replace the leader alone takes a bounded number of descen
   const { ledger } = cluster.node(honest).replica;
   let block = invalidBlock(cluster, honest);
   for (let i = 0; i < 2 * UNCERTIFIED_BLOCKS_MAX; i++) {
-    byzantine.say(honest, "chain", blockFrame(block));
+    byzantine.sendFrame(honest, "chain", encodeBlockFrame(block));
     cluster.advance(20);
     const node = ledger.get(block.id);
     if (node === undefined) break;
-    block = toolkitOf(cluster, LEADER).emptyChild(node, 1);
+    block = createToolkit(cluster, LEADER).makeEmptyChild(node, 1);
   }
   expect(block.header.height).toBe(UNCERTIFIED_BLOCKS_MAX + 1);
-  expect([...ledger.nodes()]).toHaveLength(UNCERTIFIED_BLOCKS_MAX + 1);
+  expect([...ledger.listNodes()]).toHaveLength(UNCERTIFIED_BLOCKS_MAX + 1);
 });
 
 // A quorum has certified a block that is invalid for this node. Either more producers are Byzantine than the protocol
@@ -80,30 +82,30 @@ function certified(order: "block first" | "votes first"): {
   expect(honest).not.toBe(LEADER);
   let halt: Extract<Effect, { kind: "halt" }> | undefined;
   cluster.simulation.listeners.push({
-    stepped: (_, __, effects) => {
+    onStep: (_, __, effects) => {
       halt ??= effects.find((effect) => effect.kind === "halt");
     },
   });
   cluster.start(honest);
-  const scriptedPeers = cluster.others(honest).map((index) => cluster.scriptPeer(index));
+  const scriptedPeers = cluster.listOtherNodes(honest).map((index) => cluster.scriptPeer(index));
   for (const scripted of scriptedPeers) {
     scripted.connect(honest);
-    scripted.answerStart(honest);
+    scripted.answerStartupRequest(honest);
   }
   const zero = cluster.head(honest);
   const fields = { time: zero.block.header.time + 1, stateHash: "f".repeat(64) };
-  const entry = handoffEntry(new Uint8Array(0));
-  const block = toolkitOf(cluster, LEADER).emptyChild(zero, 1, fields, { entry });
+  const entry = encodeHandoffEntry(new Uint8Array(0));
+  const block = createToolkit(cluster, LEADER).makeEmptyChild(zero, 1, fields, { entry });
   const vote = (): void => {
     for (const scripted of scriptedPeers) {
-      const toolkit = toolkitOf(cluster, scripted.index);
-      const prepare = toolkit.vote(false, { view: 1, height: 1, id: block.id });
-      scripted.unicast(honest, "urgent", toolkit.votes([prepare]));
+      const toolkit = createToolkit(cluster, scripted.index);
+      const prepare = toolkit.signVote(false, { view: 1, height: 1, id: block.id });
+      scripted.unicast(honest, "urgent", toolkit.encodeVotes([prepare]));
     }
     cluster.advance(100);
   };
   const show = (): void => {
-    scriptedPeers.find(({ index }) => index === LEADER)?.say(honest, "chain", blockFrame(block));
+    scriptedPeers.find(({ index }) => index === LEADER)?.sendFrame(honest, "chain", encodeBlockFrame(block));
     cluster.advance(100);
   };
   for (const act of order === "block first" ? [show, vote] : [vote, show]) {

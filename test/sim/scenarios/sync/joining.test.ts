@@ -5,13 +5,13 @@
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { decodePayload, encodeSnapshotPiece } from "../../../../consensus/messages.ts";
-import { PIECE } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
+import { PIECE_INDEX } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { encodeTransaction } from "../../../../chain/block/transaction.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
 import { START_TIME_MS } from "../../../../tools/sim/world/clocks.ts";
-import { Dice } from "../../../../tools/sim/world/dice.ts";
-import { falseBeginning, falsePiece } from "../../../../tools/sim/byzantine/hostile.ts";
+import { SeededRandom } from "../../../../tools/sim/world/seededRandom.ts";
+import { forgeSnapshotOffer, forgeSnapshotPiece } from "../../../../tools/sim/byzantine/hostile.ts";
 import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
@@ -24,7 +24,7 @@ const EXPIRY_MS = 61_000;
 function longChain(options = {}) {
   const cluster = Cluster.open(3, { followers: 1, syncLimits: LIMITS, snapshots: true, ...options });
   cluster.crash(NEWCOMER);
-  const grow = (blocks) => cluster.grow(cluster.leader, blocks);
+  const grow = (blocks) => cluster.growChain(cluster.leader, blocks);
   grow(50);
   cluster.advance(EXPIRY_MS);
   grow(60);
@@ -33,7 +33,7 @@ function longChain(options = {}) {
   cluster.advance(5_000);
   const joined = () => cluster.simulation.oracles.snapshots.joined;
   const caughtUp = (boundMs = 30_000) =>
-    cluster.until(
+    cluster.runUntil(
       "it has caught up",
       () => cluster.height(NEWCOMER) >= cluster.simulation.oracles.finality.height,
       boundMs,
@@ -58,7 +58,7 @@ describe("a node that is far behind", () => {
   it("It starts from a snapshot and the newest blocks, and gets the same state as all others", () => {
     const { cluster, joined, caughtUp, grow } = longChain();
     cluster.start(NEWCOMER);
-    cluster.until("it has joined", () => joined() === 1, 30_000);
+    cluster.runUntil("it has joined", () => joined() === 1, 30_000);
     expect(cluster.node(NEWCOMER).disk.firstHeight).toBeGreaterThan(40);
     caughtUp();
     grow(5);
@@ -77,30 +77,30 @@ describe("a node that is far behind", () => {
       const expiresAt = START_TIME_MS + Math.floor(cluster.simulation.nowMs) + 1_000;
       const transaction = encodeTransaction({ payload: encodeKvPayload([put]), nonce: new Uint8Array(16), expiresAt });
       workload.submit(cluster.node(leader), [transaction]);
-      cluster.until("the block commits", () => cluster.height(leader) > height, 5_000);
+      cluster.runUntil("the block commits", () => cluster.height(leader) > height, 5_000);
     }
-    cluster.grow(cluster.leader, 300);
+    cluster.growChain(cluster.leader, 300);
     for (const ms of [snapshots.snapshotsEveryMs, 3_000, 3_000]) {
       cluster.advance(ms);
-      cluster.grow(cluster.leader, 2);
+      cluster.growChain(cluster.leader, 2);
     }
     network.profile = { ...NO_FAULTS, bytesPerMs };
     cluster.start(producers);
     const transferMs = (parts * partBytes) / bytesPerMs / producers;
-    cluster.until("it has joined", () => oracles.snapshots.joined === 1, 1.1 * transferMs);
+    cluster.runUntil("it has joined", () => oracles.snapshots.joined === 1, 1.1 * transferMs);
   });
 
   it("If its snapshots are off and all peers have pruned, it converges once its operator turns them on", () => {
     const snapshotHabitsOf = (index) => (index === NEWCOMER ? { everyPeriods: Number.POSITIVE_INFINITY } : {});
     const { cluster, joined } = longChain({ snapshotHabitsOf, prunes: () => 10 });
     cluster.start(NEWCOMER);
-    cluster.until(
+    cluster.runUntil(
       "it asks for snapshots",
       () => cluster.status(NEWCOMER).sync.stall?.code === "SNAPSHOT_NEEDED",
       30_000,
     );
     expect(joined()).toBe(0);
-    cluster.node(NEWCOMER).followAdvice();
+    cluster.node(NEWCOMER).enableSnapshotsIfAdvised();
     cluster.settle();
     expect(joined()).toBe(1);
   });
@@ -114,11 +114,11 @@ describe("a node that is far behind", () => {
       return joined() === 0 && decoded?.ok === true && decoded.value.kind === "transactionForward" ? [] : [parts];
     });
     cluster.start(NEWCOMER);
-    cluster.until("it joins", () => cluster.status(NEWCOMER).sync.joining !== undefined, 10_000);
+    cluster.runUntil("it joins", () => cluster.status(NEWCOMER).sync.joining !== undefined, 10_000);
     const id = cluster.write(NEWCOMER, "early");
     expect(joined()).toBe(0);
-    const isCommitted = () => cluster.simulation.oracles.transactions.placeOf(id) !== undefined;
-    cluster.until("the transaction is in the chain", isCommitted, 30_000);
+    const isCommitted = () => cluster.simulation.oracles.transactions.findPosition(id) !== undefined;
+    cluster.runUntil("the transaction is in the chain", isCommitted, 30_000);
     expect(joined()).toBe(1);
   });
 
@@ -128,10 +128,10 @@ describe("a node that is far behind", () => {
     cluster.commit(NEWCOMER);
     cluster.advance(1_000);
     const late = [];
-    for (const index of cluster.others(NEWCOMER))
+    for (const index of cluster.listOtherNodes(NEWCOMER))
       cluster.intercept(index, (lane, parts, to) => {
         if (to !== NEWCOMER || lane !== "urgent" || !cluster.node(NEWCOMER).isUp || late.isOver) return [parts];
-        late.push(() => cluster.node(index).say(to, lane, parts));
+        late.push(() => cluster.node(index).sendFrame(to, lane, parts));
         return [];
       });
     cluster.commit(leader);
@@ -140,17 +140,17 @@ describe("a node that is far behind", () => {
     cluster.crash(NEWCOMER);
     late.isOver = true;
     cluster.advance(EXPIRY_MS);
-    cluster.grow(leader, 60);
+    cluster.growChain(leader, 60);
     cluster.advance(5_000);
     cluster.commit(leader);
     cluster.advance(5_000);
     // The node waits the whole time for a producer that it cannot reach.
-    cluster.part([NEWCOMER], cluster.others(NEWCOMER, leader).slice(0, 1));
+    cluster.part([NEWCOMER], cluster.listOtherNodes(NEWCOMER, leader).slice(0, 1));
     cluster.start(NEWCOMER);
     cluster.advance(1_000);
     expect(cluster.height(NEWCOMER)).toBeLessThan(held);
     for (const send of late) send();
-    cluster.until("its own block commits", () => cluster.height(NEWCOMER) === held, 500);
+    cluster.runUntil("its own block commits", () => cluster.height(NEWCOMER) === held, 500);
     cluster.heal();
     cluster.settle(15_000);
   });
@@ -181,7 +181,7 @@ describe("a node that is far behind", () => {
     for (let kills = 0; kills < 10; kills++) {
       cluster.start(NEWCOMER);
       const isUnderWay = () => (cluster.status(NEWCOMER).sync.joining?.held ?? 0) > kills || joined() > 0;
-      cluster.until("a part more is here", isUnderWay, 10_000);
+      cluster.runUntil("a part more is here", isUnderWay, 10_000);
       seen.push(cluster.status(NEWCOMER).sync.joining?.held ?? 0);
       if (joined() > 0) break;
       cluster.crash(NEWCOMER);
@@ -195,8 +195,8 @@ describe("a node that is far behind", () => {
 
   it("It accepts no false piece of a snapshot, and gets the pieces from other nodes", () => {
     const { cluster, joined, caughtUp } = longChain({ followers: 2 });
-    const dice = new Dice(1);
-    misbehave(cluster, (piece) => falsePiece(piece, dice));
+    const dice = new SeededRandom(1);
+    misbehave(cluster, (piece) => forgeSnapshotPiece(piece, dice));
     cluster.start(NEWCOMER);
     caughtUp(60_000);
     expect(joined()).toBe(1);
@@ -205,10 +205,10 @@ describe("a node that is far behind", () => {
 
   it("It notices a false list of the blocks that it needs with the snapshot, and asks other nodes", () => {
     const { cluster, joined, caughtUp } = longChain({ followers: 2 });
-    const dice = new Dice(1);
-    const isOffer = ({ piece, content }) => piece === PIECE.offer && content.length > 0;
+    const dice = new SeededRandom(1);
+    const isOffer = ({ piece, content }) => piece === PIECE_INDEX.offer && content.length > 0;
     misbehave(cluster, (piece) =>
-      encodeSnapshotPiece(isOffer(piece) ? { ...piece, content: falseBeginning(piece.content, dice) } : piece),
+      encodeSnapshotPiece(isOffer(piece) ? { ...piece, content: forgeSnapshotOffer(piece.content, dice) } : piece),
     );
     cluster.part([NEWCOMER], [0, 1, 2]);
     cluster.start(NEWCOMER);
@@ -221,14 +221,17 @@ describe("a node that is far behind", () => {
 
   it.each(["replays", "joins"])("A node that %s only accepts a chain that has the trusted block", (how) => {
     const trusted = { height: 20, id: "ab".repeat(32) };
-    const options = { snapshots: how === "joins", trustedBy: (index) => (index === NEWCOMER ? trusted : undefined) };
+    const options = {
+      snapshots: how === "joins",
+      getTrustedBlock: (index) => (index === NEWCOMER ? trusted : undefined),
+    };
     const wrong = longChain(options);
     wrong.cluster.start(NEWCOMER);
     wrong.cluster.advance(20_000);
     expect(wrong.cluster.height(NEWCOMER)).toBe(0);
     expect(wrong.cluster.status(NEWCOMER).sync.stall).toEqual({ code: "TRUSTED_BLOCK_UNSEEN" });
     const right = longChain(options);
-    trusted.id = right.cluster.simulation.oracles.finality.idAt(20);
+    trusted.id = right.cluster.simulation.oracles.finality.getBlockId(20);
     right.cluster.start(NEWCOMER);
     right.caughtUp();
     expect(right.joined()).toBe(how === "joins" ? 1 : 0);
@@ -236,12 +239,12 @@ describe("a node that is far behind", () => {
 
   it("A producer that lost its disk joins by a snapshot and takes part again", () => {
     const { cluster, joined, grow } = longChain({ engine: "vsr", prunes: () => 1 });
-    const [lost] = cluster.others(cluster.leader, NEWCOMER);
+    const [lost] = cluster.listOtherNodes(cluster.leader, NEWCOMER);
     cluster.crash(lost);
     cluster.loseDisk(lost);
     cluster.start(lost);
     const takesPart = () => joined() === 1 && cluster.status(lost).engine.status === "follower";
-    cluster.until("it has joined, and takes part again", takesPart, 30_000);
+    cluster.runUntil("it has joined, and takes part again", takesPart, 30_000);
     cluster.start(NEWCOMER);
     grow(3);
     cluster.settle();
@@ -250,7 +253,7 @@ describe("a node that is far behind", () => {
   it("It accepts a snapshot of a later producer set than the one that it knows", () => {
     const { cluster, joined, caughtUp, grow } = longChain({ followers: 2, changes: "proposed" });
     cluster.simulation.propose(cluster.leader, [0, 1, 2, 4]);
-    cluster.until("the set has changed", () => cluster.head(0).setsAfter.current.producers.length === 4, 20_000);
+    cluster.runUntil("the set has changed", () => cluster.head(0).setsAfter.current.producers.length === 4, 20_000);
     grow(20);
     cluster.advance(5_000);
     grow(3);
@@ -277,9 +280,9 @@ it("A producer whose disk needs longer than a period does not keep the others fr
   const slow = 1;
   const periodMs = 4_000;
   const storingOf = (index) => (index === slow ? { takesPeriods: 1.5 } : {});
-  const cluster = Cluster.open(3, { snapshots: true, snapshotsEveryMs: periodMs, snapshotHabitsOf: storingOf });
+  const cluster = Cluster.open(3, { snapshots: true, snapshotsEveryMs: periodMs, getSnapshotTiming: storingOf });
   cluster.crash(2);
-  cluster.elect();
+  cluster.awaitLeader();
   for (let steps = 0; steps < 60; steps++) {
     cluster.commit(0);
     cluster.advance(periodMs / 5);

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { ENGINE_NAMES } from "../../../../chain/genesis.ts";
 import { OFFER_STEPS_MAX } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
-import { PROOF_STEPS_MAX } from "../../../../consensus/sync/missingProof.ts";
+import { PROOF_STEPS_MAX } from "../../../../consensus/sync/catchUpProof.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 const LIMITS = { farBehindBlocks: 8, rangeBlocks: 16, rangeBytes: 16 * 1024, pullRanges: 8 };
@@ -11,7 +11,7 @@ const NEWCOMER = 3;
 function outliveBlocks(cluster) {
   cluster.advance(9_000);
   for (let seconds = 0; seconds < 8; seconds++) {
-    cluster.grow(0, 10);
+    cluster.growChain(0, 10);
     cluster.advance(1_000);
   }
 }
@@ -20,12 +20,12 @@ function outliveBlocks(cluster) {
 function changedOften(changes, options) {
   const cluster = Cluster.open(1, { followers: 3, changes: true, syncLimits: LIMITS, ...options });
   cluster.crash(NEWCOMER);
-  for (let i = 1; i <= changes; i++) cluster.change(0, [i % 3]);
+  for (let i = 1; i <= changes; i++) cluster.changeProducers(0, [i % 3]);
   outliveBlocks(cluster);
   const { finality, snapshots } = cluster.simulation.oracles;
   const catchUp = (boundMs) => {
     cluster.start(NEWCOMER);
-    cluster.until("it has caught up", () => cluster.height(NEWCOMER) >= finality.height, boundMs);
+    cluster.runUntil("it has caught up", () => cluster.height(NEWCOMER) >= finality.height, boundMs);
   };
   return { cluster, finality, snapshots, catchUp };
 }
@@ -35,7 +35,7 @@ describe.each(ENGINE_NAMES)("under %s", (engine) => {
     "A new node joins by a snapshot at once, after %i changes whose blocks all nodes have deleted",
     (changes) => {
       const { cluster, snapshots, catchUp } = changedOften(changes, { engine, snapshots: true, prunes: () => 1 });
-      for (const index of cluster.others(NEWCOMER))
+      for (const index of cluster.listOtherNodes(NEWCOMER))
         expect(cluster.node(index).disk.firstHeight).toBeGreaterThan(2 * changes);
       catchUp(5_000);
       expect(snapshots.joined).toBe(1);
@@ -47,7 +47,7 @@ describe.each(ENGINE_NAMES)("under %s", (engine) => {
     const trusted = new Map();
     const trustedBy = (index) => trusted.get(index);
     const { cluster, finality, catchUp } = changedOften(PROOF_STEPS_MAX + 4, { engine, trustedBy });
-    trusted.set(NEWCOMER, { height: finality.height - 5, id: finality.idAt(finality.height - 5) });
+    trusted.set(NEWCOMER, { height: finality.height - 5, id: finality.getBlockId(finality.height - 5) });
     catchUp(10_000);
     cluster.settle();
   });
@@ -55,9 +55,9 @@ describe.each(ENGINE_NAMES)("under %s", (engine) => {
 
 it("A new node with a trusted block joins by a snapshot after more changes than an offer can show", () => {
   const trusted = new Map();
-  const options = { engine: "bft", snapshots: true, prunes: () => 1, trustedBy: (index) => trusted.get(index) };
+  const options = { engine: "bft", snapshots: true, prunes: () => 1, getTrustedBlock: (index) => trusted.get(index) };
   const { finality, snapshots, catchUp } = changedOften(OFFER_STEPS_MAX + 4, options);
-  trusted.set(NEWCOMER, { height: finality.height - 5, id: finality.idAt(finality.height - 5) });
+  trusted.set(NEWCOMER, { height: finality.height - 5, id: finality.getBlockId(finality.height - 5) });
   catchUp(10_000);
   expect(snapshots.joined).toBe(1);
 });
@@ -66,7 +66,7 @@ it("A node that was away joins by a snapshot of producers that its own chain has
   const { cluster, snapshots, catchUp } = changedOften(2, { engine: "bft", snapshots: true, prunes: () => 1 });
   catchUp(5_000);
   cluster.crash(NEWCOMER);
-  cluster.change(0, [1]);
+  cluster.changeProducers(0, [1]);
   outliveBlocks(cluster);
   catchUp(45_000);
   expect(snapshots.joined).toBe(2);

@@ -1,7 +1,7 @@
 /** The health of a follower that has no link to a producer: it admits that it is behind, and raises no false alarm. */
 import { expect, it } from "vitest";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/genesis.ts";
-import { healthOf } from "../../../../src/node/health/health.ts";
+import { computeHealth } from "../../../../src/node/health/health.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 const PRODUCERS = 4;
@@ -11,14 +11,14 @@ const [MIDDLE, INNER] = [4, 5];
 function healthOfInner(cluster: Cluster, engine: EngineName, isTold = true) {
   const { key, replica } = cluster.node(INNER);
   const heights = cluster.up.filter((index) => index < PRODUCERS).map((index) => cluster.height(index));
-  return healthOf({
+  return computeHealth({
     diskMs: 0,
     self: key,
     engine,
-    replica: replica.status(),
+    replica: replica.getStatus(),
     sets: replica.ledger.head.setsAfter,
-    nameOf: () => "",
-    reached: new Set(replica.routes().flatMap(({ producer, via }) => (via === undefined ? [] : producer))),
+    getProducerName: () => "",
+    reached: new Set(replica.listRoutes().flatMap(({ producer, via }) => (via === undefined ? [] : producer))),
     notVoting: new Map(),
     refused: [],
     awaited: [],
@@ -55,14 +55,14 @@ it.each(ENGINE_NAMES)(
     expect(healthOfInner(cluster, engine).leader).not.toBe(cluster.node(leader).key);
 
     // The node in the middle misses many blocks, and then gets none of them.
-    const producers = cluster.others(leader, MIDDLE, INNER);
+    const producers = cluster.listOtherNodes(leader, MIDDLE, INNER);
     cluster.crash(MIDDLE);
     cluster.commit(producers[0] as number);
-    cluster.grow(producers[0] as number, 30);
+    cluster.growChain(producers[0] as number, 30);
     for (const index of producers)
       cluster.intercept(index, (lane, parts, to) => (to === MIDDLE && lane === "bulk" ? [] : [parts]));
     cluster.start(MIDDLE);
-    cluster.until(
+    cluster.runUntil(
       "the follower itself sees nothing wrong",
       () => healthOfInner(cluster, engine, false).sync.state === "synced",
       20_000,

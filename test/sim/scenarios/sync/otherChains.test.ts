@@ -9,8 +9,8 @@ import type { TrustedRef } from "../../../../consensus/replica/start.ts";
 import type { Input } from "../../../../consensus/replica/types.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
-import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { Cluster, toolkitOf, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
+import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { Cluster, createToolkit, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
 import { OtherChain } from "../../../../tools/sim/scenarios/otherChain.ts";
 
 const LIMITS = { farBehindBlocks: 8, rangeBlocks: 16, rangeBytes: 16 * 1024, pullRanges: 8 };
@@ -37,41 +37,41 @@ function twoChains({ bothChange = false, trustsAt, ...more }: TwoChainsOptions =
     followers: 5,
     changes: "proposed",
     syncLimits: LIMITS,
-    trustedBy: (index) => (index === NEWCOMER ? trusted : undefined),
+    getTrustedBlock: (index) => (index === NEWCOMER ? trusted : undefined),
     ...more,
   };
   const cluster = Cluster.open(1, options);
   cluster.crash(NEWCOMER);
   cluster.crash(SECOND);
-  cluster.grow(0, 5);
-  cluster.change(0, [0, 1, 2, 3], 60_000);
-  cluster.grow(1, 60);
+  cluster.growChain(0, 5);
+  cluster.changeProducers(0, [0, 1, 2, 3], 60_000);
+  cluster.growChain(1, 60);
   cluster.advance(61_000);
   for (let i = 0; i < 4; i++) {
-    cluster.grow(1, 15);
+    cluster.growChain(1, 15);
     cluster.advance(2_500);
   }
   cluster.settle();
   const home = Cluster.closed(1, options);
   home.start(FORMER);
-  home.elect();
-  home.grow(FORMER, 15);
+  home.awaitLeader();
+  home.growChain(FORMER, 15);
   if (bothChange) {
     home.start(SECOND);
-    home.change(FORMER, [FORMER, SECOND], 60_000);
+    home.changeProducers(FORMER, [FORMER, SECOND], 60_000);
   }
-  home.grow(FORMER, 75);
+  home.growChain(FORMER, 75);
   home.advance(61_000);
   for (let i = 0; i < 6; i++) {
-    home.grow(FORMER, 20);
+    home.growChain(FORMER, 20);
     home.advance(2_500);
   }
   home.advance(Math.max(0, cluster.simulation.nowMs - home.simulation.nowMs));
-  home.grow(FORMER, 5);
+  home.growChain(FORMER, 5);
   home.advance(3_000);
   const { oracles } = cluster.simulation;
   expect(home.simulation.oracles.finality.height).toBeGreaterThan(oracles.finality.height + LIMITS.farBehindBlocks);
-  if (trustsAt !== undefined) trusted = { height: trustsAt, id: oracles.finality.idAt(trustsAt) as string };
+  if (trustsAt !== undefined) trusted = { height: trustsAt, id: oracles.finality.getBlockId(trustsAt) as string };
   const other = new OtherChain(cluster, home, FORMER, NEWCOMER);
   const caughtUp = () => cluster.height(NEWCOMER) >= oracles.finality.height;
   return { cluster, other, caughtUp, joined: () => oracles.snapshots.joined };
@@ -105,13 +105,13 @@ describe("a new node that is shown two chains", () => {
     const cluster = Cluster.open(1, options);
     cluster.crash(NEWCOMER);
     cluster.crash(SECOND);
-    cluster.grow(0, 5);
-    cluster.change(0, [0, 1, 2, 3], 60_000);
-    cluster.grow(1, 20);
+    cluster.growChain(0, 5);
+    cluster.changeProducers(0, [0, 1, 2, 3], 60_000);
+    cluster.growChain(1, 20);
     const home = Cluster.closed(1, options);
     home.start(FORMER);
-    home.elect();
-    home.grow(FORMER, 60);
+    home.awaitLeader();
+    home.growChain(FORMER, 60);
     home.advance(Math.max(0, cluster.simulation.nowMs - home.simulation.nowMs));
     const other = new OtherChain(cluster, home, FORMER, NEWCOMER);
     const { finality } = cluster.simulation.oracles;
@@ -162,15 +162,15 @@ it.each([
 ])("A producer that lost its disk chooses the chain of the present producers when the false one is %s", (_, blocks) => {
   const options = { engine: "bft", followers: 3, changes: "proposed" } as const;
   const cluster = Cluster.open(4, options);
-  cluster.grow(0, 5);
-  cluster.change(0, [2, 4, 5, 6], 60_000);
-  cluster.grow(4, 30);
+  cluster.growChain(0, 5);
+  cluster.changeProducers(0, [2, 4, 5, 6], 60_000);
+  cluster.growChain(4, 30);
   cluster.settle();
   const home = Cluster.closed(4, options);
   for (const index of [0, 1, 3]) home.start(index);
   home.submit(0);
-  home.until("three of four commit", () => home.height(0) > 0, 20_000);
-  home.grow(0, blocks);
+  home.runUntil("three of four commit", () => home.height(0) > 0, 20_000);
+  home.growChain(0, blocks);
   home.advance(Math.max(0, cluster.simulation.nowMs - home.simulation.nowMs));
   cluster.crash(RETURNS);
   for (const index of [1, 3]) cluster.crash(index);
@@ -178,14 +178,16 @@ it.each([
   // The oracles would report the first false block that the node has. The test only cares which blocks it calls
   // irreversible.
   const { views } = cluster.simulation.oracles;
-  Object.assign(views, { seen: (_node: number, block: Parameters<typeof views.admit>[0]) => views.admit(block) });
+  Object.assign(views, {
+    seen: (_node: number, block: Parameters<typeof views.addUnchecked>[0]) => views.addUnchecked(block),
+  });
   const other = new OtherChain(cluster, home, 0, RETURNS);
   const { finality } = cluster.simulation.oracles;
   const caughtUp = (): boolean => cluster.height(RETURNS) >= finality.height;
   cluster.start(RETURNS);
   other.advance(20_000, caughtUp);
   const { irreversible } = cluster.node(RETURNS).replica.ledger;
-  expect(irreversible.id).toBe(finality.idAt(irreversible.height));
+  expect(irreversible.id).toBe(finality.getBlockId(irreversible.height));
   expect(cluster.status(RETURNS).halted).toBeUndefined();
   expect(caughtUp()).toBe(true);
 });
@@ -198,36 +200,40 @@ it("A new node accepts no block of former producers while it fetches the chosen 
   const cluster = Cluster.open(1, { engine: "bft", followers: 4, changes: "proposed", syncLimits: LIMITS });
   const { oracles } = cluster.simulation;
   cluster.crash(NEWCOMER);
-  cluster.grow(0, 60);
+  cluster.growChain(0, 60);
   cluster.settle();
   const fork = cluster.head(0);
-  const toolkit = toolkitOf(cluster, 0);
-  const forgery = toolkit.emptyChild(fork, fork.view, { time: fork.block.header.time + 1 });
-  const { signature } = toolkit.vote(true, { view: fork.view, height: fork.height + 1, id: forgery.id });
+  const toolkit = createToolkit(cluster, 0);
+  const forgery = toolkit.makeEmptyChild(fork, fork.view, { time: fork.block.header.time + 1 });
+  const { signature } = toolkit.signVote(true, { view: fork.view, height: fork.height + 1, id: forgery.id });
   const certificate = encodeQuorumCertificate(true, forgery.headerBytes, [{ signer: 0, signature }]);
-  cluster.change(0, [0, 1, 2, 3], 60_000);
-  cluster.grow(1, 60);
+  cluster.changeProducers(0, [0, 1, 2, 3], 60_000);
+  cluster.growChain(1, 60);
   cluster.settle();
 
   const byzantine = cluster.scriptPeer(0);
   cluster.start(NEWCOMER);
   byzantine.connect(NEWCOMER);
-  cluster.until("it fetches blocks", () => cluster.height(NEWCOMER) > 0, 20_000);
+  cluster.runUntil("it fetches blocks", () => cluster.height(NEWCOMER) > 0, 20_000);
   const from = cluster.height(NEWCOMER);
   expect(from).toBeLessThan(fork.height);
   for (let height = from + 1; height <= fork.height; height++)
-    byzantine.say(NEWCOMER, "chain", blockFrame(oracles.block(oracles.finality.idAt(height) as string)));
-  byzantine.say(NEWCOMER, "chain", blockFrame(forgery));
+    byzantine.sendFrame(
+      NEWCOMER,
+      "chain",
+      encodeBlockFrame(oracles.getBlock(oracles.finality.getBlockId(height) as string)),
+    );
+  byzantine.sendFrame(NEWCOMER, "chain", encodeBlockFrame(forgery));
   let hasTakenForgery = false;
   cluster.simulation.listeners.push({
-    stepped: ({ index, replica }) => {
+    onStep: ({ index, replica }) => {
       hasTakenForgery ||= index === NEWCOMER && replica.ledger.get(forgery.id) !== undefined;
     },
   });
   byzantine.unicast(NEWCOMER, "urgent", encodeCertificatePayload(certificate));
   cluster.advance(5_000);
   expect(hasTakenForgery).toBe(false);
-  cluster.until("it has caught up", () => cluster.height(NEWCOMER) >= oracles.finality.height, 30_000);
+  cluster.runUntil("it has caught up", () => cluster.height(NEWCOMER) >= oracles.finality.height, 30_000);
 });
 
 // A new node has a block that its operator trusts. At first its only link is to an attacker with the key of the first
@@ -242,19 +248,19 @@ it.each([
     engine: "bft",
     followers: 4,
     changes: "proposed",
-    trustedBy: (index: number) => (index === NEWCOMER ? trusted.block : undefined),
+    getTrustedBlock: (index: number) => (index === NEWCOMER ? trusted.block : undefined),
   } as const;
   const cluster = Cluster.open(1, options);
   const { finality } = cluster.simulation.oracles;
   cluster.crash(NEWCOMER);
-  cluster.grow(0, 5);
-  cluster.change(0, [0, 1, 2, 3], 60_000);
-  cluster.grow(1, 30);
-  trusted.block = { height: 30, id: finality.idAt(30) as string };
+  cluster.growChain(0, 5);
+  cluster.changeProducers(0, [0, 1, 2, 3], 60_000);
+  cluster.growChain(1, 30);
+  trusted.block = { height: 30, id: finality.getBlockId(30) as string };
   const home = Cluster.closed(1, options);
   home.start(FORMER);
-  home.elect();
-  home.grow(FORMER, blocks);
+  home.awaitLeader();
+  home.growChain(FORMER, blocks);
   home.advance(Math.max(0, cluster.simulation.nowMs - home.simulation.nowMs));
   const other = new OtherChain(cluster, home, FORMER, NEWCOMER);
   cluster.part([NEWCOMER], [1, 2, 3]);
@@ -283,12 +289,12 @@ it("A node blames nobody for a proof that it read before a change of the produce
   });
   const { finality } = cluster.simulation.oracles;
   cluster.crash(LATE_NODE);
-  cluster.grow(0, 20);
-  cluster.change(0, [0, 1, 2, 3], 60_000);
+  cluster.growChain(0, 20);
+  cluster.changeProducers(0, [0, 1, 2, 3], 60_000);
   const passed = finality.height;
-  cluster.grow(1, 60);
-  cluster.change(1, [1, 2, 3, 4], 60_000);
-  cluster.grow(1, 60);
+  cluster.growChain(1, 60);
+  cluster.changeProducers(1, [1, 2, 3, 4], 60_000);
+  cluster.growChain(1, 60);
   cluster.settle();
 
   const node = cluster.node(LATE_NODE);
@@ -296,7 +302,7 @@ it("A node blames nobody for a proof that it read before a change of the produce
   const held: Input[] = [];
   let holds = true;
   cluster.simulation.listeners.push({
-    stepped: (at, input, effects) => {
+    onStep: (at, input, effects) => {
       // Only the first proof is sure to need checks, since valid signatures are remembered.
       if (at.index !== LATE_NODE || input.kind !== "received" || batches.size > 0) return;
       const payload = input.lane === "bulk" ? decodeEnvelope(input.frame)?.payload : undefined;
@@ -308,16 +314,16 @@ it("A node blames nobody for a proof that it read before a change of the produce
   node.hostile = {
     index: LATE_NODE,
     garbles: false,
-    healed: () => undefined,
-    instead: (_lane: unknown, parts: readonly Uint8Array[]) => [parts],
-    hears: (input: Input) => {
+    onHeal: () => undefined,
+    rewriteFrame: (_lane: unknown, parts: readonly Uint8Array[]) => [parts],
+    acceptsInput: (input: Input) => {
       if (!holds || input.kind !== "signaturesChecked" || !batches.has(input.batch)) return true;
       held.push(input);
       return false;
     },
   } as unknown as typeof node.hostile;
   cluster.start(LATE_NODE);
-  cluster.until("it has passed the first change", () => cluster.height(LATE_NODE) > passed, 20_000);
+  cluster.runUntil("it has passed the first change", () => cluster.height(LATE_NODE) > passed, 20_000);
   expect(held).not.toEqual([]);
   holds = false;
   for (const input of held) node.step(input);

@@ -24,7 +24,7 @@ const EXPIRED_MS = 9_000;
 function age(cluster: Cluster): void {
   cluster.advance(EXPIRED_MS);
   for (let seconds = 0; seconds < 4; seconds++) {
-    cluster.grow(ARCHIVE, 10);
+    cluster.growChain(ARCHIVE, 10);
     cluster.advance(1_000);
   }
 }
@@ -36,17 +36,17 @@ describe("nodes that delete old blocks", () => {
     const { view } = cluster.status(ARCHIVE).engine;
     const away = 3;
     expect(cluster.leader).not.toBe(away);
-    cluster.grow(ARCHIVE, 5);
+    cluster.growChain(ARCHIVE, 5);
     const voted = cluster.head(away).height;
-    cluster.cutOff(away);
+    cluster.isolate(away);
     age(cluster);
     age(cluster);
     cluster.heal();
     // The node pulls old blocks and has not voted again.
-    cluster.until("it has pulled a part", () => cluster.height(away) > 60, 10_000);
+    cluster.runUntil("it has pulled a part", () => cluster.height(away) > 60, 10_000);
     cluster.crash(away);
     // No other node can tell it meanwhile what it has promised.
-    const others = cluster.others(away, ARCHIVE);
+    const others = cluster.listOtherNodes(away, ARCHIVE);
     cluster.part([away, ARCHIVE], others);
     cluster.start(away);
     cluster.settle();
@@ -54,17 +54,17 @@ describe("nodes that delete old blocks", () => {
     // It must not delete the block of its last vote.
     expect(cluster.node(away).replica.lowestAsked).toBeLessThanOrEqual(voted);
     cluster.heal();
-    cluster.grow(ARCHIVE, 20);
+    cluster.growChain(ARCHIVE, 20);
     cluster.advance(1_000);
     expect(cluster.status(away).engine.status).toBe("follower");
     // Its vote is needed when one of the others is down.
-    cluster.crash(cluster.others(cluster.leader, away, ARCHIVE)[0] as number);
-    cluster.grow(ARCHIVE, 5);
+    cluster.crash(cluster.listOtherNodes(cluster.leader, away, ARCHIVE)[0] as number);
+    cluster.growChain(ARCHIVE, 5);
     expect(cluster.status(ARCHIVE).engine.view).toBe(view);
     cluster.advance(EXPIRED_MS);
-    cluster.grow(ARCHIVE, 5);
+    cluster.growChain(ARCHIVE, 5);
     cluster.advance(1_000);
-    cluster.grow(ARCHIVE, 20);
+    cluster.growChain(ARCHIVE, 20);
     expect(cluster.node(away).disk.firstHeight).toBeGreaterThan(50);
   });
 
@@ -82,7 +82,7 @@ describe("nodes that delete old blocks", () => {
     cluster.crash(follower);
     const { height } = cluster.head(0);
     for (let times = 0; times < 6; times++) {
-      cluster.grow(0, 1);
+      cluster.growChain(0, 1);
       cluster.advance(EXPIRED_MS);
     }
     for (const other of [0, 1, 2]) expect(cluster.node(other).disk.firstHeight).toBeGreaterThan(height - 20);
@@ -95,7 +95,7 @@ describe("nodes that delete old blocks", () => {
   it("A node that lacks blocks that all others have deleted starts from a snapshot, even if it is not far behind", () => {
     const cluster = Cluster.open(3, { ...OPTIONS, prunes: () => 1, followers: 1 });
     const follower = 3;
-    cluster.grow(0, 30);
+    cluster.growChain(0, 30);
     cluster.settle();
     cluster.crash(follower);
     for (let times = 0; times < 4; times++) age(cluster);
@@ -110,7 +110,7 @@ describe("nodes that delete old blocks", () => {
     (keepBlocks) => {
       const away = 2;
       const cluster = Cluster.open(3, { ...OPTIONS, prunes: (index) => (index === away ? keepBlocks : 1) });
-      cluster.grow(0, 30);
+      cluster.growChain(0, 30);
       cluster.settle();
       cluster.crash(away);
       const to = cluster.node(away).disk.irreversibleHeight;
@@ -128,7 +128,7 @@ describe("nodes that delete old blocks", () => {
     const follower = 3;
     cluster.crash(follower);
     cluster.loseDisk(follower);
-    cluster.grow(ARCHIVE, 60);
+    cluster.growChain(ARCHIVE, 60);
     age(cluster);
     for (const pruned of [1, 2]) expect(cluster.node(pruned).disk.firstHeight).toBeGreaterThan(50);
     expect(cluster.node(ARCHIVE).disk.firstHeight).toBe(1);
@@ -149,20 +149,20 @@ function bareStage(engine: EngineName, options: ClusterOptions = {}): Cluster {
 /** Makes blocks, and waits until their transactions have expired. */
 function grown(cluster: Cluster, blocks: number, times: number): void {
   for (let i = 0; i < times; i++) {
-    cluster.grow(cluster.leader, blocks);
+    cluster.growChain(cluster.leader, blocks);
     cluster.advance(EXPIRED_MS);
   }
 }
 
 /** Stops another producer than this one, so that the others need this one to go on. */
 function goesOnWith(cluster: Cluster, away: number): void {
-  cluster.crash(cluster.others(cluster.leader, away)[0] as number);
+  cluster.crash(cluster.listOtherNodes(cluster.leader, away)[0] as number);
   cluster.start(away);
   const { finality } = cluster.simulation.oracles;
   const { height } = finality;
   cluster.advance(60_000);
   cluster.submit(away);
-  cluster.until("a majority commits", () => finality.height > height, 30_000);
+  cluster.runUntil("a majority commits", () => finality.height > height, 30_000);
   cluster.settle();
 }
 
@@ -173,7 +173,7 @@ describe.each(ENGINES)("a majority goes on under %s although no node has all blo
   ])("No node deletes blocks that others may need %s", (_, options) => {
     const cluster = bareStage(engine, options);
     cluster.startAll();
-    const away = cluster.others(cluster.elect())[0] as number;
+    const away = cluster.listOtherNodes(cluster.awaitLeader())[0] as number;
     cluster.crash(away);
     grown(cluster, 20, 4);
     goesOnWith(cluster, away);
@@ -183,8 +183,8 @@ describe.each(ENGINES)("a majority goes on under %s although no node has all blo
   it("A producer that has uncommitted blocks of its own above the snapshot joins by the snapshot", () => {
     const cluster = bareStage(engine);
     cluster.startAll();
-    const away = cluster.elect();
-    cluster.cutOff(away);
+    const away = cluster.awaitLeader();
+    cluster.isolate(away);
     for (let i = 0; i < 200 && cluster.head(away).height < 60; i++) {
       cluster.submit(away);
       cluster.advance(6);
@@ -194,7 +194,7 @@ describe.each(ENGINES)("a majority goes on under %s although no node has all blo
     cluster.heal();
     cluster.advance(1_000);
     cluster.submit(cluster.up[0] as number);
-    cluster.elect(away, 20_000);
+    cluster.awaitLeader(away, 20_000);
     const { oracles } = cluster.simulation;
     while (oracles.snapshots.proven < 2 * cluster.up.length) grown(cluster, 1, 1);
     const newest = cluster.node(cluster.leader).snapshotDisk.newest?.height;

@@ -6,21 +6,21 @@ describe.each(["raft", "vsr"] as const)("a rejected block under %s", (engine) =>
   it("A producer that acknowledged it elects nobody who lacks it [S6]", () => {
     const cluster = Cluster.open(3, { engine });
     const first = cluster.leader;
-    const [voter, other] = cluster.others(first) as [number, number];
+    const [voter, other] = cluster.listOtherNodes(first) as [number, number];
     cluster.commit(first);
     cluster.advance(500);
-    cluster.cutOff(other);
+    cluster.isolate(other);
     const [id] = cluster.submit(first) as [string];
-    cluster.until("the first two have committed it", () => cluster.placeOf(id) !== undefined, 2_000);
+    cluster.runUntil("the first two have committed it", () => cluster.findPosition(id) !== undefined, 2_000);
     // The voter has acknowledged the block, and does not know that it is committed.
-    cluster.cutOff(voter);
-    cluster.node(voter).reject();
-    expect(cluster.head(voter).height).toBe((cluster.placeOf(id) as { height: number }).height - 1);
+    cluster.isolate(voter);
+    cluster.node(voter).rejectHead();
+    expect(cluster.head(voter).height).toBe((cluster.findPosition(id) as { height: number }).height - 1);
     cluster.crash(first);
     cluster.join([voter], [other]);
     cluster.advance(10_000);
-    expect(cluster.simulation.leader()).toBeUndefined();
-    cluster.node(voter).accept();
+    expect(cluster.simulation.findLeader()).toBeUndefined();
+    cluster.node(voter).clearRejections();
     cluster.crash(voter);
     cluster.heal();
     cluster.startAll();
@@ -31,11 +31,11 @@ describe.each(["raft", "vsr"] as const)("a rejected block under %s", (engine) =>
     const cluster = Cluster.open(3, { engine });
     const first = cluster.leader;
     cluster.commit(first);
-    cluster.part([first], cluster.others(first));
+    cluster.part([first], cluster.listOtherNodes(first));
     cluster.submit(first);
     cluster.advance(50);
     const { height, view } = cluster.head(first);
-    cluster.node(first).reject();
+    cluster.node(first).rejectHead();
     expect(cluster.status(first).engine.status).not.toBe("leader");
     cluster.submit(first);
     cluster.advance(2_000);

@@ -5,12 +5,12 @@
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { type Block, decodeBlock } from "../../../../chain/block/block.ts";
-import { elementAt } from "../../../../chain/block/byteList.ts";
-import { isSpoiled } from "../../../../chain/validity.ts";
+import { getElement } from "../../../../chain/block/byteList.ts";
+import { hasInvalidSignature } from "../../../../chain/validity.ts";
 import { decodePayload, encodeRangeResponsePayload } from "../../../../consensus/messages.ts";
-import { RECORDED_EVERY_BLOCKS } from "../../../../consensus/replica/catchUp/signatureRepair.ts";
+import { PROGRESS_INTERVAL_BLOCKS } from "../../../../consensus/replica/catchUp/signatureRepair.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
-import { falselySigned } from "../../../../tools/sim/byzantine/hostile.ts";
+import { withInvalidSignature } from "../../../../tools/sim/byzantine/hostile.ts";
 import { Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
 
 const LIMITS = { farBehindBlocks: 32, rangeBlocks: 16, rangeBytes: 16 * 1024, pullRanges: 8 };
@@ -22,7 +22,7 @@ type Heights = (height: number) => boolean;
 function chainOf(blocks: number, down: readonly number[] = [], options: ClusterOptions = {}): Cluster {
   const cluster = Cluster.open(3, { followers: 3, syncLimits: LIMITS, ...options });
   for (const each of down) cluster.crash(each);
-  cluster.grow(cluster.leader, blocks);
+  cluster.growChain(cluster.leader, blocks);
   cluster.advance(1_000);
   return cluster;
 }
@@ -35,8 +35,8 @@ function servesSpoiled(cluster: Cluster, index: number, heights: Heights): void 
     if (opened === undefined || decoded?.ok !== true || decoded.value.kind !== "rangeResponse") return [parts];
     const { blocks, proof } = decoded.value.response;
     const copies = Array.from({ length: blocks.count }, (_, i) => {
-      const block = (decodeBlock(elementAt(blocks, i)) as { value: Block }).value;
-      return heights(block.header.height) ? falselySigned(block) : block;
+      const block = (decodeBlock(getElement(blocks, i)) as { value: Block }).value;
+      return heights(block.header.height) ? withInvalidSignature(block) : block;
     });
     return [encodeEnvelope(opened.envelope, encodeRangeResponsePayload(copies, proof))];
   });
@@ -44,7 +44,7 @@ function servesSpoiled(cluster: Cluster, index: number, heights: Heights): void 
 
 function restartSpoiled(cluster: Cluster, heights: Heights): void {
   cluster.crash(NODE);
-  cluster.node(NODE).disk.spoilSignatures(heights);
+  cluster.node(NODE).disk.corruptSignatures(heights);
   cluster.start(NODE);
 }
 
@@ -55,11 +55,17 @@ function spoiledOn(cluster: Cluster): number[] {
     { length: disk.irreversibleHeight - disk.firstHeight + 1 },
     (_, i) => disk.firstHeight + i,
   );
-  return heights.filter((height) => isSpoiled(genesis.chainId, disk.blockAt(height), (claim) => keys.verify(claim)));
+  return heights.filter((height) =>
+    hasInvalidSignature(genesis.chainId, disk.readBlock(height), (claim) => keys.verify(claim)),
+  );
 }
 
 function caughtUp(cluster: Cluster, index: number, boundMs: number): void {
-  cluster.until("it has caught up", () => cluster.height(index) >= cluster.simulation.oracles.finality.height, boundMs);
+  cluster.runUntil(
+    "it has caught up",
+    () => cluster.height(index) >= cluster.simulation.oracles.finality.height,
+    boundMs,
+  );
 }
 
 describe("a node that is served spoiled copies", () => {
@@ -107,7 +113,7 @@ describe("a node whose disk holds spoiled copies", () => {
     for (const each of [0, 1, PEER]) servesSpoiled(cluster, each, () => true);
     restartSpoiled(cluster, heights);
     expect(spoiledOn(cluster)).toContain(5);
-    cluster.until("all copies are good", () => spoiledOn(cluster).length === 0, 20_000);
+    cluster.runUntil("all copies are good", () => spoiledOn(cluster).length === 0, 20_000);
     cluster.settle();
   });
 
@@ -119,15 +125,15 @@ describe("a node whose disk holds spoiled copies", () => {
     cluster.advance(30_000);
     expect(spoiledOn(cluster)).toEqual([5]);
     cluster.heal();
-    cluster.until("all copies are good", () => spoiledOn(cluster).length === 0, 20_000);
+    cluster.runUntil("all copies are good", () => spoiledOn(cluster).length === 0, 20_000);
   });
 
   it("It streams none of them, and streams the good copy when it has one", () => {
     // A node that has just started would pull ranges, so this one runs and misses only a few blocks.
     const cluster = chainOf(10, [PEER]);
-    cluster.cutOff(OTHER);
+    cluster.isolate(OTHER);
     const spoiled = cluster.height(OTHER) + 2;
-    cluster.grow(cluster.leader, 4);
+    cluster.growChain(cluster.leader, 4);
     cluster.advance(1_000);
     cluster.part([NODE], PRODUCERS);
     restartSpoiled(cluster, (height) => height === spoiled);
@@ -139,17 +145,17 @@ describe("a node whose disk holds spoiled copies", () => {
   });
 
   it("The disk records the blocks as good only when they are, and the record follows the chain", () => {
-    const cluster = chainOf(RECORDED_EVERY_BLOCKS + 100, [PEER, OTHER]);
+    const cluster = chainOf(PROGRESS_INTERVAL_BLOCKS + 100, [PEER, OTHER]);
     const { disk } = cluster.node(NODE);
-    cluster.cutOff(NODE);
+    cluster.isolate(NODE);
     restartSpoiled(cluster, (height) => height === 5);
     cluster.advance(10_000);
     expect(disk.signedUpTo).toBe(0);
     cluster.heal();
-    cluster.until("it is recorded", () => disk.signedUpTo === disk.irreversibleHeight, 20_000);
+    cluster.runUntil("it is recorded", () => disk.signedUpTo === disk.irreversibleHeight, 20_000);
     expect(spoiledOn(cluster)).toEqual([]);
-    cluster.grow(cluster.leader, RECORDED_EVERY_BLOCKS + 10);
+    cluster.growChain(cluster.leader, PROGRESS_INTERVAL_BLOCKS + 10);
     cluster.advance(1_000);
-    expect(disk.signedUpTo).toBeGreaterThan(2 * RECORDED_EVERY_BLOCKS);
+    expect(disk.signedUpTo).toBeGreaterThan(2 * PROGRESS_INTERVAL_BLOCKS);
   });
 });

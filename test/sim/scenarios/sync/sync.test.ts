@@ -3,12 +3,12 @@ import { describe, expect, it } from "vitest";
 import { toHex } from "../../../../base/bytes.ts";
 import type { Block } from "../../../../chain/block/block.ts";
 import { encodeProducerChange } from "../../../../chain/producers/producerChange.ts";
-import { encodeTransaction, transactionId } from "../../../../chain/block/transaction.ts";
+import { encodeTransaction, computeTransactionId } from "../../../../chain/block/transaction.ts";
 import { RULES_VERSION, ENGINE_RULES } from "../../../../chain/versions.ts";
 import { encodeHello } from "../../../../consensus/messages.ts";
-import { proposalPayload } from "../../../../tools/sim/world/application.ts";
+import { encodeProposalPayload } from "../../../../tools/sim/world/application.ts";
 import { type FaultProfile, NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
-import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** Nodes 3 and 4 follow scripted producers. A message between them takes 20 ms. */
@@ -26,7 +26,7 @@ function twoFollowers(
   cluster.startAll();
   for (const producer of producers) for (const to of [3, 4]) producer.connect(to);
   const tell = (to: number, blocks: readonly Block[]): void => {
-    for (const block of blocks) producers[0]?.say(to, "chain", blockFrame(block));
+    for (const block of blocks) producers[0]?.sendFrame(to, "chain", encodeBlockFrame(block));
   };
   return { cluster, tell };
 }
@@ -53,20 +53,20 @@ describe("blocks of rules that the receiver does not know yet", () => {
         nonce: new Uint8Array(16),
         expiresAt: cluster.node(3).clockMs + 9_000,
       });
-      simulation.oracles.transactions.submitted(toHex(transactionId(bytes)));
+      simulation.oracles.transactions.onSubmit(toHex(computeTransactionId(bytes)));
       return bytes;
     };
     // The second block is judged by producer sets that follow from the first one.
     const keys = [0, 1, 2, 3].map((index) => cluster.node(index).key);
-    const first = forge.block(forge.genesis, 1, 0, [transaction(proposalPayload(keys))]);
-    const second = forge.block(first, 1, 0, [transaction(unreadableChange(cluster))]);
+    const first = forge.makeBlock(forge.genesis, 1, 0, [transaction(encodeProposalPayload(keys))]);
+    const second = forge.makeBlock(first, 1, 0, [transaction(unreadableChange(cluster))]);
     tell(3, [first]);
     cluster.advance(100);
     tell(3, [second]);
     cluster.advance(100);
     expect(cluster.head(3).id).toBe(second.id);
     cluster.heal();
-    cluster.until("the blocks are passed on", () => cluster.head(4).id === second.id, 1_000);
+    cluster.runUntil("the blocks are passed on", () => cluster.head(4).id === second.id, 1_000);
     expect(cluster.status(4).faults).toMatchObject({ badSignature: 0 });
   });
 });
@@ -75,17 +75,17 @@ describe("hellos", () => {
   it("Two nodes that both change to another branch while their hellos cross end on the best branch", () => {
     const { cluster, tell } = twoFollowers();
     const { blockMaker: forge } = cluster;
-    const old = [forge.chain(forge.genesis, 1, 0, 30), forge.chain(forge.genesis, 2, 1, 20)] as const;
-    const next = [forge.chain(forge.genesis, 3, 2, 8), forge.chain(old[1][9] as Block, 4, 0, 8)] as const;
+    const old = [forge.makeChain(forge.genesis, 1, 0, 30), forge.makeChain(forge.genesis, 2, 1, 20)] as const;
+    const next = [forge.makeChain(forge.genesis, 3, 2, 8), forge.makeChain(old[1][9] as Block, 4, 0, 8)] as const;
     tell(3, old[0]);
     tell(4, old[1]);
     cluster.advance(100);
     cluster.heal();
-    cluster.until("the hellos are on their way", () => cluster.simulation.network.isLinked(3, 4), 2_000);
+    cluster.runUntil("the hellos are on their way", () => cluster.simulation.network.isLinked(3, 4), 2_000);
     cluster.advance(10);
     tell(3, next[0]);
     tell(4, next[1]);
-    cluster.until(
+    cluster.runUntil(
       "both have the best",
       () => [3, 4].every((index) => cluster.head(index).id === last(next[1]).id),
       3_000,
@@ -95,21 +95,25 @@ describe("hellos", () => {
   it("The sync starts again when the node whose head was named leaves that branch before the answer comes", () => {
     const { cluster, tell } = twoFollowers();
     const { blockMaker: forge } = cluster;
-    const common = forge.chain(forge.genesis, 1, 0, 10);
-    const named = forge.chain(last(common), 1, 0, 10);
-    const mine = forge.chain(common[4] as Block, 2, 1, 3);
+    const common = forge.makeChain(forge.genesis, 1, 0, 10);
+    const named = forge.makeChain(last(common), 1, 0, 10);
+    const mine = forge.makeChain(common[4] as Block, 2, 1, 3);
     tell(3, [...common, ...named]);
     tell(4, common);
     cluster.advance(100);
     cluster.heal();
-    cluster.until(
+    cluster.runUntil(
       "node 4 has heard the hello",
       () => cluster.status(4).peers.some(({ height }) => height === 20),
       2_000,
     );
     // Node 3 leaves the branch for which node 4 waits.
     tell(3, mine);
-    cluster.until("both have the best", () => [3, 4].every((index) => cluster.head(index).id === last(mine).id), 3_000);
+    cluster.runUntil(
+      "both have the best",
+      () => [3, 4].every((index) => cluster.head(index).id === last(mine).id),
+      3_000,
+    );
   });
 });
 
@@ -122,7 +126,7 @@ describe("streams of blocks", () => {
     const target = cluster.height(cluster.leader);
     for (const restartAt of [20, 50, 80]) {
       cluster.start(3);
-      cluster.until("some blocks arrive", () => cluster.head(3).height >= restartAt, 10_000);
+      cluster.runUntil("some blocks arrive", () => cluster.head(3).height >= restartAt, 10_000);
       expect(cluster.height(3)).toBeLessThan(target);
       cluster.crash(3);
     }
@@ -136,7 +140,7 @@ describe("streams of blocks", () => {
     cluster.crash(3);
     while (cluster.simulation.oracles.finality.height < 300) cluster.commit(cluster.leader);
     cluster.start(3);
-    cluster.until("it has caught up", () => cluster.height(3) >= 300, 20_000);
+    cluster.runUntil("it has caught up", () => cluster.height(3) >= 300, 20_000);
     cluster.settle();
   });
 
@@ -147,7 +151,7 @@ describe("streams of blocks", () => {
       workload: { ...NO_WORKLOAD, transactionsPerSecond: 10 },
     });
     for (const index of [0, 1, 2]) cluster.start(index);
-    cluster.underLoad(() => {
+    cluster.runUnderLoad(() => {
       cluster.advance(20_000);
       cluster.start(3);
       cluster.advance(5_000);
@@ -159,14 +163,14 @@ describe("streams of blocks", () => {
     const cluster = Cluster.closed(1, { followers: 2 });
     cluster.part([0], [2]);
     cluster.startAll();
-    cluster.elect();
+    cluster.awaitLeader();
     cluster.commit(0, 5);
-    cluster.until("the far end has it", () => cluster.height(2) === cluster.height(0), 3_000);
+    cluster.runUntil("the far end has it", () => cluster.height(2) === cluster.height(0), 3_000);
     cluster.crash(1);
     for (let i = 0; i < 10; i++) cluster.commit(0);
     expect(cluster.height(2)).toBeLessThan(cluster.height(0));
     cluster.start(1);
-    cluster.until("the far end has it again", () => cluster.height(2) === cluster.height(0), 5_000);
+    cluster.runUntil("the far end has it again", () => cluster.height(2) === cluster.height(0), 5_000);
     cluster.settle();
   });
 
@@ -177,17 +181,22 @@ describe("streams of blocks", () => {
     for (let i = 0; i < 40; i++) cluster.commit(cluster.leader);
     cluster.advance(500);
     const { finality } = cluster.simulation.oracles;
-    const blockAt = (height: number): Block => cluster.simulation.oracles.block(finality.idAt(height) as string);
+    const blockAt = (height: number): Block =>
+      cluster.simulation.oracles.getBlock(finality.getBlockId(height) as string);
     cluster.part([3], [0, 1, 2]);
     cluster.start(3);
     garbler.connect(3);
     const genesis = { view: 0, height: 0, id: cluster.blockMaker.genesis.id };
-    garbler.say(3, "chain", encodeHello({ seq: 1, echo: 0, head: genesis, certified: genesis, locator: [genesis] }));
-    for (let height = 1; height < 20; height++) garbler.say(3, "chain", blockFrame(blockAt(height)));
+    garbler.sendFrame(
+      3,
+      "chain",
+      encodeHello({ seq: 1, echo: 0, head: genesis, certified: genesis, locator: [genesis] }),
+    );
+    for (let height = 1; height < 20; height++) garbler.sendFrame(3, "chain", encodeBlockFrame(blockAt(height)));
     cluster.advance(50);
-    const garbled = blockFrame(blockAt(20));
+    const garbled = encodeBlockFrame(blockAt(20));
     garbled[garbled.length - 3] = (garbled.at(-3) as number) ^ 1;
-    garbler.say(3, "chain", garbled);
+    garbler.sendFrame(3, "chain", garbled);
     cluster.advance(100);
     expect(garbler.closed).toMatchObject([{ by: 3, reason: "undecodable" }]);
     expect(cluster.head(3).height).toBe(19);
@@ -209,11 +218,11 @@ describe("streams of blocks", () => {
         certified: { view: 0, ...genesis },
         locator: [claimed, genesis].map(({ height, id }) => ({ height, id })),
       });
-    staller.say(3, "chain", hello(1, 1));
+    staller.sendFrame(3, "chain", hello(1, 1));
     for (let round = 0; round < 10; round++) {
       cluster.commit(3);
       cluster.advance(1_000);
-      staller.say(3, "chain", hello(round + 2, round + 1));
+      staller.sendFrame(3, "chain", hello(round + 2, round + 1));
     }
     expect(cluster.height(3)).toBe(cluster.height(cluster.leader));
     // The peer was asked for the block that it claims only now and then.

@@ -2,13 +2,13 @@
 import type { Block } from "../../../../chain/block/block.ts";
 import { GENESIS_DEFAULTS } from "../../../../chain/constants.ts";
 import type { ChainLimits } from "../../../../chain/genesis.ts";
-import { BLOCK_TIME_OFF_MS } from "../../../../consensus/bft/guarantees.ts";
+import { BLOCK_TIME_SKEW_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
 import { RuleBroken } from "../../violation.ts";
 
 /** Times of the producers' accurate clocks, ms. Undefined while nobody can know which clocks are accurate. */
 type Clocks = readonly number[] | undefined;
 
-const RULE = `the time of a committed block is within ${BLOCK_TIME_OFF_MS} ms of the honest producers' clocks`;
+const RULE = `the time of a committed block is within ${BLOCK_TIME_SKEW_MAX_MS} ms of the honest producers' clocks`;
 
 /**
  * Checks a block in a timely network, at the moment at which it commits.
@@ -30,7 +30,7 @@ export class BlockTimeOracle {
    * For each uncommitted block id, the time of the slowest accurate clock when the first honest node accepted the
    * block, ms.
    */
-  readonly #takenAt = new Map<string, number>();
+  readonly #acceptedAt = new Map<string, number>();
   readonly #findLimits: (block: Block) => Pick<ChainLimits, "clockToleranceMs">;
 
   /** @param findLimits returns the limits under which a block was made */
@@ -38,13 +38,13 @@ export class BlockTimeOracle {
     this.#findLimits = findLimits;
   }
 
-  taken(id: string, clocks: Clocks): void {
-    if (clocks !== undefined) this.#takenAt.set(id, Math.min(...clocks));
+  onBlockAccepted(id: string, clocks: Clocks): void {
+    if (clocks !== undefined) this.#acceptedAt.set(id, Math.min(...clocks));
   }
 
-  committed(block: Block, parent: Block, clocks: Clocks, node: number): void {
-    const takenAt = this.#takenAt.get(block.id);
-    this.#takenAt.delete(block.id);
+  onCommit(block: Block, parent: Block, clocks: Clocks, node: number): void {
+    const takenAt = this.#acceptedAt.get(block.id);
+    this.#acceptedAt.delete(block.id);
     if (takenAt === undefined || clocks === undefined) return;
     const fastest = Math.max(...clocks);
     // Wrong clocks may have taken the chain ahead earlier, and its time never goes back.
@@ -56,7 +56,7 @@ export class BlockTimeOracle {
 }
 
 function assertNear({ header }: Block, behindMs: number, aheadMs: number, node: number): void {
-  if (Math.max(behindMs, aheadMs) <= BLOCK_TIME_OFF_MS) return;
+  if (Math.max(behindMs, aheadMs) <= BLOCK_TIME_SKEW_MAX_MS) return;
   const off = behindMs > aheadMs ? `${behindMs} ms behind` : `${aheadMs} ms ahead`;
   const detail = `block ${header.view}/${header.height} of ${header.producer.slice(0, 8)} is ${off}`;
   throw new RuleBroken("times", RULE, detail, [node]);

@@ -12,7 +12,7 @@ import { readBftRecord } from "../wire.ts";
 const RULE = "when the Byzantine nodes have gone, every honest node syncs and votes as before";
 
 /** Longest time until all honest nodes sync and vote again, ms. */
-const SOUND_MS = 30_000;
+const RECOVERY_TIMEOUT_MS = 30_000;
 /** Interval of the transactions that give the producers something to vote for, ms. */
 const WRITE_EVERY_MS = 1_000;
 
@@ -31,40 +31,40 @@ export function assertLinksKept(simulation: Simulation, node: SimulatedNode, eff
  * Checks the honest nodes after the Byzantine nodes have gone: as they are, after all have restarted, and with a
  * follower that begins again from nothing.
  */
-export function* judgeDamage(simulation: Simulation): Coroutine<void> {
+export function* checkNoLastingDamage(simulation: Simulation): Coroutine<void> {
   const { honest, oracles } = simulation;
-  yield* becomeSound(simulation, "without the Byzantine nodes");
+  yield* awaitRecovery(simulation, "without the Byzantine nodes");
   for (const { index } of honest) simulation.crash(index);
   for (const { index } of honest) simulation.start(index);
-  yield* becomeSound(simulation, "after a restart of all nodes");
+  yield* awaitRecovery(simulation, "after a restart of all nodes");
   for (const node of honest.filter(({ isProducer }) => !isProducer)) {
     simulation.crash(node.index);
     node.damageDisk("disk");
-    oracles.damaged(node, "disk");
+    oracles.onDiskDamage(node, "disk");
     simulation.start(node.index);
   }
-  yield* becomeSound(simulation, "with a new follower");
+  yield* awaitRecovery(simulation, "with a new follower");
   assertStates(simulation);
 }
 
-function* becomeSound(simulation: Simulation, when: string): Coroutine<void> {
+function* awaitRecovery(simulation: Simulation, when: string): Coroutine<void> {
   const { honest, oracles, workload, dice } = simulation;
   const { height } = oracles.finality;
   for (let waitedMs = WRITE_EVERY_MS; ; waitedMs += WRITE_EVERY_MS) {
     const taking = honest.filter(({ replica }) => replica.isTimeKnown);
-    if (taking.length > 0) workload.submitLasting(dice.pick(taking));
-    yield* simulation.advancing(WRITE_EVERY_MS);
-    const unsound = honest.find((node) => whyUnsound(simulation, node, height) !== undefined);
+    if (taking.length > 0) workload.submitLongLived(dice.pick(taking));
+    yield* simulation.sleep(WRITE_EVERY_MS);
+    const unsound = honest.find((node) => explainNotRecovered(simulation, node, height) !== undefined);
     if (unsound === undefined) return;
-    if (waitedMs < SOUND_MS) continue;
-    const detail = `${when}, node ${unsound.index} ${whyUnsound(simulation, unsound, height)}`;
+    if (waitedMs < RECOVERY_TIMEOUT_MS) continue;
+    const detail = `${when}, node ${unsound.index} ${explainNotRecovered(simulation, unsound, height)}`;
     throw new RuleBroken("liveness", RULE, detail, [unsound.index]);
   }
 }
 
 /** @param height height above which the node must have an irreversible block, and a producer a vote */
-function whyUnsound({ honest, network }: Simulation, node: SimulatedNode, height: number): string | undefined {
-  const { sync, irreversible, peers } = node.replica.status();
+function explainNotRecovered({ honest, network }: Simulation, node: SimulatedNode, height: number): string | undefined {
+  const { sync, irreversible, peers } = node.replica.getStatus();
   const unlinked = honest.find((peer) => peer !== node && !network.isLinked(node.index, peer.index));
   if (unlinked !== undefined) return `has no link with node ${unlinked.index}`;
   if (honest.some(({ key }) => peers.some(({ peer, slowed }) => slowed && peer === key))) return "slows an honest peer";

@@ -1,11 +1,11 @@
 /** The guarantee of inclusion under BFT: a valid transaction that reaches an honest node is soon irreversible there. */
-import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
+import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
 import type { Effect } from "../../../../consensus/replica/types.ts";
 import { RuleBroken } from "../../violation.ts";
 
-const RULE = `a valid transaction that reaches an honest node is irreversible within ${INCLUSION_MS} ms`;
+const RULE = `a valid transaction that reaches an honest node is irreversible within ${INCLUSION_MAX_MS} ms`;
 
-interface Waiting {
+interface PendingTransaction {
   readonly node: number;
   readonly bytes: number;
   readonly sinceMs: number;
@@ -19,51 +19,51 @@ export class InclusionOracle {
   count = 0;
   readonly #nowMs: () => number;
   /** Transactions that are not irreversible yet, by id, the oldest first. */
-  readonly #waiting = new Map<string, Waiting>();
+  readonly #pending = new Map<string, PendingTransaction>();
 
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs;
   }
 
   get isIdle(): boolean {
-    return this.#waiting.size === 0;
+    return this.#pending.size === 0;
   }
 
   /**
    * Notes a valid transaction that is about to be submitted.
    * @param done called when the node reports it as irreversible
    */
-  submitting(node: number, id: string, bytes: number, done?: () => void): void {
-    this.#waiting.set(id, { node, bytes, sinceMs: this.#nowMs(), done });
+  onSubmit(node: number, id: string, bytes: number, done?: () => void): void {
+    this.#pending.set(id, { node, bytes, sinceMs: this.#nowMs(), done });
   }
 
-  stepped(effects: readonly Effect[]): void {
+  onStep(effects: readonly Effect[]): void {
     for (const effect of effects) {
       if (effect.kind === "submitted") {
         for (const { id, status } of effect.answers) if (status !== "accepted") this.#fail(id, `is answered ${status}`);
       } else if (effect.kind === "outcomes") {
-        for (const { id, status } of effect.outcomes) if (status === "irreversible") this.#included(id);
+        for (const { id, status } of effect.outcomes) if (status === "irreversible") this.#onIncluded(id);
       }
     }
-    const [oldest] = this.#waiting.keys();
-    if (oldest !== undefined) this.#measure(oldest);
+    const [oldest] = this.#pending.keys();
+    if (oldest !== undefined) this.#checkWaitTime(oldest);
   }
 
-  #included(id: string): void {
-    this.#measure(id);
-    const done = this.#waiting.get(id)?.done;
-    if (this.#waiting.delete(id)) this.count++;
+  #onIncluded(id: string): void {
+    this.#checkWaitTime(id);
+    const done = this.#pending.get(id)?.done;
+    if (this.#pending.delete(id)) this.count++;
     done?.();
   }
 
-  #measure(id: string): void {
-    const waitedMs = this.#nowMs() - (this.#waiting.get(id)?.sinceMs ?? Infinity);
+  #checkWaitTime(id: string): void {
+    const waitedMs = this.#nowMs() - (this.#pending.get(id)?.sinceMs ?? Infinity);
     this.longestMs = Math.max(this.longestMs, waitedMs);
-    if (waitedMs > INCLUSION_MS) this.#fail(id, `has waited for ${Math.ceil(waitedMs)} ms`);
+    if (waitedMs > INCLUSION_MAX_MS) this.#fail(id, `has waited for ${Math.ceil(waitedMs)} ms`);
   }
 
   #fail(id: string, what: string): void {
-    const waiting = this.#waiting.get(id);
+    const waiting = this.#pending.get(id);
     if (waiting === undefined) return;
     const detail = `${id.slice(0, 8)} of ${waiting.bytes} bytes at node ${waiting.node} ${what}`;
     throw new RuleBroken("liveness", RULE, detail, [waiting.node]);

@@ -2,12 +2,12 @@
  * The guarantee of resources under BFT: the blocks without a certificate that an honest node holds, in memory and on disk,
  * stay within the quota of their producer and view. It makes no difference whether the node has asked for them.
  */
-import { type Block, blockBytes } from "../../../../chain/block/block.ts";
+import { type Block, estimateBlockBytes } from "../../../../chain/block/block.ts";
 import { UNCERTIFIED_BLOCKS_MAX, UNCERTIFIED_BYTES_MAX } from "../../../../consensus/bft/guarantees.ts";
 import { RuleBroken } from "../../violation.ts";
 
 /** The count and total size of some blocks. */
-export interface Held {
+export interface BlockUsage {
   readonly blocks: number;
   readonly bytes: number;
 }
@@ -23,7 +23,7 @@ export class ResourceOracle {
     this.#blockOf = blockOf;
   }
 
-  certified(id: string): void {
+  onCertified(id: string): void {
     for (let at = this.#blockOf(id); at !== undefined && !this.#certified.has(at.id);) {
       this.#certified.add(at.id);
       at = this.#blockOf(at.header.parent);
@@ -34,7 +34,7 @@ export class ResourceOracle {
    * Checks a node's blocks in memory or on disk against the quota.
    * @returns the count and size of all uncertified blocks
    */
-  held(node: number, where: "in memory" | "on disk", blocks: Iterable<Block>): Held {
+  checkQuota(node: number, where: "in memory" | "on disk", blocks: Iterable<Block>): BlockUsage {
     const turns = new Map<string, { blocks: number; bytes: number; largest: number }>();
     for (const block of blocks) {
       if (this.#certified.has(block.id)) continue;
@@ -42,8 +42,8 @@ export class ResourceOracle {
       const turn = turns.get(name) ?? { blocks: 0, bytes: 0, largest: 0 };
       turns.set(name, turn);
       turn.blocks++;
-      turn.bytes += blockBytes(block);
-      turn.largest = Math.max(turn.largest, blockBytes(block));
+      turn.bytes += estimateBlockBytes(block);
+      turn.largest = Math.max(turn.largest, estimateBlockBytes(block));
     }
     const all = { blocks: 0, bytes: 0 };
     for (const [name, { blocks, bytes, largest }] of turns) {
@@ -56,14 +56,14 @@ export class ResourceOracle {
   }
 }
 
-export function exceedsQuota({ blocks, bytes }: Held): boolean {
+export function exceedsQuota({ blocks, bytes }: BlockUsage): boolean {
   return blocks > UNCERTIFIED_BLOCKS_MAX || bytes > UNCERTIFIED_BYTES_MAX;
 }
 
 /**
  * Checks the key that new evidence names. A Byzantine node can make up any number of keys, and evidence against each.
  */
-export function assertAccusedProduces(node: number, accused: string, producers: readonly string[]): void {
+export function assertAccusedIsProducer(node: number, accused: string, producers: readonly string[]): void {
   if (producers.includes(accused)) return;
   const detail = `${accused.slice(0, 8)} has never been a producer`;
   throw new RuleBroken("bounds", "a node keeps evidence only against producers", detail, [node]);
@@ -73,7 +73,7 @@ export function assertAccusedProduces(node: number, accused: string, producers: 
  * Checks all blocks without a certificate that a node holds in a timely network with one Byzantine node. They are at
  * most the quota of the Byzantine node and that of an honest leader, because what earlier turns have left is dropped.
  */
-export function assertAllTurnsBounded(node: number, where: string, { blocks, bytes }: Held): void {
+export function assertAllTurnsBounded(node: number, where: string, { blocks, bytes }: BlockUsage): void {
   if (!exceedsQuota({ blocks: blocks / 2, bytes: bytes / 2 })) return;
   const detail = `${blocks} blocks with ${bytes} bytes ${where}`;
   throw new RuleBroken("bounds", "blocks without a certificate do not pile up from turn to turn", detail, [node]);

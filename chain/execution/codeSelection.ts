@@ -1,0 +1,110 @@
+/** The choice of the code that executes a block, on a chain whose terms name the code of its application. */
+import { ok, type Result } from "../../base/result.ts";
+import { type ProducerSets, getSetVersions } from "../producers/producerSets.ts";
+import type { Terms } from "../producers/terms.ts";
+import {
+  getSupportedVersions,
+  type MissingVersion,
+  findMissingVersion,
+  describeMissingVersion,
+  type Versions,
+} from "../versions.ts";
+import type { Application } from "./application.ts";
+
+/** Versions and terms of the genesis. */
+interface GenesisTerms {
+  readonly versions: Versions;
+  readonly terms?: Terms | undefined;
+}
+
+type CurrentProducerSet = Pick<ProducerSets, "current">;
+
+/** Hash of the code for the blocks that these sets commit; undefined if the chain names none. */
+export function getCodeHash(
+  { current }: CurrentProducerSet,
+  { terms }: Pick<GenesisTerms, "terms">,
+): string | undefined {
+  return current.code ?? terms?.code;
+}
+
+/** The application that executes the blocks that these sets commit, or why this node has none. */
+export function resolveApplication(
+  application: Application,
+  sets: CurrentProducerSet,
+  first: GenesisTerms,
+): Result<Application, string> {
+  return (
+    application.withCode?.(getCodeHash(sets, first), getSetVersions(sets, first.versions).application) ??
+    ok(application)
+  );
+}
+
+/**
+ * Whether the producers of a block are sure to agree on the result of a scheduled call, which no leader can leave out [Q6].
+ * @param application the code that executes the block. If it stands in for other code, that code counts as isolated
+ */
+export function canAgreeOnCalls(application: Application, sets: ProducerSets, first: GenesisTerms): boolean {
+  if (sets.members.length === 1 || application.standsForIsolated === true) return true;
+  const named = getCodeHash(sets, first);
+  return named !== undefined && (application.code !== named || application.usedSteps !== undefined);
+}
+
+/** A version or application code that this node lacks to validate blocks. */
+export type MissingRequirement =
+  | MissingVersion
+  | {
+      readonly code: "CODE_MISSING";
+      /** Hash of the code that the chain names; undefined if it names none. */
+      readonly hash: string | undefined;
+      /** Why the application cannot be loaded; undefined if later code is installed in its place. */
+      readonly detail: string | undefined;
+    };
+
+/**
+ * Finds the version or code that this node lacks to validate the blocks of these producer sets; undefined if it has
+ * all.
+ */
+export function findMissingRequirement(
+  application: Application,
+  sets: CurrentProducerSet,
+  first: GenesisTerms,
+): MissingRequirement | undefined {
+  const found = resolveApplication(application, sets, first);
+  if (!found.ok) return { code: "CODE_MISSING", hash: getCodeHash(sets, first), detail: found.error };
+  return findMissingVersion(getSupportedVersions(found.value), getSetVersions(sets, first.versions));
+}
+
+/**
+ * Finds the code that this node lacks to vote or to answer current queries. Both need exactly the code that the chain
+ * names, and no later substitute [U5].
+ */
+export function findMissingVotingCode(
+  application: Application,
+  sets: CurrentProducerSet,
+  first: GenesisTerms,
+): MissingRequirement | undefined {
+  const found = resolveApplication(application, sets, first);
+  const hash = getCodeHash(sets, first);
+  if (!found.ok) return { code: "CODE_MISSING", hash, detail: found.error };
+  const isNamed = application.withCode === undefined || hash === undefined || found.value.code === hash;
+  return isNamed ? undefined : { code: "CODE_MISSING", hash, detail: undefined };
+}
+
+/** Returns a hint for a result mismatch if substitute code has executed the block; otherwise an empty string. */
+export function describeSubstituteCode(
+  application: Application,
+  sets: CurrentProducerSet,
+  first: GenesisTerms,
+): string {
+  const [found, hash] = [resolveApplication(application, sets, first), getCodeHash(sets, first)];
+  if (!found.ok || hash === undefined || found.value.code === hash) return "";
+  return `; the chain names the application code ${hash} for this block, and other code has executed it`;
+}
+
+/** @param who name of the program */
+export function describeMissingRequirement(who: string, lack: MissingRequirement): string {
+  if (lack.code === "VERSION_MISSING") return describeMissingVersion(who, lack);
+  return (
+    lack.detail ?? `the chain names the application code ${lack.hash}, and later code stands in only for past blocks`
+  );
+}

@@ -1,0 +1,72 @@
+/**
+ * Irreversible blocks whose results are not in the state database yet. They are flushed in runs, one run at a time.
+ * Until a run can be read from the database, the results of its blocks are read from here.
+ */
+import { invariant } from "../base/invariant.ts";
+import type { BlockNode } from "./forkDatabase.ts";
+
+export class UnflushedBlocks {
+  /** Blocks that wait for the next flush, oldest first. */
+  #waiting: BlockNode[] = [];
+  #flushing: readonly BlockNode[] | undefined;
+  #transactions = 0;
+
+  /** Number of transactions in all unflushed blocks. */
+  get transactions(): number {
+    return this.#transactions;
+  }
+  /** Whether a flush is being written to the state database. */
+  get isFlushing(): boolean {
+    return this.#flushing !== undefined;
+  }
+  /** Whether any block waits for the next flush. */
+  get hasWaiting(): boolean {
+    return this.#waiting.length > 0;
+  }
+
+  /** All unflushed blocks, oldest first. */
+  get all(): readonly BlockNode[] {
+    return [...(this.#flushing ?? []), ...this.#waiting];
+  }
+
+  /** Finds the unflushed block at a height. */
+  at(height: number): BlockNode | undefined {
+    const flushing = this.#flushing ?? [];
+    const first = flushing[0] ?? this.#waiting[0];
+    if (first === undefined) return undefined;
+    const index = height - first.height;
+    return flushing[index] ?? this.#waiting[index - flushing.length];
+  }
+
+  /** Adds blocks, oldest first. They must follow the newest one here. */
+  add(nodes: readonly BlockNode[]): void {
+    this.#waiting.push(...nodes);
+    for (const { block } of nodes) this.#transactions += block.transactions.count;
+  }
+
+  /** Blocks that wait for the next flush, oldest first. */
+  get waiting(): readonly BlockNode[] {
+    return this.#waiting;
+  }
+
+  /**
+   * Starts a run with the waiting blocks; undefined if there are none, or if the last run has not ended.
+   * @param endsRun ends the run at a certain block, although others wait
+   */
+  beginFlush(endsRun: (node: BlockNode) => boolean = () => false): readonly BlockNode[] | undefined {
+    if (this.#flushing !== undefined || this.#waiting.length === 0) return undefined;
+    const end = 1 + this.#waiting.findIndex(endsRun);
+    this.#flushing = end === 0 ? this.#waiting : this.#waiting.slice(0, end);
+    this.#waiting = end === 0 ? [] : this.#waiting.slice(end);
+    return this.#flushing;
+  }
+
+  /** Ends the flush: the database can be read up to its last block. @returns its blocks */
+  endFlush(): readonly BlockNode[] {
+    invariant(this.#flushing !== undefined, "only a flush that was begun ends");
+    const nodes = this.#flushing;
+    this.#flushing = undefined;
+    for (const { block } of nodes) this.#transactions -= block.transactions.count;
+    return nodes;
+  }
+}

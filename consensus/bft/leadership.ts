@@ -1,0 +1,119 @@
+/**
+ * Leading under BFT: what the leader's next block must contain, and how it transfers its leadership when the node
+ * stops.
+ */
+import { estimateBlockBytes } from "../../chain/block/block.ts";
+import { findAncestorAt, type BlockNode, findCommitTarget } from "../../chain/forkDatabase.ts";
+import { endsChange, listBlockAndChildVoters, startsEngine } from "../../chain/producers/producerSets.ts";
+import { CARRIER_RULES } from "../../chain/versions.ts";
+import type { EarlyVoteCounts } from "../earlyVotes.ts";
+import type { EngineLeadership, NextBlock } from "../engine.ts";
+import { ANCESTOR_HEADERS_MAX } from "./certificates.ts";
+import { UNCERTIFIED_BYTES_MAX } from "./guarantees.ts";
+import type { BftHost } from "./host.ts";
+import type { Recovery } from "./recovery.ts";
+import type { Views } from "./views.ts";
+import type { Voting } from "./voting.ts";
+
+export class BftLeadership implements EngineLeadership {
+  readonly #host: BftHost;
+  readonly #recovery: Recovery;
+  readonly #views: Views;
+  readonly #voting: Voting;
+  #isLeaving = false;
+  #viewTransferred: number | undefined;
+
+  constructor(host: BftHost, recovery: Recovery, views: Views, voting: Voting) {
+    this.#host = host;
+    this.#recovery = recovery;
+    this.#views = views;
+    this.#voting = voting;
+  }
+
+  get earlyVotes(): EarlyVoteCounts {
+    return this.#voting.earlyVotes;
+  }
+
+  /** Refuses a read index. Only a node that has missed the change to BFT asks one producer alone. */
+  requestReadIndex(read: number): void {
+    this.#host.onReadIndex([read], undefined);
+  }
+
+  transferLeadership(): void {
+    // A single producer would transfer the leadership to itself in every view.
+    if (listBlockAndChildVoters(this.#host.ledger.head).every((key) => key === this.#host.self)) return;
+    this.#isLeaving = true;
+    if (this.#views.isLeading) this.#viewTransferred = this.#views.view;
+  }
+
+  get isTransferring(): boolean {
+    return this.#viewTransferred !== undefined && this.#host.ledger.irreversible.view <= this.#viewTransferred;
+  }
+
+  planNextBlock(): NextBlock | undefined {
+    const { ledger, self } = this.#host;
+    const { view, opener } = this.#views;
+    if (!this.#recovery.mayVote || this.#views.leader !== self) return undefined;
+    if (this.#views.mustNotLead) return undefined;
+    const { head } = ledger;
+    const parent = this.#chooseParent(head);
+    const irreversible = this.#findIrreversibleProof(parent);
+    // The first block of this engine needs the certificate of its parent [E2]. A node that has fetched ranges may lack it.
+    if (startsEngine(head) && irreversible.height < head.height) return undefined;
+    // The block that ends a change of the producers is made as soon as possible.
+    const ends = endsChange(head.setsAfter, irreversible.height);
+    const isFull = this.#views.isOutOfTime();
+    const mustClose = this.#isLeaving || ends || isFull;
+    if (opener === undefined) {
+      const entry = this.#views.getOpeningEntry(head);
+      return entry && { view, opening: true, closing: mustClose, isFull, entry, parent, irreversible };
+    }
+    if (head.view !== view || head.block.header.closing) return undefined;
+    // While the producers change, a view can have two leaders on two branches. Neither continues the other's branch.
+    if (head.block.header.producer !== self) return undefined;
+    if (this.#isWindowFull) return undefined;
+    const closesNow = mustClose || this.#views.isInTheWay;
+    const closing = closesNow || this.#views.isTurnOver();
+    // Transactions in flight use up the turn, so the closing block is made at once. An idle leader closes its view with
+    // the next transaction.
+    const isInFlight = head.height > ledger.committed.height && head.block.transactions.count > 0;
+    return { view, opening: closesNow || (closing && isInFlight), closing, isFull, irreversible };
+  }
+
+  /**
+   * Whether the uncommitted blocks have reached the configured window, or half of the voters' byte quota for a leader.
+   */
+  get #isWindowFull(): boolean {
+    const { ledger, settings } = this.#host;
+    const { head, committed } = ledger;
+    let bytes = 0;
+    for (let at: BlockNode | undefined = head; at !== undefined && at.height > committed.height; at = at.parent)
+      bytes += estimateBlockBytes(at.block);
+    return head.height - committed.height >= settings.windowBlocks || 2 * bytes >= UNCERTIFIED_BYTES_MAX;
+  }
+
+  onBlockProduced(): void {
+    this.#views.onBlockProduced();
+  }
+
+  /**
+   * Chooses the next block's parent: the head, or the last block of the engine if the next carrier replaces those above
+   * it [E1]. Releases with earlier rules refuse such a carrier, so with them carriers are stacked as long as a
+   * certificate has room for them.
+   */
+  #chooseParent(head: BlockNode): BlockNode {
+    const last = findCommitTarget(head);
+    if (last === head) return head;
+    const isKnown = this.#host.ledger.nextVersions.rules >= CARRIER_RULES;
+    return isKnown || head.height - last.height >= ANCESTOR_HEADERS_MAX ? last : head;
+  }
+
+  /** The height that the next block can declare irreversible, with its proof [S9]. */
+  #findIrreversibleProof(head: BlockNode): NonNullable<NextBlock["irreversible"]> {
+    const said = head.block.header.irreversibleHeight;
+    const proof = this.#host.getFinalityProof();
+    if (proof === undefined || proof.height <= said || findAncestorAt(head, proof.height)?.id !== proof.id)
+      return { height: said, proof: undefined };
+    return { height: proof.height, proof: proof.bytes };
+  }
+}

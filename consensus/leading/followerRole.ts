@@ -1,0 +1,72 @@
+/** The follower's side of Raft and VSR: acks of blocks, and replies to heartbeats. */
+import type { BlockNode } from "../../chain/forkDatabase.ts";
+import { isRankAtLeast } from "../../chain/block/header.ts";
+import { isMember } from "../../chain/producers/producerSets.ts";
+import type { EngineHost } from "../engine.ts";
+import type { BaseVoteRecord, VoteRecord } from "../record/voteRecord.ts";
+import { toAckContent } from "./ackTable.ts";
+import type { Leadership } from "./leadership.ts";
+import { sendRefusal } from "./refusals.ts";
+
+export class FollowerRole<R extends BaseVoteRecord> {
+  readonly #host: EngineHost;
+  readonly #record: VoteRecord<R>;
+  readonly #lead: Leadership;
+  /** The newest heartbeat that was answered. Rounds are counted anew in each view. */
+  #lastHeartbeat = { view: 0, round: 0 };
+
+  constructor(host: EngineHost, record: VoteRecord<R>, lead: Leadership) {
+    this.#host = host;
+    this.#record = record;
+    this.#lead = lead;
+  }
+
+  /**
+   * Acknowledges a block of this producer's view [S4]. The record is written first. The ack is sent, or counted by a
+   * leader itself, only when the record is on disk [S5].
+   */
+  acknowledge(node: BlockNode): void {
+    const { isKnown, isRecovering, view, content } = this.#record;
+    if (!isKnown || isRecovering || node.view !== view) return;
+    if (!isMember(node.sets, this.#host.self)) return;
+    // A leader that has abandoned a block of its view commits nothing more in that view.
+    if (!isRankAtLeast(node, content.ackedHead)) return;
+    const { producer } = node.block.header;
+    const isLeading = this.#lead.term !== undefined;
+    // Acks of a view are counted only by its leader, so an ack for a former leader is useless.
+    if (producer === this.#host.self && !isLeading) return;
+    this.#record.recordAck(node);
+    if (isLeading) this.#host.whenDurable({ kind: "ownAck", view, height: node.height, id: node.id });
+    else if (producer !== this.#host.self) this.#host.unicast(producer, toAckContent(node), { durable: true });
+  }
+
+  /**
+   * Answers a heartbeat of the present view.
+   * @param committedHeight height up to which the leader needs no more acks
+   * @returns false if it is not newer than the last one
+   */
+  onHeartbeat(leader: string, round: number, committedHeight: number): boolean {
+    const { view } = this.#record;
+    if (view === this.#lastHeartbeat.view && round <= this.#lastHeartbeat.round) return false;
+    this.#lastHeartbeat = { view, round };
+    this.sendHeartbeatReply(leader, round);
+    sendRefusal(this.#host, this.#record, leader);
+    // The ack may have been lost with a link, or not given before a restart. So it is repeated until the block is
+    // committed.
+    const { head } = this.#host.ledger;
+    if (head.height > committedHeight) this.acknowledge(head);
+    return true;
+  }
+
+  /**
+   * Tells a leader this producer's view, with the round of the heartbeat; 0 if that was of an earlier view. A producer
+   * that has lost its record does not answer, because it cannot say which view it is in. So no leader relies on it, and
+   * none steps down because of a wrong view. The answer is not a promise and does not wait for the disk. Linearizable
+   * reads rely on votes, which do [R2].
+   */
+  sendHeartbeatReply(leader: string, round: number): void {
+    const { isKnown, awaited, view } = this.#record;
+    if (!isKnown || awaited.length > 0) return;
+    this.#host.unicast(leader, { kind: "heartbeatReply", content: { view, round } }, { durable: false });
+  }
+}

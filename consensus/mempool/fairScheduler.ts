@@ -1,0 +1,279 @@
+/**
+ * How a leader divides its time among the members (docs/design/protocol.md, section 4, "Shares"). Each has an account, and the
+ * one with the least debt goes next. That alone would hand a flood every moment in which the others' transactions are in flight.
+ * So while others are active, a member that is ahead of them all waits, even if the leader is idle.
+ *
+ * Times count only while this node leads, because it cannot know whom other leaders have served.
+ */
+import { MemberQueue, QUANTUM_MS, type QueueEntry } from "./memberQueue.ts";
+
+/** The payer for followers that nobody has admitted, and for relayed messages whose source is only claimed. */
+export const ANONYMOUS_PAYER = "unproven";
+
+/** Number of steps from which a check or an execution counts as slow. */
+export const SLOW_STEPS = 10_000_000;
+
+/** Number of steps from which a check or an execution counts as long, and can hold up a BFT turn. */
+export const LONG_STEPS = 3 * SLOW_STEPS;
+
+/** Time for which a leader tries no slow work of a member after it had to stop long work, ms. */
+const LONG_PAUSE_MS = 5_000;
+
+/** Work by which a member may be ahead of the others, ms. */
+export const BURST_MS = 200;
+
+/** Time for which a member stays active after its last block is irreversible, so that its client can send again, ms. */
+const LINGER_MS = 10;
+
+/** Time without slow transactions at the start of a turn and after slow work, so that waiting ones can commit, ms. */
+export const SLOW_COOLDOWN_MS = 200;
+
+/** After a stall, slow transactions pause for this multiple of its duration, up to a maximum in ms. */
+const PAUSE_FACTOR = 3;
+const PAUSE_MAX_MS = 10_000;
+
+export interface Payable extends QueueEntry {
+  readonly payer: string;
+}
+
+/** Work that a transaction has caused. */
+export interface TransactionWork {
+  readonly ms: number;
+  /** Factor by which the work is charged to the payer; default 1. */
+  readonly weight?: number;
+  /**
+   * - `quick`: it took less than {@link SLOW_STEPS}, or its steps are unknown.
+   * - `stopped`: it was ended at that limit, and waits.
+   * - `slowCheck`: a slow check has admitted it, and it waits.
+   * - `slow`: it took more.
+   * - `tooLong`: it was ended at {@link LONG_STEPS}, and waits.
+   */
+  readonly kind: "quick" | "stopped" | "slowCheck" | "slow" | "tooLong";
+}
+
+/** The next transaction to execute. Unless `mayBeSlow` is set, it must be interrupted at {@link SLOW_STEPS}. */
+export interface ExecutionGrant<T> {
+  readonly entry: T;
+  readonly mayBeSlow: boolean;
+  /** False: slow work must be ended at {@link LONG_STEPS}. */
+  readonly mayBeLong: boolean;
+}
+
+interface Account<T extends Payable> {
+  readonly payer: string;
+  readonly queue: MemberQueue<T>;
+  debtMs: number;
+  /** Debt for slow transactions. It holds back only further slow ones, so the member's other authors go on. */
+  slowDebtMs: number;
+  /** Whether a transaction has passed a slow check. Its execution may then begin in spite of `slowDebtMs`. */
+  isHalfDone: boolean;
+  /** Time until which the member's slow transactions are assumed to be long, ms. */
+  longUntil: number;
+  /** Duration of the member's longest check or execution since it was last within its share, ms. */
+  longestMs: number;
+  /** Height of the last block with a quick transaction of the member. */
+  height: number;
+  /** Time at which the member's last quick transaction became irreversible, ms; Infinity until then. */
+  activeUntil: number;
+}
+
+export class FairScheduler<T extends Payable> {
+  readonly #accounts = new Map<string, Account<T>>();
+  #tickets = 0;
+  /** Work since debts were last repaid, ms; undefined if the leader ran out of eligible transactions. */
+  #workedMs: number | undefined;
+  /** Time for which this node has led, ms. */
+  #leadingMs = 0;
+  /** Time at which `#leadingMs` was last updated; undefined while this node does not lead. */
+  #countedAt: number | undefined;
+  #respiteUntil = Number.NEGATIVE_INFINITY;
+  /** Time until which only this node's own member may begin slow transactions, by the node's clock, ms. */
+  #pause = { until: Number.NEGATIVE_INFINITY, own: "" };
+
+  /** Hook by which the engine can forbid a payer's long work. A payer is alone if no other is active. */
+  isLongWelcome: (payer: string, isAlone: boolean) => boolean = () => true;
+
+  findQueue(payer: string): MemberQueue<T> {
+    return this.#findAccount(payer).queue;
+  }
+
+  listQueues(): MemberQueue<T>[] {
+    return [...this.#accounts.values()].map(({ queue }) => queue);
+  }
+
+  /**
+   * Repays debts from the elapsed time: half of it if one other member is active, and a sixth if three are. The voters
+   * execute after the leader, so work can delay the others by twice its duration.
+   */
+  repayDebts(now: number, isLeading: boolean): void {
+    const passedMs = now - (this.#countedAt ?? now);
+    // The pause for slow transactions is not renewed at every turn, or short turns would never run one.
+    if (isLeading && this.#countedAt === undefined && this.#leadingMs >= this.#respiteUntil + SLOW_COOLDOWN_MS)
+      this.#respiteUntil = this.#leadingMs + SLOW_COOLDOWN_MS;
+    this.#countedAt = isLeading ? now : undefined;
+    if (passedMs <= 0) return;
+    // With a backlog, only time spent on transactions repays debts. On a leader short of CPU, that is a small part of
+    // all time.
+    const hasBacklog = this.#workedMs !== undefined && this.hasCredit(0);
+    const usableMs = hasBacklog ? Math.min(passedMs, this.#workedMs ?? 0) : passedMs;
+    this.#workedMs = hasBacklog ? 0 : undefined;
+    for (const account of this.#accounts.values()) {
+      if (account.debtMs + account.slowDebtMs === 0) continue;
+      const members = this.#listCompetitors(account).filter(({ payer }) => payer !== ANONYMOUS_PAYER);
+      repay(account, usableMs / (2 * Math.max(1, members.length)));
+    }
+    this.#leadingMs += passedMs;
+  }
+
+  /** Whether some member with waiting transactions has credit for this much work, ms. */
+  hasCredit(ms: number): boolean {
+    return this.#chooseAccount(ms) !== undefined;
+  }
+
+  /** Chooses the next transaction to execute; undefined if none is eligible. */
+  selectNext(): ExecutionGrant<T> | undefined {
+    const account = this.#chooseAccount(0);
+    this.#workedMs = account && (this.#workedMs ?? 0);
+    if (account === undefined) return undefined;
+    const mayBeSlow = this.#allowsSlow(account);
+    if (Math.max(account.debtMs, account.slowDebtMs) <= BURST_MS) account.longestMs = 0;
+    // No other member can use this time, so every account is forgiven the same amount. Only differences in use remain
+    // as debts.
+    const freeMs = Math.max(account.debtMs, mayBeSlow && !account.isHalfDone ? account.slowDebtMs : 0) - BURST_MS;
+    if (freeMs > 0) for (const each of this.#accounts.values()) repay(each, freeMs);
+    return {
+      entry: account.queue.findNext(mayBeSlow) as T,
+      mayBeSlow,
+      mayBeLong: mayBeSlow && this.#allowsLong(account),
+    };
+  }
+
+  /** @param height of the block that has taken the transaction, if any has */
+  charge({ payer, flow }: T, { ms, kind, weight = 1 }: TransactionWork, height?: number): void {
+    if (this.#workedMs !== undefined) this.#workedMs += ms;
+    const account = this.#findAccount(payer);
+    account.longestMs = Math.max(account.longestMs, ms);
+    // A flow keeps its place between a check and the execution.
+    account.queue.charge(flow, kind === "slowCheck" ? 0 : ms, kind !== "quick");
+    if (kind === "tooLong") account.longUntil = this.#leadingMs + LONG_PAUSE_MS;
+    if (kind !== "quick" && kind !== "stopped") {
+      account.isHalfDone = kind === "slowCheck" && !account.isHalfDone;
+      account.slowDebtMs += weight * ms;
+      this.#respiteUntil = this.#leadingMs + ms + SLOW_COOLDOWN_MS;
+    } else account.debtMs += weight * ms;
+    if (kind !== "quick" || height === undefined) return;
+    account.height = height;
+    account.activeUntil = Number.POSITIVE_INFINITY;
+  }
+
+  /**
+   * Charges a slow transaction in another leader's block, so that its payer does not get one in every leader's turn.
+   * @param leaders number of producers, among which the cost is divided
+   */
+  chargeSlow({ payer, flow }: T, ms: number, leaders: number): void {
+    const account = this.#findAccount(payer);
+    account.slowDebtMs = Math.max(account.slowDebtMs, BURST_MS + ms / leaders);
+    account.longestMs = Math.max(account.longestMs, ms);
+    account.isHalfDone = false;
+    if (account.queue.measureFlow(flow).count > 0) account.queue.charge(flow, QUANTUM_MS, true);
+  }
+
+  /**
+   * Handles a stall under BFT. Only the stalled leader knows which member caused it, so for a while each member's slow
+   * transactions run only in its own turn.
+   */
+  onStall(ms: number, now: number, own: string): void {
+    this.#pause = { until: Math.max(this.#pause.until, now + Math.min(PAUSE_MAX_MS, PAUSE_FACTOR * ms)), own };
+  }
+
+  /** Ends the activity of members whose blocks are irreversible, and forgets former members. */
+  onIrreversible(height: number, members: readonly string[]): void {
+    for (const [payer, account] of this.#accounts) {
+      if (account.height <= height) account.activeUntil = Math.min(account.activeUntil, this.#leadingMs);
+      if (account.queue.count === 0 && payer !== ANONYMOUS_PAYER && !members.includes(payer))
+        this.#accounts.delete(payer);
+    }
+  }
+
+  #chooseAccount(creditMs: number): Account<T> | undefined {
+    let chosen: Account<T> | undefined;
+    let leastMs = Number.POSITIVE_INFINITY;
+    for (const account of this.#accounts.values()) {
+      const { queue } = account;
+      const debtMs = account.debtMs + (queue.hasQuick || account.isHalfDone ? 0 : account.slowDebtMs);
+      // Time repays all debts while the duplicate window is the bottleneck. The member that was served last then yields.
+      const yields = debtMs === leastMs ? account.height >= (chosen?.height ?? 0) : debtMs > leastMs;
+      if (queue.count === 0 || yields || this.#isAhead(account, creditMs)) continue;
+      if (!queue.hasQuick && !this.#allowsSlow(account)) continue;
+      chosen = account;
+      leastMs = debtMs;
+    }
+    return chosen;
+  }
+
+  /**
+   * Whether a member has used more time than all other active members. A comparison with the least busy one would let a
+   * trickle hold back everybody. Any member can raise the debt of {@link ANONYMOUS_PAYER}, so that debt excuses no member, and
+   * no member's debt excuses it.
+   */
+  #isAhead(account: Account<T>, creditMs: number): boolean {
+    const aheadMs = account.debtMs + creditMs - BURST_MS;
+    if (aheadMs <= 0 || this.#accounts.size === 1) return false;
+    const rivals = this.#listCompetitors(account);
+    const isBehind = ({ debtMs }: Account<T>): boolean => debtMs < aheadMs;
+    if (account.payer === ANONYMOUS_PAYER || rivals.length <= 1) return rivals.some(isBehind);
+    return rivals.every((rival) => rival.payer === ANONYMOUS_PAYER || isBehind(rival));
+  }
+
+  #allowsSlow(account: Account<T>): boolean {
+    const isPaid = account.slowDebtMs <= BURST_MS || account.isHalfDone;
+    const isPaused = (this.#countedAt ?? 0) < this.#pause.until && account.payer !== this.#pause.own;
+    if (this.#leadingMs < account.longUntil && !this.#allowsLong(account)) return false;
+    return (
+      (isPaid && !isPaused && this.#leadingMs >= this.#respiteUntil) ||
+      (this.#listCompetitors(account).length === 0 && this.#allowsLong(account))
+    );
+  }
+
+  #allowsLong(account: Account<T>): boolean {
+    // At the start of its first turn, a leader does not know who is active.
+    return this.isLongWelcome(
+      account.payer,
+      this.#leadingMs >= SLOW_COOLDOWN_MS && this.#listCompetitors(account).length === 0,
+    );
+  }
+
+  /** Lists the other members with quick transactions in flight, or idle for less than this account's longest work. */
+  #listCompetitors(account: Account<T>): Account<T>[] {
+    const since = this.#leadingMs - LINGER_MS - account.longestMs;
+    const rivals: Account<T>[] = [];
+    for (const each of this.#accounts.values())
+      if (each !== account && (each.queue.hasQuick || each.activeUntil > since)) rivals.push(each);
+    return rivals;
+  }
+
+  #findAccount(payer: string): Account<T> {
+    const known = this.#accounts.get(payer);
+    if (known !== undefined) return known;
+    const account = {
+      payer,
+      queue: new MemberQueue<T>(() => ++this.#tickets),
+      debtMs: 0,
+      slowDebtMs: 0,
+      isHalfDone: false,
+      longUntil: 0,
+      longestMs: 0,
+      height: 0,
+      activeUntil: Number.NEGATIVE_INFINITY,
+    };
+    this.#accounts.set(payer, account);
+    return account;
+  }
+}
+
+/** Splits a repayment evenly between the quick and the slow debt. Any excess goes to the other debt. */
+function repay(account: Pick<Account<Payable>, "debtMs" | "slowDebtMs">, ms: number): void {
+  const slowMs = Math.min(account.slowDebtMs, Math.max(ms / 2, ms - account.debtMs));
+  account.slowDebtMs -= slowMs;
+  account.debtMs = Math.max(0, account.debtMs - (ms - slowMs));
+}

@@ -1,0 +1,43 @@
+/**
+ * Whether a vote record is complete or lost (docs/design/protocol.md, section 4, "Lost and old records"). The engines
+ * store this status in different fields, which only this file reads and writes.
+ */
+import type { EngineName } from "../../chain/producers/engineName.ts";
+
+export type RecordStatus =
+  /** The record has every promise that may still count. */
+  | "whole"
+  /** The record is missing, damaged, or from an old backup. The producer promises nothing. */
+  | "lost"
+  /** An operator has confirmed the loss. The producer promises nothing until all others have answered [S13]. */
+  | "confirmedLost";
+
+/** The stored fields that encode a vote record's status. Other releases read them, and `cairn inspect` shows them. */
+export interface RecordStatusFields {
+  readonly outdated?: boolean | undefined;
+  /** A confirmed loss under Raft and BFT. */
+  readonly replacesLost?: boolean | undefined;
+  /** A confirmed loss under VSR. */
+  readonly lostWithOthers?: boolean | undefined;
+}
+
+/** @param record undefined if there is none that can be read */
+export function getRecordStatus(record: RecordStatusFields | undefined): RecordStatus {
+  if (record === undefined || record.outdated === true) return "lost";
+  return record.replacesLost === true || record.lostWithOthers === true ? "confirmedLost" : "whole";
+}
+
+/** Fields that mark a vote record as complete. */
+export const COMPLETE_FIELDS: RecordStatusFields = {
+  outdated: undefined,
+  replacesLost: undefined,
+  lostWithOthers: undefined,
+};
+
+/** Fields that mark a vote record as lost or outdated. */
+export const LOST_FIELDS: RecordStatusFields = { outdated: true };
+
+/** Fields of a record whose loss an operator has confirmed. */
+export function getConfirmedLostFields(engine: EngineName): RecordStatusFields {
+  return engine === "vsr" ? { lostWithOthers: true } : { replacesLost: true };
+}

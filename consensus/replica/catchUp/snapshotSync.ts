@@ -1,0 +1,442 @@
+/**
+ * Joins a chain by a snapshot (docs/design/protocol.md, section 8) when that is quicker than a replay. The blocks that go with the
+ * snapshot come first, in ranges that its block proves, because neighbours may delete them soon. Then the parts of the
+ * snapshot come. The shell stores both. In the end it replaces this node's databases, and starts a new replica on them.
+ */
+import { EMPTY_BYTES } from "../../../base/bytes.ts";
+import type { Block } from "../../../chain/block/block.ts";
+import { type Header, isRankGreater } from "../../../chain/block/header.ts";
+import { encodeRangeRequestPayload, encodeSnapshotRequest } from "../../messages.ts";
+import { signedRootMessage } from "../../snapshotProof.ts";
+import {
+  ANCHOR_TIMEOUT_MS,
+  BLOCKS_UNAVAILABLE_MS,
+  SNAPSHOT_SYNC_RETRY_MS,
+  SNAPSHOT_SYNC_LAG_BLOCKS,
+  SNAPSHOT_SYNC_MIN_GAIN_MS,
+  SNAPSHOT_SYNC_STALL_MS,
+  SNAPSHOT_SYNC_MARGIN_MS,
+  OFFER_WAIT_MS,
+  SKIP_PER_PART_MIN_MS,
+  PIECE_LOST_MS,
+  PIECE_TIMEOUT_MS,
+} from "../../sync/constants.ts";
+import type { Anchor, RangeProof, RangeResponse } from "../../sync/bulk/range.ts";
+import { RangePull, type RangePullHost } from "../../sync/bulk/rangePull.ts";
+import type { OfferBase, SnapshotOffer, SnapshotPiece } from "../../sync/bulk/snapshotMessages.ts";
+import { SnapshotPull } from "../../sync/bulk/snapshotPull.ts";
+import type { Transport } from "../../../net/transport/types.ts";
+import type { PeerKey } from "../../../base/key.ts";
+import type { Sync } from "../../sync/sync.ts";
+import type { Core } from "../core.ts";
+import type { PeerScore } from "../peers/peerScore.ts";
+import type { SyncTarget } from "./syncTarget.ts";
+import type { ReplicaStatus } from "../types.ts";
+import { toStoredBlock } from "../../../chain/storedRecords.ts";
+import { hasInvalidSignature } from "../../../chain/validity.ts";
+import type { HeightAndTime } from "../../../chain/history/retention.ts";
+import { estimateBackfillMs, PART_COST_MS, ReplaySpeedMeter } from "./catchUpCosts.ts";
+import { findExtraRetentionMs } from "../../sync/chainComparison.ts";
+
+/** Maximum number of remembered invalid snapshots. Each has cost this node a whole download. */
+const INVALID_ROOTS_MAX = 16;
+/** Maximum number of consecutive snapshot downloads that get no further than an earlier one. */
+const FUTILE_FETCHES_MAX = 2;
+
+export class SnapshotSync {
+  readonly #core: Core;
+  readonly #chains: SyncTarget;
+  readonly #snapshot: SnapshotPull;
+  readonly #blocks: RangePull;
+  /** The phase `snapshot` occurs twice: to choose an offer, and, after `blocks`, to download its parts. */
+  #phase: "idle" | "snapshot" | "blocks" | "installing" = "idle";
+  #triedAt = Number.NEGATIVE_INFINITY;
+  /** Height above which neighbours say that they have no blocks, and time since which they say so, ms. */
+  #blocksUnavailable = { height: -1, since: 0 };
+  /** Whether any snapshot is accepted, because no peer has the next blocks any more. */
+  #acceptsAnySnapshot = false;
+  /** Whether costs do not count, because this node has no block and no neighbour has the first one. */
+  #cannotReplay = false;
+  /** Time that an offered snapshot must save, ms. */
+  #minGainMs = 0;
+  readonly #pace = new ReplaySpeedMeter();
+  /** Time of the snapshot sync's last progress, ms. */
+  #lastProgressAt = 0;
+  /** The most snapshot parts that any attempt has stored, and the number of attempts since. */
+  #bestAttempt = { held: 0, fetchesSince: 0 };
+  /** One byte for each snapshot part: 1 if the disk has it from an earlier attempt. */
+  #storedParts: Uint8Array = EMPTY_BYTES;
+  /** Roots of snapshots that proved invalid. Their signers may still be the newest known producers. */
+  readonly #invalidRoots = new Set<string>();
+  /** True while the disk writes blocks. The next ones wait in the pull. */
+  #isWritingBlocks = false;
+
+  constructor(core: Core, peerScore: PeerScore, transport: Transport, sync: Sync, chains: SyncTarget) {
+    this.#core = core;
+    this.#chains = chains;
+    const { now, effects } = core;
+    this.#snapshot = new SnapshotPull({
+      now,
+      listNeighbours: () => sync.getConnections().keys(),
+      expectOffer: (peer) => chains.expectOffer(peer),
+      isWorthFetching: (offer) => this.#isWorthFetching(offer),
+      isChainKnown: () => chains.anchor !== undefined,
+      request: (peer, request) => transport.sendToNeighbour(peer, "bulk", encodeSnapshotRequest(request)),
+      reportFault: (peer, what, detail) => peerScore.reportFault(peer, what, detail),
+      prepareStore: ({ signed }, hashes) => {
+        const { height, parts } = signed.root;
+        effects.log("info", "sync", "goes on from a snapshot that others have", { height, parts });
+        effects.add({ kind: "join", proof: signedRootMessage.encode(signed), hashes });
+      },
+      storePart: (index, part) => effects.add({ kind: "keepPart", index, part }),
+    });
+    this.#blocks = new RangePull({
+      ...createPullHost(core, peerScore, transport, sync),
+      getAnchor: () => this.#anchor,
+    });
+  }
+
+  get isActive(): boolean {
+    return this.#phase !== "idle";
+  }
+  /**
+   * Whether the snapshot is replacing this node's databases, which can take minutes. No block may be accepted
+   * meanwhile, because an acknowledged block would be lost [T4].
+   */
+  get isInstalling(): boolean {
+    return this.#phase === "installing";
+  }
+  /**
+   * True if the operator wants this node to replay all blocks. A producer still takes a snapshot when nothing else is
+   * left, because the chain may need it.
+   */
+  get mustReplay(): boolean {
+    const { start, ledger } = this.#core;
+    return start.snapshots?.everyMs === Number.POSITIVE_INFINITY && !ledger.isProducer(start.self);
+  }
+  /** True if neighbours have given nothing for longer than a slow link needs, or make this node begin again and again. */
+  get isStuck(): boolean {
+    if (this.#bestAttempt.fetchesSince > FUTILE_FETCHES_MAX) return this.#isWaiting;
+    // The list of part hashes is small, so it gets a shorter timeout than ranges and parts.
+    const waitMs = this.#snapshot.chosen === undefined ? PIECE_TIMEOUT_MS : PIECE_LOST_MS;
+    return this.#isWaiting && this.#core.now() >= this.#lastProgressAt + waitMs;
+  }
+  get deadline(): number {
+    return Math.min(
+      this.#snapshot.deadline,
+      this.#blocks.deadline,
+      this.#isWaiting ? this.#lastProgressAt + this.#stallTimeoutMs : Number.POSITIVE_INFINITY,
+    );
+  }
+  /** Parts that were asked for or wait for the disk. */
+  get parts(): number {
+    return this.#snapshot.underWay;
+  }
+  get progress(): ReplicaStatus["sync"]["joining"] {
+    return this.#snapshot.progress;
+  }
+
+  /**
+   * Asks for offers if a snapshot may be the cheaper way to this height, unless an attempt has just failed.
+   * @param isDenied a neighbour says that it does not have the next blocks, and nobody has given them
+   * @param isStarved no neighbour is left to ask for them
+   */
+  startIfCheaper(height: number, isDenied: boolean, isStarved = false): void {
+    const { snapshots } = this.#core.start;
+    if (this.isActive || snapshots === undefined || this.mustReplay || this.#chains.isProving) return;
+    const [now, own] = [this.#core.now(), this.#core.ledger.committed.height];
+    if (isDenied && this.#blocksUnavailable.height !== own) this.#blocksUnavailable = { height: own, since: now };
+    this.#acceptsAnySnapshot = isDenied && now >= this.#blocksUnavailable.since + BLOCKS_UNAVAILABLE_MS;
+    const cannotReplay =
+      own === 0 &&
+      isDenied &&
+      isStarved &&
+      now >= this.#blocksUnavailable.since + OFFER_WAIT_MS &&
+      snapshots.kept !== undefined;
+    // Replay has become impossible, so snapshots that were just refused as too expensive are requested again at once.
+    if (cannotReplay && !this.#cannotReplay) this.#triedAt = Number.NEGATIVE_INFINITY;
+    this.#cannotReplay = cannotReplay;
+    if (this.#acceptsAnySnapshot || cannotReplay || height - own >= (snapshots.joinBlocks ?? SNAPSHOT_SYNC_LAG_BLOCKS))
+      this.#requestOffers(-SNAPSHOT_SYNC_MARGIN_MS);
+    else if (this.#canSaveTime(height)) this.#requestOffers(SNAPSHOT_SYNC_MIN_GAIN_MS);
+  }
+
+  /** Measures a replay towards this height, and asks for offers if it turns out slow. */
+  onReplay(height: number): void {
+    const { ledger, now } = this.#core;
+    this.#pace.sample(now(), ledger.head.height, !ledger.isCommittedExecuted);
+    if (this.isActive || !this.#canSaveTime(height)) return;
+    this.#acceptsAnySnapshot = this.#cannotReplay = false;
+    this.#requestOffers(SNAPSHOT_SYNC_MIN_GAIN_MS);
+  }
+
+  #canSaveTime(height: number): boolean {
+    const { start, getCommonTime: time } = this.#core;
+    return (
+      start.snapshots?.kept !== undefined &&
+      this.#estimateGainMs({ height, time: time() }, 0) >= SNAPSHOT_SYNC_MIN_GAIN_MS
+    );
+  }
+
+  /** Estimates the time that a snapshot saves against replay. */
+  #estimateGainMs(snapshot: HeightAndTime, parts: number): number {
+    const { start, ledger } = this.#core;
+    const kept = start.snapshots?.kept;
+    if (kept === undefined) return 0;
+    const replayMs = (snapshot.height - ledger.committed.height) * this.#pace.blockMs;
+    return replayMs - parts * PART_COST_MS - estimateBackfillMs(kept, snapshot, start.genesis.time);
+  }
+
+  #requestOffers(leastGainMs: number): void {
+    const now = this.#core.now();
+    if (now < this.#triedAt + SNAPSHOT_SYNC_RETRY_MS) return;
+    this.#triedAt = now;
+    this.#minGainMs = leastGainMs;
+    this.#phase = "snapshot";
+    this.#lastProgressAt = now;
+    this.#bestAttempt = { held: 0, fetchesSince: 0 };
+    this.#snapshot.begin();
+  }
+
+  tick(): void {
+    if (this.#phase === "snapshot") this.#snapshot.tick();
+    if (this.#phase === "blocks") this.#blocks.tick();
+    if (!this.#isWaiting || this.#core.now() < this.#lastProgressAt + this.#stallTimeoutMs) return;
+    // No peer has proven the snapshot's block against the chosen chain, so that chain is abandoned.
+    if (this.#isSought) this.#chains.abandon();
+    this.#tryAnotherSnapshot(() => this.#snapshot.abandonSources());
+  }
+
+  onPeerUp(peer: PeerKey): void {
+    this.#snapshot.onPeerUp(peer);
+  }
+
+  onPeerDown(peer: PeerKey): void {
+    this.#snapshot.onPeerDown(peer);
+    this.#blocks.onPeerDown(peer);
+  }
+
+  awaitsPiece(peer: PeerKey, request: Pick<SnapshotPiece, "height" | "piece">): boolean {
+    return this.#snapshot.awaitsPiece(peer, request);
+  }
+  awaitsRange(peer: PeerKey, { from, anchorHeight }: Pick<RangeProof, "from" | "anchorHeight">): boolean {
+    return this.#blocks.awaitsRange(peer, from, anchorHeight);
+  }
+
+  findOfferBase(peer: PeerKey): OfferBase | undefined {
+    return this.#chains.findOfferBase(peer);
+  }
+
+  /** @param offer undefined: the neighbour has none */
+  onOffer(from: PeerKey, request: Pick<SnapshotPiece, "height" | "piece">, offer: SnapshotOffer | undefined): void {
+    this.#snapshot.onOffer(from, request, offer);
+  }
+  onPiece(from: PeerKey, piece: SnapshotPiece): void {
+    this.#snapshot.onPiece(from, piece);
+  }
+  onRangeResponse(from: PeerKey, range: RangeResponse): void {
+    this.#blocks.onResponse(from, range);
+  }
+
+  /** @param held for each part 1 if the disk has it from an earlier attempt */
+  onStoreReady(held: Uint8Array): void {
+    this.#phase = "blocks";
+    this.#lastProgressAt = this.#core.now();
+    this.#isWritingBlocks = false;
+    this.#storedParts = held;
+    this.#bestAttempt.fetchesSince++;
+  }
+  onBlocksStored(): void {
+    this.#lastProgressAt = this.#core.now();
+    this.#isWritingBlocks = false;
+  }
+  onPartStored(index: number): void {
+    this.#lastProgressAt = this.#core.now();
+    this.#snapshot.onPartStored(index);
+    const held = this.progress?.held ?? 0;
+    if (held > this.#bestAttempt.held) this.#bestAttempt = { held, fetchesSince: 0 };
+  }
+
+  /** Handles a snapshot that does not match its block's state [T6]: tries another snapshot, or falls back to blocks. */
+  onInvalidSnapshot(why: string): void {
+    if (this.#phase !== "installing") return;
+    const { root } = (this.#snapshot.chosen as SnapshotOffer).signed;
+    this.#invalidRoots.add(root.root);
+    if (this.#invalidRoots.size > INVALID_ROOTS_MAX)
+      this.#invalidRoots.delete(this.#invalidRoots.values().next().value as string);
+    const { offeringPeer: from } = this.#snapshot;
+    this.#core.effects.log("error", "sync", "producers have signed a false snapshot: looks for another one", {
+      height: root.height,
+      root: root.root,
+      ...(from !== undefined && { from }),
+      why,
+    });
+    this.#tryAnotherSnapshot(() => this.#snapshot.rejectOffer(why));
+  }
+
+  step(): void {
+    if (this.#phase === "blocks") this.#pullBlocks(this.#anchor as Anchor);
+    if (this.#phase !== "snapshot") return;
+    // Offers cannot be judged before a long proof has ended, so the search begins again then.
+    if (this.progress === undefined && this.#chains.isProving) {
+      this.#triedAt = Number.NEGATIVE_INFINITY;
+      return this.#abort();
+    }
+    this.#snapshot.scheduleRequests();
+    if (this.#snapshot.isIdle) this.#phase = "idle";
+    else if (this.#snapshot.done !== undefined) this.#install(this.#snapshot.done.header);
+  }
+
+  /** The snapshot's block, against which the blocks below it are verified. */
+  get #anchor(): Anchor | undefined {
+    const { chosen } = this.#snapshot;
+    return (
+      chosen && { height: chosen.header.height, id: chosen.signed.root.id, historyRoot: chosen.header.historyRoot }
+    );
+  }
+
+  /**
+   * Whether a snapshot is worth downloading. If it skips few blocks, replay is quicker. The chain grows during a large
+   * download, so a node that always took the next snapshot would never catch up.
+   */
+  #isWorthFetching({ signed, header, chain }: SnapshotOffer): boolean {
+    const { height, parts } = signed.root;
+    const { ledger } = this.#core;
+    const { committed } = ledger;
+    if (this.#invalidRoots.has(signed.root.root)) return false;
+    // A snapshot signed by producers that this node knows as replaced is forged, unless a later change has brought them
+    // back.
+    const isFormer = ledger.isFormerSet(header.configuration) && (chain.ends.at(-1)?.height ?? 0) <= committed.height;
+    if (height <= committed.height || isFormer || !this.#chains.isCompatible(chain)) return false;
+    if (this.#acceptsAnySnapshot) return true;
+    if (this.#chains.hasReplacedProducers(chain)) return false;
+    if (this.#cannotReplay) return true;
+    if (this.#estimateGainMs(header, parts) < this.#minGainMs) return false;
+    return header.time - committed.block.header.time >= parts * SKIP_PER_PART_MIN_MS;
+  }
+
+  /** Whether snapshot sync waits for neighbours, and not for the disk. */
+  get #isWaiting(): boolean {
+    if (this.#isWritingBlocks) return false;
+    return this.#phase === "blocks" || (this.#phase === "snapshot" && this.#snapshot.isWaiting);
+  }
+
+  /** Whether the proof is still missing that the snapshot's block is on the chosen chain. */
+  get #isSought(): boolean {
+    return this.#phase === "blocks" && !this.#blocks.isPulling;
+  }
+  get #stallTimeoutMs(): number {
+    return this.#isSought ? ANCHOR_TIMEOUT_MS : SNAPSHOT_SYNC_STALL_MS;
+  }
+
+  #pullBlocks(anchor: Anchor): void {
+    // The node's own chain may have reached the snapshot's height meanwhile.
+    if (this.#core.ledger.committed.height >= anchor.height) return this.#abort();
+    const { firstHeight, chain } = this.#snapshot.chosen as SnapshotOffer;
+    if (!this.#blocks.isPulling) {
+      const isThere = this.#chains.containsBlock(anchor);
+      if (isThere === undefined) return;
+      // The right chain may have become known after the offer.
+      if (!this.#acceptsAnySnapshot && this.#chains.hasReplacedProducers(chain)) return this.#abort();
+      if (!isThere) return this.#tryAnotherSnapshot(() => this.#snapshot.rejectOffer("it is of another chain"));
+      this.#lastProgressAt = this.#core.now();
+      this.#blocks.begin(firstHeight - 1);
+    }
+    this.#blocks.scheduleRequests();
+    while (!this.#isWritingBlocks) {
+      const blocks = this.#blocks.pollBlocks();
+      if (blocks === undefined) break;
+      const wrong = blocks.find(({ header }) => !this.#isNeeded(header));
+      if (wrong !== undefined) {
+        const detail = `the blocks that it needs do not begin at ${firstHeight}: see block ${wrong.header.height}`;
+        return this.#tryAnotherSnapshot(() => this.#snapshot.rejectOffer(detail));
+      }
+      this.#storeBlocks(blocks);
+    }
+    if (this.#isWritingBlocks || !this.#blocks.isDone) return;
+    this.#blocks.end();
+    this.#phase = "snapshot";
+    this.#snapshot.onStoreReady(this.#storedParts);
+  }
+
+  /**
+   * Whether a block belongs to those that a snapshot needs. They begin with the newest block outside the duplicate
+   * window, or with block 1. The offer's first height is unsigned, so it is checked against the blocks' times.
+   */
+  #isNeeded(block: Header): boolean {
+    const { firstHeight, header, chain } = this.#snapshot.chosen as SnapshotOffer;
+    const { ledger, start } = this.#core;
+    // The offer proves only the changes above this node's chain, and the blocks may begin below its end.
+    const longerMs =
+      ledger.findWindowExtensionMs(block) ?? findExtraRetentionMs(chain, ledger.irreversible.setsAfter, block);
+    const time = block.time + longerMs;
+    const isOld = time < header.time - start.genesis.limits.expiryAheadMs;
+    return block.height === firstHeight ? isOld || block.height === 1 : !isOld;
+  }
+
+  #tryAnotherSnapshot(begin: () => void): void {
+    this.#blocks.abort();
+    this.#phase = "snapshot";
+    this.#lastProgressAt = this.#core.now();
+    begin();
+  }
+
+  #abort(): void {
+    this.#phase = "idle";
+    this.#snapshot.abort();
+    this.#blocks.abort();
+  }
+
+  #install(header: Header): void {
+    const { height } = header;
+    const { ledger, finality, effects } = this.#core;
+    // A replay that went on beside the download may have been quicker.
+    if (ledger.committed.height >= height) return this.#abort();
+    // Blocks that this node has acknowledged must not be lost. Below a committed block they are in its chain, or will
+    // never be in any [T4].
+    const greatest = [...ledger.listNodes()].reduce((a, b) => (isRankGreater(b, a) ? b : a));
+    const committed = this.#chains.anchor ?? finality.newest ?? header;
+    if (!isRankGreater(header, greatest) && !isRankGreater(committed, greatest)) return this.#abort();
+    this.#phase = "installing";
+    effects.log("info", "sync", "has all of the snapshot, and begins with it", { height });
+    effects.add({ kind: "install" });
+  }
+
+  #storeBlocks(blocks: readonly Block[]): void {
+    this.#lastProgressAt = this.#core.now();
+    this.#isWritingBlocks = true;
+    this.#core.effects.add({ kind: "keepBlocks", blocks: blocks.map(toStoredBlock) });
+  }
+}
+
+/** Creates the host functions that all range downloads share. */
+export function createPullHost(
+  { start, syncLimits, now, effects, ledger }: Core,
+  peerScore: PeerScore,
+  transport: Transport,
+  sync: Sync,
+): Omit<RangePullHost, "getAnchor"> {
+  return {
+    limits: syncLimits,
+    now,
+    listSources: () => listSourcePeers(sync, ledger),
+    request: (peer, request) => transport.sendToNeighbour(peer, "bulk", encodeRangeRequestPayload(request)),
+    reportFault: (peer, what, detail) => peerScore.reportFault(peer, what, detail),
+    hasBadSignature: (peer, block) => {
+      if (!hasInvalidSignature(start.genesis.chainId, block, start.verify)) return false;
+      const fields = { peer, height: block.header.height };
+      effects.log("warn", "sync", "a peer's copy of a block has a wrong signature: asks other peers", fields);
+      return true;
+    },
+  };
+}
+
+/**
+ * Yields neighbours with their head heights, which may include uncommitted blocks. Producers come first, because any
+ * number of followers may be silent on purpose.
+ */
+function* listSourcePeers(sync: Sync, ledger: Core["ledger"]): Generator<readonly [PeerKey, number]> {
+  for (const isVoter of [true, false])
+    for (const [peer, { peerHeight }] of sync.getConnections())
+      if (peerHeight !== undefined && ledger.isVoter(peer) === isVoter) yield [peer, peerHeight];
+}

@@ -1,0 +1,209 @@
+/**
+ * Reports that nodes give each other of themselves (docs/design/network.md, "Reports"): release, height, whether they vote, snapshot,
+ * disk and clock. They are for people: no vote depends on them.
+ */
+import { utf8 } from "../../../base/bytes.ts";
+import type { PeerKey } from "../../../base/key.ts";
+import { type SignatureClaim, computeSigningDigest } from "../../../chain/block/signing.ts";
+import type { FaultClass } from "../peers/faults.ts";
+import type { GossipHost } from "./host.ts";
+import { readJson } from "./jsonShape.ts";
+import { encodeGossip, type GossipFrame, type GossipMessageByKind, type NodeReport, reportShape } from "./messages.ts";
+
+/** Interval of a node's reports, and the shortest time between two, ms. */
+const REPORT_INTERVAL_MS = 10_000;
+const REPORT_INTERVAL_MIN_MS = 1_000;
+/** Maximum difference between a report's time and the receiver's, ms. Beyond it the report counts as a replay. */
+const CLOCK_SKEW_MAX_MS = 60_000;
+/** Age at which a report is stale, ms. */
+export const STALE_AFTER_MS = 3 * REPORT_INTERVAL_MS;
+/** Age up to which the height in a report is compared with the height of the chain, ms. */
+const HEIGHT_FRESH_MS = 1_000;
+/** Nodes that are not producers are forgotten after this time, ms. */
+const FOLLOWER_REPORT_TTL_MS = 3_600_000;
+/** Maximum number of followers whose reports are remembered. */
+export const FOLLOWER_REPORTS_MAX = 256;
+/** Factor by which a leader's included steps must grow to trigger an early report. */
+export const REPORTED_USE_FACTOR = 1.25;
+
+/** A node's report on itself. The time is added when it signs. */
+export type OwnReport = Omit<NodeReport, "at">;
+
+export interface KnownReport {
+  readonly report: NodeReport;
+  /** Time since the report arrived, ms. */
+  readonly ageMs: number;
+  /** Blocks that the node lacked when it reported; undefined if the report came too late to tell. */
+  readonly lag: number | undefined;
+}
+
+export interface ReportsHost extends GossipHost {
+  readonly chainId: string;
+  readonly self: PeerKey;
+  readonly sign: (digest: Uint8Array) => Uint8Array;
+  readonly verify: (claim: SignatureClaim) => boolean;
+  /** The common time of the cluster, ms since the epoch. */
+  readonly getCommonTime: () => number;
+  /** Height of the newest irreversible block that this node has or knows of. */
+  readonly getChainHeight: () => number;
+  readonly isProducer: (key: PeerKey) => boolean;
+}
+
+interface StoredReport {
+  readonly report: NodeReport;
+  /** The signed report, for new neighbours. */
+  readonly frame: GossipFrame;
+  readonly heardAt: number;
+  readonly lag: number | undefined;
+}
+
+export class HealthReports {
+  readonly #host: ReportsHost;
+  readonly #held = new Map<PeerKey, StoredReport>();
+  readonly #peers = new Set<PeerKey>();
+  /** Neighbours that sent a wrong report. Nothing more is read on their links, so each costs one check. */
+  readonly #muted = new Set<PeerKey>();
+  #sentAt = Number.NEGATIVE_INFINITY;
+  #lastAt = 0;
+  /** The newest report of this node. */
+  #ownReportFrame: GossipFrame | undefined;
+  /** Fingerprint of the last sent report: idle height, voting status, problems and code. */
+  #lastSentFingerprint: string | undefined;
+  #saidSteps = 0;
+  /** This node's height at the previous check. */
+  #height: number | undefined;
+
+  constructor(host: ReportsHost) {
+    this.#host = host;
+  }
+
+  /** Number of nodes whose report is held. */
+  get size(): number {
+    return this.#held.size;
+  }
+
+  /** Gives a new neighbour the newest reports of this node and of the producers, so that it need not wait for the next. */
+  onPeerUp(peer: PeerKey): void {
+    const { now, isProducer, send } = this.#host;
+    this.#peers.add(peer);
+    if (this.#ownReportFrame !== undefined) send(peer, this.#ownReportFrame);
+    for (const [key, { frame, heardAt }] of this.#held)
+      if (key !== peer && isProducer(key) && now() < heardAt + STALE_AFTER_MS) send(peer, frame);
+  }
+
+  onPeerDown(peer: PeerKey): void {
+    this.#peers.delete(peer);
+    this.#muted.delete(peer);
+  }
+
+  /**
+   * Sends a report when it is time, or when the node's vote, problems or code have changed, or its chain has begun or ceased
+   * to grow, or its use has grown. To be called every second.
+   */
+  onOwnStatus(mine: OwnReport): void {
+    const { now, getCommonTime: time, chainId, self, sign } = this.#host;
+    // While the chain grows, the height is left out of the comparison. Otherwise a report would go out every second.
+    const resting = mine.height === (this.#height ?? mine.height) ? mine.height : "grows";
+    this.#height = mine.height;
+    const state = JSON.stringify([resting, mine.notVotingBecause, mine.problems, mine.application]);
+    const steps = mine.included?.payers.reduce((sum, each) => sum + each.steps, 0) ?? 0;
+    const hasGrown = steps > REPORTED_USE_FACTOR * this.#saidSteps;
+    if (now() < this.#sentAt + REPORT_INTERVAL_MS && state === this.#lastSentFingerprint && !hasGrown) return;
+    this.#saidSteps = steps;
+    this.#sentAt = now();
+    this.#lastSentFingerprint = state;
+    // Peers drop a report that is dated far ahead, so the next report need not be later than that one.
+    const isBelieved = this.#lastAt <= time() + CLOCK_SKEW_MAX_MS;
+    this.#lastAt = isBelieved ? Math.max(this.#lastAt + REPORT_INTERVAL_MIN_MS, time()) : time();
+    const content = utf8(JSON.stringify({ ...mine, at: this.#lastAt }));
+    const signature = sign(computeSigningDigest("nodeReport", chainId, content));
+    this.#ownReportFrame = encodeGossip({ kind: "report", signer: self, content, signature });
+    this.#broadcast(this.#ownReportFrame);
+    this.#expireOld();
+  }
+
+  /** Handles a neighbour's own report, or a producer's report that the neighbour relays. */
+  onReport(from: PeerKey, message: GossipMessageByKind<"report">): void {
+    const { chainId, self, now, getCommonTime: time, verify, isProducer } = this.#host;
+    const { signer, content, signature } = message;
+    // The neighbour may have another set of producers for a moment.
+    if (this.#muted.has(from) || signer === self || (signer !== from && !isProducer(signer))) return;
+    const report = readJson(reportShape, content);
+    // An unreadable report is a minor fault, because a correct node may exceed the length limit of a text.
+    if (report === undefined) return this.#mute(from, "refusedMessage", "a report that cannot be read");
+    const known = this.#held.get(signer)?.report.at ?? 0;
+    if (report.at < known + REPORT_INTERVAL_MIN_MS || Math.abs(report.at - time()) > CLOCK_SKEW_MAX_MS) return;
+    if (!verify({ key: signer, digest: computeSigningDigest("nodeReport", chainId, content), signature }))
+      return this.#mute(from, "badSignature", "the signature of a report is not valid");
+    const frame = encodeGossip(message);
+    const lag = Math.max(0, this.#host.getChainHeight() - report.height);
+    const isTrue = lag === 0 || time() - report.at <= HEIGHT_FRESH_MS;
+    this.#held.delete(signer); // so that the order is that of arrival
+    this.#held.set(signer, { report, frame, heardAt: now(), lag: isTrue ? lag : undefined });
+    if (isProducer(signer)) this.#broadcast(frame, from, signer);
+    this.#evictOldest();
+  }
+
+  /** The newest report of each other node. */
+  get all(): ReadonlyMap<PeerKey, KnownReport> {
+    const now = this.#host.now();
+    return new Map(
+      [...this.#held].map(([key, { report, heardAt, lag }]) => [key, { report, ageMs: now - heardAt, lag }]),
+    );
+  }
+
+  /** The reports that are not stale. */
+  get current(): (readonly [PeerKey, NodeReport])[] {
+    return [...this.all].flatMap(([key, { report, ageMs }]) =>
+      ageMs < STALE_AFTER_MS ? [[key, report] as const] : [],
+    );
+  }
+
+  /** Why producers do not vote, as they say themselves. */
+  get notVoting(): ReadonlyMap<PeerKey, string> {
+    const reasons = new Map<PeerKey, string>();
+    const now = this.#host.now();
+    for (const [key, { report, heardAt }] of this.#held)
+      if (report.notVotingBecause !== undefined && now < heardAt + STALE_AFTER_MS)
+        reasons.set(key, report.notVotingBecause);
+    return reasons;
+  }
+
+  #mute(peer: PeerKey, what: FaultClass, detail: string): void {
+    this.#muted.add(peer);
+    this.#host.reportFault(peer, what, detail);
+  }
+
+  #broadcast(frame: GossipFrame, ...except: readonly PeerKey[]): void {
+    for (const peer of this.#peers) if (!except.includes(peer)) this.#host.send(peer, frame);
+  }
+
+  #listFollowerReports(): [PeerKey, StoredReport][] {
+    return [...this.#held].filter(([key]) => !this.#host.isProducer(key));
+  }
+
+  /** Forgets the nodes that were silent for longest, if there are too many. */
+  #evictOldest(): void {
+    if (this.#held.size <= FOLLOWER_REPORTS_MAX) return;
+    for (const [key] of this.#listFollowerReports().slice(0, -FOLLOWER_REPORTS_MAX)) this.#held.delete(key);
+  }
+
+  #expireOld(): void {
+    const now = this.#host.now();
+    for (const [key, { heardAt }] of this.#listFollowerReports())
+      if (now > heardAt + FOLLOWER_REPORT_TTL_MS) this.#held.delete(key);
+  }
+}
+
+/**
+ * Height of an irreversible block that producers have reported; 0 if none has.
+ * @param byzantine number of producers that may report a false height
+ */
+export function computeReportedHeight(
+  reports: ReadonlyMap<PeerKey, KnownReport>,
+  producers: readonly PeerKey[],
+  byzantine: number,
+): number {
+  const heights = producers.flatMap((key) => reports.get(key)?.report.height ?? []);
+  return heights.sort((a, b) => b - a)[byzantine] ?? 0;
+}

@@ -1,0 +1,67 @@
+/**
+ * A producer's new key inherits the follower revocations of its earlier keys, because the operator's file may be an old
+ * copy. It does not inherit their admissions, which a thief may have signed.
+ */
+import type { PeerKey } from "../../../base/key.ts";
+import { type FollowerDecision, DECISIONS_MAX, mergeDecisions } from "./followerList.ts";
+
+/** Number of former producers whose last lists a node keeps. */
+const FORMER_LISTS_MAX = 16;
+/** Size up to which a list takes inherited revocations. A rotation needs the rest for its decisions about keys. */
+const INHERITED_LIST_MAX = DECISIONS_MAX - 2;
+/** Distance by which the clock of a former key's machine may be ahead, ms. */
+export const CLOCK_AHEAD_MS = 86_400_000;
+
+/** The keys of each producer set of a chain, oldest first. */
+export type SetHistory = readonly (readonly PeerKey[])[];
+
+/** Lists the most recently removed producers. */
+export function listFormerProducers(history: SetHistory, current: ReadonlySet<PeerKey>): PeerKey[] {
+  return [...new Set(history.flat().reverse())].filter((key) => !current.has(key)).slice(0, FORMER_LISTS_MAX);
+}
+
+/** The keys that left the producers in the change by which a key first joined them. */
+export function listReplacedKeys(history: SetHistory, key: PeerKey): PeerKey[] {
+  const joined = history.findIndex((set) => set.includes(key));
+  return (history[joined - 1] ?? []).filter((each) => !history[joined]?.includes(each));
+}
+
+/**
+ * Lists the earlier keys that may belong to a key's operator: those that it replaced, or else recently removed
+ * producers.
+ */
+export function listPredecessors(history: SetHistory, key: PeerKey): PeerKey[] {
+  const replaced = listReplacedKeys(history, key);
+  const joined = history.findIndex((set) => set.includes(key));
+  return replaced.length > 0 ? replaced : listFormerProducers(history.slice(0, joined + 1), new Set(history[joined]));
+}
+
+/**
+ * Adds the revocations of earlier keys to a key's own decisions. A thief of such a key cannot use this to shut a follower out
+ * for good: a date in the future does not count, and no own decision has to make room.
+ * @param earlier the lists of the earlier keys
+ * @param time ms since the epoch
+ */
+export function withRevocations(
+  own: readonly FollowerDecision[],
+  earlier: readonly (readonly FollowerDecision[])[],
+  time: number,
+): FollowerDecision[] {
+  const all = new Map(own.map((each) => [each.key, each]));
+  const take = (revocation: FollowerDecision): void => {
+    const held = all.get(revocation.key);
+    if (revocation.at > Math.max(time + CLOCK_AHEAD_MS, (held?.at ?? 0) + 1)) return;
+    if (held === undefined ? all.size < INHERITED_LIST_MAX : revocation.at >= held.at)
+      all.set(revocation.key, revocation);
+  };
+  for (const list of earlier) {
+    for (const { key, name, at, admitted } of list) if (!admitted) take({ key, name, at, admitted });
+    // An admission that is older than every entry of a full list was revoked, because valid ones are renewed before
+    // eviction.
+    const oldestAt = list[DECISIONS_MAX - 1]?.at ?? 0;
+    for (const each of own)
+      if (each.admitted && each.at < oldestAt && !list.some(({ key }) => key === each.key))
+        take({ ...each, at: oldestAt, admitted: false });
+  }
+  return mergeDecisions([...all.values()], []);
+}

@@ -1,0 +1,205 @@
+/**
+ * Tells which producers are faulty (docs/design/network.md, "Silent producers"). Each producer announces its presence every
+ * three seconds. One from which no signed message comes for ten seconds is faulty until one comes; one that announced
+ * its stop is stopped, not faulty. A node without links cannot tell, and the time in which it was suspended does not
+ * count.
+ */
+import { encodeNotice } from "../../messages.ts";
+import type { Notice, NoticeKind } from "../../notice.ts";
+import type { Sync } from "../../sync/sync.ts";
+import type { Transport } from "../../../net/transport/types.ts";
+import type { PeerKey } from "../../../base/key.ts";
+import {
+  NOTICE_SKEW_MAX_MS,
+  PRESENCE_INTERVAL_MS,
+  SILENT_AFTER_MS,
+  START_NOTICE_WINDOW_MS,
+  SILENCE_CHECK_INTERVAL_MS,
+} from "../constants.ts";
+import type { Core } from "../core.ts";
+import type { ProducerState } from "../types.ts";
+
+interface MonitoredProducer {
+  /** Time of the producer's last signed message, ms. */
+  heardAt: number;
+  /** Timestamp in the producer's newest notice. An older notice is a replay. */
+  announcedAt: number;
+  state: ProducerState["state"];
+  /** Time at which the state began, ms. */
+  since: number;
+  /** Misbehaviour that evidence proves. It is never forgotten. */
+  evidence: string | undefined;
+}
+
+export class ProducerMonitor {
+  readonly #core: Core;
+  readonly #transport: Transport;
+  readonly #sync: Sync;
+  readonly #watched = new Map<PeerKey, MonitoredProducer>();
+  readonly #startedAt: number;
+  #announces = false;
+  #lookedAt: number;
+  #presenceAt: number;
+  #startingAt = Number.NEGATIVE_INFINITY;
+  #lastAt = 0;
+  #isStopping = false;
+
+  constructor(core: Core, transport: Transport, sync: Sync) {
+    this.#core = core;
+    this.#transport = transport;
+    this.#sync = sync;
+    const now = core.now();
+    this.#startedAt = this.#lookedAt = now;
+    this.#presenceAt = now + PRESENCE_INTERVAL_MS;
+    this.onProducersChanged();
+  }
+
+  /** Updates the monitored producers. A new one gets a full timeout before it counts as silent. */
+  onProducersChanged(): void {
+    const { start, ledger } = this.#core;
+    const { self } = start;
+    const now = this.#core.now();
+    const producers = new Set(ledger.head.setsAfter.members);
+    // This node has just become a producer, and says so at once.
+    if (producers.has(self) && !this.#announces && now > this.#startedAt) this.#presenceAt = now;
+    this.#announces = producers.has(self);
+    producers.delete(self);
+    for (const key of this.#watched.keys()) if (!producers.has(key)) this.#watched.delete(key);
+    for (const key of producers) {
+      if (this.#watched.has(key)) continue;
+      this.#watched.set(key, { heardAt: now, announcedAt: 0, state: "active", since: now, evidence: undefined });
+    }
+  }
+
+  get deadline(): number {
+    return this.#watched.size === 0 ? Number.POSITIVE_INFINITY : this.#lookedAt + SILENCE_CHECK_INTERVAL_MS;
+  }
+
+  /** States of all other producers. */
+  listStates(): ProducerState[] {
+    const aheadMs = this.#core.commonTime.now - this.#core.now();
+    return [...this.#watched].map(([key, { state, since, heardAt, evidence }]) => ({
+      key,
+      state,
+      since: since + aheadMs,
+      heardAt: heardAt + aheadMs,
+      ...(state === "faulty" && { because: evidence ?? "silent" }),
+    }));
+  }
+
+  /** Schedules a presence notice after a new link. A producer that has just started announces its start at once. */
+  onPeerUp(): void {
+    const now = this.#core.now();
+    this.#presenceAt = now;
+    if (!this.#announces || this.#isStopping || now > this.#startedAt + START_NOTICE_WINDOW_MS) return;
+    if (now < this.#startingAt + SILENCE_CHECK_INTERVAL_MS) return;
+    this.#startingAt = now;
+    this.#announce("nodeStarting");
+  }
+
+  tick(): void {
+    const now = this.#core.now();
+    const sleptMs = now - this.#lookedAt;
+    if (sleptMs < SILENCE_CHECK_INTERVAL_MS) return;
+    this.#lookedAt = now;
+    const isBlind = sleptMs > 2 * SILENCE_CHECK_INTERVAL_MS || this.#sync.getConnections().size === 0;
+    for (const [key, watched] of this.#watched) {
+      if (watched.state !== "active") continue;
+      if (isBlind) watched.heardAt = now;
+      else if (now >= watched.heardAt + SILENT_AFTER_MS) this.#markFaulty(key, watched, undefined);
+    }
+    if (!this.#announces || this.#isStopping || now < this.#presenceAt) return;
+    this.#presenceAt = now + PRESENCE_INTERVAL_MS;
+    this.#announce("nodePresence");
+  }
+
+  /** Notes a signed message that came over its signer's own link. */
+  onSignedMessage(signer: PeerKey): void {
+    const watched = this.#watched.get(signer);
+    // A producer that announced its stop may still have messages on the way.
+    if (watched === undefined || watched.state === "stopped") return;
+    watched.heardAt = this.#core.now();
+    this.#markActive(signer, watched);
+  }
+
+  /**
+   * True if the notice is newer than the last one and its time is close to this node's clock. Others may be replays.
+   */
+  isNewNotice({ signer, at }: Notice): boolean {
+    const announcedAt = this.#watched.get(signer)?.announcedAt;
+    if (announcedAt === undefined) return false;
+    if (this.#core.commonTime.agreed === undefined) return at > announcedAt;
+    const time = this.#core.commonTime.now;
+    if (Math.abs(at - time) > NOTICE_SKEW_MAX_MS) return false;
+    // A notice that was taken before the common time was known may have a time far ahead.
+    return at > announcedAt || announcedAt > time + NOTICE_SKEW_MAX_MS;
+  }
+
+  /** Applies a verified notice. @returns whether it was new */
+  onNotice(notice: Notice): boolean {
+    if (!this.isNewNotice(notice)) return false;
+    const { kind, signer, at } = notice;
+    const watched = this.#watched.get(signer) as MonitoredProducer;
+    watched.announcedAt = at;
+    watched.heardAt = this.#core.now();
+    if (kind !== "nodeStopping") {
+      this.#markActive(signer, watched);
+      if (kind === "nodeStarting") this.#core.effects.add({ kind: "redial", peer: signer });
+    } else if (watched.state !== "stopped" && watched.evidence === undefined) {
+      this.#setState(watched, "stopped");
+      this.#core.effects.log("info", "consensus", "a producer stops", { producer: signer });
+    }
+    return true;
+  }
+
+  /** Marks a producer as faulty until this process ends, because there is evidence against it. */
+  markByzantine(producer: PeerKey, what: string): void {
+    const watched = this.#watched.get(producer);
+    if (watched === undefined || watched.evidence !== undefined) return;
+    this.#markFaulty(producer, watched, what);
+  }
+
+  /** Announces that this node is about to stop. */
+  announceStop(): void {
+    if (!this.#announces || this.#isStopping) return;
+    this.#announce("nodeStopping");
+    this.#isStopping = true;
+  }
+
+  #announce(kind: NoticeKind): void {
+    const { start, commonTime } = this.#core;
+    const time = commonTime.now;
+    // Peers drop a notice that is dated far ahead, so the next notice need not be later than that one.
+    const isBelieved = this.#lastAt <= time + NOTICE_SKEW_MAX_MS;
+    this.#lastAt = isBelieved ? Math.max(this.#lastAt + 1, time) : time;
+    const notice = { kind, signer: start.self, at: this.#lastAt, clock: commonTime.reading };
+    this.#transport.broadcast("urgent", encodeNotice(start.genesis.chainId, notice, start.sign));
+  }
+
+  #markFaulty(producer: PeerKey, watched: MonitoredProducer, evidence: string | undefined): void {
+    watched.evidence = evidence;
+    this.#setState(watched, "faulty");
+    const silentMs = Math.round(this.#core.now() - watched.heardAt);
+    this.#core.effects.log("warn", "consensus", "a producer is faulty", {
+      producer,
+      because: evidence ?? "silent",
+      silentMs,
+    });
+  }
+
+  #markActive(producer: PeerKey, watched: MonitoredProducer): void {
+    if (watched.state === "active" || watched.evidence !== undefined) return;
+    const { state, since } = watched;
+    this.#setState(watched, "active");
+    this.#core.effects.log("info", "consensus", "a producer is back", {
+      producer,
+      was: state,
+      forMs: Math.round(this.#core.now() - since),
+    });
+  }
+
+  #setState(watched: MonitoredProducer, state: MonitoredProducer["state"]): void {
+    watched.state = state;
+    watched.since = this.#core.now();
+  }
+}

@@ -1,0 +1,137 @@
+/**
+ * Under BFT a leader may be dead or may censor, and only producers that know of work replace it. So a node whose transactions
+ * wait tells all producers: soon if no block comes, and every view timeout otherwise (docs/design/protocol.md, section 4,
+ * "Transactions").
+ *
+ * One transaction is enough for that, and a batch after each block would fill a slow link. Only a follower's overdue
+ * transactions go as a batch, and also to the followers next to it, because its routes may lead through a Byzantine node.
+ */
+import { listBlockAndChildVoters } from "../../../chain/producers/producerSets.ts";
+import { HOPS_MAX } from "../../../net/transport/constants.ts";
+import type { Transport } from "../../../net/transport/types.ts";
+import { REBROADCAST_DELAY_SHARE } from "../../bft/turn.ts";
+import { FORWARD_MAX_BYTES } from "../../constants.ts";
+import type { Engine } from "../../engine.ts";
+import type { PoolEntry } from "../../mempool/mempool.ts";
+import { ANONYMOUS_PAYER } from "../../mempool/fairScheduler.ts";
+import type { Sync } from "../../sync/sync.ts";
+import type { CatchUp } from "../catchUp/catchUp.ts";
+import type { Core } from "../core.ts";
+import { encodeForward } from "./vouchers.ts";
+import { chooseRelaySource, NO_SOURCE } from "../peers/payers.ts";
+
+/** Size above which a rebroadcast of transactions is repeated only once they are overdue. */
+const LARGE_BATCH_BYTES = FORWARD_MAX_BYTES / 16;
+
+export class TransactionRebroadcast {
+  readonly #core: Core;
+  readonly #transport: Transport;
+  readonly #sync: Sync;
+  readonly #catchUp: CatchUp;
+  readonly #engine: () => Engine;
+  /** Time since which transactions wait and no block has come, ms; undefined while none waits. */
+  #silentSince: number | undefined;
+  #headId = "";
+  /** Times of the next rebroadcast because no block has come, and of the next one for overdue transactions, ms. */
+  #stallRebroadcastAt = Number.POSITIVE_INFINITY;
+  #overdueAt = Number.POSITIVE_INFINITY;
+  #wasLarge = false;
+
+  constructor(core: Core, transport: Transport, sync: Sync, catchUp: CatchUp, engine: () => Engine) {
+    this.#core = core;
+    this.#transport = transport;
+    this.#sync = sync;
+    this.#catchUp = catchUp;
+    this.#engine = engine;
+  }
+
+  get deadline(): number {
+    return Math.min(this.#stallRebroadcastAt, this.#overdueAt);
+  }
+
+  /** Rebroadcasts waiting transactions if that is due. Called at the end of every step. */
+  onStepEnd(): void {
+    const { ledger, mempool } = this.#core;
+    const { head } = ledger;
+    const networkMs = this.#engine().bft?.networkMs;
+    // A node that is far behind cannot tell whether its transactions wait, and its requests for blocks would wait behind them.
+    if (networkMs === undefined || this.#catchUp.pullsOldBlocks || !mempool.hasWork(head.block.header.time)) {
+      this.#silentSince = undefined;
+      this.#wasLarge = false;
+      this.#stallRebroadcastAt = this.#overdueAt = Number.POSITIVE_INFINITY;
+      return;
+    }
+    const now = this.#core.now();
+    if (this.#silentSince === undefined || head.id !== this.#headId) {
+      this.#headId = head.id;
+      this.#silentSince = now;
+      this.#stallRebroadcastAt = now + REBROADCAST_DELAY_SHARE * networkMs;
+      this.#overdueAt = Math.min(this.#overdueAt, now + networkMs);
+    }
+    if (now < this.deadline) return;
+    const isOverdue = now >= this.#overdueAt;
+    const isSilent = now >= this.#stallRebroadcastAt;
+    if (isOverdue) this.#overdueAt = now + networkMs;
+    // The interval doubles, until the periodic rebroadcast of overdue transactions takes over.
+    const silentMs = now - this.#silentSince;
+    if (isSilent) this.#stallRebroadcastAt = 2 * silentMs < networkMs ? now + silentMs : Number.POSITIVE_INFINITY;
+    if (isOverdue || !this.#wasLarge) this.#rebroadcast(isSilent ? now : now - networkMs, isOverdue);
+  }
+
+  /** Sends transactions that had arrived by a certain time, ms. */
+  #rebroadcast(arrivedBy: number, isOverdue: boolean): void {
+    const { ledger, mempool, start } = this.#core;
+    const producers = listBlockAndChildVoters(ledger.head);
+    const isProducer = producers.includes(start.self);
+    const isBatch = isOverdue && !isProducer;
+    const due = (isOwn: boolean): Batch | undefined =>
+      buildBatch(
+        this.#core,
+        mempool.listWaiting(ledger.head.block.header.time, isOwn),
+        arrivedBy,
+        isBatch ? FORWARD_MAX_BYTES : 0,
+      );
+    const [own, relayed] = [due(true), due(false)];
+    this.#wasLarge = (own?.payload.length ?? 0) + (relayed?.payload.length ?? 0) > LARGE_BATCH_BYTES;
+    for (const batch of isProducer ? [own ?? relayed] : [own, relayed]) {
+      if (batch === undefined) continue;
+      const { payload, source = start.self } = batch;
+      const followers = isBatch
+        ? [...this.#sync.getConnections().keys()].filter((key) => !producers.includes(key))
+        : [];
+      const all = [...producers, ...followers];
+      this.#transport.forward({ source, payload, onward: all.filter((key) => key !== source), ttl: HOPS_MAX }, "bulk");
+      // The source gets an anonymous copy: it may have lost the transactions in a crash, and drops frames in its own
+      // name.
+      if (all.includes(source))
+        this.#transport.forward({ source: NO_SOURCE, payload, onward: [source], ttl: HOPS_MAX }, "bulk");
+    }
+  }
+}
+
+interface Batch {
+  readonly payload: Uint8Array;
+  /** The node in whose name the transactions go, so that this node's member does not pay for others; undefined: this node. */
+  readonly source: string | undefined;
+}
+
+/** The first entries that had arrived by a certain time: as many as fit `maxBytes`, and at least one. */
+function buildBatch(core: Core, entries: Iterable<PoolEntry>, arrivedBy: number, maxBytes: number): Batch | undefined {
+  const batch: PoolEntry[] = [];
+  let bytes = 0;
+  for (const entry of entries) {
+    if (entry.arrivedAt > arrivedBy) continue;
+    bytes += entry.bytes.length;
+    if (batch.length > 0 && bytes > maxBytes) break;
+    batch.push(entry);
+  }
+  const [first] = batch;
+  if (first === undefined) return undefined;
+  // Another member can admit this member's follower, too, and send transactions in its name.
+  const isProven = batch.every(
+    ({ source = "", payer }) =>
+      source === first.source && payer !== ANONYMOUS_PAYER && chooseRelaySource(core, source, payer) === source,
+  );
+  const source = first.source === undefined || isProven ? first.source : NO_SOURCE;
+  return { source, payload: encodeForward(core, batch) };
+}

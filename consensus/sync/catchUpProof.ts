@@ -1,0 +1,224 @@
+/**
+ * Proof of the newest block for a node that is far behind (docs/design/protocol.md, section 3, "Far behind"). The node does
+ * not know the current producers, so their certificate alone proves nothing to it. The proof therefore contains one
+ * certificate for each change of the producers. Each is signed by producers that are known at that point, and names the
+ * next ones. The last certificate is the newest. A long proof comes in pages, each of which continues the one before.
+ */
+import { bytes, type Decoded, message, nested, optional, repeated, uint } from "../../base/codec.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import {
+  type Configuration,
+  CONFIGURATION_MAX_BYTES,
+  decodeConfiguration,
+  encodeConfiguration,
+} from "../../chain/producers/configuration.ts";
+import { getWindowExtensionMs } from "../../chain/producers/clauses.ts";
+import { SNAPSHOT_CHANGES_MAX } from "../../chain/snapshot.ts";
+import {
+  type Certificate,
+  CERTIFICATE_MAX_BYTES,
+  type CertificateDecoder,
+  type CertificateError,
+} from "../certificate.ts";
+import type { KnownCertificate } from "../finality.ts";
+import { applyHandover, checkHandoverStep, type KnownSigners } from "../proofs/nextSigners.ts";
+import type { Anchor } from "./bulk/range.ts";
+import type { ProducerSetEnd, ChainSummary } from "./chainComparison.ts";
+
+/** Maximum number of certificates in one page. For most of them, the answering node must read a block from its disk. */
+export const PROOF_STEPS_MAX = 16;
+
+/** Maximum size of an encoded page, the same as for a range. Three steps with the largest producer sets fit. */
+export const PROOF_MAX_BYTES = 512 * 1024;
+
+/** Size of a proof up to which the producers' keys are retained. Only messages to the operator need them. */
+const RETAIN_KEYS_MAX_BYTES = 2 * 1024 * 1024;
+
+/** Distance between two checkpoints, in changes or in bytes. Twice as much and two pages fit into a snapshot's offer. */
+const CHECKPOINT_CHANGES = 96;
+const CHECKPOINT_BYTES = 384 * 1024;
+
+/** Maximum size of the tags and lengths of one step. */
+const STEP_FRAME_BYTES = 16;
+
+export const proofRequestMessage = message("ProofRequest", {
+  /** Height of the irreversible block of the node that asks. */
+  above: uint(1),
+});
+
+export const proofStepMessage = message("ProofStep", {
+  certificate: bytes(1, CERTIFICATE_MAX_BYTES),
+  /** The next producer set, encoded, if the certified header names it. */
+  producers: optional(bytes(2, CONFIGURATION_MAX_BYTES)),
+});
+export type ProofStep = Decoded<typeof proofStepMessage>;
+
+export const proofResponseMessage = message("ProofResponse", {
+  /** The proof's certificates, by ascending height. */
+  steps: repeated(nested(1, proofStepMessage), PROOF_STEPS_MAX),
+});
+
+/** A certificate that this node has, with the next producer set at its block. */
+export interface StoredProof {
+  /** Height of the certified block. */
+  readonly height: number;
+  readonly certificate: Uint8Array;
+  readonly producers: Configuration | undefined;
+}
+
+/**
+ * Proves blocks above a height, up to the newest certificate or the limits of a proof.
+ * @param changeProving finds the first change of the producers whose end proves a block above a height
+ */
+export function buildCatchUpProof(
+  above: number,
+  changeProving: (height: number) => StoredProof | undefined,
+  newest: StoredProof | undefined,
+  maxSteps = PROOF_STEPS_MAX,
+): ProofStep[] {
+  const steps: ProofStep[] = [];
+  let room = PROOF_MAX_BYTES;
+  for (let height = above; steps.length < maxSteps;) {
+    const held = changeProving(height) ?? newest;
+    if (held === undefined || held.height <= height) break;
+    const step = { certificate: held.certificate, producers: held.producers && encodeConfiguration(held.producers) };
+    room -= computeStepBytes(step);
+    if (room < 0) break;
+    steps.push(step);
+    height = held.height;
+  }
+  return steps;
+}
+
+/** Producers that vote after the changes in a proof. */
+export interface ProvenProducers {
+  readonly known: KnownSigners;
+  /** Blocks at which the earlier producer sets have ended. */
+  readonly ends: readonly ProducerSetEnd[];
+  /** Certificates of the proof, lowest first. Their signatures are not checked. */
+  readonly certificates: readonly Certificate[];
+}
+
+/** A chain that a neighbour has proven, with the certificate of its newest block. */
+export interface ProvenChain extends ChainSummary {
+  readonly newest: KnownCertificate;
+  /** Present if the proof stops at the end of a producer set, so that another page can continue it. */
+  readonly continuation?: Checkpoint;
+  /** The last two checkpoints of a long proof, the newer one first. Offers of snapshots begin at the older one. */
+  readonly checkpoints?: readonly Checkpoint[];
+}
+
+/** The end of a page, from which a proof can go on. */
+export interface Checkpoint {
+  readonly height: number;
+  readonly known: KnownSigners;
+  /** Number of changes and size of the pages so far. */
+  readonly changes: number;
+  readonly bytes: number;
+}
+
+/** Whether the certificate of an anchor is here. */
+export function isCertificate(anchor: Anchor): anchor is KnownCertificate {
+  return "bytes" in anchor;
+}
+
+export interface DecodedProof {
+  readonly chain: ProvenChain;
+  /** Certificates of the proof, lowest first. Their signatures are not checked. */
+  readonly certificates: readonly Certificate[];
+}
+
+/**
+ * Checks a page of a proof except for its signatures.
+ * @param before the chain that the same neighbour has proven last. If that awaits a page, no other page counts: a repeated
+ * one could pass for a first page where the chain has returned to an earlier set.
+ */
+export function decodeCatchUpProof(
+  steps: readonly ProofStep[],
+  known: KnownSigners,
+  decoderOf: CertificateDecoder,
+  before?: ProvenChain,
+): Result<DecodedProof, CertificateError> {
+  const from = before?.ends.length === 0 ? undefined : before?.continuation;
+  const page = proveProducers(steps, from?.known ?? known, decoderOf);
+  return page.ok ? addPage(steps, page.value, from && before) : page;
+}
+
+function addPage(
+  steps: readonly ProofStep[],
+  page: ProvenProducers,
+  before?: ProvenChain,
+): Result<DecodedProof, CertificateError> {
+  const { certificates, known } = page;
+  const last = certificates.at(-1);
+  if (last === undefined) return failInvalid("no certificate");
+  const { height, id, header, bytes: certificate } = last;
+  // The certificate is copied, because a subarray would keep the whole message in memory.
+  const { view, historyRoot, configuration } = header;
+  const newest = { height, id, view, historyRoot, configuration, bytes: certificate.slice() };
+  const size = steps.reduce((sum, step) => sum + computeStepBytes(step), before?.continuation?.bytes ?? 0);
+  const ends = (before?.ends ?? []).concat(size > RETAIN_KEYS_MAX_BYTES ? page.ends.map(dropKeys) : page.ends);
+  const reached = { height, known, changes: (before?.continuation?.changes ?? 0) + page.ends.length, bytes: size };
+  // A proof ends at the most changes that a snapshot can hold, since former producers can sign any number. Blocks are
+  // fetched up to there first.
+  const mayContinue = ends.at(-1)?.id === id && ends.length <= SNAPSHOT_CHANGES_MAX;
+  const { checkpoints = [] } = before ?? {};
+  const chain = mayContinue
+    ? { ends, newest, continuation: reached, checkpoints: addCheckpoint(checkpoints, reached) }
+    : { ends, newest, checkpoints };
+  return ok({ chain, certificates });
+}
+
+function dropKeys({ height, id, of, next, keptLongerMs: ms, isJoint }: ProducerSetEnd): ProducerSetEnd {
+  return { height, id, of, next: { hash: next.hash }, keptLongerMs: ms, isJoint };
+}
+
+function addCheckpoint(checkpoints: readonly Checkpoint[], reached: Checkpoint): readonly Checkpoint[] {
+  const [last = { changes: 0, bytes: 0 }] = checkpoints;
+  const isDue = reached.changes >= last.changes + CHECKPOINT_CHANGES || reached.bytes >= last.bytes + CHECKPOINT_BYTES;
+  return isDue ? [reached, ...checkpoints.slice(0, 1)] : checkpoints;
+}
+
+function computeStepBytes({ certificate, producers }: ProofStep): number {
+  return STEP_FRAME_BYTES + certificate.length + (producers?.length ?? 0);
+}
+
+/**
+ * Follows the changes of the producers through the certificates of a proof.
+ * @param first producers that this node knows from its own chain, or from earlier pages
+ */
+export function proveProducers(
+  steps: readonly ProofStep[],
+  first: KnownSigners,
+  decoderOf: CertificateDecoder,
+): Result<ProvenProducers, CertificateError> {
+  let known = first;
+  const certificates: Certificate[] = [];
+  const ends: ProducerSetEnd[] = [];
+  for (const step of steps) {
+    const next = step.producers && decodeConfiguration(step.producers);
+    if (step.producers !== undefined && next === undefined) return failInvalid("producers that are not a set");
+    const checked = checkHandoverStep(known, step.certificate, next, decoderOf);
+    if (!checked.ok) return checked;
+    const { certificate, handover } = checked.value;
+    const { height, id, claims } = certificate;
+    if (height <= (certificates.at(-1)?.height ?? -1)) return failInvalid("blocks that do not ascend");
+    certificates.push(certificate);
+    if (handover === undefined) continue;
+    ends.push({
+      height,
+      id,
+      of: handover.old.hash,
+      next: handover.next,
+      keptLongerMs: getWindowExtensionMs(handover.next),
+      isJoint: handover.isJoint,
+      signers: claims.map(({ key }) => key),
+    });
+    known = applyHandover(handover);
+  }
+  return ok({ known, ends, certificates });
+}
+
+function failInvalid(detail: string): Result<never, CertificateError> {
+  return err({ code: "CERTIFICATE_INVALID", detail });
+}

@@ -1,0 +1,558 @@
+/**
+ * Sync with one peer by hellos and blocks (docs/design/protocol.md, section 3). It finds the nearest common ancestor of both
+ * chains, streams the better chain to the side that lacks it, and then pushes new blocks. "Mine" belongs to this node,
+ * "theirs" to the peer.
+ *
+ * Which side streams is decided only by a matched pair of hellos: my newest one, and one of theirs that echoes it [H1].
+ * What is sent depends on the blocks that the peer is known to have [H3], so fork switches need no special case.
+ *
+ * Over a backup link blocks are only announced, not streamed. If no other link delivers an announced block, it is
+ * requested by a graft, which makes the link active (as in Plumtree, "Epidemic Broadcast Trees").
+ */
+import { invariant } from "../../../base/invariant.ts";
+import { type BlockRef, compareRanks, compareRefs, toBlockRef } from "../../../chain/block/header.ts";
+import type { Hello } from "../../messages.ts";
+import type { BestChain, RawBlock } from "../bestChain.ts";
+import { AnnouncedBlocks } from "./announcedBlocks.ts";
+import {
+  ANNOUNCED_BLOCKS_MAX,
+  IDLE_HELLO_MS,
+  PUSH_BLOCKS_MAX,
+  SEARCH_STALL_MS,
+  SEND_BUDGET_BYTES,
+  UNCOMMITTED_VIEWS_MAX,
+} from "../constants.ts";
+import { type Interval, isExact, findForkInterval, type LocatorEntry, makeLocator, narrowLocator } from "./locator.ts";
+import { PeerKnowledge } from "./peerKnowledge.ts";
+
+export type SyncPhase =
+  /** No matched pair of hellos yet. */
+  | "start"
+  /** The peer's chain is better. The peer streams, and this node waits. */
+  | "initLow"
+  /** This node's chain is better. The search for the common ancestor continues. */
+  | "initHigh"
+  /** This node streams the blocks that the peer lacks, or the peer pulls them. */
+  | "syncing"
+  /** The peer lacks nothing, or gets it over other links. New blocks are pushed or announced. */
+  | "idle";
+
+/** The complete state of a connection, for tests. */
+export interface ConnectionState {
+  readonly phase: SyncPhase;
+  /** Newest hellos of both sides. */
+  readonly mine: Hello | undefined;
+  readonly theirs: Hello | undefined;
+  readonly lastSent: BlockRef | undefined;
+  readonly lastReceived: BlockRef | undefined;
+  /** Newest block that this node announced, and newest one that the peer announced. */
+  readonly announced: string | undefined;
+  readonly theirAnnounced: BlockRef | undefined;
+  /** A block that the peer has announced and this node still lacks. */
+  readonly missing: BlockRef | undefined;
+  /** Blocks that the peer is known to have: the irreversible chain up to a height, and some blocks above it. */
+  readonly sharedHeight: number | undefined;
+  readonly tips: readonly BlockRef[];
+  readonly budgetBytes: number;
+  readonly hasMore: boolean;
+  readonly isPulled: boolean;
+  readonly progressAt: number;
+}
+
+/** What a connection sends, and what it asks of the node. */
+export interface ConnectionOutput {
+  sendHello(hello: Hello): void;
+  /**
+   * @returns number of bytes sent; undefined if the block's signature is damaged on this disk, so that no peer would
+   * accept it
+   */
+  sendBlock(block: RawBlock, requested: boolean): number | undefined;
+  announce(block: BlockRef): void;
+  /** Returns the certificate that this node's hellos carry. */
+  getNewestCertificate(): Uint8Array | undefined;
+  /** Whether blocks are streamed over this link. Otherwise they are announced. */
+  isActive(): boolean;
+  /** Whether a block is in the ledger or on its way there. */
+  isKnown(id: string): boolean;
+  /** Whether this node would drop the stream of a peer that has more irreversible blocks. */
+  refusesStream?(): boolean;
+  /** Reports that both sides have different irreversible blocks at one height. */
+  onFinalityConflict(height: number, theirs: string, mine: string): void;
+}
+
+export class SyncConnection {
+  readonly #chain: BestChain;
+  readonly #out: ConnectionOutput;
+  #phase: SyncPhase = "start";
+  #mine: Hello | undefined;
+  #theirs: Hello | undefined;
+  #peerView = 0;
+  #lastSent: BlockRef | undefined;
+  #lastReceived: BlockRef | undefined;
+  /** The last block that this node announced. */
+  #lastAnnounced: string | undefined;
+  /** The block for which the peer has last voted. */
+  #peerVotedBlock: BlockRef | undefined;
+  readonly #awaited: AnnouncedBlocks;
+  readonly #known: PeerKnowledge;
+  /** Ids of blocks that the peer has requested, and that wait for the budget. */
+  readonly #pendingRequests = new Set<string>();
+  #budgetBytes = SEND_BUDGET_BYTES;
+  #hasMore = false;
+  /** Whether the peer is so far behind that it pulls ranges, so that nothing is streamed to it. */
+  #isPeerPulling = false;
+  /** Whether this node's last hello was far behind the peer, which then streams nothing until a newer hello. */
+  #isPulling = false;
+  /**
+   * Whether this node withholds the echo of the peer's newest hello, so that the peer starts no stream that would be
+   * dropped.
+   */
+  #withholdsEcho = false;
+  #progressAt: number;
+
+  constructor(chain: BestChain, out: ConnectionOutput, now: number) {
+    this.#chain = chain;
+    this.#known = new PeerKnowledge(chain);
+    this.#out = out;
+    this.#progressAt = now;
+    this.#awaited = new AnnouncedBlocks((block) => this.#lacksBlock(block));
+  }
+
+  get phase(): SyncPhase {
+    return this.#phase;
+  }
+  get state(): ConnectionState {
+    return {
+      phase: this.#phase,
+      mine: this.#mine,
+      theirs: this.#theirs,
+      lastSent: this.#lastSent,
+      lastReceived: this.#lastReceived,
+      announced: this.#lastAnnounced,
+      theirAnnounced: this.#awaited.newest,
+      missing: this.#awaited.missing,
+      sharedHeight: this.#known.sharedHeight,
+      tips: this.#known.tips,
+      budgetBytes: this.#budgetBytes,
+      hasMore: this.#hasMore,
+      isPulled: this.#isPeerPulling,
+      progressAt: this.#progressAt,
+    };
+  }
+  /** Height up to which the peer has blocks, as far as known; undefined before its first hello. */
+  get peerHeight(): number | undefined {
+    const certified = this.#theirs?.certified;
+    return certified && Math.max(certified.height, this.peerHead?.height ?? 0);
+  }
+  /** Head of the best chain that the peer is known to have. */
+  get peerHead(): BlockRef | undefined {
+    return [this.#getPeerHead(), this.#lastSent, this.#peerVotedBlock].reduce(getGreaterRef, undefined);
+  }
+  /** Highest view of a head that the peer's hellos have named. Blocks that were sent to it may not have arrived. */
+  get peerView(): number {
+    return this.#peerView;
+  }
+  /** The last block of the peer's stream, whether it was taken or dropped. */
+  get lastReceived(): BlockRef | undefined {
+    return this.#lastReceived;
+  }
+  /** Certified block in the peer's last hello. */
+  get peerCertified(): BlockRef | undefined {
+    return this.#theirs?.certified;
+  }
+  /** Height up to which the peer's last hello shows its chain to be irreversible. */
+  get peerIrreversible(): number {
+    return this.#theirs === undefined ? 0 : this.#chain.getPeerIrreversible(this.#theirs);
+  }
+  /** Whether the peer's chain is so far ahead that this node pulls it in ranges. */
+  get isFarAhead(): boolean {
+    const certified = this.#theirs?.certified;
+    return this.#phase === "initLow" && certified !== undefined && this.#chain.isFarAhead(certified);
+  }
+  get deadline(): number {
+    // During a pull, no streamed block is expected.
+    return this.isFarAhead ? this.#getStallDeadline() : Math.min(this.#getStallDeadline(), this.#awaited.deadline);
+  }
+
+  #getStallDeadline(): number {
+    return this.#progressAt + (this.#isSteady() ? IDLE_HELLO_MS : SEARCH_STALL_MS);
+  }
+
+  #isSteady(): boolean {
+    return this.#phase === "idle" || this.#phase === "syncing";
+  }
+
+  open(): void {
+    this.#sendHello();
+  }
+
+  /** Sends a new hello after a time without progress. @returns a block that the peer should have sent by now */
+  tick(now: number): BlockRef | undefined {
+    if (now < this.#getStallDeadline()) return undefined;
+    this.#progressAt = now;
+    this.#sendHello();
+    // No block is requested while the echo is withheld. This node would drop it, and it would delay the ranges on that
+    // link.
+    return this.#phase === "initLow" && !this.isFarAhead && !this.#withholdsEcho ? this.#getPeerHead() : undefined;
+  }
+
+  /**
+   * Sends a new hello after range sync, so that the peer streams the remaining blocks and shows its certificate.
+   * @returns the last streamed block if this node dropped it, because the peer does not stream it again
+   */
+  onPullFinished(now: number): BlockRef | undefined {
+    const last = this.#lastReceived;
+    const dropped = last !== undefined && this.#lacksBlock(last) ? last : undefined;
+    if ((this.#phase !== "initLow" && dropped === undefined) || this.#withholdsEcho) return undefined;
+    this.#progressAt = now;
+    this.#sendHello();
+    return dropped;
+  }
+
+  /** Sends the echo that was withheld, as soon as this node takes streamed blocks. */
+  openStream(now: number): void {
+    if (!this.#withholdsEcho || this.#out.refusesStream?.() === true) return;
+    this.#withholdsEcho = false;
+    this.#progressAt = now;
+    this.#sendHello();
+  }
+
+  /** Handles a hello whose certificate was already verified and applied [H2]. */
+  onHello(hello: Hello, now: number): void {
+    const before = this.#theirs;
+    if (before !== undefined && hello.seq < before.seq) return;
+    const conflicting = this.#chain.findConflictingId(hello);
+    if (conflicting !== undefined)
+      return this.#out.onFinalityConflict(hello.certified.height, hello.certified.id, conflicting);
+    this.#refreshPeerKnowledge();
+    this.#theirs = hello;
+    this.#peerView = Math.max(this.#peerView, hello.head.view);
+    this.#progressAt = now;
+    if (before === undefined || hello.seq > before.seq) {
+      // Only `openStream` releases a withheld echo, because this step may still start a range sync.
+      const wantsNoStream = this.#withholdsEcho || this.#out.refusesStream?.() === true;
+      this.#withholdsEcho = this.#chain.hasMoreIrreversible(hello) && wantsNoStream;
+      this.#answerHello(hello, before);
+    }
+    if (hello.echo === this.#mine?.seq) this.#choosePhase(this.#mine, hello);
+  }
+
+  /** Reports a streamed block. The peer has it and all its ancestors. */
+  onBlock(block: BlockRef, now: number): void {
+    this.#refreshPeerKnowledge();
+    this.#lastReceived = toBlockRef(block);
+    this.#progressAt = now;
+  }
+
+  /** Reports the late acceptance of a block that the peer sent earlier. Its stream may have continued since. */
+  onLateAccept(block: BlockRef, now: number): void {
+    this.#refreshPeerKnowledge();
+    this.#known.addBlock(block);
+    this.#lastReceived = getGreaterRef(this.#lastReceived, toBlockRef(block));
+    this.#progressAt = now;
+  }
+
+  /** Reports a block announcement. The peer has the block and its ancestors, and streams them after a graft. */
+  onAnnouncement(block: BlockRef, now: number): void {
+    this.#refreshPeerKnowledge();
+    this.#awaited.onAnnouncement(toBlockRef(block), now);
+    if (this.#isSteady()) this.#progressAt = now;
+  }
+
+  /** Reports the peer's vote for a block. The peer has the block and its ancestors. */
+  onVote(block: BlockRef): void {
+    if (block.id === this.#peerVotedBlock?.id) return;
+    if (this.#peerVotedBlock !== undefined) this.#known.addBlock(this.#peerVotedBlock);
+    this.#peerVotedBlock = toBlockRef(block);
+  }
+
+  /** The announced block that is overdue here, so that some peer must be asked for it. */
+  findOverdue(now: number): BlockRef | undefined {
+    return this.isFarAhead ? undefined : this.#awaited.findOverdue(now);
+  }
+
+  /** Reports that the overdue block was requested, from this peer by a graft, or from another one. */
+  onOverdueRequested(now: number, here: boolean): void {
+    this.#awaited.onRequested(now, here);
+  }
+  /** Number of requests to this peer for the overdue block. */
+  get requestCount(): number {
+    return this.#awaited.requestCount;
+  }
+
+  /** Reports that this node's head has moved. */
+  onHeadMoved(now: number): void {
+    this.#awaited.updateMissing(now);
+    // While this node searches or waits, progress with other peers does not count as progress with this one.
+    if (this.#isSteady()) this.#progressAt = now;
+    if (this.#mine === undefined) return;
+    if (!this.#chain.extendsBlock(this.#mine.head)) this.#sendHello();
+    else if (this.#phase === "initLow") this.#endWaitIfCaughtUp();
+    else if (this.#isHeadAwaited) this.#sendHello();
+    this.pushBlocks();
+  }
+
+  /**
+   * Called before `node` becomes the oldest block in memory. Other branches are dropped then, so what they show about
+   * the peer is remembered now.
+   */
+  onBeforeRelease(node: BlockRef): void {
+    this.#refreshPeerKnowledge();
+    this.#known.onBeforeRelease(node);
+  }
+
+  /** Answers a request for a block as soon as the budget allows, unless too many are waiting for that. */
+  onBlockRequest(id: string): void {
+    if (this.#pendingRequests.size < ANNOUNCED_BLOCKS_MAX) this.#pendingRequests.add(id);
+    this.#answerRequests();
+  }
+
+  #answerRequests(): void {
+    for (const id of this.#pendingRequests) {
+      // The budget is checked first. A peer that does not read must not cause reads from the disk.
+      if (this.#budgetBytes <= 0) return;
+      this.#pendingRequests.delete(id);
+      const block = this.#chain.getById(id);
+      if (block !== undefined) this.#budgetBytes -= this.#out.sendBlock(block, true) ?? 0;
+    }
+  }
+
+  /** Returns bytes to the budget, because the link has sent them. */
+  onDrained(bytes: number): void {
+    this.#budgetBytes = Math.min(SEND_BUDGET_BYTES, this.#budgetBytes + bytes);
+    this.#answerRequests();
+    this.pushBlocks();
+  }
+
+  /** Sends the blocks that the peer lacks, as far as the budget allows. */
+  pushBlocks(): void {
+    this.#hasMore = false;
+    if (!this.#isSteady() || this.#isPeerPulling) return;
+    invariant(this.#mine !== undefined && this.#theirs !== undefined, "blocks follow the hellos of both sides");
+    if (!this.#out.isActive()) return this.#announce();
+    for (let sent = 0; this.#budgetBytes > 0; sent++) {
+      // Reading thousands of small blocks in one step would delay consensus messages.
+      this.#hasMore = sent === PUSH_BLOCKS_MAX;
+      if (this.#hasMore) return;
+      const known = this.#getKnownHeight();
+      if (this.#endStreamIfFarBehind(known)) return;
+      // The next block is the child of the highest block on the best chain that the peer is known to have [H3].
+      const next = known === undefined ? undefined : this.#chain.getBlockAt(known + 1);
+      if (next === undefined) {
+        this.#phase = "idle";
+        return;
+      }
+      this.#phase = "syncing";
+      const bytes = this.#out.sendBlock(next, false);
+      // The stored block's signature is wrong. The stream waits until it is repaired, or the peer gets the block
+      // elsewhere.
+      if (bytes === undefined) return;
+      this.#budgetBytes -= bytes;
+      this.#lastSent = toBlockRef(next);
+      this.#known.addHeight(next.height);
+    }
+  }
+
+  /**
+   * Announces the head instead of streaming. `lastSent` stays as it is, because another link may have delivered the
+   * blocks.
+   */
+  #announce(): void {
+    const known = this.#getKnownHeight();
+    if (this.#endStreamIfFarBehind(known)) return;
+    this.#phase = "idle";
+    const { head } = this.#chain;
+    if (known === undefined || known >= head.height || head.id === this.#lastAnnounced) return;
+    this.#lastAnnounced = head.id;
+    this.#out.announce(toBlockRef(head));
+  }
+
+  /**
+   * Whether this node lacks a block. A comparison with the head would not show that, because the peer's certified block
+   * may be higher.
+   */
+  #lacksBlock(block: BlockRef): boolean {
+    return block.height > this.#chain.irreversibleHeight && !this.#out.isKnown(block.id);
+  }
+
+  /** True if a push stopped early, though the budget is not used up. It continues in the next step. */
+  get hasMore(): boolean {
+    return this.#hasMore;
+  }
+
+  /** Ends the stream if the peer has fallen far behind. A hello tells the peer to pull ranges. */
+  #endStreamIfFarBehind(known: number | undefined): boolean {
+    if (known === undefined || !this.#chain.isFarBehind(known)) return false;
+    this.#phase = "syncing";
+    this.#isPeerPulling = true;
+    this.#sendHello();
+    return true;
+  }
+
+  /** Updates the blocks that the peer is known to have. Blocks that it named earlier may have arrived since. */
+  #refreshPeerKnowledge(): void {
+    const toldOf = [this.#lastReceived, this.#theirs?.head, this.#awaited.newest, this.#peerVotedBlock];
+    for (const block of toldOf) if (block !== undefined) this.#known.addBlock(block);
+  }
+
+  /** Returns the height of the highest block on the best chain that the peer is known to have. */
+  #getKnownHeight(): number | undefined {
+    this.#refreshPeerKnowledge();
+    return this.#known.getKnownHeight();
+  }
+
+  /** Answers a new hello. The last hello is repeated, unless it no longer shows whose chain is better. */
+  #answerHello(theirs: Hello, before: Hello | undefined): void {
+    const mine = this.#mine;
+    if (mine === undefined) return this.#sendHello();
+    const current = { head: this.#chain.head, certified: this.#chain.certified };
+    // With equal heads, only a hello can bring the peer a certificate that it lacks.
+    const lackCertificate = theirs.head.id === current.head.id && compareChains(current, theirs) > 0;
+    const stale =
+      !this.#chain.extendsBlock(mine.head) ||
+      ((this.#isPeerPulling || lackCertificate) && mine.certified.id !== current.certified.id) ||
+      (Math.sign(compareChains(current, theirs)) !== Math.sign(compareChains(mine, theirs)) &&
+        !this.#hasStreamPassed(theirs.head));
+    if (stale) return this.#sendHello();
+    // The phase may be outdated. If both sides answered with a new hello, no pair would ever match.
+    if (this.#phase === "initLow" && before?.head.id === theirs.head.id && compareChains(mine, theirs) < 0) {
+      const interval = this.#locateAncestor(theirs);
+      if (interval !== undefined) return this.#sendHello(this.#buildNarrowedLocator(interval));
+    }
+    this.#repeatHello();
+  }
+
+  /**
+   * Whether the peer's stream has passed the head in its hello. A new hello would then always be outdated on arrival.
+   */
+  #hasStreamPassed(theirHead: BlockRef): boolean {
+    const received = this.#lastReceived;
+    return received !== undefined && compareRefs(received, theirHead) >= 0 && this.#chain.extendsBlock(theirHead);
+  }
+
+  #choosePhase(mine: Hello, theirs: Hello): void {
+    const order = compareChains(mine, theirs);
+    this.#isPeerPulling = this.#isPulling = false;
+    if (order === 0) this.#phase = "idle";
+    else if (order < 0) {
+      this.#phase = "initLow";
+      this.#isPulling = this.#chain.isFarAhead(theirs.certified, mine.certified);
+      this.#endWaitIfCaughtUp();
+    } else this.#syncLowerPeer(mine, theirs);
+    this.pushBlocks();
+  }
+
+  /**
+   * Streams to a peer with a worse chain from the nearest common ancestor, or continues the search for that ancestor.
+   */
+  #syncLowerPeer(mine: Hello, theirs: Hello): void {
+    const known = this.#chain.findCommonHeight(theirs.head.id);
+    if (known !== undefined) return this.#startStream(mine, known);
+    const interval = this.#locateAncestor(theirs);
+    if (interval === undefined) {
+      // No common ancestor can be found: the peer's irreversible block is above this node's, or below its oldest stored
+      // block. This node waits for further hellos.
+      this.#phase = "initHigh";
+      return;
+    }
+    this.#known.addHeight(interval.low);
+    if (isExact(interval) || this.#chain.isFarBehind(interval.high)) return this.#startStream(mine, interval.low);
+    this.#phase = "initHigh";
+    this.#sendHello(this.#buildNarrowedLocator(interval));
+  }
+
+  /** Starts the stream to a peer that has this chain at least up to `told`. A peer that is far behind pulls instead. */
+  #startStream(mine: Hello, told: number): void {
+    // The stream may already have passed the height in the peer's hello.
+    const known = Math.max(told, this.#getKnownHeight() ?? told);
+    this.#phase = "syncing";
+    this.#isPeerPulling = this.#chain.isFarBehind(known);
+    // The peer needs a new hello if the last one did not show it that it is far behind.
+    if (this.#isPeerPulling && !this.#knowsItIsFarBehind(mine, known)) this.#sendHello();
+  }
+
+  #knowsItIsFarBehind({ certified }: Hello, known: number): boolean {
+    return this.#chain.isFarBehind(known + (this.#chain.irreversibleHeight - certified.height));
+  }
+
+  /** Stops waiting for the peer's better chain once that chain has arrived, from any peer. */
+  #endWaitIfCaughtUp(): void {
+    const head = this.#getPeerHead();
+    const certified = this.#theirs?.certified;
+    // While the echo is withheld, the peer's hello is stale, and this node would stream the peer its own blocks.
+    if (head === undefined || certified === undefined || this.#withholdsEcho) return;
+    // The highest block from the peer may be on a branch that it has left, so the head in its hello must be present,
+    // too. Descendants of this node's head only wait for execution.
+    const leadsOn = this.#chain.isAncestor(this.#chain.head, head);
+    if ((leadsOn || this.#chain.extendsBlock(head)) && this.#chain.extendsBlock(this.#theirs!.head)) {
+      this.#phase = "idle";
+      // A new hello restarts the stream of a peer that still assumes that this node pulls ranges.
+      if (this.#isPulling || this.#isHeadAwaited) this.#sendHello();
+    } else if (leadsOn) return;
+    else if (compareChains({ head: this.#chain.head, certified: this.#chain.certified }, { head, certified }) > 0) {
+      this.#phase = "start";
+      this.#sendHello();
+    }
+  }
+
+  /**
+   * Whether a leader may be waiting for a hello with this node's head, which is in a new view after many uncommitted
+   * ones.
+   */
+  get #isHeadAwaited(): boolean {
+    const { head, certified } = this.#chain;
+    return head.view > (this.#mine?.head.view ?? 0) && head.view - certified.view + 1 >= UNCOMMITTED_VIEWS_MAX;
+  }
+
+  /**
+   * Returns the peer's own head. Blocks that this node has sent do not count, because they may not be on its best
+   * chain.
+   */
+  #getPeerHead(): BlockRef | undefined {
+    return [this.#lastReceived, this.#awaited.newest].reduce(getGreaterRef, this.#theirs?.head);
+  }
+
+  #locateAncestor(theirs: Hello): Interval | undefined {
+    return findForkInterval(theirs.locator, (entry) => this.#chain.has(entry.height, entry.id));
+  }
+
+  #buildFullLocator(): LocatorEntry[] {
+    return makeLocator(this.#chain.head.height, this.#chain.irreversibleHeight, (height) =>
+      this.#chain.getIdAt(height),
+    );
+  }
+
+  #buildNarrowedLocator(interval: Interval): LocatorEntry[] {
+    return narrowLocator(interval, this.#chain.head.height, (height) => this.#chain.getIdAt(height));
+  }
+
+  #sendHello(locator: readonly LocatorEntry[] = this.#buildFullLocator()): void {
+    const certificate = this.#out.getNewestCertificate();
+    this.#mine = {
+      seq: (this.#mine?.seq ?? 0) + 1,
+      echo: this.#withholdsEcho ? (this.#mine?.echo ?? 0) : (this.#theirs?.seq ?? 0),
+      head: toBlockRef(this.#chain.head),
+      certified: toBlockRef(this.#chain.certified),
+      ...(certificate && { certificate }),
+      locator,
+    };
+    this.#out.sendHello(this.#mine);
+  }
+
+  /** Sends the last hello again, with the echo of the peer's newest one. */
+  #repeatHello(): void {
+    if (this.#mine === undefined || this.#withholdsEcho) return;
+    this.#mine = { ...this.#mine, echo: this.#theirs?.seq ?? 0 };
+    this.#out.sendHello(this.#mine);
+  }
+}
+
+/** The better chain has the higher certified block. If both have the same view and height, the higher head decides. */
+function compareChains(a: { head: BlockRef; certified: BlockRef }, b: { head: BlockRef; certified: BlockRef }): number {
+  return compareRanks(a.certified, b.certified) || compareRefs(a.head, b.head);
+}
+
+function getGreaterRef(a: BlockRef | undefined, b: BlockRef | undefined): BlockRef | undefined {
+  if (a === undefined || b === undefined) return a ?? b;
+  return compareRefs(a, b) >= 0 ? a : b;
+}

@@ -1,0 +1,73 @@
+/**
+ * Blocks that other BFT producers have announced, and that this one lacks. A leader may have kept them from it, and no stream
+ * brings a block that the others are still executing (docs/design/protocol.md, "Hidden blocks").
+ *
+ * Each announcement leads to at most one request, at a time that is fixed when it arrives. So nothing that a Byzantine
+ * producer sends or withholds afterwards puts off the request to an honest one.
+ */
+import type { PeerKey } from "../../../base/key.ts";
+import type { BlockRef } from "../../../chain/block/header.ts";
+import { ANNOUNCED_BLOCKS_MAX, GRAFT_AFTER_MAX_MS, GRAFT_AFTER_MS } from "../constants.ts";
+
+interface Announcement {
+  readonly block: BlockRef;
+  /** Time of the request, ms; infinite once it is sent. */
+  dueAt: number;
+}
+
+export class WithheldBlocks {
+  readonly #lacks: (block: BlockRef) => boolean;
+  /** Announcements of each producer by block id, the oldest first. */
+  readonly #announced = new Map<PeerKey, Map<string, Announcement>>();
+  #deadline = Number.POSITIVE_INFINITY;
+
+  /** @param lacks whether a block is needed and missing. An orphan is missing, because its sender can evict it. */
+  constructor(lacks: (block: BlockRef) => boolean) {
+    this.#lacks = lacks;
+  }
+
+  /** Time from which {@link drainDue} may have a request, ms. */
+  get deadline(): number {
+    return this.#deadline;
+  }
+
+  /**
+   * Plans the request for a block. The first two announcers get the same time, since one of them is honest if f is 1. Each
+   * further one waits twice as long, so that a slow network is not burdened with a copy from everybody.
+   */
+  onAnnouncement(peer: PeerKey, block: BlockRef, now: number): void {
+    const own = this.#announced.get(peer) ?? new Map<string, Announcement>();
+    if (own.has(block.id) || !this.#lacks(block)) return;
+    const waitMs = GRAFT_AFTER_MS * 2 ** Math.max(0, this.countAnnouncers(block.id) - 1);
+    if (waitMs > GRAFT_AFTER_MAX_MS) return;
+    this.#announced.set(peer, own.set(block.id, { block, dueAt: now + waitMs }));
+    if (own.size > ANNOUNCED_BLOCKS_MAX) own.delete(own.keys().next().value as string);
+    this.#deadline = Math.min(this.#deadline, now + waitMs);
+  }
+
+  /** Number of producers that are or will be asked for a block. */
+  countAnnouncers(id: string): number {
+    let count = 0;
+    for (const own of this.#announced.values()) if (own.has(id)) count++;
+    return count;
+  }
+
+  removePeer(peer: PeerKey): void {
+    this.#announced.delete(peer);
+  }
+
+  /** Forgets the blocks that have arrived, and returns the requests whose time has come. */
+  drainDue(now: number): [peer: PeerKey, id: string][] {
+    const due: [PeerKey, string][] = [];
+    this.#deadline = Number.POSITIVE_INFINITY;
+    for (const [peer, own] of this.#announced)
+      for (const [id, announcement] of own)
+        if (!this.#lacks(announcement.block)) own.delete(id);
+        else if (now < announcement.dueAt) this.#deadline = Math.min(this.#deadline, announcement.dueAt);
+        else {
+          announcement.dueAt = Number.POSITIVE_INFINITY;
+          due.push([peer, id]);
+        }
+    return due;
+  }
+}

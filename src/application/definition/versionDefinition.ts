@@ -1,0 +1,90 @@
+/** One version of an application, without its author's types. `../define.ts` fills it in, and this folder runs it. */
+import type { Application, OperationWatcher, QueryContext } from "../../../chain/execution/application.ts";
+import type { AdmissionContext } from "../guard.ts";
+import type { Converters, FormChangesByCollection } from "../history/versionConversion.ts";
+import type { Parts } from "../parts.ts";
+import type { Operation } from "../running/operations.ts";
+import type { Schema } from "../schema.ts";
+import type { Migrator } from "../upgrading/migrator.ts";
+import { StateFactory } from "./stateFactory.ts";
+
+export interface Query {
+  readonly schema: Schema;
+  readonly run: (input: never, state: never, context: QueryContext) => unknown;
+}
+
+/** Lets an extension, such as accounts, act in the upgrade to its version and to all versions that inherit it. */
+export interface UpgradeHook {
+  /** Runs when a version begins, if jobs can run on the chain. */
+  onSwitch(application: never, state: never): void;
+  /** Name of the query by which the trial of an upgrade calls {@link forecast}. */
+  readonly query: string;
+  /** Predicts the effects of the upgrade. The newest version answers, although the state may have an earlier form. */
+  forecast(application: never, input: never, state: never, now: { time: number; version: number }): unknown;
+}
+
+export class VersionDefinition {
+  /** The object that the author holds. */
+  readonly application: { readonly name: string; readonly upgradeHook: UpgradeHook | undefined };
+  readonly states: StateFactory = new StateFactory(this);
+  version = 1;
+  parts: Parts;
+  readonly operations = new Map<string, Operation>();
+  readonly queries = new Map<string, Query>();
+  genesis: Operation | undefined;
+  readonly setUps: ((state: unknown, initialState: unknown) => void)[] = [];
+  admits: readonly ((names: readonly string[], state: never, context: AdmissionContext) => void)[] = [];
+  codes: ReadonlySet<string> = new Set();
+  isStrict = false;
+  watcher: OperationWatcher | undefined;
+
+  previous: Application | undefined;
+  /** The definition of {@link previous}; undefined if that version is hand-written. */
+  earlier: VersionDefinition | undefined;
+  /** Operations and queries of the previous version; undefined if this version does not inherit. */
+  inherited: ReadonlySet<unknown> | undefined;
+  migrate: ((state: never) => Iterator<unknown>) | undefined;
+  converters: Converters | undefined;
+  forms: FormChangesByCollection | undefined;
+  cachedMigrator: Migrator | undefined;
+
+  constructor(application: VersionDefinition["application"], parts: Parts) {
+    this.application = application;
+    this.parts = parts;
+  }
+
+  /**
+   * Lists the versions up to this one, oldest first. Recursion over many versions would overflow the runtime's stack.
+   * @param goesBack whether the list also has the version before a given one
+   */
+  listVersions(
+    goesBack: (later: VersionDefinition) => boolean = () => true,
+  ): [VersionDefinition, ...VersionDefinition[]] {
+    const versions: VersionDefinition[] = [this];
+    for (const each of versions) if (goesBack(each) && each.earlier) versions.push(each.earlier);
+    return versions.reverse() as [VersionDefinition, ...VersionDefinition[]];
+  }
+
+  /** Finds the newest version that `application()` has not made. */
+  findHandWritten(): Application | undefined {
+    return this.listVersions()[0].previous;
+  }
+
+  /** Finds the code that executes the blocks of a version. */
+  findInForce(version: number): VersionDefinition | Application {
+    if (version >= this.version || this.previous === undefined) return this;
+    return this.earlier ? this.earlier.findInForce(version) : this.previous;
+  }
+
+  explainNotInForce(what: string, inForce: number, isMigrating: boolean): string {
+    const remedy = isMigrating
+      ? "try again after the migration that cairn status shows"
+      : "the producers decide about it with cairn producers propose --upgrade";
+    return `Version ${this.version} ${what}, but version ${inForce} is in force: ${remedy}`;
+  }
+}
+
+/** Gives a context another version without copying it, because a copy would call its getters. */
+export function replaceVersion<C extends { readonly version: number }>(context: C, version: number): C {
+  return context.version === version ? context : (Object.create(context, { version: { value: version } }) as C);
+}

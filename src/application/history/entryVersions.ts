@@ -1,0 +1,183 @@
+/**
+ * The history of a `versioned()` collection is an ordinary collection beside it. So proofs, snapshots, backups and SQL
+ * copies cover it, and no block is needed to read it.
+ *
+ *     assets_history\0 KEY NUMBER                   a version; the numbers of an entry's versions count from 1
+ *     assets_history#\0 KEY                         number of the entry's versions
+ *     assets_history.transaction\0 ID KEY NUMBER    an index of the versions by their transactions
+ *     assets_history#since\0                        the block from which on the history is complete
+ *     assets_history#deferred\0                     the upgrade whose versions are still being written
+ *     assets_history#spared\0 VERSION               the generator of this version has left the collection alone
+ *
+ * Versions are read one by one, never as a range: keys that are lists may begin with other keys.
+ */
+import { fromUtf8 } from "../../../base/bytes.ts";
+import { type StateView, TransactionFailed } from "../../../chain/execution/application.ts";
+import { toCollectionPrefix } from "../collection.ts";
+import { toCountKey, toIndexPrefix, readStateNumber } from "../indexes.ts";
+import { encodeKey, type Key } from "../key.ts";
+
+/** An entry as a transaction, a migration or the genesis has left it. */
+export interface Version<V = unknown> {
+  /** The versions of an entry count from 1. */
+  readonly number: number;
+  /** Height and time (ms) of the block, as operations see them. The genesis has the height 0 and no time. */
+  readonly height: number;
+  readonly time?: number;
+  /** Id of the transaction; absent for the genesis and for migrations. */
+  readonly transaction?: string;
+  /** The last operation of the transaction that has changed the entry, and the author that it saw. */
+  readonly operation?: string;
+  readonly author?: string;
+  /** The request that has run the operation, and the accounts that have approved and declined it. See `inbox` of accounts. */
+  readonly request?: string;
+  readonly approvedBy?: readonly string[];
+  readonly declinedBy?: readonly string[];
+  /** Version of the application whose form the value has; absent for version 1. */
+  readonly applicationVersion?: number;
+  /** The value in the present form. Absent if the entry was deleted, or if the version is `unconverted`. */
+  readonly value?: V;
+  readonly deleted?: true;
+  /** The value as it is stored, and the version of the application that wrote it. Absent if that equals `value`. */
+  readonly original?: { readonly applicationVersion: number; readonly value: unknown };
+  /** The reason why the original cannot be converted to the present form. */
+  readonly unconverted?: string;
+}
+
+/** The end of a block, or a time in ms since the epoch. */
+export type Moment = { readonly height: number } | { readonly time: number };
+
+/** The versions to read. Every member narrows them. */
+export interface VersionRange {
+  /** Only versions with lower numbers. */
+  readonly before?: number | undefined;
+  /** Only versions up to this height or time. The first one then is the entry as it was. */
+  readonly height?: number | undefined;
+  readonly time?: number | undefined;
+  readonly limit?: number | undefined;
+}
+
+/** The methods that a `versioned()` collection has besides the others. */
+export interface History<V, K extends Key> {
+  /** Versions of an entry, the newest first. */
+  history(key: K, range?: VersionRange): IterableIterator<Version<V>>;
+  /** The value that an entry had, in the present form; undefined if there was none. Fails with OLD_FORM if it is `unconverted`. */
+  asOf(key: K, moment: Moment): V | undefined;
+}
+
+/** The block with which a history begins. Without a time it has every version that there ever was. */
+export interface HistoryStart {
+  readonly height: number;
+  readonly time?: number;
+}
+
+/** Name of the collection that holds the versions of another. */
+export function toHistoryName(collection: string): string {
+  return `${collection}_history`;
+}
+
+export function toHistoryStartKey(collection: string): string {
+  return toCountKey(toHistoryName(collection), "since");
+}
+
+/** The prefixes of a history's state keys. */
+export interface HistoryPrefixes {
+  readonly versions: string;
+  readonly counts: string;
+  readonly transactions: string;
+}
+
+export function toHistoryPrefixes(collection: string): HistoryPrefixes {
+  const name = toHistoryName(collection);
+  return {
+    versions: toCollectionPrefix(name),
+    counts: toCountKey(name),
+    transactions: toIndexPrefix(name, "transaction"),
+  };
+}
+
+/** Returns the index prefix under which the versions written by a transaction are listed. */
+export function toTransactionPrefix(collection: string, id: string): string {
+  return toHistoryPrefixes(collection).transactions + encodeKey(id);
+}
+
+/** Reads the block at which a collection's history begins; undefined if it has not begun. */
+export function readHistoryStart(state: StateView, collection: string): HistoryStart | undefined {
+  const stored = state.get(toHistoryStartKey(collection));
+  return stored === undefined ? undefined : (JSON.parse(fromUtf8(stored) as string) as HistoryStart);
+}
+
+/** The stored versions of one entry. */
+export class EntryVersions<V = unknown> {
+  readonly #state: StateView;
+  readonly collection: string;
+  readonly #prefixes: HistoryPrefixes;
+  readonly key: string;
+  readonly #pending: Version<V> | undefined;
+
+  /**
+   * @param key the encoded key of the entry
+   * @param pending a version that follows the stored ones
+   */
+  constructor(state: StateView, collection: string, key: string, pending?: Version<V>) {
+    this.#pending = pending;
+    this.#state = state;
+    this.collection = collection;
+    this.#prefixes = toHistoryPrefixes(collection);
+    this.key = key;
+  }
+
+  get countKey(): string {
+    return this.#prefixes.counts + this.key;
+  }
+
+  keyOf(number: number): string {
+    return this.#prefixes.versions + this.key + encodeKey(number);
+  }
+
+  count(): number {
+    return this.#pending?.number ?? readStateNumber(this.#state, this.countKey);
+  }
+
+  /** Reads one version of the entry. @param number from 1 to {@link count} */
+  get(number: number): Version<V> {
+    if (number === this.#pending?.number) return this.#pending;
+    const stored = this.#state.get(this.keyOf(number)) as Uint8Array;
+    return { number, ...(JSON.parse(fromUtf8(stored) as string) as Omit<Version<V>, "number">) };
+  }
+
+  /**
+   * Lists an entry's versions, newest first.
+   * @throws TransactionFailed BEFORE_HISTORY for a moment before the history began
+   */
+  *newestFirst({ before = Infinity, height, time, limit = Infinity }: VersionRange): IterableIterator<Version<V>> {
+    const last = Math.min(this.count(), Math.ceil(before) - 1);
+    const isAll = height === undefined && time === undefined;
+    const first = isAll ? last : this.#findLastUpTo(last, height ?? Infinity, time ?? Infinity);
+    for (let number = first; number > Math.max(0, first - limit); number--) yield this.get(number);
+  }
+
+  /** Finds the last version up to a height and a time. Both are monotonic, which allows a binary search. */
+  #findLastUpTo(last: number, height: number, time: number): number {
+    if (typeof height !== "number" || typeof time !== "number" || Number.isNaN(height) || Number.isNaN(time))
+      throw new TypeError("a height is a number, and a time is a number of milliseconds");
+    const isLater = (place: HistoryStart): boolean => place.height > height || (place.time ?? -Infinity) > time;
+    const since = readHistoryStart(this.#state, this.collection);
+    if (since === undefined || (since.time !== undefined && isLater(since))) {
+      const begins = since === undefined ? "the next version of the application" : `block ${since.height}`;
+      throw new TransactionFailed("BEFORE_HISTORY", `the history of ${this.collection} begins with ${begins}`);
+    }
+    return this.findLast(last, isLater);
+  }
+
+  /** Finds the number of the last version up to `last` that is not later, by a binary search; 0 if there is none. */
+  findLast(last: number, isLater: (version: Version<V>) => boolean): number {
+    let [low, high] = [0, last];
+    while (low < high) {
+      const middle = Math.ceil((low + high) / 2);
+      if (isLater(this.get(middle))) high = middle - 1;
+      else low = middle;
+    }
+    return low;
+  }
+}

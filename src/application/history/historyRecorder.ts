@@ -1,0 +1,145 @@
+/** Writes the versions of entries, with the transaction, the migration or the genesis that causes them. */
+import { fromUtf8 } from "../../../base/bytes.ts";
+import type { ExecutionContext, StateAccess } from "../../../chain/execution/application.ts";
+import { readStateNumber, writeSlabs } from "../indexes.ts";
+import { encodeKey } from "../key.ts";
+import { type HistoryPrefixes, type HistoryStart, toHistoryStartKey, type Version } from "./entryVersions.ts";
+
+/** The block and transaction that write a history version. Migrations and the genesis have no transaction id. */
+export type VersionOrigin = HistoryStart & Pick<ExecutionContext, "version" | "author" | "transactionId">;
+
+/** The member of a principal that has its {@link Consent}. No guard of an application can set it by chance. */
+export const CONSENT = Symbol("consent");
+
+export type Consent = Required<Pick<Version, "request" | "approvedBy" | "declinedBy">>;
+
+/** A transaction that has written a version. */
+interface WritingTransaction {
+  readonly id: string;
+  readonly encodedId: string;
+  /** The encoded version number that the transaction has written for each entry, by the key of the entry's counter. */
+  readonly numbers: Map<string, string>;
+  /** Whether an approved request has written one of the transaction's versions. */
+  hasConsent?: true;
+}
+
+export class HistoryRecorder {
+  #cause: VersionOrigin | undefined;
+  #operation: string | undefined;
+  #principal: string | undefined;
+  #consent: Consent | undefined;
+  #writer: WritingTransaction | undefined;
+  /** The JSON with which each version of the running operation begins. */
+  #metadataJson: string | undefined;
+
+  constructor(cause?: VersionOrigin) {
+    this.#cause = cause;
+  }
+
+  begin(cause: VersionOrigin): void {
+    this.#cause = cause;
+    this.#operation = this.#principal = this.#consent = this.#writer = this.#metadataJson = undefined;
+  }
+
+  /** Sets the running operation, and the author that its guard has put in place of the signer. */
+  runs(
+    operation: string | undefined,
+    principal: { readonly author: string | undefined; readonly [CONSENT]?: Consent | undefined } | undefined,
+  ): void {
+    this.#operation = operation;
+    this.#principal = principal?.author;
+    this.#consent = principal?.[CONSENT];
+    this.#metadataJson = undefined;
+  }
+
+  /** Runs a nested call, and then restores the calling operation and its author. */
+  nested<T>(run: () => T): T {
+    const [operation, principal] = [this.#operation, { author: this.#principal, [CONSENT]: this.#consent }];
+    try {
+      return run();
+    } finally {
+      this.runs(operation, principal);
+    }
+  }
+
+  /** @returns a function that forgets the versions which are added from here on, for a rollback of their writes */
+  save(): () => void {
+    const count = this.#writer?.numbers.size ?? 0;
+    return () => {
+      const numbers = this.#writer?.numbers;
+      if (numbers && numbers.size > count) for (const key of [...numbers.keys()].slice(count)) numbers.delete(key);
+    };
+  }
+
+  /**
+   * Records the block at which a collection's history begins.
+   * @param isWhole whether the collection had no entries before
+   */
+  beginHistory(state: StateAccess, collection: string, isWhole: boolean): void {
+    const { height, time } = this.#known;
+    state.put(
+      toHistoryStartKey(collection),
+      writeSlabs.encodeUtf8(JSON.stringify(isWhole ? { height } : { height, time })),
+    );
+  }
+
+  /**
+   * Appends a version to an entry's history. A second write of the same transaction replaces it, unless that would lose
+   * the approvers of another request.
+   * @param key the encoded key
+   * @param value undefined for a deletion
+   */
+  record(state: StateAccess, prefixes: HistoryPrefixes, key: string, value: Uint8Array | undefined): void {
+    const writer = (this.#writer ??= this.#findWriter());
+    const countKey = prefixes.counts + key;
+    let number = writer?.numbers.get(countKey);
+    if (number !== undefined && writer?.hasConsent) number = this.#findReplaceable(state, prefixes, key);
+    if (this.#consent && writer) writer.hasConsent = true;
+    if (number === undefined) {
+      const count = readStateNumber(state, countKey) + 1;
+      state.put(countKey, writeSlabs.encodeUtf8(`${count}`));
+      number = encodeKey(count);
+      if (writer !== undefined) {
+        writer.numbers.set(countKey, number);
+        state.put(
+          prefixes.transactions + writer.encodedId + key + number,
+          writeSlabs.encodeUtf8(`${writer.encodedId.length}`),
+        );
+      }
+    }
+    const facts = (this.#metadataJson ??= this.#stringifyMetadata());
+    const version = value === undefined ? `${facts},"deleted":true}` : `${facts},"value":${fromUtf8(value)}}`;
+    state.put(prefixes.versions + key + number, writeSlabs.encodeUtf8(version));
+  }
+
+  /** Finds the last version's number, unless another request wrote it. It reads the state, which reflects rollbacks. */
+  #findReplaceable(state: StateAccess, prefixes: HistoryPrefixes, key: string): string | undefined {
+    const number = encodeKey(readStateNumber(state, prefixes.counts + key));
+    const stored = state.get(prefixes.versions + key + number) as Uint8Array;
+    const { request } = JSON.parse(fromUtf8(stored) as string) as Version;
+    return request === undefined || request === this.#consent?.request ? number : undefined;
+  }
+
+  #findWriter(): WritingTransaction | undefined {
+    const id = this.#known.transactionId?.();
+    return id === undefined ? undefined : { id, encodedId: encodeKey(id), numbers: new Map() };
+  }
+
+  #stringifyMetadata(): string {
+    const cause = this.#known;
+    const facts = JSON.stringify({
+      height: cause.height,
+      time: cause.time,
+      transaction: this.#writer?.id,
+      operation: this.#operation,
+      author: this.#principal ?? cause.author,
+      applicationVersion: cause.version > 1 ? cause.version : undefined,
+    }).slice(0, -1);
+    return this.#consent ? `${facts},${JSON.stringify(this.#consent).slice(1, -1)}` : facts;
+  }
+
+  get #known(): VersionOrigin {
+    if (this.#cause === undefined) throw new Error("a migration of a versioned collection needs its block");
+    return this.#cause;
+  }
+}

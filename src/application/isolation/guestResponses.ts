@@ -1,0 +1,86 @@
+/** The answers of an isolated application, which are checked like its calls. An answer is `+` and a result, or `-` and an error. */
+import { z } from "zod";
+import { TransactionFailed } from "../../../chain/execution/application.ts";
+import { PLAIN_SUCCESS, RECEIPT_MAX_BYTES, readNamedValue } from "../json.ts";
+import { parseGuestJson } from "./hostFunctions.ts";
+import { createFault } from "./runtimeErrors.ts";
+
+/** Length to which codes, messages and stacks are cut. */
+const TEXT_MAX = 2_000;
+/** Most operations, queries or collections of an application, and most bytes of their description. */
+const NAMES_MAX = 1_000;
+const DESCRIPTION_MAX = 1024 * 1024;
+
+/** A string that is truncated and copied, because a slice would keep the whole answer in memory. */
+const textSchema = z.string().transform((whole) => Buffer.from(whole.slice(0, TEXT_MAX)).toString());
+const nameSchema = z.string().regex(/^[A-Za-z]\w{0,63}$/);
+const refusalSchema = z.object({
+  ok: z.literal(false),
+  error: z.object({ code: z.string().regex(/^\w{1,64}$/), message: textSchema }),
+});
+
+const schemas = z.record(nameSchema, z.looseObject({})).refine((all) => Object.keys(all).length <= NAMES_MAX);
+
+const RESPONSE_SCHEMAS = {
+  error: z.object({ name: textSchema, message: textSchema, stack: textSchema, code: textSchema.optional() }),
+  outline: z.object({
+    name: textSchema,
+    version: z.int(),
+    screens: z.boolean(),
+    migratesInBackground: z.boolean().optional(),
+  }),
+  checked: z.union([z.object({ ok: z.literal(true), value: textSchema.optional() }), refusalSchema]),
+  trimmed: z.object({ payload: z.string(), warning: textSchema }).nullable(),
+  answered: z.union([z.object({ ok: z.literal(true), value: z.unknown().optional() }), refusalSchema]),
+  described: z.object({
+    operations: schemas,
+    queries: schemas,
+    events: schemas.default({}),
+    failures: z.array(textSchema).max(NAMES_MAX).default([]),
+    collections: z.array(nameSchema).max(NAMES_MAX),
+    keyNames: z.record(nameSchema, z.array(textSchema).max(NAMES_MAX)),
+    versioned: z.array(nameSchema).max(NAMES_MAX).optional(),
+    indexes: z.array(textSchema).max(NAMES_MAX).default([]),
+  }),
+};
+
+/** Parses and validates an application's answer. Throws Stopped if its shape is wrong. */
+export function parseGuestResponse<K extends keyof typeof RESPONSE_SCHEMAS>(
+  kind: K,
+  result: string,
+): z.output<(typeof RESPONSE_SCHEMAS)[K]> {
+  const read =
+    kind === "described" && result.length > DESCRIPTION_MAX
+      ? undefined
+      : RESPONSE_SCHEMAS[kind].safeParse(parseGuestJson(result));
+  if (read?.success !== true) throw createFault("the answer of the application has a wrong shape");
+  return read.data as z.output<(typeof RESPONSE_SCHEMAS)[K]>;
+}
+
+/** Returns the result in an application's answer, or throws the error in it. */
+export function unwrapGuestResponse(answer: string): string {
+  if (answer.startsWith("+")) return answer.slice(1);
+  const { name, message, stack, code } = parseGuestResponse("error", answer.slice(1));
+  const isFailure = name === "TransactionFailed" && code !== undefined;
+  // The error gets the stack of the application. Taking that of the host would only cost time.
+  const { stackTraceLimit } = Error;
+  Error.stackTraceLimit = 0;
+  const error = isFailure ? new TransactionFailed(code, message) : Object.assign(new Error(message), { name, code });
+  Error.stackTraceLimit = stackTraceLimit;
+  error.stack = `${name}: ${message}\n${stack}`.trimEnd();
+  throw error;
+}
+
+/** Throws Stopped unless a text is the receipt of a successful transaction. */
+export function requireReceipt(receipt: string): void {
+  if (receipt === PLAIN_SUCCESS) return;
+  if (Buffer.byteLength(receipt) > RECEIPT_MAX_BYTES) throw createFault("the receipt is too large");
+  const {
+    ok,
+    result: _,
+    events = [],
+    ...others
+  } = Object(parseGuestJson(receipt)) as Readonly<Record<string, unknown>>;
+  if (ok !== true || Object.keys(others).length > 0 || !Array.isArray(events) || !events.every(readNamedValue))
+    throw createFault("the receipt has a wrong shape");
+}

@@ -1,0 +1,245 @@
+/**
+ * The functions that an isolated application can call. They are all that it can reach. The application may be hostile, and
+ * need not use the library that was packed with it, so every argument is checked here.
+ */
+import { createHash, createHmac } from "node:crypto";
+import { fromBinaryString, fromHex, fromUtf8 } from "../../../base/bytes.ts";
+import { PRODUCERS_MAX } from "../../../chain/constants.ts";
+import type {
+  CallTerms,
+  ExecutionContext,
+  QueryContext,
+  Scheduler,
+  StateAccess,
+  StateView,
+} from "../../../chain/execution/application.ts";
+import { PIECE_RULES } from "../../../chain/versions.ts";
+import { toPrintable } from "../../system/displayText.ts";
+import { VALUE_MAX_BYTES, VERSION_KEY, writeSlabs } from "../indexes.ts";
+import { findNonJson } from "../json.ts";
+import { isEncodedKey } from "../key.ts";
+import { type Host, HOST_CALL_STEPS, type HostFunction } from "./machine.ts";
+import { MEMORY_BYTES } from "./meter.ts";
+import { createFault, createNondeterminismError, createMemoryLimitError } from "./runtimeErrors.ts";
+
+/** Most entries of one call of `range`. */
+const RANGE_MAX = 100;
+/** Steps for a hash, besides one for each byte. */
+const HASH_STEPS = 5_000;
+/** Steps for a proposal of producers, which hashes up to two sets of them. */
+const PROPOSAL_STEPS = 100_000;
+/** Steps for scheduling or cancelling a call, which reads and writes several entries. */
+const SCHEDULE_STEPS = 20_000;
+const KEY_MAX_BYTES = 4_096;
+/** Most bytes that a migration writes. They stay in memory until its block is irreversible. */
+const WRITTEN_MAX_BYTES = 512 * 1024 * 1024;
+/** Memory of an entry besides its key and value. */
+const ENTRY_BYTES = 128;
+/** Matches the prefix of a state key. The group matches only for an index or a counter (indexes.ts). */
+const KEY_PREFIX_PATTERN = /^[A-Za-z]\w{0,63}([.#]\w{0,64})?\0/;
+/** Keys of ASCII texts and of numbers that are not negative. They are valid without being decoded. */
+// oxlint-disable-next-line no-control-regex -- keys are binary strings
+const SIMPLE_KEY_PATTERN = /^[A-Za-z]\w{0,63}(?:[.#]\w{0,64})?\0(?:\x02[\x01-\x7f]*\0|\x21[\x80-\xfe][\0-\xff]{7})+$/;
+/** The keys under which the library keeps the progress of jobs and migrations. */
+// oxlint-disable-next-line no-control-regex -- keys are binary strings
+const PROGRESS_KEY_PATTERN = /^\0(?:job\/|migration)/;
+/** Short whole numbers and `true`, which indexes and counts consist of. They are JSON without being parsed. */
+const SIMPLE_VALUE_PATTERN = /^(?:true|0|[1-9]\d{0,20})$/;
+/** Most lines that one call of an application prints, and their length. More is dropped. */
+const LOG_LINES_MAX = 20;
+const LOG_LINE_LENGTH_MAX = 1_000;
+
+/** The capabilities of one call of an application. Using an absent one fails the call. */
+export interface CallCapabilities {
+  readonly read?: StateView;
+  readonly write?: StateAccess;
+  readonly producers?: ExecutionContext["producers"];
+  readonly proposeProducers?: ExecutionContext["proposeProducers"] | undefined;
+  readonly scheduler?: ExecutionContext["scheduler"];
+  readonly transactionId?: ExecutionContext["transactionId"];
+  readonly runningCall?: ExecutionContext["runningCall"];
+  readonly piece?: ExecutionContext["piece"];
+  readonly savepoint?: ExecutionContext["savepoint"];
+  readonly isDryRun?: boolean | undefined;
+  /** Version of the rules, in a transaction or a migration. */
+  readonly rules?: number;
+  readonly query?: QueryContext;
+  /** The time that an admission check sees, in ms since the epoch. */
+  readonly now?: number | undefined;
+}
+
+/** Parses JSON from an application. It is nested at most 100 deep, and its numbers are finite. Throws Stopped. */
+export function parseGuestJson(text: string): unknown {
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
+    throw createFault("the application has given text that is not JSON");
+  }
+  if (findNonJson(value) !== undefined) throw createFault("the application has given JSON that cannot be kept");
+  return value;
+}
+
+/**
+ * Creates the host functions for one call of an application.
+ * @param charge charges steps for work of the host
+ * @param print takes the lines of `console`
+ */
+export function createHost(
+  reach: CallCapabilities,
+  charge: (steps: number) => void,
+  print?: (line: string) => void,
+  countSteps?: () => number,
+): Host {
+  const hasPieces = (reach.rules ?? 0) >= PIECE_RULES;
+  let [lines, bytes] = [0, 0];
+  const writes = (length: number): void => {
+    if ((bytes += ENTRY_BYTES + length) > WRITTEN_MAX_BYTES)
+      throw createMemoryLimitError(WRITTEN_MAX_BYTES, "are written");
+  };
+  const need = <N extends keyof CallCapabilities>(name: N, by: HostFunction): NonNullable<CallCapabilities[N]> => {
+    const found = reach[name];
+    if (found === undefined) throw createFault(`the application may not call ${by} here`);
+    return found;
+  };
+  return (name, first, second) => {
+    switch (name) {
+      case "get":
+        return need("read", name).get(requireKey(first));
+      case "put":
+        writes(first.length + second.length);
+        need("write", name).put(requireStorableKey(first, hasPieces), encodeGuestValue(second));
+        return undefined;
+      case "delete":
+        writes(first.length);
+        need("write", name).delete(requireStorableKey(first, hasPieces));
+        return undefined;
+      case "range":
+        return readRange(need("read", name), parseGuestJson(first), charge);
+      case "fact":
+        if (first === "now" && reach.now !== undefined) return String(reach.now);
+        if (first === "height" || first === "time" || first === "now") return String(need("query", name)[first]);
+        if (first === "transaction") return need("transactionId", name)();
+        if (hasPieces && first === "scheduler") return String(reach.scheduler !== undefined);
+        if (hasPieces && first === "call") return JSON.stringify(reach.runningCall ?? null);
+        if (hasPieces && first === "admit") return String(need("piece", name).admit(countSteps?.()));
+        if (hasPieces && first === "label") {
+          need("piece", name).label(second);
+          return undefined;
+        }
+        if (hasPieces && first === "savepoint") return String(need("savepoint", name).set(countSteps?.()));
+        if (hasPieces && first === "rollBack") {
+          need("savepoint", name).rollBack();
+          return undefined;
+        }
+        if (reach.isDryRun && first === "dryRun") return "true";
+        return stringifyProducers(need("producers", name));
+      case "propose":
+        charge(PROPOSAL_STEPS);
+        return JSON.stringify(need("proposeProducers", name)(parseProducerKeys(parseGuestJson(first))));
+      case "schedule":
+        charge(SCHEDULE_STEPS + first.length + second.length);
+        return applyScheduleRequest(need("scheduler", name), first, second, hasPieces);
+      case "hash":
+        charge(HASH_STEPS + first.length + second.length);
+        return hashGuestData(first, second);
+      case "log":
+        for (const line of first.split("\n", LOG_LINES_MAX))
+          if (lines++ < LOG_LINES_MAX) print?.(toPrintable(line.slice(0, LOG_LINE_LENGTH_MAX)));
+        return undefined;
+      case "refuse":
+        throw createNondeterminismError(first === "Date.now()" ? first : "Math.random()");
+    }
+  };
+}
+
+/**
+ * Schedules, retries or cancels a call for the application.
+ * @param call JSON of the time and the terms, a line break and the payload; or `retry`; or empty, to cancel
+ */
+function applyScheduleRequest(scheduler: Scheduler, key: string, call: string, hasPieces: boolean): string {
+  if (call === "") return String(scheduler.cancel(key));
+  if (hasPieces && call === "retry") return JSON.stringify(scheduler.retry(key));
+  const end = call.indexOf("\n");
+  const { at, steps, party, kind, repeats } = Object(parseGuestJson(call.slice(0, end))) as Readonly<
+    Record<string, unknown>
+  >;
+  if (typeof at !== "number" || typeof (steps ?? 0) !== "number" || typeof (party ?? "") !== "string")
+    throw createFault("a call has a time, and may have a number of steps and the name of a party");
+  // The scheduler validates `kind` itself.
+  const terms = { steps: steps ?? undefined, party: party ?? undefined, kind, repeats } as CallTerms;
+  return JSON.stringify(scheduler.schedule(key, at, call.slice(end + 1), terms) ?? null);
+}
+
+function requireBinaryString(text: string): string {
+  for (let i = 0; i < text.length; i++)
+    if (text.charCodeAt(i) > 0xff) throw createFault("a binary string consists of bytes");
+  return text;
+}
+
+function requireKey(value: unknown): string {
+  if (typeof value === "string" && value.length <= KEY_MAX_BYTES) return requireBinaryString(value);
+  throw createFault(`a key of the state is text of at most ${KEY_MAX_BYTES} bytes`);
+}
+
+/** Only keys that a collection can have are stored, because routes, clients and tools decode them. */
+function requireStorableKey(value: string, hasPieces: boolean): string {
+  if (value.length <= KEY_MAX_BYTES && SIMPLE_KEY_PATTERN.test(value)) return value;
+  const key = requireKey(value);
+  if (hasPieces && PROGRESS_KEY_PATTERN.test(key)) return key;
+  const [start, ofIndex] = KEY_PREFIX_PATTERN.exec(key) ?? [];
+  const rest = key.slice(start?.length);
+  const isValid = start === undefined ? key === VERSION_KEY : rest === "" ? ofIndex !== undefined : isEncodedKey(rest);
+  if (!isValid) throw createFault("no collection has such a key");
+  return key;
+}
+
+function encodeGuestValue(text: string): Uint8Array {
+  const value = writeSlabs.encodeUtf8(text);
+  if (value.length > VALUE_MAX_BYTES) throw createMemoryLimitError(VALUE_MAX_BYTES, "in a value");
+  if (!SIMPLE_VALUE_PATTERN.test(text)) parseGuestJson(text);
+  return value;
+}
+
+/**
+ * Reads a range of the state for the application.
+ * @param asked `[start, end, limit, reverse]`
+ * @returns JSON of a list in which keys and values alternate
+ */
+function readRange(state: StateView, asked: unknown, charge: (steps: number) => void): string {
+  const [start, end, limit, reverse] = Array.isArray(asked) ? (asked as unknown[]) : [];
+  if (typeof limit !== "number" || !Number.isInteger(limit) || limit < 1 || limit > RANGE_MAX)
+    throw createFault(`a range has 1 to ${RANGE_MAX} entries`);
+  const rows = state.range(requireKey(start), end === null ? undefined : requireKey(end), limit, reverse === true);
+  const bytes = rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
+  charge(HOST_CALL_STEPS * rows.length + bytes);
+  // Trusted code may have stored values whose text V8 cannot hold.
+  if (bytes > MEMORY_BYTES) throw createMemoryLimitError();
+  return JSON.stringify(rows.flatMap(({ key, value }) => [key, fromUtf8(value) ?? ""]));
+}
+
+/** Serializes a producer set with a fixed field order, because the steps for parsing it depend on the text. */
+function stringifyProducers(set: ExecutionContext["producers"]): string {
+  const { producers, versions, engine, code, hash } = set;
+  const { rules, application } = versions;
+  return JSON.stringify({ producers, versions: { rules, application }, engine, private: set.private, code, hash });
+}
+
+function parseProducerKeys(value: unknown): string[] {
+  const isKey = (key: unknown): key is string => typeof key === "string" && key.length === 64 && !!fromHex(key);
+  if (Array.isArray(value) && value.length <= 2 * PRODUCERS_MAX && value.every(isKey)) return value;
+  throw createFault("producers are a list of public keys, each of 64 hex digits");
+}
+
+/**
+ * Computes SHA-256 or HMAC-SHA256 for the application.
+ * @param data `t` and text, or `b` and a binary string
+ * @param salt hex; empty for a plain SHA-256
+ */
+function hashGuestData(data: string, salt: string): string {
+  const key = fromHex(salt);
+  if (key === undefined) throw createFault("a salt consists of hex digits");
+  const content = data.startsWith("b") ? fromBinaryString(requireBinaryString(data.slice(1))) : data.slice(1);
+  return (salt === "" ? createHash("sha256") : createHmac("sha256", key)).update(content).digest("hex");
+}

@@ -1,0 +1,40 @@
+/** The ways in which the runtime ends a call. Receipts contain these texts, so they stay the same in all releases. */
+import { TransactionFailed } from "../../../chain/execution/application.ts";
+import { MEMORY_BYTES } from "./meter.ts";
+
+export const STOP_CODES = [
+  "TOO_MANY_STEPS",
+  "TOO_DEEP",
+  "TOO_MUCH_MEMORY",
+  "NOT_DETERMINISTIC",
+  "ENGINE_FAULT",
+] as const;
+
+/** Ends a call at once. The application cannot catch it. */
+export class Stopped extends TransactionFailed {
+  declare readonly code: (typeof STOP_CODES)[number];
+}
+
+export const createStepLimitError = (steps: number): Stopped =>
+  new Stopped("TOO_MANY_STEPS", `more than ${steps} steps`);
+
+export const createDepthLimitError = (): Stopped => new Stopped("TOO_DEEP", "too many functions in each other");
+
+export const createMemoryLimitError = (bytes = MEMORY_BYTES, where = "of memory"): Stopped =>
+  new Stopped("TOO_MUCH_MEMORY", `more than ${bytes} bytes ${where}`);
+
+const BLOCK_TIME_HINT = "context.time is the time of the block";
+const REMEDIES = {
+  "new Date()": BLOCK_TIME_HINT,
+  "Date.now()": BLOCK_TIME_HINT,
+  "Math.random()": "put a random number into the input",
+};
+
+export const createNondeterminismError = (what: keyof typeof REMEDIES): Stopped =>
+  new Stopped("NOT_DETERMINISTIC", `${what} differs among nodes; ${REMEDIES[what]}`);
+
+/**
+ * Creates the stop for a crash of the runtime, or for a value that the interface does not allow. Receipts contain the
+ * code and the message, so both keep the word "engine" for the runtime.
+ */
+export const createFault = (what: string): Stopped => new Stopped("ENGINE_FAULT", what);

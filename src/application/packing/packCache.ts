@@ -1,0 +1,94 @@
+/**
+ * Lets one process pack an application again and again. Node.js remembers where imports lead, and this module remembers
+ * bundles. Both hold only while the installed packages stay as they are, so the process is replaced when they change.
+ */
+import { type Dirent, readdirSync, realpathSync, statSync } from "node:fs";
+import { dirname, join } from "node:path";
+
+/**
+ * Number of results at which the cache is cleared. An application has up to five bundles, and each edit adds the text
+ * of a file.
+ */
+const RESULTS_MAX = 1_000;
+
+let results: Map<string, unknown> | undefined;
+
+/** Turns {@link memoizeResult} on. A process that packs more than once watches the {@link PackageChangeDetector}. */
+export function enableResultCache(): void {
+  results = new Map();
+}
+
+/** @param inputs the name of the work, and all that it depends on besides the files of packages */
+export function memoizeResult<T>(inputs: readonly unknown[], work: () => T): T {
+  if (results === undefined) return work();
+  const key = JSON.stringify(inputs);
+  if (results.has(key)) return results.get(key) as T;
+  const result = work();
+  if (results.size === RESULTS_MAX) results.clear();
+  results.set(key, result);
+  if (result instanceof Promise) result.catch(() => results?.delete(key));
+  return result;
+}
+
+/** Detects changes of bundled package files, and of the manifests and links that resolve imports. */
+export class PackageChangeDetector {
+  readonly #files = new Map<string, string>();
+  readonly #folders = new Map<string, string>();
+
+  /** @param since time before the files were read, ms. A file that was written later counts as changed. */
+  add(files: Iterable<string>, isOwn: (file: string) => boolean, since: number): void {
+    for (const file of files) {
+      if (!isOwn(file) && !this.#files.has(file)) this.#files.set(file, fingerprintFile(file, since));
+      for (let folder = dirname(file); !this.#folders.has(folder); folder = dirname(folder))
+        this.#folders.set(folder, fingerprintFolder(folder, since));
+    }
+  }
+
+  hasChanged(): boolean {
+    return (
+      [...this.#files].some(([file, stamp]) => fingerprintFile(file) !== stamp) ||
+      [...this.#folders].some(([folder, stamp]) => fingerprintFolder(folder) !== stamp)
+    );
+  }
+}
+
+/** Fingerprints a file by inode, ctime and size, because npm may give all files the same mtime. */
+function fingerprintFile(file: string, since = Number.POSITIVE_INFINITY): string {
+  try {
+    const stats = statSync(file, { throwIfNoEntry: false });
+    if (stats === undefined) return "";
+    return Math.floor(stats.ctimeMs) > since ? "unread" : `${stats.ino} ${stats.ctimeMs} ${stats.size}`;
+  } catch {
+    return "";
+  }
+}
+
+/** Fingerprints a folder's links, its package.json, and those of the packages that are installed in it. */
+function fingerprintFolder(folder: string, since?: number): string {
+  const links = listEntries(folder).flatMap((each) => (each.isSymbolicLink() ? followLink(toEntryPath(each)) : []));
+  const packages = listEntries(join(folder, "node_modules"))
+    .flatMap((each) => (each.name.startsWith("@") ? listEntries(toEntryPath(each)) : each))
+    .map(toEntryPath);
+  return [...links, ...[folder, ...packages].map((each) => fingerprintFile(join(each, "package.json"), since))].join();
+}
+
+/** Lists a folder without hidden entries, in which editors and build tools keep their temporary files. */
+function listEntries(folder: string): Dirent[] {
+  try {
+    return readdirSync(folder, { withFileTypes: true }).filter(({ name }) => !name.startsWith("."));
+  } catch {
+    return [];
+  }
+}
+
+function toEntryPath({ parentPath, name }: Dirent): string {
+  return join(parentPath, name);
+}
+
+function followLink(link: string): string {
+  try {
+    return realpathSync.native(link);
+  } catch {
+    return "";
+  }
+}

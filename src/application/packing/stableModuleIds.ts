@@ -1,0 +1,47 @@
+/** A plug-in of the bundler that makes its output the same in every folder. */
+import { isAbsolute, relative, sep } from "node:path";
+import { pathToFileURL } from "node:url";
+import type { Plugin } from "rolldown";
+import { recordLoadedFile, getPackageRelease } from "./sourceFiles.ts";
+import { normalizeText } from "../loading/packedFile.ts";
+import { readLossyText } from "../../system/textFile.ts";
+
+/**
+ * Names each module by its package and version, such as `zod@4.1.0/index.js`, so that nothing in the bundle shows where
+ * and how often a package manager has put it.
+ * @param packages collects the names and versions
+ * @param replacement gives the file that is bundled in the place of another one
+ */
+export function createStableIdPlugin(
+  folder: string,
+  isOwn: (file: string) => boolean,
+  packages: Set<string>,
+  replacement = (file: string) => file,
+): Plugin {
+  const modules = new Map<string, { readonly file: string; readonly text: string }>();
+  /** Names of modules, by the files that imports have led to. */
+  const ids = new Map<string, string>();
+  return {
+    name: "placeless",
+    async resolveId(specifier, importer, { kind }) {
+      const found = await this.resolve(specifier, importer && modules.get(importer)?.file, { kind });
+      if (found === null || found.external !== false || !isAbsolute(found.id)) return found;
+      const seen = ids.get(found.id);
+      if (seen !== undefined) return { ...found, id: seen };
+      const file = replacement(found.id);
+      if (isOwn(file)) throw new Error(`${importer} imports ${file}, which is a file of the application`);
+      if (file.endsWith(".node")) throw new Error(`${importer} imports ${specifier}, which is native code`);
+      const { release = "files", folder: root = folder } = getPackageRelease(file) ?? {};
+      packages.add(release);
+      recordLoadedFile(pathToFileURL(file).href);
+      const id = `${release}/${relative(root, file).split(sep).join("/")}`;
+      const text = normalizeText(readLossyText(file));
+      const known = modules.get(id) ?? { file, text };
+      if (known.text !== text) throw new Error(`${file} and ${known.file} differ, and both are ${id}`);
+      modules.set(id, known);
+      ids.set(found.id, id);
+      return { ...found, id };
+    },
+    load: (id) => modules.get(id)?.text,
+  };
+}

@@ -1,0 +1,43 @@
+/**
+ * Functions of indexes and conversions run again for the same entry in later blocks, so their results must not depend on the
+ * time. Their packages may still read the clock without needing it. So such a function runs at a fixed time, and if it has
+ * read the clock, at a second one, with which it must give the same result.
+ */
+import { TransactionFailed } from "../../../chain/execution/application.ts";
+
+/** A time in 2201 that differs from the time 0 in every field, ms. */
+export const PROBE_TIME_MS = 7_309_403_249_500;
+
+/** The fixed time while an index function or a converter runs; otherwise undefined. */
+let fixedTime: number | undefined;
+let wasClockRead = false;
+
+export function readFixedTime(): number | undefined {
+  wasClockRead = true;
+  return fixedTime;
+}
+
+/**
+ * Calls an index function or a converter, and fails if its result depends on the clock.
+ * @param reread gives the value again, if the function may change it
+ */
+export function callWithFixedClock<V, K, R>(run: (value: V, key: K) => R, value: V, key: K, reread?: () => V): R {
+  fixedTime = 0;
+  wasClockRead = false;
+  try {
+    const result = run(value, key);
+    if (!wasClockRead) return result;
+    const text = stringify(result);
+    const again = reread ? reread() : value;
+    fixedTime = PROBE_TIME_MS;
+    if (stringify(run(again, key)) === text) return result;
+  } finally {
+    fixedTime = undefined;
+  }
+  const why = "an index or a conversion depends on the clock; use only the value and the key of the entry";
+  throw new TransactionFailed("NOT_DETERMINISTIC", why);
+}
+
+function stringify(result: unknown): string {
+  return JSON.stringify(result instanceof Set ? [...result] : result);
+}

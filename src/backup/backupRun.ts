@@ -1,0 +1,35 @@
+/** The state of one run of `cairn backup create`, which its steps share. */
+import type { Manifest } from "./backupFolder.ts";
+import type { BackupSource } from "./backupSource.ts";
+
+export const DEFAULT_SIZES = {
+  /** Size at which a part ends. A part is checked and repaired as a whole. */
+  partBytes: 16 * 1024 * 1024,
+  /** Bytes of old files that a run compares with their checksums. */
+  rereadBytes: 128 * 1024 * 1024,
+};
+
+export interface BackupProgress {
+  /** Earlier files are read first, in bytes. Then blocks are copied, and the files of documents, whose total is unknown. */
+  readonly step: "checks" | "copies" | "documents";
+  readonly done: number;
+  readonly total: number;
+}
+
+export interface BackupRun {
+  readonly source: BackupSource;
+  readonly folder: string;
+  readonly sizes: typeof DEFAULT_SIZES;
+  readonly onProgress: (progress: BackupProgress) => void;
+  /** The manifest that the run writes at its end. */
+  manifest: Manifest;
+  readonly added: { blocks: number; transactions: number; bytes: number };
+  /** Names of the damaged or missing files that are not repaired yet. */
+  readonly damaged: Set<string>;
+  /** Paths of the files that were written again. */
+  readonly repaired: string[];
+  /** Reasons why the result is only partial, each with its remedy. */
+  readonly problems: string[];
+  /** Names of the new files, which a run that fails deletes. */
+  readonly unlisted: string[];
+}

@@ -1,0 +1,139 @@
+/** Reads a backup whose manifest is damaged or missing. All but the evidence in a manifest follows from the other files. */
+import { existsSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+import { NODE_FILES } from "../directory/directory.ts";
+import { readGenesisFile } from "../directory/genesisFile.ts";
+import {
+  type Backup,
+  BACKUP_FORMAT,
+  BackupError,
+  BASE_FILE,
+  type ManifestEntry,
+  type Manifest,
+  MANIFEST_FILE,
+  ManifestDamaged,
+  measureFile,
+  formatOldPartName,
+  formatPartName,
+  OLD_PART_NAME,
+  type BackupPart,
+  PART_NAME,
+  readManifest,
+  SNAPSHOT_NAME,
+} from "./backupFolder.ts";
+import { checkSnapshot } from "./backupSnapshot.ts";
+import { readOldRecords } from "./legacy/oldParts.ts";
+import { readPages } from "./readParts.ts";
+import { type PartContent, summarizeBlock } from "./writeParts.ts";
+
+/**
+ * Rebuilds a manifest from the files, up to the first damaged part. `isWhole` is true if no part is left out. Returns
+ * undefined if the manifest can be read, or the folder has no backup. Rejects as {@link readManifest}.
+ */
+export async function rebuildManifest(folder: string): Promise<(Backup & { readonly isWhole: boolean }) | undefined> {
+  const names = existsSync(`${folder}/.`) ? readdirSync(folder).sort() : [];
+  const isOld = names.includes(formatOldPartName(0)) || !names.some((name) => PART_NAME.test(name));
+  const hasBase = names.includes(BASE_FILE);
+  if (isOld && !hasBase && !names.includes(formatOldPartName(0))) return undefined;
+  const why = findManifestProblem(folder);
+  const genesis = why === undefined ? undefined : readGenesisFile(join(folder, NODE_FILES.genesis));
+  if (genesis?.ok !== true) return undefined;
+  const { chainId, terms } = genesis.value;
+  const code = new Set(terms.code === undefined ? [] : [terms.code]);
+  const describeSnapshot = async (file: string): Promise<ManifestEntry | undefined> => {
+    const checked = await checkSnapshot(join(folder, file), chainId).catch(ignoreDamage);
+    for (const hash of checked?.code ?? []) code.add(hash);
+    return checked?.entry;
+  };
+  const base = hasBase ? await describeSnapshot(BASE_FILE) : undefined;
+  if (isOld && hasBase && base === undefined) return undefined;
+  const newest = isOld ? undefined : names.findLast((name) => SNAPSHOT_NAME.test(name));
+  const snapshot = newest === undefined ? undefined : await describeSnapshot(newest);
+  const files = isOld
+    ? names.filter((name) => OLD_PART_NAME.test(name)).map((_, at) => formatOldPartName(at))
+    : choosePageFiles(names);
+  const parts: BackupPart[] = [];
+  for (const file of files) {
+    const part = await (
+      isOld ? rebuildOldPartEntry(folder, file, parts.at(-1) ?? base, code) : rebuildPartEntry(folder, file, code)
+    ).catch(ignoreDamage);
+    if (part === undefined) break;
+    parts.push(part);
+  }
+  const broken = files[parts.length];
+  const remedy =
+    broken === undefined
+      ? "cairn backup create writes it again"
+      : `${join(folder, broken)} is damaged or missing, too. Take ${MANIFEST_FILE} from another copy of this backup, or make a new backup in another folder`;
+  const manifest: Manifest = {
+    format: isOld ? `cairn-backup/${hasBase ? 2 : 1}` : BACKUP_FORMAT,
+    chainId,
+    completedAt: new Date().toISOString(),
+    base,
+    snapshot,
+    parts,
+    evidence: [],
+    code: [...code],
+  };
+  return {
+    folder,
+    genesis: genesis.value,
+    manifest,
+    damage: new BackupError(`${why}; ${remedy}`),
+    isWhole: broken === undefined,
+  };
+}
+
+function findManifestProblem(folder: string): string | undefined {
+  const file = join(folder, MANIFEST_FILE);
+  if (!existsSync(file)) return `${file} is missing`;
+  try {
+    readManifest(folder);
+    return undefined;
+  } catch (error) {
+    if (error instanceof ManifestDamaged) return error.what;
+    throw error;
+  }
+}
+
+function ignoreDamage(error: unknown): undefined {
+  if (error instanceof BackupError) return undefined;
+  throw error;
+}
+
+/** A run that was killed can leave parts that overlap others. Of those that begin together, the longest counts. */
+function choosePageFiles(sorted: readonly string[]): string[] {
+  const longest = new Map(sorted.filter((name) => PART_NAME.test(name)).map((name) => [Number.parseInt(name), name]));
+  let end = 0;
+  return [...longest].flatMap(([from, name]) => {
+    if (from <= end) return [];
+    end = Number(PART_NAME.exec(name)?.[2]);
+    return name;
+  });
+}
+
+/** Rebuilds the manifest entry of a part. @param code collects the code hashes that its blocks name */
+async function rebuildPartEntry(folder: string, file: string, code: Set<string>): Promise<BackupPart | undefined> {
+  let content: PartContent | undefined;
+  for (const { entries } of readPages(join(folder, file)))
+    for (const entry of entries) content = summarizeBlock(content, entry, code);
+  const part = content && { file, ...content, ...(await measureFile(join(folder, file))) };
+  return part && formatPartName(part) === file ? part : undefined;
+}
+
+async function rebuildOldPartEntry(
+  folder: string,
+  file: string,
+  after: ManifestEntry | undefined,
+  code: Set<string>,
+): Promise<BackupPart | undefined> {
+  if (!existsSync(join(folder, file))) return undefined;
+  let content: PartContent | undefined = after && { ...after, from: after.height + 1 };
+  for await (const block of readOldRecords(join(folder, file))) {
+    if (block instanceof Uint8Array) continue;
+    const { height, parent } = block.header;
+    if (height !== (content?.height ?? 0) + 1 || (content !== undefined && parent !== content.id)) return undefined;
+    content = summarizeBlock(content, { block }, code);
+  }
+  return content && { ...content, file, ...(await measureFile(join(folder, file))) };
+}

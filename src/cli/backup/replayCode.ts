@@ -1,0 +1,134 @@
+/** Finds the application code with which `backup verify`, `backup restore` and `import` execute blocks. */
+import { dirname, resolve } from "node:path";
+import { err, ok, type Result } from "../../../base/result.ts";
+import type { Application } from "../../../chain/execution/application.ts";
+import type { Packed } from "../../application/loading/packedFile.ts";
+import type { Backup } from "../../backup/backupFolder.ts";
+import { CODE_FOLDER, getCodePath, findFetchableCode } from "../../directory/codeFiles.ts";
+import { findNodeApplication, isNodeDirectory } from "../../directory/findApplication.ts";
+import { type GenesisFile, parseGenesis } from "../../directory/genesisFile.ts";
+import { InstalledCode } from "../../directory/installedCode.ts";
+import {
+  getCodeFolder,
+  type ListedFile,
+  listPacked,
+  createFileCodeSource,
+  listPackedBeside,
+  readListedFile,
+} from "../../directory/codeSources.ts";
+import type { ChainSource } from "../../inspect/source/source.ts";
+import { copyIsolatedFiles } from "../../inspect/source/chainCode.ts";
+import { EXIT, orThrow, throwWriteError } from "../error.ts";
+import { printError } from "../terminal.ts";
+import { loadChainApplication, resolveApplicationChoice } from "../setup/project.ts";
+
+export interface ReplayCode {
+  readonly application: Application;
+  /** The file or package with which a node begins; undefined: that of the project, or the built-in application. */
+  readonly module: string | undefined;
+  /**
+   * The packed files that a restored node gets: the one that the user has named, those that have executed blocks, and the
+   * allowed trusted ones among those that the chain has named.
+   */
+  readonly listFiles: (named: ReadonlySet<string>) => readonly Packed[];
+}
+
+interface CodeOrigin {
+  /** Paths of the genesis and the export. Isolated code is searched for beside them. */
+  readonly beside: readonly (string | undefined)[];
+  readonly backup?: Backup & { readonly isTrusted: boolean };
+}
+
+/**
+ * Each block runs with the packed file that the chain names for it. Isolated files come from anywhere. Trusted files come from the
+ * folder of `--application`, and from a backup if the user has named its genesis: anybody can make a backup of a chain of their
+ * own, with any code. Throws CliError.
+ * @param given `--application`
+ */
+export function resolveReplayCode(
+  genesis: GenesisFile,
+  given: string | undefined,
+  { beside, backup }: CodeOrigin,
+): ReplayCode {
+  const { name, version } = genesis.application;
+  if (given !== undefined && isNodeDirectory(given))
+    return { application: orThrow(findNodeApplication(name, given), EXIT.usage), module: given, listFiles: () => [] };
+  const { code } = genesis.terms;
+  const inBackup = listPacked(backup ? [resolve(backup.folder, CODE_FOLDER)] : []);
+  const allowed = [
+    ...inBackup.filter(({ isIsolated }) => isIsolated || backup?.isTrusted === true),
+    ...listPackedBeside(beside).filter(({ isIsolated }) => isIsolated),
+  ];
+  const isAllowed = (hash: string | undefined): boolean => allowed.some((file) => file.code === hash);
+  const [firstPacked] = backup?.manifest.code ?? [];
+  const isPacked = firstPacked !== undefined;
+  const needsNone = given === undefined && (isPacked || isAllowed(code));
+  const chosen = needsNone ? undefined : resolveApplicationChoice(given, isPacked ? undefined : genesis);
+  // Unpacked code executes the blocks whose files are not here.
+  if (!needsNone && chosen?.packed === undefined && !(isPacked && backup?.manifest.code.every(isAllowed) === true))
+    return withUnpackedFallback(loadChainApplication(genesis, given, backup?.folder), given, allowed);
+  const found = [...allowed, ...listPacked(chosen?.packed === undefined ? [] : [dirname(chosen.module)])];
+  const advice = (hash: string): string => {
+    const fetch = `Get it from a member (cairn code fetch ${hash} --url URL), and name it or a file beside it with --application`;
+    if (backup?.isTrusted !== false || !backup.manifest.code.includes(hash)) return fetch;
+    const file = getCodePath(resolve(backup.folder), "installed", hash);
+    return `Trusted code does not run from a backup alone. Name the chain's genesis with --genesis FILE. If you trust that code and the files beside it, --application ${file} lets them run, too`;
+  };
+  const unpacked = (): Result<Application, string> => {
+    if (given !== undefined || backup === undefined || firstPacked === undefined)
+      return ok(loadChainApplication(genesis, given));
+    const file = getCodePath(resolve(backup.folder), "installed", firstPacked);
+    const remedy = `Name that code with --application. If you trust the code that came after it, --application ${file} stands in`;
+    return err(`the chain began with unpacked code, which its first blocks need, and which no backup holds. ${remedy}`);
+  };
+  const installed = new InstalledCode(
+    name,
+    createFileCodeSource({ files: found, given: chosen?.packed, advice }),
+    unpacked,
+  );
+  const first = orThrow(installed.loadByHash(code, version), EXIT.usage);
+  installed.current = () => ok(first);
+  const module = readListedFile(found, first.code)?.path ?? given;
+  return {
+    application: installed.application,
+    module,
+    listFiles: (named) => [
+      ...found.flatMap((file) =>
+        !file.isIsolated && named.has(file.code) ? (readListedFile([file], file.code)?.packed ?? []) : [],
+      ),
+      ...(chosen?.packed?.name === name ? [chosen.packed] : []),
+      ...installed.evaluated,
+    ],
+  };
+}
+
+/** Executes a block with the isolated file that the chain names for it, and otherwise with the unpacked code. */
+function withUnpackedFallback(
+  unpacked: Application,
+  module: string | undefined,
+  found: readonly ListedFile[],
+): ReplayCode {
+  const files = found.filter(({ isIsolated, name }) => isIsolated && name === unpacked.name);
+  if (files.length === 0) return { application: unpacked, module, listFiles: () => [] };
+  const installed = new InstalledCode(unpacked.name, createFileCodeSource({ files }));
+  return { application: installed.withFallback(unpacked), module, listFiles: () => installed.evaluated };
+}
+
+/** Writes the isolated code of the genesis, and of later upgrades, beside an export or a snapshot. Throws CliError. */
+export async function exportIsolatedCode(
+  source: Pick<ChainSource, "code" | "genesis">,
+  later: Iterable<string>,
+  file: string,
+): Promise<void> {
+  const genesis = parseGenesis(await source.genesis());
+  const first = genesis.ok ? findFetchableCode(genesis.value) : undefined;
+  const codes = new Set([...(first === undefined ? [] : [first]), ...later]);
+  const { folder, lacking } = await copyIsolatedFiles(source, codes, file).catch((error: unknown) =>
+    throwWriteError(getCodeFolder(file), error),
+  );
+  if (folder !== undefined) printError(`${folder} has the application's isolated code; keep it beside ${file}`);
+  for (const code of lacking)
+    printError(
+      `warning: the node lacks the application code ${code}; get it from another: cairn code fetch ${code} --url URL`,
+    );
+}

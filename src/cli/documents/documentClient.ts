@@ -1,0 +1,43 @@
+/** Creates a DocumentClient from a command's flags. */
+import { DocumentClient, DocumentError, type DocumentErrorCode } from "../../client/documents/index.ts";
+import type { CairnClient, Signer } from "../../client/index.ts";
+import { FILE_MAX_BYTES } from "../../system/textFile.ts";
+import { createCliClient } from "../client.ts";
+import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { readInput } from "../input.ts";
+import { openSignerFromFlags } from "../setup/keyNames.ts";
+import type { Flags } from "./commands.ts";
+
+const EXIT_STATUS_BY_CODE: Partial<Record<DocumentErrorCode, ExitStatus>> = {
+  INVALID_ARGUMENT: EXIT.usage,
+  UNREACHABLE: EXIT.unreachable,
+  DOCUMENTS_BEHIND: EXIT.unreachable,
+};
+
+/** Throws CliError for the errors of both clients. */
+export async function withDocumentClient<T>(
+  flags: Partial<Flags["open"]>,
+  work: (documents: DocumentClient, client: CairnClient, signer: Signer) => Promise<T>,
+): Promise<T> {
+  const client = createCliClient(flags);
+  if (client.caller.nodes.all.length > 1)
+    throw new CliError(
+      EXIT.usage,
+      "give one --url, of your organisation's node; another member's node could read your documents",
+    );
+  const signer = openSignerFromFlags(flags, process.env["CAIRN_KEY"]);
+  if (signer === undefined) throw new CliError(EXIT.usage, "give the key of your account with --key, or in CAIRN_KEY");
+  const files = await Promise.all((flags.identity ?? []).map((file) => readInput(file, FILE_MAX_BYTES)));
+  try {
+    const documents = new DocumentClient(client, {
+      signer,
+      identities: files.map((bytes) => Buffer.from(bytes).toString()),
+    });
+    // A wrong URL or token fails here, with the advice that other commands give.
+    await client.genesis({ initialState: false });
+    return await work(documents, client, signer);
+  } catch (error) {
+    if (!(error instanceof DocumentError)) throw error;
+    throw new CliError(EXIT_STATUS_BY_CODE[error.code] ?? EXIT.no, `${error.code}: ${error.message}`);
+  }
+}

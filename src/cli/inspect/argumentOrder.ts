@@ -1,0 +1,32 @@
+/** Users write `cairn inspect WHERE blocks`, but commander finds a subcommand only directly after its command. */
+import type { CommandUnknownOpts } from "@commander-js/extra-typings";
+import { CliError, EXIT } from "../error.ts";
+
+/**
+ * Moves the subcommand to the front of the words that follow `cairn inspect`. Flags may stand anywhere among them.
+ * Throws CliError 2 if the subcommand stands before the node.
+ */
+export function moveSubcommandFirst(words: readonly string[], { commands }: CommandUnknownOpts): string[] {
+  const withValue = new Set(
+    commands.flatMap(({ options }) => options.flatMap((each) => (each.required ? each.long : []))),
+  );
+  const operands: number[] = [];
+  let [wantsHelp, areFlagsOver] = [false, false];
+  for (let at = 0; at < words.length; at++) {
+    const word = words[at] as string;
+    if (areFlagsOver || !/^-\D/.test(word)) operands.push(at);
+    else if (word === "--") areFlagsOver = true;
+    else if (withValue.has(word)) at++;
+    else wantsHelp ||= word === "--help" || word === "-h";
+  }
+  const [where, what] = operands;
+  const isCommand = (word: string | undefined): boolean => commands.some((each) => each.name() === word);
+  if (what !== undefined) {
+    const [first, second] = [words[where as number], words[what] as string];
+    if (isCommand(second) || !isCommand(first)) return [second, ...words.toSpliced(what, 1)];
+    if (wantsHelp) return [first as string, "--help"];
+    throw new CliError(EXIT.usage, `the node comes before the command: cairn inspect ${second} ${first}`);
+  }
+  // A single operand is a node, even if its directory has the name of a subcommand. Only help needs no node.
+  return where === undefined || wantsHelp ? [...words] : ["summary", ...words];
+}

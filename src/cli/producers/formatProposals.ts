@@ -1,0 +1,153 @@
+/** Formats proposals, and asks the user to confirm an approval. */
+import type { ProducerEntry, ProducerProposal } from "../../../chain/producers/producerChange.ts";
+import type { ProposalSummary, ProposalView } from "../../api/proposals.ts";
+import {
+  formatDifferenceLines,
+  summarizeDifference,
+  type ProducerDifference,
+  formatProducer,
+  diffProposal,
+  formatShortName,
+} from "../../../chain/producers/producerDifference.ts";
+import type { Producers } from "../../client/responseGuards.ts";
+import { type CodeChange, NAME_KINDS } from "../../governance/codeChange.ts";
+import type { ConsentSteps, NewConsent } from "../../governance/consent.ts";
+import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
+import { type ConfirmFlags, confirm, printBeforeConfirm } from "../confirm.ts";
+import { formatFields, printError } from "../terminal.ts";
+
+/** Maximum number of closed proposals that `cairn producers` lists. */
+const CLOSED_SHOWN_MAX = 5;
+
+const TRUSTED_CODE_NOTE = "trusted code: it runs with all rights of the node";
+const NO_CALLS_NOTE = "With several producers it has no scheduled calls, and those that wait will fail";
+
+/** Computes what a proposal changes in the node's current producer set. */
+export function computeProposalDiff(now: Producers, proposal: ProducerProposal): ProducerDifference {
+  const producers = now.producers.map(({ key, name, address }) => ({ key, name, address }));
+  const { engine, versions, terms, limits } = now;
+  const before = { producers, engine, versions, terms, limits };
+  return diffProposal(before, proposal, now.waiting !== undefined);
+}
+
+export function formatIndentedFields(lines: readonly (readonly [string, string])[]): string {
+  return formatFields(lines.map(([label, text]) => [`  ${label}`, toPrintable(text)]));
+}
+
+/**
+ * @param validUntil the expiry that an approval signs
+ * @param openUntil the expiry of the open proposal, which the chain does not know
+ */
+export function formatDifference(difference: ProducerDifference, validUntil?: number, openUntil = validUntil): string {
+  const until = validUntil === undefined ? "the producers change" : formatUtcTime(validUntil);
+  const caveat = validUntil === openUntil ? "" : `, but an approval stays valid until ${until}`;
+  const expiry = openUntil === undefined ? [] : [["expires", `${formatUtcTime(openUntil)}${caveat}`] as const];
+  return `The proposal changes:\n${formatIndentedFields([...formatDifferenceLines(difference), ...expiry])}\n`;
+}
+
+export function toProducerCells({ name, key, address }: ProducerEntry): string[] {
+  return [toPrintable(name) || "-", key, toPrintable(address) || "-"];
+}
+
+/** Describes a proposal's state, to follow the words "proposal ID". */
+export function describeProposalState({ state, because = "", missing, expiresAt, transaction }: ProposalView): string {
+  switch (state) {
+    case "open":
+      return `needs ${formatMissingApprovals(missing)}`;
+    case "approved":
+      return "has enough approvals, and the nodes submit it as soon as the chain can commit";
+    case "accepted":
+      return `was accepted by the chain${transaction === undefined ? "" : ` in block ${transaction.height}`}`;
+    case "withdrawn":
+      return "was withdrawn by its proposer";
+    case "expired":
+      return `expired at ${formatUtcTime(expiresAt)}`;
+    case "replaced":
+      return `is void: ${toPrintable(because)}`;
+    case "refused":
+      return `was refused by the chain: ${toPrintable(because)}`;
+  }
+}
+
+function formatMissingApprovals(missing: number): string {
+  return `${missing} more ${missing === 1 ? "approval" : "approvals"}`;
+}
+
+function formatProducerNames(producers: ProposalView["approvedBy"]): string {
+  return producers.map(formatShortName).join(", ") || "nobody";
+}
+
+/** Names the producers that have approved a proposal, and those that still may. */
+export function listApprovalFields({ approvedBy, withdrawnBy, undecided }: ProposalView): [string, string][] {
+  const lines: [string, string][] = [["approved by", formatProducerNames(approvedBy)]];
+  if (withdrawnBy.length > 0) lines.push(["withdrawn by", formatProducerNames(withdrawnBy)]);
+  if (undecided.length > 0) lines.push(["undecided", formatProducerNames(undecided)]);
+  return lines;
+}
+
+export function formatProposalHeadline(view: ProposalView): string {
+  return toPrintable(
+    `proposal ${shortenId(view.id)} of ${formatProducer(view.proposer)} ${describeProposalState(view)}`,
+  );
+}
+
+/** Formats the open proposals in full, and a line for each that ended lately. */
+export function formatProposals(proposals: readonly ProposalView[]): string {
+  const open = proposals.filter(({ state }) => state === "open" || state === "approved");
+  const ended = proposals.filter((each) => !open.includes(each)).slice(-CLOSED_SHOWN_MAX);
+  const parts = open.map((view) => {
+    const lines = [...formatDifferenceLines(view.difference), ...listApprovalFields(view)];
+    return `${formatProposalHeadline(view)}\n${formatIndentedFields([...lines, ["expires", formatUtcTime(view.expiresAt)]])}`;
+  });
+  parts.push(open.length === 0 ? "no open proposals" : "To approve a proposal: cairn producers approve ID DIR");
+  const endedLine = (view: ProposalView): string =>
+    toPrintable(
+      `proposal ${shortenId(view.id)} (${summarizeDifference(view.difference)}) ${describeProposalState(view)}`,
+    );
+  if (ended.length > 0) parts.push(ended.map(endedLine).join("\n"));
+  return parts.join("\n\n");
+}
+
+/** Formats an open proposal in one line of `cairn status`. */
+export function formatProposalSummary({ id, summary, approvedBy, missing }: ProposalSummary): string {
+  const needs = missing === 0 ? "is being submitted" : `needs ${formatMissingApprovals(missing)}`;
+  return toPrintable(`${shortenId(id)}: ${summary}; approved by ${formatProducerNames(approvedBy)}; ${needs}`);
+}
+
+function formatCodeChange(change: CodeChange): string {
+  const reach = change.changesProducers
+    ? "the chain's state, and CAN REPLACE THE PRODUCERS without their approval"
+    : "only the chain's state";
+  const kind = change.isolated ? `is isolated: it reaches ${reach}` : `is ${TRUSTED_CODE_NOTE}`;
+  const lines = NAME_KINDS.flatMap((name): [string, string][] => {
+    const { added = [], removed = [], changed = [] } = change[name] ?? {};
+    return [
+      [`new ${name}`, added.join(", ")],
+      [`removed ${name}`, removed.join(", ")],
+      [`${name} with another input`, changed.join(", ")],
+    ];
+  }).filter(([, names]) => names !== "");
+  const otherwise =
+    change.operations === undefined
+      ? "  its operations, queries and collections cannot be compared with those in force"
+      : "  it has the same operations, queries and collections";
+  return `The proposed code ${kind}\n${lines.length > 0 ? formatIndentedFields(lines) : otherwise}\n`;
+}
+
+/** Creates the callbacks by which `withConsent` shows the proposed code, and asks for confirmation. */
+export function createConsentSteps(
+  dirs: readonly string[],
+  flags: ConfirmFlags & { readonly application?: string; readonly key?: string },
+  difference: ProducerDifference | undefined,
+): Omit<ConsentSteps<unknown>, "check"> {
+  const ask = (consent: NewConsent | undefined): Promise<void> => {
+    if (consent !== undefined && flags.json !== true)
+      printError(
+        `cairn: this allows ${consent.dirs.join(", ")} to run the code in ${consent.file}, which is ${TRUSTED_CODE_NOTE}\n${NO_CALLS_NOTE}`,
+      );
+    const whose = flags.key ?? `of ${dirs.join(", ")}`;
+    return confirm(`Approve this with the key ${whose}?`, "nothing was signed", flags, flags.key !== undefined);
+  };
+  const show = (change: CodeChange): void => printBeforeConfirm(formatCodeChange(change), flags);
+  return { application: flags.application, difference, show, confirm: ask };
+}

@@ -1,0 +1,233 @@
+/** A node of a light client. All its answers are checked. */
+import { type ProofError } from "../../../consensus/proofs/proofReader.ts";
+import {
+  type BlockProof,
+  checkBlockProof,
+  checkHeadProof,
+  checkTransactionProof,
+  type HeadProof,
+  type ProvenBlock,
+  type ProvenHead,
+  type ProvenTransaction,
+  withNewerCertificate,
+  type TransactionProof,
+  type TrustedGenesis,
+} from "../../../consensus/proofs/proofs.ts";
+import { checkStateProof, type ProvenState, type StateProof } from "../../../consensus/proofs/stateProof.ts";
+import { toBase64Url } from "../../../base/base64url.ts";
+import type { SignatureClaim } from "../../../chain/block/signing.ts";
+import type { Result } from "../../../base/result.ts";
+import type { ClientOptions } from "../client.ts";
+import { ClientError } from "../errors.ts";
+import { STATE_PROOF_BYTES } from "../request/responseLimits.ts";
+import { HttpCaller } from "../request/httpRequest.ts";
+import { NodePool } from "../request/nodePool.ts";
+import { WEB_PLATFORM } from "../request/platform.ts";
+import { readWithFailover } from "../request/reads.ts";
+import { isObject } from "../shape.ts";
+import { toBlockProof } from "./evidence.ts";
+import { type KeyRange, findRangeMismatch } from "./state.ts";
+import { areSignaturesValid } from "./signatures.ts";
+import { TOO_NEW_MESSAGE, type Trust } from "./trust.ts";
+
+/** Result of requesting a proof from a node. */
+export type ProofResult<T, P> =
+  /** The answer is proven. `trust` has the changes of the producers that make the proof valid. */
+  | { readonly kind: "proven"; readonly value: T; readonly proof: P; readonly trust: Trust }
+  /** The proof is invalid. `isOfOthers` is true if unknown or former producers certified it, and `isTooNew` if this release cannot judge it. */
+  | { readonly kind: "untrue"; readonly why: string; readonly isOfOthers?: true; readonly isTooNew?: true }
+  | NoProof;
+
+/** The node has no proof, for the reason in `code`, or it does not answer. */
+interface NoProof {
+  readonly kind: "none";
+  readonly why: string;
+  readonly code: string | undefined;
+}
+
+/** Largest answer with a proof of a block: 65 headers, 400 signatures and three Merkle paths are 170 kB of JSON. */
+const PROOF_MAX_BYTES = 256 * 1024;
+/** Largest answer with changes of the producers: 32 of them, each with a certificate, 200 keys and clauses, are 6.5 MB. */
+const PRODUCERS_MAX_BYTES = 7 * 1024 * 1024;
+/** Largest answer with a transaction of 1 MiB, encoded and as text, with receipts. */
+const TRANSACTION_MAX_BYTES = 16 * 1024 * 1024;
+
+/**
+ * The time limit for all pages of producer changes is `PAGING_TIMEOUT_FACTOR` request timeouts, plus 1 ms for every
+ * `PAGE_BYTES_PER_MS` proven bytes.
+ */
+const PAGING_TIMEOUT_FACTOR = 3;
+const PAGE_BYTES_PER_MS = 16;
+
+/** Checks everything in a proof except the signatures. */
+type ProofCheck<T, P> = (body: unknown, genesis: TrustedGenesis) => readonly [P, Result<T, ProofError>];
+type WithSignatureClaims = { readonly claims: readonly SignatureClaim[] };
+
+export class LightNode {
+  readonly url: string;
+  readonly #caller: HttpCaller;
+  readonly #timeoutMs: number;
+  readonly #now: () => number;
+
+  /** @param timeoutMs for one answer */
+  constructor(url: string, { token, platform, onStale }: ClientOptions, timeoutMs: number) {
+    this.url = url;
+    const whole = { ...WEB_PLATFORM, ...platform };
+    this.#caller = new HttpCaller(new NodePool([url], token, whole), whole, onStale);
+    this.#timeoutMs = timeoutMs;
+    this.#now = () => whole.now();
+  }
+
+  /**
+   * Fetches the node's newest block, with a proof that it descends from the block at height `from`. If the producer
+   * changes in `trust` do not verify it, the node's own changes are tried. Former producers are accepted here, because
+   * the caller compares the heads of all nodes.
+   */
+  async fetchHead(from: number, trust: Trust): Promise<ProofResult<ProvenHead, HeadProof>> {
+    const check: ProofCheck<ProvenHead, HeadProof> = (body, genesis) => {
+      const checked = checkHeadProof(body, genesis, "everInForce");
+      const proof = body as HeadProof;
+      return [proof, checked.ok && proof.from !== from ? createMismatchError("from") : checked];
+    };
+    const asked = await this.#tryFetch(buildHeadProofPath(from), PROOF_MAX_BYTES);
+    if (asked.kind === "none") return asked;
+    const shown = await this.#verifyResponse(asked.body, check, trust);
+    if (shown.kind === "proven" || !shown.isOfOthers || trust.above === 0) return shown;
+    const byItsOwn = await this.#verifyResponse(asked.body, check, trust.withoutChanges());
+    return byItsOwn.kind === "proven" ? byItsOwn : shown;
+  }
+
+  /** Verifies a head proof against another history of producer changes. */
+  async verifyHeadProof(proof: HeadProof, trust: Trust): Promise<Exclude<ProofResult<ProvenHead, HeadProof>, NoProof>> {
+    return this.#verifyResponse(proof, (_, genesis) => [proof, checkHeadProof(proof, genesis)], trust);
+  }
+
+  /**
+   * Returns an old block, proven by the newest certificate: producers who have left may have signed the certificate of
+   * its own time [L1].
+   */
+  fetchBlock(height: number, trust: Trust): Promise<ProofResult<ProvenBlock, BlockProof>> {
+    return this.#fetchAndVerify(buildHeadProofPath(height), PROOF_MAX_BYTES, trust, (body, genesis) => {
+      const head = checkHeadProof(body, genesis);
+      const proof = head.ok ? toBlockProof(body as HeadProof) : (body as BlockProof);
+      if (!head.ok) return [proof, head];
+      return [proof, proof.height === height ? checkBlockProof(proof, genesis) : createMismatchError("from")];
+    });
+  }
+
+  async fetchTransaction(id: string, trust: Trust): Promise<ProofResult<ProvenTransaction, TransactionProof>> {
+    const asked = await this.#tryFetch(`/v1/transactions/${id}?proof=true`, TRANSACTION_MAX_BYTES);
+    if (asked.kind === "none") return asked;
+    const check: ProofCheck<ProvenTransaction, TransactionProof> = (proof, genesis) => {
+      const checked = checkTransactionProof(proof, genesis);
+      return [proof as TransactionProof, checked.ok && checked.value.id !== id ? createMismatchError("id") : checked];
+    };
+    const proof = isObject(asked.body) ? asked.body["proof"] : undefined;
+    const shown = await this.#verifyResponse(proof, check, trust);
+    if (shown.kind === "proven" || !shown.isOfOthers) return shown;
+    // The producers may have changed since the node chose its certificate, so a newer certificate is tried.
+    const { height } = proof as TransactionProof;
+    const head = await this.#tryFetch(buildHeadProofPath(height), PROOF_MAX_BYTES);
+    if (head.kind === "none" || !isObject(head.body)) return shown;
+    const again = withNewerCertificate(proof as TransactionProof, head.body as unknown as HeadProof);
+    const newest = await this.#verifyResponse(again, check, trust);
+    return newest.kind === "proven" ? newest : shown;
+  }
+
+  /** Returns a range of the state after the node's newest certified block, or its first page. */
+  fetchState(range: KeyRange, trust: Trust): Promise<ProofResult<ProvenState, StateProof>> {
+    const { start, end, limit } = range;
+    const path = `/v1/proofs/state?start=${toBase64Url(start)}&end=${toBase64Url(end)}&limit=${limit}`;
+    return this.#fetchAndVerify(path, STATE_PROOF_BYTES, trust, (body, genesis) => {
+      const checked = checkStateProof(body, genesis);
+      const wrong = checked.ok ? findRangeMismatch(checked.value, range) : undefined;
+      return [body as StateProof, wrong === undefined ? checked : createMismatchError(wrong)];
+    });
+  }
+
+  /** JSON of a block, not checked. */
+  fetchBlockBody(height: number): Promise<unknown> {
+    return this.#read(`/v1/blocks/${height}`);
+  }
+
+  #read(path: string, maxBytes?: number): Promise<unknown> {
+    const options = { timeoutMs: this.#timeoutMs, ...(maxBytes !== undefined && { maxBytes }) };
+    return readWithFailover<unknown>(path, options, this.#caller, (value) => ({ kind: "value", value }));
+  }
+
+  async #fetchAndVerify<T extends WithSignatureClaims, P>(
+    path: string,
+    maxBytes: number,
+    trust: Trust,
+    check: ProofCheck<T, P>,
+  ): Promise<ProofResult<T, P>> {
+    const asked = await this.#tryFetch(path, maxBytes);
+    return asked.kind === "none" ? asked : this.#verifyResponse(asked.body, check, trust);
+  }
+
+  /** Checks an answer. If unknown producers signed it, the node has to prove first how they became producers. */
+  async #verifyResponse<T extends WithSignatureClaims, P>(
+    body: unknown,
+    check: ProofCheck<T, P>,
+    trust: Trust,
+  ): Promise<Exclude<ProofResult<T, P>, NoProof>> {
+    const [began, known] = [this.#now(), trust.bytes];
+    for (;;) {
+      const then = trust.copy();
+      const [proof, checked] = check(body, then.genesis);
+      if (checked.ok) {
+        if (await areSignaturesValid(checked.value.claims))
+          return { kind: "proven", value: checked.value, proof, trust: then };
+        return { kind: "untrue", why: "certificate has an invalid signature" };
+      }
+      const { code, field, detail } = checked.error;
+      const why = `${field} ${detail}`;
+      if (code === "PRODUCERS_REPLACED") return { kind: "untrue", why, isOfOthers: true };
+      if (code === "PROOF_TOO_NEW") return { kind: "untrue", why, isTooNew: true };
+      if (code !== "PRODUCERS_UNKNOWN") return { kind: "untrue", why };
+      if (this.#now() - began > PAGING_TIMEOUT_FACTOR * this.#timeoutMs + (trust.bytes - known) / PAGE_BYTES_PER_MS)
+        return {
+          kind: "untrue",
+          why: "certificate is by producers that it proves too slowly: raise timeoutMs, or ask another node",
+        };
+      const unproven = await this.syncProducerChanges(trust);
+      if (unproven === TOO_NEW_MESSAGE) return { kind: "untrue", why: unproven, isTooNew: true };
+      if (unproven !== undefined) return { kind: "untrue", why: unproven, isOfOthers: true };
+    }
+  }
+
+  /**
+   * Loads the changes of the producers that follow the known ones.
+   * @returns why they are invalid; undefined if they are valid
+   */
+  async syncProducerChanges(trust: Trust): Promise<string | undefined> {
+    const { above } = trust;
+    if (trust.isFrozen) return trust.addProof(undefined);
+    const asked = await this.#tryFetch(`/v1/proofs/producers?above=${above}`, PRODUCERS_MAX_BYTES);
+    // Another node may have supplied the producer changes during the request.
+    if (trust.above > above) return undefined;
+    if (asked.kind === "none") return `certificate is by producers that it does not prove: ${asked.why}`;
+    return trust.addProof(asked.body);
+  }
+
+  async #tryFetch(
+    path: string,
+    maxBytes: number,
+  ): Promise<{ readonly kind: "body"; readonly body: unknown } | NoProof> {
+    try {
+      return { kind: "body", body: await this.#read(path, maxBytes) };
+    } catch (error) {
+      if (!(error instanceof ClientError)) throw error;
+      return { kind: "none", why: error.message, code: error.details.nodeCode };
+    }
+  }
+}
+
+function buildHeadProofPath(from: number): string {
+  return `/v1/proofs/head?from=${from}`;
+}
+
+/** Error for a valid proof of something else than requested. */
+function createMismatchError(field: string): Result<never, ProofError> {
+  return { ok: false, error: { code: "PROOF_INVALID", field, detail: "is not the one that was asked for" } };
+}

@@ -1,0 +1,28 @@
+/** Says in words whom one has to trust to rely on a proof (docs/guides/verify-proofs.md). */
+import type { EngineName } from "../../../chain/producers/engineName.ts";
+import type { CommittedBy } from "../../../consensus/proofs/proofs.ts";
+import type { KnownProducers } from "../../../consensus/proofs/provenSets.ts";
+
+/**
+ * Condition under which certificates of an engine are reliable.
+ * @param known the producer changes, since earlier Raft or VSR producers vouch for the BFT set
+ */
+export function describeTrustAssumption(engine: EngineName, { engine: first, changes = [] }: KnownProducers): string {
+  if (engine !== "bft") return "no producer is Byzantine (crashes do no harm)";
+  const engines = [first, ...changes.map(({ next }) => next.engine ?? first)];
+  const trusting = changes.findLast((_, at) => engines[at] !== "bft");
+  const before =
+    trusting === undefined ? "" : `, and none was Byzantine before the change to bft in block ${trusting.height}`;
+  return `fewer than a third of the producers are Byzantine${before}`;
+}
+
+/** Says which engine committed a proven block, and under which assumption the proof holds. */
+export function describeCommitment(
+  { engine, certifiedHeight, certifiedEngine }: CommittedBy,
+  known: KnownProducers,
+): string {
+  const reliable = `The proof is reliable if ${describeTrustAssumption(certifiedEngine, known)}`;
+  if (engine === certifiedEngine) return `by ${engine}. ${reliable}`;
+  const by = engine ?? "producers who are not known here";
+  return `by ${by}, and confirmed by ${certifiedEngine} in block ${certifiedHeight}. ${reliable}`;
+}

@@ -1,0 +1,261 @@
+/**
+ * A group of live queries shares one stream, which is reopened when the group changes. The group polls while all nodes
+ * are full, stale or behind, or the browser has no free connection. Answers from one state are delivered together, so
+ * that a page never renders a mix.
+ */
+import { computeBackoffMs } from "../../../base/backoff.ts";
+import { utf8 } from "../../../base/bytes.ts";
+import { ClientError } from "../errors.ts";
+import { type HttpCaller, getSharingKey } from "../request/httpRequest.ts";
+import type { NodeEntry } from "../request/nodePool.ts";
+import { classifyFailure } from "../request/refusals.ts";
+import { isHeight, isObject, isText, parseJson } from "../shape.ts";
+import { EventConnection, IDLE_TIMEOUT_MS } from "../stream/eventSource.ts";
+import { parseQueryResponse, type QueryResponse } from "./query.ts";
+import { getDocument, withConnection } from "./tabs.ts";
+
+export const POLL_MS = 1_000;
+/** Time between the requests of a hidden tab, which holds no stream. */
+const HIDDEN_TAB_POLL_MS = 10_000;
+/** Longest time of polling before the nodes are asked for a stream again. */
+const RETRY_MAX_MS = 15_000;
+/** Time for which further queries are collected before a stream is opened. */
+const BATCH_DELAY_MS = 10;
+/** Time limit for the response headers of a stream. */
+const OPEN_TIMEOUT_MS = 5_000;
+/** Limits of a node for the queries of one stream. */
+const QUERIES_MAX = 100;
+const BODY_BYTES = 250 * 1024;
+
+export interface GroupMember {
+  /** The query as JSON for the request body. */
+  readonly json: string;
+  /** Polling interval while there is no stream. */
+  readonly pollMs: number;
+  /** Returns false if an answer is older than the query's latest answer, or comes from another chain. */
+  accepts(answer: QueryResponse): boolean;
+  /** Receives an answer or an error from the stream. */
+  onStreamResult(answer: QueryResponse, error: ClientError | undefined): void;
+  /** Polls the query once. Never rejects. */
+  poll(): Promise<void>;
+}
+
+const activeGroups = new Map<HttpCaller | string, Set<LiveQueryGroup>>();
+
+/** Adds a live query to a group, and returns the function that removes it. */
+export function joinGroup(member: GroupMember, caller: HttpCaller): () => void {
+  const key = getSharingKey(caller);
+  const groups = activeGroups.get(key) ?? new Set();
+  activeGroups.set(key, groups);
+  const bytes = utf8(member.json).length + 1;
+  const group = [...groups].find((each) => each.hasCapacityFor(bytes)) ?? new LiveQueryGroup(caller);
+  groups.add(group);
+  group.add(member, bytes);
+  return () => {
+    if (group.remove(member, bytes) === 0) groups.delete(group);
+    if (groups.size === 0) activeGroups.delete(key);
+  };
+}
+
+class LiveQueryGroup {
+  readonly #caller: HttpCaller;
+  readonly #page = getDocument();
+  /** The queries, each with the time of its last request; infinite while one is under way. */
+  readonly #members = new Map<GroupMember, number>();
+  #bytes = 0;
+  /** Aborts when the queries or the visibility of the page change. */
+  #changeController = new AbortController();
+  /** Aborts when no query is left. */
+  readonly #endController = new AbortController();
+  /** Ends the pause between two rounds of polling. */
+  #pauseController = new AbortController();
+  readonly #change = (): void => {
+    this.#changeController.abort();
+    this.#pauseController.abort();
+  };
+
+  constructor(caller: HttpCaller) {
+    this.#caller = caller;
+    this.#page?.addEventListener("visibilitychange", this.#change);
+    void this.#run();
+  }
+
+  hasCapacityFor(bytes: number): boolean {
+    return this.#members.size < QUERIES_MAX && this.#bytes + bytes <= BODY_BYTES;
+  }
+
+  add(member: GroupMember, bytes: number): void {
+    this.#members.set(member, Number.NEGATIVE_INFINITY);
+    this.#bytes += bytes;
+    this.#change();
+  }
+
+  /** @returns the number of queries that are left */
+  remove(member: GroupMember, bytes: number): number {
+    this.#members.delete(member);
+    this.#bytes -= bytes;
+    if (this.#members.size === 0) {
+      this.#page?.removeEventListener("visibilitychange", this.#change);
+      this.#endController.abort();
+    }
+    this.#change();
+    return this.#members.size;
+  }
+
+  async #run(): Promise<void> {
+    const { platform } = this.#caller;
+    const { signal: ended } = this.#endController;
+    let [streamAt, failures] = [0, 0];
+    for (await platform.sleep(BATCH_DELAY_MS, ended); !ended.aborted; await platform.sleep(BATCH_DELAY_MS, ended)) {
+      this.#changeController = new AbortController();
+      const began = platform.now();
+      if (began >= streamAt && this.#page?.hidden !== true) {
+        if ((await withConnection(this.#caller, () => this.#streamWithFailover())) === true || ended.aborted) continue;
+        failures = platform.now() - began > RETRY_MAX_MS ? 0 : failures + 1;
+        streamAt = platform.now() + computeBackoffMs(POLL_MS, RETRY_MAX_MS, failures) * (0.5 + platform.random() / 2);
+      }
+      await this.#poll(streamAt);
+    }
+  }
+
+  /**
+   * Polls until `streamAt`, and then until no request is in flight, so that a late response cannot overwrite a streamed
+   * answer.
+   */
+  async #poll(streamAt: number): Promise<void> {
+    const { platform } = this.#caller;
+    let togetherAt = 0;
+    for (let isFirst = true; !this.#endController.signal.aborted; isFirst = false) {
+      const now = platform.now();
+      const isHidden = this.#page?.hidden === true;
+      const isOver = !isFirst && !isHidden && now >= streamAt;
+      const isAsking = [...this.#members.values()].includes(Number.POSITIVE_INFINITY);
+      if (isOver && !isAsking) return;
+      this.#pauseController = new AbortController();
+      let pauseMs = isHidden ? HIDDEN_TAB_POLL_MS : POLL_MS;
+      const due: GroupMember[] = [];
+      for (const [member, askedAt] of isOver ? [] : this.#members) {
+        const waitMs = askedAt + (isHidden ? HIDDEN_TAB_POLL_MS : member.pollMs) - now;
+        if (waitMs <= 0) due.push(member);
+        else pauseMs = Math.min(pauseMs, waitMs);
+      }
+      if (due.length > 0 && this.#members.size > 1 && !isAsking && now >= togetherAt) {
+        if (await this.#pollBatch()) continue;
+        togetherAt = platform.now() + POLL_MS;
+      }
+      for (const member of due) if (this.#members.has(member)) void this.#pollMember(member);
+      await platform.sleep(pauseMs, this.#pauseController.signal);
+    }
+  }
+
+  /** Polls all queries with one request. Resolves with false if no node supports that, which 0.4.0 does not. */
+  async #pollBatch(): Promise<boolean> {
+    const asked = [...this.#members.keys()];
+    if (!(await this.#streamWithFailover(true))) return false;
+    for (const member of asked) if (this.#members.has(member)) this.#members.set(member, this.#caller.platform.now());
+    return true;
+  }
+
+  async #pollMember(member: GroupMember): Promise<void> {
+    this.#members.set(member, Number.POSITIVE_INFINITY);
+    await member.poll();
+    if (this.#members.has(member)) this.#members.set(member, this.#caller.platform.now());
+    this.#pauseController.abort();
+  }
+
+  /**
+   * Reads from one node after another. Resolves with true if a stream has lasted until the queries changed.
+   * @param isOnce whether only the first answers are wanted
+   */
+  async #streamWithFailover(isOnce = false): Promise<boolean> {
+    const caller = this.#caller;
+    const { nodes } = caller;
+    const tried = new Set<NodeEntry>();
+    for (
+      let node = nodes.selectNode();
+      node !== undefined;
+      node = nodes.all.find((each) => !tried.has(each) && each.breaker.tryAcquire())
+    ) {
+      tried.add(node);
+      const members = [...this.#members.keys()];
+      const queries = members.map(({ json }) => json).join();
+      const request = { path: "/v1/live", body: `{"queries":[${queries}]${isOnce ? ',"once":true' : ""}}` };
+      const opened = await EventConnection.open(
+        node,
+        request,
+        { timeoutMs: OPEN_TIMEOUT_MS, signal: this.#endController.signal },
+        caller,
+      );
+      // A node that refuses a stream still answers single queries.
+      if (opened instanceof EventConnection || opened.kind === "answer") node.breaker.onSuccess();
+      else classifyFailure(node, opened, nodes);
+      if (this.#endController.signal.aborted) return true;
+      if (!(opened instanceof EventConnection)) continue;
+      try {
+        if (!opened.isStale && (await this.#readStream(opened, node, members, isOnce))) return true;
+      } finally {
+        opened.close();
+      }
+    }
+    return false;
+  }
+
+  /** Resolves with false if the node does not serve the queries any more. */
+  async #readStream(
+    connection: EventConnection,
+    node: NodeEntry,
+    members: readonly GroupMember[],
+    isOnce: boolean,
+  ): Promise<boolean> {
+    const { nodes, platform } = this.#caller;
+    const { signal: changed } = this.#changeController;
+    const unanswered = new Set(members);
+    const together = new Map<GroupMember, Parameters<GroupMember["onStreamResult"]>>();
+    // Queries that change all the time would get no answer if each change ended the stream at once.
+    const settledAt = isOnce ? Number.POSITIVE_INFINITY : platform.now() + POLL_MS;
+    for (let heardAt = platform.now(); !this.#endController.signal.aborted;) {
+      const isSettled = unanswered.size === 0 || platform.now() >= settledAt;
+      if (isSettled && (isOnce || changed.aborted)) break;
+      const arrival = await (isSettled ? connection.next(IDLE_TIMEOUT_MS, changed) : connection.next(POLL_MS));
+      if (arrival.kind === "end") return false;
+      if (arrival.kind === "event" || arrival.hadBytes) heardAt = platform.now();
+      else if (platform.now() - heardAt >= IDLE_TIMEOUT_MS) {
+        nodes.onFailure(node);
+        return false;
+      }
+      if (arrival.kind !== "event") continue;
+      const { data = "", stale } = arrival.event;
+      const body = parseJson(data);
+      if (stale !== undefined || !isObject(body) || !isHeight(body["index"])) return false;
+      const error = toClientError(body["error"], node);
+      const answer = parseQueryResponse(
+        error === undefined ? body : { ...body, result: undefined },
+        connection.chainId,
+      );
+      const member = members[body["index"]];
+      if (answer === undefined || member?.accepts(answer) !== true) return false;
+      together.set(member, [answer, error]);
+      if (body["more"] === true) continue;
+      for (const [each, taken] of together) {
+        each.onStreamResult(...taken);
+        unanswered.delete(each);
+      }
+      together.clear();
+    }
+    return true;
+  }
+}
+
+/** Converts a streamed error to the ClientError that a single query would throw. */
+function toClientError(error: unknown, { url }: NodeEntry): ClientError | undefined {
+  if (!isObject(error) || !isText(error["code"]) || !isText(error["message"])) return undefined;
+  const { code: nodeCode, message, details: nodeDetails } = error;
+  const { applicationCode } = isObject(nodeDetails) ? nodeDetails : {};
+  const own = isText(applicationCode) && { nodeDetails, applicationCode };
+  return new ClientError("REFUSED", message, {
+    url,
+    httpStatus: nodeCode === "UNKNOWN_QUERY" ? 404 : 400,
+    nodeCode,
+    ...own,
+  });
+}

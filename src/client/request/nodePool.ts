@@ -1,0 +1,165 @@
+/** Nodes of a client, and the choice of the one to ask next. */
+import { CircuitBreaker } from "./circuitBreaker.ts";
+import { ClientError } from "../errors.ts";
+import type { Platform } from "./platform.ts";
+
+/** Limit for the times of `retry-after`. */
+export const RETRY_AFTER_MAX_MS = 30_000;
+/** Polling interval while a node's circuit breaker is half-open. */
+const HALF_OPEN_POLL_MS = 50;
+
+/** One bearer token for all nodes, or the token of each node by its URL. */
+export type Tokens = string | Readonly<Record<string, string | undefined>>;
+
+export class NodeEntry {
+  /** URL without a slash at its end. */
+  readonly url: string;
+  readonly token: string | undefined;
+  readonly breaker: CircuitBreaker;
+  /** Time before which the node wants no further request. */
+  notBefore = 0;
+  /**
+   * Time until which the node is skipped as a replacement for a stale node, because it was stale or unreachable itself.
+   */
+  noBetterBefore = 0;
+
+  constructor(url: string, token: string | undefined, platform: Platform) {
+    if (token !== undefined && !isValidToken(token))
+      throw new ClientError("INVALID_ARGUMENT", "the token has a character that is not valid in an HTTP header");
+    this.url = url;
+    this.token = token?.trim() || undefined;
+    this.breaker = new CircuitBreaker(platform);
+  }
+}
+
+export class NodePool {
+  readonly all: readonly NodeEntry[];
+  readonly #platform: Platform;
+  #preferred: number;
+
+  /** @throws ClientError INVALID_ARGUMENT if there is no URL, or a URL or a token is not valid */
+  constructor(urls: readonly string[], tokens: Tokens | undefined, platform: Platform) {
+    if (urls.length === 0) throw new ClientError("INVALID_ARGUMENT", "a client needs the URL of at least one node");
+    this.all = [...new Set(urls.map(normalizeBaseUrl))].map(
+      (url) => new NodeEntry(url, findToken(tokens, url), platform),
+    );
+    this.#platform = platform;
+    this.#preferred = 0;
+  }
+
+  /**
+   * Returns the node to ask now: the one that answered last, or the next one that is available. `avoid` comes last.
+   * Undefined if no node is available.
+   */
+  selectNode(avoid?: NodeEntry): NodeEntry | undefined {
+    const now = this.#platform.now();
+    const preferred = this.all[this.#preferred] as NodeEntry;
+    if (preferred !== avoid && preferred.notBefore <= now && preferred.breaker.tryAcquire()) return preferred;
+    const order = this.all.map((_, i) => this.all[(this.#preferred + i) % this.all.length] as NodeEntry);
+    if (avoid !== undefined) order.sort((a, b) => Number(a === avoid) - Number(b === avoid));
+    return order.find((node) => node.notBefore <= now && node.breaker.tryAcquire());
+  }
+
+  /**
+   * Divides the remaining time, in ms, among the nodes that have not been tried.
+   * @param asked number of nodes that this call has asked in vain
+   */
+  computeAttemptTimeout(leftMs: number, asked: number): number {
+    return Math.max(0, leftMs) / Math.max(1, this.all.length - asked);
+  }
+
+  /** Returns the node that {@link acquire} would give without waiting, if there is such a node. */
+  tryAcquire(deadline: number, signal: AbortSignal | undefined, avoid?: NodeEntry): NodeEntry | undefined {
+    return signal?.aborted || this.#platform.now() >= deadline ? undefined : this.selectNode(avoid);
+  }
+
+  /** Waits for an available node. Undefined after the deadline, or when the signal aborts. */
+  async acquire(deadline: number, signal: AbortSignal | undefined, avoid?: NodeEntry): Promise<NodeEntry | undefined> {
+    for (;;) {
+      const now = this.#platform.now();
+      if (signal?.aborted || now >= deadline) return undefined;
+      const node = this.selectNode(avoid);
+      if (node !== undefined) return node;
+      await this.#platform.sleep(Math.min(this.#computeWaitMs(now), deadline - now), signal);
+    }
+  }
+
+  #computeWaitMs(now: number): number {
+    const times = this.all.map((node) => Math.max(node.notBefore, node.breaker.opensAt ?? now + HALF_OPEN_POLL_MS));
+    return Math.max(1, Math.min(...times) - now);
+  }
+
+  onSuccess(node: NodeEntry): void {
+    node.breaker.onSuccess();
+    this.#preferred = this.all.indexOf(node);
+  }
+
+  preferFirst(): void {
+    this.#preferred = 0;
+  }
+
+  onFailure(node: NodeEntry): void {
+    node.breaker.onFailure();
+    this.preferNext(node);
+  }
+
+  /** Makes the next request go to another node, if there is one. */
+  preferNext(node: NodeEntry): void {
+    if (this.all[this.#preferred] === node) this.#preferred = (this.#preferred + 1) % this.all.length;
+  }
+
+  /** Records a refusal for lack of capacity. The node works, so it does not count as a failure. */
+  onBusy(node: NodeEntry, retryAfterMs: number | undefined): void {
+    node.breaker.onSuccess();
+    const ms = Math.min(retryAfterMs ?? 0, RETRY_AFTER_MAX_MS);
+    node.notBefore = Math.max(node.notBefore, this.#platform.now() + ms);
+    this.preferNext(node);
+  }
+}
+
+/**
+ * Checks a token before `fetch` does, since its error message would show the token. White space at both ends is not part
+ * of it.
+ */
+export function isValidToken(token: string): boolean {
+  return !/[^ -~\u0080-\u00ff]/.test(token.trim());
+}
+
+/** Finds the token of the node at a URL. @throws ClientError INVALID_ARGUMENT */
+export function findToken(tokens: Tokens | undefined, url: string): string | undefined {
+  if (typeof tokens !== "object") return tokens;
+  return Object.entries(tokens).find(([each]) => isSameNode(each, url))?.[1];
+}
+
+/** Compares scheme, host, port and path, since a proxy may serve several nodes. @throws ClientError INVALID_ARGUMENT */
+export function isSameNode(one: string, other: string): boolean {
+  return new URL(normalizeBaseUrl(one)).href === new URL(normalizeBaseUrl(other)).href;
+}
+
+/**
+ * Normalizes a node's URL or `host:port`. A proxy's path is kept. Query and fragment are dropped, so that an explorer
+ * URL works, too.
+ */
+export function normalizeBaseUrl(given: string): string {
+  // Whitespace is removed as `URL` removes it, because trailing whitespace would end up before each request's path.
+  const text = String(given as unknown)
+    .trim()
+    .replace(/[\t\n\r]/g, "");
+  const url = /^[^/]+:\d+$/.test(text) ? `http://${text}` : text;
+  // `fetch` refuses such a URL with a message that shows the password.
+  if (/^(?:\w+:\/\/)?[^/?#@]*@/.test(url))
+    throw new ClientError("INVALID_ARGUMENT", "a node's URL takes no user or password; give the secret as its token");
+  if (!URL.canParse(url) || !/^https?:$/.test(new URL(url).protocol)) {
+    throw new ClientError(
+      "INVALID_ARGUMENT",
+      `${text}: must be a URL such as http://127.0.0.1:26601${formatUrlHint(text)}`,
+    );
+  }
+  return url.replace(/[?#].*/s, "").replace(/(?<!\/)\/+$/, "");
+}
+
+function formatUrlHint(text: string): string {
+  return /^(?:https?:\/\/)?[\da-f.]*(?::[\da-f.]*){2,}\/?$/i.test(text)
+    ? "; an IPv6 address is in brackets: http://[::1]:26601"
+    : "";
+}

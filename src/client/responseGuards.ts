@@ -1,0 +1,109 @@
+/**
+ * Answers of nodes, with the types that `src/api` declares. The guards name the members that the client and its users
+ * rely on. They cannot use the schemas, because web pages do not load zod.
+ */
+import type { BlockAnswer as AnyBlock } from "../api/blocks.ts";
+import type { GenesisAnswer } from "../api/chain.ts";
+import type { Routes } from "../api/network.ts";
+import type { NodeStatus, Peers, Producers } from "../api/node.ts";
+import { isReceipt, type Receipt } from "./submit/outcome.ts";
+import { type Guard, isHeight, isId, isNumber, isText, listOf, objectWith, orAbsent, orNull } from "./shape.ts";
+import { describeOldRelease } from "./request/release.ts";
+import type { TransactionContent } from "./submit/transactionState.ts";
+
+export type { GenesisAnswer, NodeStatus, Peers, Producers, Routes };
+
+export type BlockHeader = AnyBlock["header"];
+
+export interface BlockAnswer extends Omit<AnyBlock, "transactions" | "receipts"> {
+  /** Absent if they were not asked for. On a stream with a topic: only those that belong to it. */
+  readonly transactions?: readonly (TransactionContent & { readonly id: string; readonly index: number })[];
+  /** Receipts in the order of `transactions`; null if the node does not hold them. */
+  readonly receipts?: readonly Receipt[] | null;
+}
+
+export interface BlockPage {
+  readonly blocks: readonly BlockAnswer[];
+  /** `from` of the next request; null at the head. */
+  readonly next: number | null;
+}
+
+const NAMED_KEY_GUARDS = { name: isText, key: isText };
+const REFERENCE_GUARDS = { height: isHeight, id: isId, time: isHeight };
+const PRODUCER_GUARDS = { key: isId, name: isText, address: isText };
+
+const hasStatusMembers: Guard<NodeStatus> = objectWith({
+  chainId: isId,
+  name: isText,
+  node: objectWith({ ...NAMED_KEY_GUARDS, role: isText }),
+  consensus: objectWith({
+    engine: isText,
+    engines: listOf(objectWith({ from: isHeight, engine: isText })),
+    status: isText,
+    view: isHeight,
+    producers: listOf(objectWith(NAMED_KEY_GUARDS)),
+  }),
+  head: objectWith(REFERENCE_GUARDS),
+  irreversible: objectWith(REFERENCE_GUARDS),
+  sync: objectWith({ state: isText, rate: isNumber }),
+  peers: isHeight,
+  mempool: objectWith({ count: isHeight }),
+});
+
+/** Accepts only the status of a supported release, which has all fields of the type. */
+export function isStatus(value: unknown): value is NodeStatus {
+  return hasStatusMembers(value) && describeOldRelease(value) === undefined;
+}
+
+export const isPeers: Guard<Peers> = objectWith({
+  peers: listOf(objectWith({ ...NAMED_KEY_GUARDS, role: isText, address: isText, direction: isText, phase: isText })),
+  off: listOf(objectWith({ key: isId, name: orAbsent(isText) })),
+});
+
+export const isRoutes: Guard<Routes> = objectWith({
+  routes: listOf(
+    objectWith({
+      producer: isId,
+      name: isText,
+      via: orNull(isId),
+      metric: orNull(isNumber),
+      candidates: listOf(objectWith({ via: isId })),
+    }),
+  ),
+});
+
+export const isProducers: Guard<Producers> = objectWith({
+  producers: listOf(objectWith({ ...PRODUCER_GUARDS, state: isText })),
+  config: isId,
+  activeFrom: isHeight,
+  changes: isHeight,
+  versions: objectWith({ rules: isHeight, application: isHeight }),
+  terms: objectWith({}),
+  limits: objectWith({}),
+  approval: objectWith({ rule: isText, needed: isHeight }),
+  change: orNull(objectWith({ height: isHeight, producers: listOf(objectWith(PRODUCER_GUARDS)) })),
+});
+
+export const isGenesis: Guard<GenesisAnswer> = objectWith({
+  name: isText,
+  producers: listOf(objectWith(NAMED_KEY_GUARDS)),
+  application: objectWith({ name: isText }),
+});
+
+const hasBlockMembers: Guard<BlockAnswer> = objectWith({
+  height: isHeight,
+  id: isId,
+  header: objectWith({ height: isHeight, parent: isId, view: isHeight, producer: isText, time: isHeight }),
+  transactionCount: isHeight,
+  transactions: orAbsent(listOf(objectWith({ id: isId, index: isHeight, bytes: isText }))),
+  receipts: orAbsent(orNull(listOf(isReceipt))),
+});
+
+export function isBlock(value: unknown): value is BlockAnswer {
+  if (!hasBlockMembers(value)) return false;
+  const { height, status, header, transactions, receipts } = value;
+  if (header.height !== height || (status !== "pending" && status !== "irreversible")) return false;
+  return !receipts || receipts.length === transactions?.length;
+}
+
+export const isBlockPage: Guard<BlockPage> = objectWith({ blocks: listOf(isBlock), next: orNull(isHeight) });

@@ -1,0 +1,94 @@
+/** Tracks the other chains that a stream's nodes run, to find the successor of the stream's chain after a recovery. */
+import { ClientError } from "../errors.ts";
+import type { HttpCaller } from "../request/httpRequest.ts";
+import type { NodeEntry } from "../request/nodePool.ts";
+import { WITHOUT_INITIAL_STATE } from "../request/reads.ts";
+import { isHeight, isId, isObject, parseJson } from "../shape.ts";
+import { formatCursor, isSameChain, type Position } from "./cursor.ts";
+
+const GENESIS_TIMEOUT_MS = 10_000;
+const GENESIS_BYTES = 64 * 1024 * 1024;
+/** Maximum number of cached chains. Only a faulty node reports more. */
+const CHAINS_MAX = 100;
+
+/** A chain that a recovery has made, and the last block of the old chain that it has taken over. */
+export interface Successor {
+  readonly chainId: string;
+  readonly height: number;
+  readonly id: string | undefined;
+}
+
+export class ChainSuccessors {
+  /** For each chain, the chain that it continues; undefined if there is none. */
+  readonly #known = new Map<string, { readonly of: string; readonly successor: Successor } | undefined>();
+
+  has(chainId: string): boolean {
+    return this.#known.has(chainId);
+  }
+
+  /** Reads the genesis of a node's chain, unless it is known. Resolves with false if the node does not give it. */
+  async loadGenesis(
+    node: NodeEntry,
+    chainId: string,
+    { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal | undefined },
+    caller: HttpCaller,
+  ): Promise<boolean> {
+    if (this.has(chainId)) return true;
+    const asking = {
+      path: "/v1/genesis",
+      accept: WITHOUT_INITIAL_STATE,
+      timeoutMs: Math.min(timeoutMs, GENESIS_TIMEOUT_MS),
+      maxBytes: GENESIS_BYTES,
+      signal,
+    };
+    const answer = await caller.exchange(node, asking);
+    // Behind a load balancer, a node of yet another chain may answer.
+    const isOfIt = answer.kind === "answer" && answer.status === 200 && answer.chainId === chainId;
+    const genesis = isOfIt ? parseJson(answer.text) : undefined;
+    if (!isObject(genesis)) return false;
+    const { chainId: of, height, id } = isObject(genesis["continues"]) ? genesis["continues"] : {};
+    if (this.#known.size >= CHAINS_MAX) this.#known.clear();
+    const continues = isId(of) &&
+      isHeight(height) && { of, successor: { chainId, height, id: isId(id) ? id : undefined } };
+    this.#known.set(chainId, continues || undefined);
+    return true;
+  }
+
+  findSuccessor(chainId: string | undefined): Successor | undefined {
+    if (chainId === undefined) return undefined;
+    for (const each of this.#known.values())
+      if (each !== undefined && isSameChain(each.of, chainId)) return each.successor;
+    return undefined;
+  }
+}
+
+/** The error for a stream that has not reached the block after which its chain was recovered, and cannot reach it. */
+export function createRecoveryGapError(successor: Successor, at: Position): ClientError {
+  const gap = `no node gives blocks ${at.height + 1} to ${successor.height} of the old chain`;
+  return createRecoveryError(
+    successor,
+    at,
+    `${gap}. Add the URL of a node that has them, such as one restored from a backup, or skip them`,
+  );
+}
+
+/** The error for a stream that has passed blocks which a recovery has dropped. */
+export function createDroppedBlocksError(successor: Successor, at: Position): ClientError {
+  const dropped = `it has dropped blocks ${Math.min(successor.height + 1, at.height)} to ${at.height}, which the stream has passed`;
+  return createRecoveryError(successor, at, `${dropped}. Undo what you did for these blocks, and go on`);
+}
+
+function createRecoveryError({ chainId, height }: Successor, at: Position, problem: string): ClientError {
+  const cursor = formatCursor({ chainId, height: 0 });
+  const what = `chain ${at.chainId} was recovered as ${chainId} after block ${height}`;
+  const details = { chainId, height: at.height, cursor };
+  return new ClientError("STREAM_OTHER_CHAIN", `${what}, and ${problem} with after: "${cursor}"`, details);
+}
+
+/** The error for a node whose chain does not continue that of the stream. */
+export function createOtherChainError(url: string, chainId: string, at: Position): ClientError {
+  const cursor = formatCursor({ chainId, height: 0 });
+  const what = `the stream is after block ${at.height} of chain ${at.chainId}, but ${url} is of chain ${chainId}, which does not continue it`;
+  const remedy = `Give the URL of a node of the stream's chain, or read this chain from its start with after: "${cursor}"`;
+  return new ClientError("STREAM_OTHER_CHAIN", `${what}. ${remedy}`, { url, chainId, height: at.height, cursor });
+}

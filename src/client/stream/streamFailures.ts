@@ -1,0 +1,99 @@
+/** Collects the failures of nodes since a stream last made progress, and creates the stream's final error. */
+import { ClientError } from "../errors.ts";
+import type { NodeEntry } from "../request/nodePool.ts";
+import { isHeight, isObject, parseJson } from "../shape.ts";
+import { formatCursor, type Position } from "./cursor.ts";
+
+const CAUSES_MAX = 8;
+
+export class StreamFailures {
+  readonly #nodes: number;
+  readonly #messages: string[] = [];
+  /** Nodes that answer but cannot give the next block, each with its reason. */
+  readonly #unusableNodes = new Map<NodeEntry, ClientError>();
+  /** Nodes that the stream has left because they were stale. */
+  readonly left = new Set<NodeEntry>();
+  #systemCode: string | undefined;
+  count = 0;
+
+  constructor(nodes: number) {
+    this.#nodes = nodes;
+  }
+
+  clear(): void {
+    if (this.count === 0) return;
+    this.count = 0;
+    this.#messages.length = 0;
+    this.#unusableNodes.clear();
+    this.left.clear();
+  }
+
+  record(message: string, systemCode?: string): void {
+    this.#systemCode = systemCode;
+    this.#messages.push(message);
+    if (this.#messages.length > CAUSES_MAX) this.#messages.shift();
+  }
+
+  isUnusable(node: NodeEntry): boolean {
+    return this.#unusableNodes.has(node);
+  }
+
+  markUsable(node: NodeEntry): void {
+    this.#unusableNodes.delete(node);
+  }
+
+  /** Records that a node cannot give the next block. Throws if no node can. */
+  markUnusable(node: NodeEntry, error: ClientError): void {
+    this.#unusableNodes.set(node, error);
+    this.record(error.message);
+    if (this.#unusableNodes.size < this.#nodes) return;
+    const { code, message, details } = this.#selectBestError() as ClientError;
+    throw new ClientError(code, message, { ...details, causes: [...this.#messages] });
+  }
+
+  /** Picks the error whose suggested cursor skips the fewest blocks, and prefers nodes of the stream's chain. */
+  #selectBestError(): ClientError | undefined {
+    const loss = ({ code, details: { cursor, url } }: ClientError): number => {
+      if (cursor === undefined) return Number.MAX_SAFE_INTEGER - 1;
+      if (code !== "STREAM_OTHER_CHAIN") return Number.parseInt(cursor, 10);
+      return Number.MAX_SAFE_INTEGER - (url === undefined ? 2 : 0);
+    };
+    return [...this.#unusableNodes.values()].sort((a, b) => loss(a) - loss(b))[0];
+  }
+
+  createFinalError(signal: AbortSignal | undefined): ClientError {
+    if (signal?.aborted) return createAbortError();
+    const causes = [...this.#messages];
+    const gap = this.#selectBestError()?.message;
+    const message =
+      gap === undefined
+        ? (causes.at(-1) ?? "no node could be read from")
+        : `some nodes do not answer; by the others, ${gap}`;
+    return new ClientError("UNREACHABLE", message, { causes, systemCode: this.#systemCode });
+  }
+}
+
+export function createAbortError(): ClientError {
+  return new ClientError("ABORTED", "the stream was aborted");
+}
+
+/** The error for a node that has deleted the block after a position. @param text the node's answer */
+export function createPrunedError(url: string, { chainId, height: last }: Position, text: string): ClientError {
+  const body = parseJson(text);
+  const nodeDetails = isObject(body) && isObject(body["error"]) ? body["error"]["details"] : undefined;
+  const height = last + 1;
+  const first = isObject(nodeDetails) && isHeight(nodeDetails["first"]) ? nodeDetails["first"] : height + 1;
+  const cursor = formatCursor({ chainId, height: first - 1 });
+  const remedy = `ask a node that has all blocks, or skip them with after: "${cursor}"`;
+  const message = `no node keeps blocks ${height} to ${first - 1} any more; ${remedy}`;
+  return new ClientError("STREAM_PRUNED", message, { url, height, nodeDetails, cursor });
+}
+
+/** The error for a node that has the block at a position without its receipts. */
+export function createNoReceiptsError(url: string, at: Position): ClientError {
+  const { height } = at;
+  const cursor = formatCursor(at);
+  const remedy = `ask a node that has all blocks, or skip the block with after: "${cursor}"`;
+  const message = `no node has the receipts of block ${height}, so its events and changes are unknown; ${remedy}`;
+  return new ClientError("RECEIPTS_MISSING", message, { url, height, cursor });
+}

@@ -1,0 +1,58 @@
+/** The program of `cairn dev --run`. It starts when the node is first ready, outlives the node's restarts, and ends with `cairn dev`. */
+import { type ChildProcess, spawn } from "node:child_process";
+
+/** Grace period between SIGTERM and SIGKILL. */
+const STOP_TIMEOUT_MS = 5_000;
+/** Exit status of a program that has ended because of Ctrl-C. */
+const INTERRUPTED_STATUS = 130;
+
+export class CompanionProcess {
+  readonly #command: string | undefined;
+  readonly #genesisFile: string;
+  readonly #onEnd: (fault: string | undefined) => void;
+  #child: ChildProcess | undefined;
+  #ended: Promise<void> = Promise.resolve();
+  #isStopping = false;
+  /** True if the program could not start, or has ended with an error. */
+  hasFailed = false;
+
+  /**
+   * @param command a program and its arguments, with spaces between them; undefined: nothing is started
+   * @param onEnd is called when the program has ended, with a sentence if it has failed
+   */
+  constructor(command: string | undefined, genesisFile: string, onEnd: (fault: string | undefined) => void) {
+    this.#command = command;
+    this.#genesisFile = genesisFile;
+    this.#onEnd = onEnd;
+  }
+
+  /** Starts the program, unless it has been started before. */
+  start(url: string): void {
+    const [program, ...args] = this.#command?.match(/\S+/g) ?? [];
+    if (program === undefined || this.#child !== undefined) return;
+    const env = { ...process.env, CAIRN_URL: url, CAIRN_GENESIS: this.#genesisFile };
+    // On Windows, the commands of packages are scripts of the shell.
+    const child = spawn(program, args, { env, stdio: "inherit", shell: process.platform === "win32" });
+    this.#child = child;
+    this.#ended = new Promise<string | undefined>((resolve) => {
+      child.on("error", ({ message }) =>
+        resolve(`cannot be started (${message}); npm run and npx find a project's programs`),
+      );
+      child.on("exit", (status, signal) => {
+        const isFine = status === 0 || status === INTERRUPTED_STATUS || signal === "SIGINT";
+        resolve(isFine ? undefined : `has ended: ${signal ?? `exit status ${status}`}`);
+      });
+    }).then((fault) => {
+      this.hasFailed = fault !== undefined && !this.#isStopping;
+      this.#onEnd(this.hasFailed ? `${program} ${fault}` : undefined);
+    });
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopping = true;
+    this.#child?.kill();
+    const timer = setTimeout(() => this.#child?.kill("SIGKILL"), STOP_TIMEOUT_MS);
+    await this.#ended;
+    clearTimeout(timer);
+  }
+}

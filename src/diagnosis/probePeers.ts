@@ -1,0 +1,212 @@
+/** Asks the peers of a stopped node for their last blocks, over authenticated links. */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { EngineName } from "../../chain/producers/engineName.ts";
+import type { BlockRank } from "../../chain/block/header.ts";
+import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
+import { getSupportedVersions, type Versions } from "../../chain/versions.ts";
+import { decodeSyncMessage, isHello } from "../../consensus/messages.ts";
+import { LinkError } from "../../net/link/error.ts";
+import { LinkLayer } from "../../net/link/layer.ts";
+import type { Init, ProxyOptions, TargetInfo } from "../../net/link/types.ts";
+import type { CloseReason, PeerKey } from "../../net/types.ts";
+import type { NodeDirectory } from "../directory/directory.ts";
+import { generateNodeKey } from "../directory/keys.ts";
+import { KnownPeers } from "../directory/knownPeers.ts";
+import { PROBE_NAME } from "../node/health/refusedLinks.ts";
+import { toVersionFeatures, PROTOCOL_VERSION } from "../node/version.ts";
+import { Failure } from "../system/failure.ts";
+import { SILENT } from "../system/logging.ts";
+
+export interface ProbedPeer {
+  readonly key: PeerKey;
+  readonly name: string;
+  /** Block from which the node's engine would continue; undefined: the node refuses the link, or does not tell the block. */
+  readonly last: BlockRank | undefined;
+  /** Why `last` is undefined. */
+  readonly why?: string;
+  /** The multiaddr at which the peer was reached; undefined for an inbound or refused link. */
+  readonly reachedAt?: string | undefined;
+}
+
+/** The stopped node on whose behalf the peers are probed, and its view of the chain. */
+export interface ProbeContext {
+  readonly node: Pick<NodeDirectory, "dir" | "config" | "genesis" | "key">;
+  /** Version of the application. */
+  readonly version: number;
+  /** The consensus engine of the next block. */
+  readonly engine: EngineName;
+  readonly irreversibleHeight: number;
+  readonly producers: readonly ProducerEntry[];
+  /** Keys of the producers that should answer. They get time to dial this node, since a firewall may hide them. */
+  readonly expected: readonly PeerKey[];
+}
+
+const NO_HELLO_REASON = "it sends no hello";
+/** Timeout of the probe, long enough for a slow machine. */
+const PROBE_TIMEOUT_MS = 5_000;
+const POLL_INTERVAL_MS = 50;
+/** Number of failed dials after which an address is given up. */
+const DIAL_ATTEMPTS_MAX = 3;
+/** Close reasons that do not prove that another node of this chain runs at the address. */
+const INCONCLUSIVE_REASONS: ReadonlySet<CloseReason> = new Set(["connectionLost", "wrongChain", "selfLink"]);
+
+/** Asks the producers, and all other nodes whose addresses are known. Throws LinkError or a Failure. */
+export async function probePeers({
+  node,
+  version,
+  engine,
+  irreversibleHeight,
+  producers,
+  expected,
+}: ProbeContext): Promise<ProbedPeer[]> {
+  const { dir, config, genesis, key } = node;
+  const answering = new Map<PeerKey, ProbedPeer>();
+  const startedAt = Date.now();
+  const features = toVersionFeatures(getSupportedVersions({ version }));
+  const init = createInitFactory({ chainId: genesis.chainId, features, name: config.name, irreversibleHeight });
+  const isProducer = (peer: PeerKey): boolean => producers.some((each) => each.key === peer);
+  let isDialed = (_: PeerKey): boolean => false;
+  const start = (listen: string): Promise<LinkLayer> =>
+    LinkLayer.start(
+      {
+        privateKeySeed: key.seed,
+        listen,
+        proxy: config.p2p.proxy,
+        getInit: init,
+        maxPeers: config.p2p.maxPeers,
+        log: () => undefined,
+      },
+      {
+        onLinkUp: (peer, { name }, { direction, address }) => {
+          // Anybody can connect, so inbound links count only if they come from a producer.
+          if (direction === "inbound" && !isProducer(peer)) return;
+          const reachedAt = direction === "outbound" ? address : answering.get(peer)?.reachedAt;
+          answering.set(peer, { key: peer, name, last: undefined, why: NO_HELLO_REASON, reachedAt });
+        },
+        onRefused: (peer, reason, detail) => {
+          if (peer === undefined || INCONCLUSIVE_REASONS.has(reason) || answering.has(peer)) return;
+          if (!isProducer(peer) && !isDialed(peer)) return;
+          answering.set(peer, { key: peer, name: "", last: undefined, why: `${reason}: ${detail}` });
+        },
+        onLinkDown: () => undefined,
+        onMessage: (peer, lane, payload) => {
+          const known = answering.get(peer);
+          const message = lane === "chain" && isHello(payload) ? decodeSyncMessage(payload) : undefined;
+          if (known === undefined || message?.ok !== true || message.value.kind !== "hello") return;
+          const { head, certified } = message.value.hello;
+          answering.set(peer, {
+            key: peer,
+            name: known.name,
+            reachedAt: known.reachedAt,
+            last: engine === "bft" ? certified : head,
+          });
+        },
+        onDrained: () => undefined,
+      },
+    );
+  const link = await start(config.p2p.listen).catch((error: unknown) => {
+    // The directory may be a copy on another machine, where the listen address is not available.
+    if (error instanceof LinkError) return start("127.0.0.1:0");
+    throw error;
+  });
+  isDialed = (peer) => link.listRefusals().some((each) => each.key === peer && each.direction === "outbound");
+  try {
+    const others = producers.filter((producer) => producer.key !== key.publicKey);
+    for (const { key: producer, address } of others) dial(() => link.setTarget(address, producer));
+    for (const address of config.p2p.peers) dial(() => link.setTarget(address));
+    const { found } = await KnownPeers.open(dir, genesis.chainId, SILENT);
+    for (const { record, usable } of found)
+      for (const address of usable) dial(() => link.addDiscoveredTarget(address, record.node));
+    const isDone = ({ peer, failures }: TargetInfo): boolean =>
+      failures >= DIAL_ATTEMPTS_MAX || (peer !== undefined && hasResponded(answering.get(peer)));
+    const end = startedAt + PROBE_TIMEOUT_MS;
+    const areHeard = (): boolean => expected.every((peer) => hasResponded(answering.get(peer)));
+    while (Date.now() < end && !(link.getStats().targets.every(isDone) && areHeard())) await sleep(POLL_INTERVAL_MS);
+    // A proxy failure must not make running nodes look lost.
+    const blocked = link.listRefusals().find(({ reason }) => reason === "proxyDown" || reason === "proxyLogin");
+    if (blocked !== undefined)
+      throw new Failure(
+        "unavailable",
+        `the other nodes cannot be asked: ${blocked.detail}; check the proxy and p2p.proxy`,
+      );
+    return [...answering.values()];
+  } finally {
+    await link.stop();
+  }
+}
+
+/** Creates the handshake message that a command sends on a new link. */
+function createInitFactory(
+  content: Pick<Init, "chainId" | "features" | "name" | "irreversibleHeight">,
+  startedAt = Date.now(),
+): () => Init {
+  const init: Init = {
+    versionMajor: PROTOCOL_VERSION.major,
+    versionMinor: PROTOCOL_VERSION.minor,
+    role: "follower",
+    listenAddresses: [],
+    firstHeight: 0,
+    startNonce: startedAt.toString(16).padStart(16, "0"),
+    startedAt,
+    ...content,
+  };
+  return () => init;
+}
+
+/** Dials each node at its address from this machine, and returns the keys of those that respond. */
+export async function findReachableNodes(
+  nodes: readonly Pick<ProducerEntry, "key" | "address">[],
+  chain: { readonly chainId: string; readonly understands: Versions },
+  proxy: ProxyOptions | undefined,
+): Promise<ReadonlySet<PeerKey>> {
+  const found = new Set<PeerKey>();
+  const init = createInitFactory({
+    chainId: chain.chainId,
+    features: toVersionFeatures(chain.understands),
+    name: PROBE_NAME,
+    irreversibleHeight: 0,
+  });
+  const link = await LinkLayer.start(
+    // The probe uses a fresh key, since the key of a running node would displace that node's links.
+    {
+      privateKeySeed: generateNodeKey().seed,
+      listen: "127.0.0.1:0",
+      proxy,
+      getInit: init,
+      maxPeers: nodes.length,
+      log: () => undefined,
+    },
+    {
+      onLinkUp: (peer) => void found.add(peer),
+      // A node that refuses the link is running, too.
+      onRefused: (peer, reason) => void (peer !== undefined && !INCONCLUSIVE_REASONS.has(reason) && found.add(peer)),
+      onLinkDown: () => undefined,
+      onMessage: () => undefined,
+      onDrained: () => undefined,
+    },
+  );
+  try {
+    for (const { key, address } of nodes) dial(() => link.setTarget(address, key));
+    const end = Date.now() + PROBE_TIMEOUT_MS;
+    const isDone = ({ peer, failures }: TargetInfo): boolean =>
+      failures >= DIAL_ATTEMPTS_MAX || (peer !== undefined && found.has(peer));
+    while (Date.now() < end && !link.getStats().targets.every(isDone)) await sleep(POLL_INTERVAL_MS);
+    return found;
+  } finally {
+    await link.stop();
+  }
+}
+
+/** Whether a node has told its last block or refused the link. */
+function hasResponded(answer: ProbedPeer | undefined): boolean {
+  return answer !== undefined && (answer.last !== undefined || answer.why !== NO_HELLO_REASON);
+}
+
+/** Adds a dial target, and ignores an invalid address. */
+function dial(target: () => void): void {
+  try {
+    target();
+  } catch (error) {
+    if (!(error instanceof LinkError)) throw error;
+  }
+}

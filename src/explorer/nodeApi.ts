@@ -1,0 +1,85 @@
+/**
+ * Requests to the node that serves the page. Responses are displayed unverified; `verify.ts` checks proofs on demand.
+ */
+import type { BlockAnswer } from "../api/blocks.ts";
+import type { NodeStatus, PeerView, Problem, ProducerView } from "../api/node.ts";
+import type { AnswerAt } from "../api/paths.ts";
+import type { TransactionAnswer } from "../api/transactions.ts";
+import { toRequestUrl } from "./address.ts";
+
+export type Status = NodeStatus;
+export type { Problem };
+export type Producer = ProducerView;
+export type Peer = PeerView;
+export type BlockResponse = BlockAnswer;
+export type TransactionResponse = TransactionAnswer;
+export type TransactionBody = NonNullable<TransactionAnswer["transaction"]>;
+
+/** An error response of the node, or the lack of any response. */
+export class NodeError extends Error {
+  override readonly name = "NodeError";
+  /** Error code of the node; undefined: it did not answer. */
+  readonly code: string | undefined;
+  readonly status: number | undefined;
+
+  constructor(message: string, code?: string, status?: number) {
+    super(message);
+    this.code = code;
+    this.status = status;
+  }
+
+  /** True if the node did not respond, although a proxy may have. */
+  get isUnreachable(): boolean {
+    return this.code === undefined;
+  }
+}
+
+let staleReason: string | null = null;
+
+/** Returns the code of the problem that made the node stale at its last status; null if it was current. */
+export function getStaleReason(): string | null {
+  return staleReason;
+}
+
+/** Time limit of a request. A search of many blocks takes some seconds. */
+const TIMEOUT_MS = 30_000;
+
+/**
+ * @param request path and query at the node, such as `/v1/status`. Its path determines the type of the answer.
+ * @throws NodeError
+ */
+export function fetchJson<Request extends string>(
+  request: Request,
+  timeoutMs = TIMEOUT_MS,
+  accept = "*/*",
+): Promise<AnswerAt<Request>> {
+  return send(request, { headers: { accept }, signal: AbortSignal.timeout(timeoutMs) }) as Promise<AnswerAt<Request>>;
+}
+
+/** Sends a POST request with a JSON body. @throws NodeError */
+export function postJson(request: string, json: unknown): Promise<unknown> {
+  const headers = { "content-type": "application/json" };
+  return send(request, {
+    method: "POST",
+    headers,
+    body: JSON.stringify(json),
+    signal: AbortSignal.timeout(TIMEOUT_MS),
+  });
+}
+
+async function send(request: string, init: RequestInit): Promise<unknown> {
+  let response: Response;
+  try {
+    response = await fetch(toRequestUrl(request), init);
+  } catch {
+    throw new NodeError("the node does not answer");
+  }
+  if (request === "/v1/status") staleReason = response.headers.get("cairn-stale");
+  const body = (await response.json().catch(() => ({}))) as { readonly error?: { code?: string; message?: string } };
+  if (response.ok) return body;
+  throw new NodeError(String(body.error?.message ?? `status ${response.status}`), body.error?.code, response.status);
+}
+
+export function getErrorMessage(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

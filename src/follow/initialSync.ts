@@ -1,0 +1,117 @@
+/**
+ * Initializes new tables. A node that has joined by a snapshot lacks the receipts of its oldest blocks, and a pruned
+ * node lacks those blocks altogether. The tables then begin later, and get the keys of `kv` from the node's state.
+ */
+import { randomUUID } from "node:crypto";
+import { toBase64Url } from "../../base/base64url.ts";
+import type { GenesisAnswer } from "../client/responseGuards.ts";
+import { type CairnClient, ClientError, type NodeStatus } from "../client/index.ts";
+import type { BytesJson } from "../client/submit/transactions.ts";
+import { Batch, buildKeyRow, type KeyRow, type Position, type Target } from "./tables.ts";
+
+/** Number of keys or blocks in a request. */
+const PAGE_SIZE = 1_000;
+
+/** Finds the block after which the node has all blocks and receipts; undefined if it has them from the genesis on. */
+export async function findStartPosition(
+  client: CairnClient,
+  status: NodeStatus,
+  signal: AbortSignal,
+  giveUpMs: number,
+): Promise<Position | undefined> {
+  const from = await findOldestHeight(client, status, signal);
+  let start: Position | undefined;
+  for await (const block of client.stream({ from, chainId: status.chainId, signal, giveUpMs })) {
+    const { height, id, header, transactionCount, receipts } = block;
+    if (height === from && from > 0) start = { height: from - 1, id: header.parent };
+    const hasReceipts = receipts?.length === transactionCount;
+    if (transactionCount > 0 && !hasReceipts) start = { height, id };
+    // A node that has executed one block after its archive has executed all later ones.
+    const isArchived = status.archived?.some(({ to }) => height <= to) === true;
+    if ((transactionCount > 0 && hasReceipts && !isArchived) || height >= status.irreversible.height) break;
+  }
+  return start;
+}
+
+/** Height from which on the client's nodes have every block; 0 if they lack none. */
+async function findOldestHeight(
+  client: CairnClient,
+  { firstHeight, archived = [] }: NodeStatus,
+  signal: AbortSignal,
+): Promise<number> {
+  if (firstHeight === 0) return 0;
+  try {
+    // A gap begins at block 1, or after a range of the archive.
+    for (const from of [1, ...archived.map(({ to }) => to + 1)])
+      await client.blocks(from, 1, { signal, transactions: false });
+    return 0;
+  } catch (error) {
+    if (!(error instanceof ClientError) || error.details.nodeCode !== "BLOCKS_GONE") throw error;
+    return firstHeight;
+  }
+}
+
+/** Keys that the genesis of a key-value chain writes. No transaction contains them. */
+export function listGenesisKeys({ application }: GenesisAnswer): KeyRow[] {
+  const { initialState } = application as { readonly initialState?: Readonly<Record<string, string>> | null };
+  return Object.entries(initialState ?? {}).map(([key, value]) => buildKeyRow(key, value, 0));
+}
+
+/**
+ * Writes the keys of `kv` that were last written before the first block of the tables: up to a late start, or in
+ * `genesis.state`. Their versions tell them from the keys that the blocks bring. Then moves the tables to their start.
+ * @returns the height from which on the tables equal the state, once they have the blocks up to it
+ */
+export async function copyEarlierKeys(
+  client: CairnClient,
+  into: Target,
+  { continues, application }: GenesisAnswer,
+  start: Position | undefined,
+  signal: AbortSignal,
+): Promise<number> {
+  const hasEarlierKeys = continues !== undefined || "stateFile" in application || start !== undefined;
+  if (!hasEarlierKeys && into.position.id === into.chainId) return 0;
+  // A random id in the position acts as a fencing token: if a second run takes over, this run's next write fails.
+  const claim = { height: -1, id: randomUUID() };
+  await into.write(new Batch(into.position, true, claim));
+  // An interrupted run may have left keys of another start height.
+  await into.clearKeys(claim);
+  const { applicationHeight = 0 } = (continues ?? {}) as { readonly applicationHeight?: number };
+  const newest = hasEarlierKeys
+    ? await copyKeys(client, into, claim, applicationHeight, start?.height ?? 0, signal)
+    : 0;
+  await into.write(new Batch(claim, true, start ?? getPreGenesisPosition(into)));
+  return newest;
+}
+
+/** Position of tables that get block 0 next. */
+export function getPreGenesisPosition({ chainId }: Target): Position {
+  return { height: -1, id: chainId };
+}
+
+async function copyKeys(
+  client: CairnClient,
+  into: Target,
+  claim: Position,
+  applicationHeight: number,
+  startHeight: number,
+  signal: AbortSignal,
+): Promise<number> {
+  let newest = 0;
+  for (let after: BytesJson | undefined; ;) {
+    const page = await client.kvRange("", { limit: PAGE_SIZE, signal, ...(after !== undefined && { after }) });
+    if (page.height < startHeight)
+      throw new ClientError(
+        "TIMEOUT",
+        `the node has the state of block ${page.height}, and not yet that of ${startHeight}`,
+      );
+    newest = Math.max(newest, page.height);
+    const batch = new Batch(claim, true);
+    for (const { key, value, version } of page.entries)
+      if (version <= applicationHeight + startHeight)
+        batch.putKey(buildKeyRow(key, { base64url: toBase64Url(value) }, version));
+    await into.write(batch);
+    after = page.entries.at(-1)?.key;
+    if (!page.more || after === undefined) return newest;
+  }
+}

@@ -1,0 +1,105 @@
+/** Brings a draft, the approvals in files and the open proposals of the network together into one proposal. */
+import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
+import type { Proposals, ProposalView } from "../api/proposals.ts";
+import type { Signer } from "../directory/signing/signer.ts";
+import { getGovernanceKey } from "../../consensus/replica/gossip/proposalBoard.ts";
+import { encodeProposalText, decodeProposedChange } from "../../consensus/replica/gossip/signedProposal.ts";
+import { Failure } from "../system/failure.ts";
+import { formatUtcTime } from "../system/displayText.ts";
+import type { NodeContext } from "./checks.ts";
+import { mergeApprovals, type ProposalFile, readProposal } from "./proposalFile.ts";
+import { listMatchingProposals } from "./publishedProposals.ts";
+
+/** The queried node with its proposals. */
+export interface ProposalContext extends NodeContext {
+  readonly listed: Proposals;
+  /** The node's time, ms since the epoch. */
+  readonly time: number;
+}
+
+export interface NamedProposalFile extends ProposalFile {
+  readonly name: string;
+}
+
+/** Merges a draft and proposal files into one proposal with all their approvals. Throws a Failure. */
+export function assembleProposal(
+  files: readonly NamedProposalFile[],
+  known: ProposalContext,
+  keys: readonly Signer[],
+  draft: ProducerProposal | undefined,
+): ProposalFile {
+  const { now, status, time } = known;
+  const { chainId } = status;
+  const proposal = draft === undefined ? files[0]?.proposal : preferExistingProposal(draft, files, known, keys);
+  if (proposal === undefined) {
+    const options =
+      "--add, --remove, --replace, --limit, --engine, --upgrade, --application, --private, --open, or --approve FILE";
+    throw new Failure("invalid", `what is to change? ${options}`);
+  }
+  return files.reduce<ProposalFile>(
+    (whole, file) => {
+      const { name, proposal: filed } = file;
+      if (file.chainId !== chainId)
+        throw new Failure("invalid", `${name} is for chain ${file.chainId}, the node has chain ${chainId}`);
+      if (filed.base !== now.config || filed.changesBefore !== now.changes) {
+        const why = `${name} was made for an earlier set of producers, which has changed since. Make a new proposal`;
+        throw new Failure("refused", why);
+      }
+      if (filed.expiresAt !== undefined && filed.expiresAt < time)
+        throw new Failure("refused", `${name} expired at ${formatUtcTime(filed.expiresAt)}. Make a new proposal`);
+      const both = mergeApprovals(whole, file);
+      if (both === undefined) throw new Failure("invalid", `${name} approves a different change from the proposed one`);
+      return both;
+    },
+    { chainId, proposal, approvals: [] },
+  );
+}
+
+/** Replaces a draft with an existing proposal that differs only in its expiry, so that approvals add up. */
+function preferExistingProposal(
+  draft: ProducerProposal,
+  files: readonly ProposalFile[],
+  known: ProposalContext,
+  keys: readonly Signer[],
+): ProducerProposal {
+  const timeless = (proposal: ProducerProposal): string => encodeProposalText({ ...proposal, expiresAt: undefined });
+  const open = known.listed.proposals.filter((view) => isOpenFor(view, keys));
+  const others = [
+    ...files.map(({ proposal }) => proposal),
+    ...open.flatMap(({ signed }) => decodeProposedChange(signed) ?? []),
+  ];
+  return others.find((other) => timeless(other) === timeless(draft)) ?? draft;
+}
+
+function isOpenFor({ state, withdrawnBy }: ProposalView, keys: readonly Signer[]): boolean {
+  const hasWithdrawn = withdrawnBy.some((each) => keys.some(({ publicKey }) => publicKey === getGovernanceKey(each)));
+  return (state === "open" || state === "approved") && !hasWithdrawn;
+}
+
+export function findOpenProposal(
+  proposal: ProducerProposal,
+  { listed }: ProposalContext,
+  keys: readonly Signer[],
+): ProposalView | undefined {
+  return listMatchingProposals(listed, proposal).find((view) => isOpenFor(view, keys));
+}
+
+/** Whether a file can be overwritten without a loss: its proposal is over, or the node has all its approvals. */
+export function canOverwriteFile(name: string, { status, now, listed, time }: ProposalContext): boolean {
+  let file: ProposalFile;
+  try {
+    file = readProposal(name);
+  } catch {
+    return false; // a file of something else
+  }
+  const { chainId, proposal, approvals } = file;
+  if (chainId !== status.chainId) return false;
+  const isReplaced =
+    proposal.changesBefore < now.changes || (proposal.changesBefore === now.changes && proposal.base !== now.config);
+  if (isReplaced || (proposal.expiresAt ?? time) < time) return true;
+  return listMatchingProposals(listed, proposal).some(
+    ({ state, signed }) =>
+      state === "withdrawn" ||
+      approvals.every(({ producer }) => signed.approvals.some((each) => each.producer === producer)),
+  );
+}

@@ -1,0 +1,46 @@
+/** Which failures the producers survive under an engine, and whom they would trust. */
+import { ENGINE_NAMES, type EngineName } from "../../chain/genesis.ts";
+import type { ProducerEntry, ProducerProposal } from "../../chain/producers/producerChange.ts";
+import { type FaultTolerance, computeFaultTolerance } from "../../chain/producers/producerDifference.ts";
+import type { CairnClient } from "../client/index.ts";
+import { evidenceRoute } from "../api/evidence.ts";
+import { callRoute } from "../client/call.ts";
+import type { Concern } from "./concern.ts";
+
+/** Engine of a proposal and the failures that its producers survive. */
+export interface EngineTolerance {
+  readonly engine?: EngineName;
+  readonly tolerates?: FaultTolerance;
+}
+
+/** The engine that a proposal brings; undefined if the present one stays. */
+export function getProposedEngine({ engine }: Pick<ProducerProposal, "engine">): EngineName | undefined {
+  return engine === undefined ? undefined : ENGINE_NAMES[engine];
+}
+
+export function computeEngineTolerance(
+  { length }: readonly ProducerEntry[],
+  engine: EngineName | undefined,
+): EngineTolerance {
+  return engine === undefined ? {} : { engine, tolerates: computeFaultTolerance(length, engine) };
+}
+
+export function describeTolerance({ length }: readonly ProducerEntry[], engine: EngineName): string {
+  const { crashed, lying } = computeFaultTolerance(length, engine);
+  const may = crashed === 0 || lying > 0 ? "can crash or be Byzantine" : "can crash, and none can be Byzantine";
+  return `under ${engine}, ${crashed || "none"} of ${length} producers ${may}`;
+}
+
+/** Checks a set under an engine. @param client is asked for evidence against the producers */
+export async function* findEngineConcerns(
+  client: CairnClient,
+  producers: readonly ProducerEntry[],
+  engine: EngineName,
+): AsyncGenerator<Concern> {
+  yield { code: "TOLERANCE", engine, producers };
+  if (computeFaultTolerance(producers.length, engine).crashed === 0) yield { code: "NO_FAILURE_TOLERATED", engine };
+  if (engine === "bft") return;
+  const { evidence } = await callRoute(client, evidenceRoute, {});
+  const accused = producers.filter(({ key }) => evidence.some(({ producer }) => producer === key));
+  if (accused.length > 0) yield { code: "BYZANTINE_TRUSTED", engine, accused };
+}

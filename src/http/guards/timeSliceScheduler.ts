@@ -1,0 +1,65 @@
+/**
+ * Shares the consensus thread fairly among clients' queries, in slices between which a producer can vote. All calls of
+ * trusted code and short calls of isolated code run on that thread.
+ */
+import { setImmediate as eventLoop, setTimeout as sleep } from "node:timers/promises";
+import { FairQueue } from "./fairQueue.ts";
+
+/** Time after which no further work begins in a turn of the event loop, ms. */
+const SLICE_MS = 5;
+/**
+ * Work per turn that causes no pause, ms. Any excess is followed by an equal pause, so slow trusted code gets half of
+ * the time.
+ */
+const UNTHROTTLED_MS = 10;
+
+export class TimeSliceScheduler {
+  /** Each job returns whether it is done. */
+  readonly #queue = new FairQueue<() => boolean>();
+  #isRunning = false;
+
+  /**
+   * Queues `work` for the client `key`, and resolves with its result.
+   * @param hasMore says of a result that the work is to run again, without losing its place
+   */
+  run<T>(key: unknown, work: () => T, hasMore: (result: T) => boolean = () => false): Promise<T> {
+    return new Promise((resolve, reject) => {
+      this.#queue.add(key, () => {
+        try {
+          const result = work();
+          if (hasMore(result)) return false;
+          resolve(result);
+        } catch (error) {
+          reject(error as Error);
+        }
+        return true;
+      });
+      if (!this.#isRunning) void this.#runAll();
+    });
+  }
+
+  async #runAll(): Promise<void> {
+    this.#isRunning = true;
+    while (!this.#queue.isIdle) {
+      const pauseMs = this.#runSlice() - UNTHROTTLED_MS;
+      await (pauseMs > 0 ? sleep(pauseMs) : eventLoop());
+    }
+    this.#queue.resetIfIdle();
+    this.#isRunning = false;
+  }
+
+  /** Runs jobs for one time slice, and returns the elapsed time, ms. */
+  #runSlice(): number {
+    const began = performance.now();
+    let now = began;
+    while (now - began < SLICE_MS) {
+      const turn = this.#queue.dequeue();
+      if (turn === undefined) break;
+      const isDone = turn.job();
+      const tookMs = performance.now() - now;
+      now += tookMs;
+      turn.end(tookMs, !isDone);
+    }
+    return now - began;
+  }
+}

@@ -1,0 +1,96 @@
+/** Rebuilds a missing state.db. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import type { Application } from "../../../chain/execution/application.ts";
+import { type Genesis, getGenesisStateFile } from "../../../chain/genesis.ts";
+import { makeGenesisBlock } from "../../../chain/genesisBlock.ts";
+import type { StateSource } from "../../snapshot/fillDatabases.ts";
+import { getSnapshotPath, listSnapshotHeights, StoredSnapshot } from "../../storage/storedSnapshot.ts";
+import { ChainReader } from "../../storage/chain/chainReader.ts";
+import { listMissingCode } from "../../snapshot/snapshotCode.ts";
+import { SnapshotThread } from "../../snapshot/snapshotThread.ts";
+import { getFileSize } from "../../storage/fileCheck.ts";
+import { getStateDbPath } from "../../storage/derived/stateDatabase.ts";
+import { StorageError } from "../../storage/types.ts";
+import type { Logger } from "../../system/logging.ts";
+import { FIRST_STATE_FILE, checkFirstState } from "../../directory/firstStateFile.ts";
+
+/**
+ * Makes the state.db that a node lacks, if executing its blocks is not enough: from the first state or, if that, old
+ * blocks or their code are missing, from a snapshot of its own. Rejects with a StorageError.
+ */
+export async function rebuildState(
+  dir: string,
+  genesis: Genesis,
+  application: Application,
+  log: Logger,
+): Promise<void> {
+  if ((getFileSize(getStateDbPath(dir)) ?? 0) > 0) return;
+  const first = join(dir, FIRST_STATE_FILE);
+  const height = findUsableSnapshot(dir, genesis, getGenesisStateFile(genesis) === undefined || existsSync(first));
+  if (height === undefined) return fillFirstState(dir, genesis, application, first);
+  const why = "state.db is missing, and so are old blocks, their code or the initial state: starting from a snapshot";
+  log.write("warn", "storage", why, { height });
+  await buildStateFromSnapshot({ dir, chainId: genesis.chainId, file: getSnapshotPath(dir, height) });
+}
+
+/** Makes a state.db from the first state, if the genesis names a file with it. Rejects with a StorageError. */
+export async function fillFirstState(
+  dir: string,
+  genesis: Genesis,
+  application: Application,
+  file: string,
+): Promise<void> {
+  const state = getGenesisStateFile(genesis);
+  if (state === undefined) return;
+  if (!existsSync(file)) {
+    const why = `${file} is missing: this chain began with the state in that file`;
+    throw new StorageError("CANNOT_OPEN", file, `${why}; copy it from the directory of another node`);
+  }
+  checkFirstState(file, state);
+  const { id } = makeGenesisBlock(genesis, application).block;
+  await buildStateFromSnapshot({ dir, chainId: genesis.chainId, file, first: { height: 0, id } });
+}
+
+async function buildStateFromSnapshot(source: StateSource): Promise<void> {
+  const thread = new SnapshotThread({ kind: "state", source });
+  thread.begin();
+  await thread.outcome;
+}
+
+/**
+ * Height of the newest snapshot for which all later blocks are here; undefined: none is needed, or only the first state or
+ * code is missing. Throws StorageError if blocks are missing and no snapshot replaces them.
+ */
+function findUsableSnapshot(dir: string, genesis: Genesis, hasFirstState: boolean): number | undefined {
+  const chain = ChainReader.open(dir, genesis.chainId);
+  try {
+    const { firstHeight = 1, irreversible } = chain.readMeta();
+    if (irreversible === undefined) return undefined;
+    if (firstHeight === 1 && hasFirstState && listMissingCode(dir, genesis).length === 0) return undefined;
+    const isUsable = (height: number): boolean =>
+      height <= irreversible.height && readSnapshotFirstHeight(getSnapshotPath(dir, height)) >= firstHeight;
+    const found = listSnapshotHeights(dir).findLast(isUsable);
+    if (found !== undefined || firstHeight === 1) return found;
+    const [state, what] = [getStateDbPath(dir), `the blocks below ${firstHeight}, and a snapshot in their place`];
+    const remedy =
+      'A follower starts again in an empty directory, from a backup or from other nodes; a producer: docs/guides/recovery.md, "A lost disk"';
+    throw new StorageError(
+      "CANNOT_OPEN",
+      state,
+      `${state} is gone, and this node lacks the data to rebuild it: ${what}. ${remedy}`,
+    );
+  } finally {
+    chain.close();
+  }
+}
+
+function readSnapshotFirstHeight(snapshot: string): number {
+  try {
+    const file = StoredSnapshot.open(snapshot);
+    file.close();
+    return file.firstHeight;
+  } catch {
+    return Number.NEGATIVE_INFINITY;
+  }
+}

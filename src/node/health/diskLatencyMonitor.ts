@@ -1,0 +1,63 @@
+/**
+ * Finds the time that the disk takes for a write. The replica's own figure serves its timeouts, and includes every wait for
+ * the CPU. A starved process also stretches writes in ways that no thread can measure, so then only the fastest one counts.
+ */
+
+/** Number of samples that are kept. */
+const SAMPLES_MAX = 30;
+/** The process is short of CPU if its event loop is busy for this share of a sample, or the sample comes so late, ms. */
+const CPU_STARVED_SHARE = { utilization: 0.8, lateMs: 50 };
+
+interface Sample {
+  fastestMs: number;
+  slowestMs: number;
+  isStarved: boolean;
+}
+
+export class DiskLatencyMonitor {
+  readonly #everyMs: number;
+  #current = makeSample();
+  #samples: Sample[] = [];
+  /** Number of samples in a row at which a write was under way and none had ended. */
+  #stalledSamples = 0;
+
+  /** @param everyMs interval of the samples */
+  constructor(everyMs: number) {
+    this.#everyMs = everyMs;
+  }
+
+  /** Duration of a write in the last half minute, ms; 0 if there was none. */
+  get diskMs(): number {
+    const written = this.#samples.filter(({ fastestMs }) => fastestMs < Number.POSITIVE_INFINITY);
+    const fastestMs = Math.min(...written.map((each) => each.fastestMs));
+    // Timers run before a write's completion is delivered, so a busy event loop may miss it for two samples.
+    const hangingMs = this.#stalledSamples > 2 ? (this.#stalledSamples - 1) * this.#everyMs : 0;
+    return Math.max(hangingMs, ...written.map(({ slowestMs, isStarved }) => (isStarved ? fastestMs : slowestMs)));
+  }
+
+  onPersisted(): void {
+    this.#stalledSamples = 0;
+  }
+
+  /** Records the duration of a write, as the writing thread has measured it. */
+  onStored(ms: number): void {
+    this.#current.fastestMs = Math.min(this.#current.fastestMs, ms);
+    this.#current.slowestMs = Math.max(this.#current.slowestMs, ms);
+  }
+
+  /** @param loop times of the event loop since the last sample, ms */
+  sample({ idle, active }: { readonly idle: number; readonly active: number }, isWriting: boolean): void {
+    const isStarved =
+      active > CPU_STARVED_SHARE.utilization * (idle + active) ||
+      idle + active > this.#everyMs + CPU_STARVED_SHARE.lateMs;
+    this.#stalledSamples = isWriting ? this.#stalledSamples + 1 : 0;
+    this.#current.isStarved ||= isStarved;
+    this.#samples = [...this.#samples, this.#current].slice(-SAMPLES_MAX);
+    // A write that CPU starvation has delayed may end in the next sample.
+    this.#current = { ...makeSample(), isStarved };
+  }
+}
+
+function makeSample(): Sample {
+  return { fastestMs: Number.POSITIVE_INFINITY, slowestMs: 0, isStarved: false };
+}

@@ -1,0 +1,38 @@
+/**
+ * Estimates the chain's height from health reports. A node gets blocks and certificates only from its direct peers, so
+ * it cannot tell an idle chain from stuck peers. But stuck peers still relay the reports of producers.
+ */
+import type { PeerKey } from "../../../base/key.ts";
+import { type KnownReport, computeReportedHeight } from "../../../consensus/replica/gossip/healthReports.ts";
+
+/** Problems of a neighbour because of which it may lack the newest blocks. `NO_NEWS` would keep itself alive in a cycle. */
+const LAGGING_PROBLEMS: ReadonlySet<string> = new Set(["HALTED", "DISK_FAULT", "STALLED", "BEHIND"]);
+/** Time in which a new neighbour sends its reports, ms. */
+export const FIRST_REPORT_MS = 3_000;
+
+export interface Neighbour {
+  readonly key: PeerKey;
+  /** Whether the link is so new that the neighbour's reports are still to come. */
+  readonly isNew: boolean;
+}
+
+export interface HeightEstimate {
+  /** Height of an irreversible block that producers have reported; 0 if none has. */
+  readonly height: number;
+  /** Whether no peer is a producer, and each peer is behind or has not reported yet. */
+  readonly isCutOff: boolean;
+}
+
+export function estimateChainHeight(
+  reports: ReadonlyMap<PeerKey, KnownReport>,
+  producers: readonly PeerKey[],
+  byzantineCount: number,
+  neighbours: readonly Neighbour[],
+): HeightEstimate {
+  const bringsNoNews = ({ key, isNew }: Neighbour): boolean =>
+    !producers.includes(key) && (reports.get(key)?.report.problems.some((code) => LAGGING_PROBLEMS.has(code)) ?? isNew);
+  return {
+    height: computeReportedHeight(reports, producers, byzantineCount),
+    isCutOff: neighbours.length > 0 && neighbours.every(bringsNoNews),
+  };
+}

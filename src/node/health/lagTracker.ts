@@ -1,0 +1,59 @@
+/** Detects a growing lag, by comparing a node's block rate with that of the chain. */
+
+/** Time over which rates are compared, at least and at most, ms. Producers report their heights every 10 s. */
+const SPAN_MIN_MS = 15_000;
+const SPAN_MAX_MS = 45_000;
+
+interface Heights {
+  /** Time of the sample, ms. */
+  readonly at: number;
+  readonly own: number;
+  /** Height of the chain, as far as this node knows it. */
+  readonly chain: number;
+}
+
+/** Blocks a second, with one decimal. */
+export interface BlockRates {
+  readonly rate: number;
+  readonly chainRate: number;
+}
+
+export class LagTracker {
+  /** The samples at which the known chain height rose. In between, that height is too low. */
+  #samples: Heights[] = [];
+  #last: Heights | undefined;
+
+  /** @param heights undefined while the node is not behind, or joins by a snapshot */
+  sample(heights: Heights | undefined): void {
+    const last = this.#last;
+    this.#last = heights;
+    if (heights === undefined || last === undefined) return void (this.#samples = []);
+    this.#samples = this.#samples.filter(({ at }) => at >= heights.at - SPAN_MAX_MS);
+    if (heights.chain > last.chain) this.#samples.push(heights);
+  }
+
+  /**
+   * Both rates, if the distance to the chain has grown in both halves of the span. One leap does not count, because a node may
+   * only have learned how far the chain is.
+   */
+  get ratesIfFallingBehind(): BlockRates | undefined {
+    const news = this.#samples;
+    const [first, middle, last] = [news[0], news[Math.floor(news.length / 2)], news.at(-1)];
+    if (first === undefined || middle === undefined || last === undefined) return undefined;
+    const ms = last.at - first.at;
+    const isCurrent = (this.#last?.at ?? 0) - last.at < SPAN_MIN_MS;
+    if (
+      ms < SPAN_MIN_MS ||
+      !isCurrent ||
+      computeLag(middle) <= computeLag(first) ||
+      computeLag(last) <= computeLag(middle)
+    )
+      return undefined;
+    const computeRate = (of: "own" | "chain"): number => Math.round(((last[of] - first[of]) * 10_000) / ms) / 10;
+    return { rate: computeRate("own"), chainRate: computeRate("chain") };
+  }
+}
+
+function computeLag({ own, chain }: Heights): number {
+  return chain - own;
+}

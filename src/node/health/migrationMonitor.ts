@@ -1,0 +1,69 @@
+/** Finds the migration of the application that is under way or has failed. */
+import type { Ledger } from "../../../chain/ledger.ts";
+import { PRODUCER_SET_KEY, readProducerSetRecord } from "../../../chain/producers/producerChange.ts";
+import type { MigrationStatus } from "../../api/node.ts";
+import { formatErrorWithLocation } from "../../application/faultMessages.ts";
+import { findServingVersion, readMigration } from "../../application/upgrading/progress.ts";
+
+/**
+ * Time after a migration's last step during which it still counts as blocking, ms. Its large block takes long to
+ * commit.
+ */
+const BLOCKING_GRACE_MS = 30_000;
+const MESSAGE_MAX = 500;
+
+export interface MigrationFacts {
+  readonly status: MigrationStatus;
+  /** Whether this node itself executes a migration in one step. */
+  readonly runsHere?: boolean;
+  /** Whether the chain skips the version for ever, because its migration threw in one step. */
+  readonly isSkipped?: boolean;
+}
+
+type WatchedLedger = Pick<Ledger, "hasSchedule" | "preparations" | "nextVersions" | "getVersionsAt" | "read">;
+
+export class MigrationMonitor {
+  readonly #ledger: WatchedLedger;
+  #last = { yields: 0, at: Number.NEGATIVE_INFINITY };
+
+  constructor(ledger: WatchedLedger) {
+    this.#ledger = ledger;
+  }
+
+  /** @param isReported whether another producer reports that it executes a migration in one step */
+  find(now: number, isReported: boolean): MigrationFacts | undefined {
+    const ledger = this.#ledger;
+    const [named, version] = [ledger.getVersionsAt("irreversible").application, ledger.nextVersions.application];
+    const state = { get: (key: string) => ledger.read(key, "irreversible") };
+    const serving = ledger.hasSchedule ? findServingVersion(state, named) : named;
+    const progress = ledger.preparations?.progress;
+    const yields = progress?.version === version ? progress.yields : 0;
+    if (yields !== this.#last.yields) this.#last = { yields, at: now };
+    const runsHere = yields > 0 && now < this.#last.at + BLOCKING_GRACE_MS;
+    if (version > named && (runsHere || isReported))
+      return { status: { version, serving, phase: "blocking", entries: yields }, runsHere };
+    const background = ledger.hasSchedule ? readMigration(state) : undefined;
+    if (background === undefined) return this.#findSkipped(serving);
+    const { phase, entries, collection, failure } = background;
+    return {
+      status: {
+        version: background.version,
+        serving,
+        phase: failure === undefined ? phase : "failed",
+        entries,
+        ...(collection !== undefined && { collection: collection.slice(0, MESSAGE_MAX) }),
+        ...(failure && { failure: failure.message }),
+      },
+    };
+  }
+
+  #findSkipped(serving: number): MigrationFacts | undefined {
+    const { version = 0 } = readProducerSetRecord(this.#ledger.read(PRODUCER_SET_KEY, "irreversible")).skipped ?? {};
+    if (version <= serving) return undefined;
+    const progress = this.#ledger.preparations?.progress;
+    // The state does not keep the exception, so a node knows it only until it restarts.
+    const { yields = 0, error } = progress?.version === version ? progress : {};
+    const failure = error !== undefined && { failure: formatErrorWithLocation(error).slice(0, MESSAGE_MAX) };
+    return { status: { version, serving, phase: "failed", entries: yields, ...failure }, isSkipped: true };
+  }
+}

@@ -1,0 +1,146 @@
+/** Notices the scheduled calls that fail. No submitter waits for them, so the node has to report them. */
+import { toHex, utf8 } from "../../../base/bytes.ts";
+import { getElement } from "../../../chain/block/byteList.ts";
+import { getScheduledTime } from "../../../chain/block/scheduledCall.ts";
+import { decodeTransaction } from "../../../chain/block/transaction.ts";
+import type { StateView } from "../../../chain/execution/application.ts";
+import { countFailedCalls, listFailedCalls } from "../../../chain/execution/failedCalls.ts";
+import { countCalls } from "../../../chain/execution/schedule.ts";
+import { decodeFailure } from "../../../chain/execution/failure.ts";
+import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { Ledger } from "../../../chain/ledger.ts";
+import { PIECE_RULES } from "../../../chain/versions.ts";
+import type { NodeStatus } from "../../api/node.ts";
+import { JOB_OPERATION, listJobs } from "../../application/jobs/progress.ts";
+import { MIGRATION_CALL } from "../../application/upgrading/progress.ts";
+import { toDisplayValue } from "../../application/displayJson.ts";
+import type { Logger } from "../../system/logging.ts";
+
+/** Time for which a failure is a problem, ms. An application may have no operation that dismisses it. */
+const FAILURE_REPORT_MS = 24 * 3_600_000;
+/** Failures that get a line of their own in the log between two samples. */
+const LOG_LINES_MAX = 5;
+const NAME_MAX = 200;
+const LISTED_JOBS_MAX = 5;
+
+export interface CallFailure {
+  /** A description of the failed call, such as `the scheduled call charge`. */
+  readonly subject: string;
+  readonly transaction: string;
+  readonly time: number;
+  readonly reason: string;
+}
+
+interface StoredCalls {
+  readonly summary?: NodeStatus["scheduled"];
+  readonly newest?: CallFailure | undefined;
+}
+
+export class ScheduledCallMonitor {
+  /** Failures in the blocks that have become irreversible since the start. */
+  total = 0;
+  readonly #ledger: Ledger;
+  readonly #log: Logger;
+  readonly #time: () => number;
+  #height: number;
+  #newest: CallFailure | undefined;
+  /** Cached summary of the scheduled calls in the irreversible state. */
+  #cachedSummary: StoredCalls | undefined;
+  #sinceSample = 0;
+
+  constructor(ledger: Ledger, log: Logger, time: () => number) {
+    this.#ledger = ledger;
+    this.#log = log;
+    this.#time = time;
+    this.#height = ledger.irreversible.height;
+  }
+
+  /** The newest failure of which operators have to know. */
+  get failure(): CallFailure | undefined {
+    // Earlier rules keep no failures in the state.
+    const newest = this.#ledger.nextVersions.rules >= PIECE_RULES ? this.#readState().newest : this.#newest;
+    return newest && this.#isRecent(newest) ? newest : undefined;
+  }
+
+  get summary(): NodeStatus["scheduled"] {
+    return this.#readState().summary;
+  }
+
+  #readState(): StoredCalls {
+    const ledger = this.#ledger;
+    if (!ledger.hasSchedule) return {};
+    return (this.#cachedSummary ??= readCalls({
+      get: (key) => ledger.read(key, "irreversible"),
+      range: (start, end, limit, reverse) => ledger.readRange(start, end, limit, "irreversible", reverse),
+    }));
+  }
+
+  onIrreversible(): void {
+    const { irreversible } = this.#ledger;
+    const nodes: BlockNode[] = [];
+    for (let node: BlockNode | undefined = irreversible; node && node.height > this.#height; node = node.parent)
+      nodes.push(node);
+    this.#height = irreversible.height;
+    this.#cachedSummary = undefined;
+    for (const node of nodes.reverse())
+      for (const failure of findFailures(node)) {
+        this.total++;
+        this.#newest = failure;
+        const { subject, reason, transaction } = failure;
+        if (this.#isRecent(failure) && ++this.#sinceSample <= LOG_LINES_MAX)
+          this.#log.write("warn", "application", `${subject} has failed`, { reason, height: node.height, transaction });
+      }
+  }
+
+  /** Logs how many failures were not logged individually. The node calls this every second. */
+  sample(): void {
+    const count = this.#sinceSample - LOG_LINES_MAX;
+    if (count > 0) this.#log.write("warn", "application", "further scheduled calls have failed", { count });
+    this.#sinceSample = 0;
+  }
+
+  #isRecent({ time }: CallFailure): boolean {
+    return this.#time() < time + FAILURE_REPORT_MS;
+  }
+}
+
+/** Finds the failed scheduled calls of a block. Scheduled calls precede its other transactions. */
+function* findFailures({ block, execution }: BlockNode): Generator<CallFailure> {
+  const { time } = block.header;
+  for (let index = 0; execution !== undefined && index < block.transactions.count; index++) {
+    const call = decodeTransaction(getElement(block.transactions, index));
+    if (!call.ok || getScheduledTime(call.value) === undefined) return;
+    const failure = decodeFailure(getElement(execution.receipts, index));
+    if (failure === undefined) continue;
+    const transaction = toHex(block.transactionIds.subarray(32 * index, 32 * index + 32));
+    yield { subject: describeCall(call.value.payload), reason: failure.message, time, transaction };
+  }
+}
+
+function describeCall(payload: Uint8Array): string {
+  const [operation, input] = Object.entries(Object(toDisplayValue(payload)) as Record<string, unknown>)[0] ?? [""];
+  if (operation === MIGRATION_CALL.name) return "the migration";
+  const { name, id } = Object(input) as Record<string, unknown>;
+  const isJob = operation === JOB_OPERATION && typeof name === "string";
+  return (isJob ? `the job ${name} ${JSON.stringify(id)}` : `the scheduled call ${operation}`).slice(0, NAME_MAX);
+}
+
+function readCalls(state: StateView): StoredCalls {
+  const [waiting, failed] = [countCalls(state).reduce((sum, count) => sum + count), countFailedCalls(state)];
+  if (!(waiting + failed > 0)) return {};
+  // A failed migration is a problem of its own.
+  const call = listFailedCalls(state, 2).find(({ key }) => key !== MIGRATION_CALL.key);
+  return {
+    summary: { waiting, failed, jobs: listJobs(state, LISTED_JOBS_MAX).map(summarizeJob) },
+    newest: call && {
+      subject: describeCall(utf8(call.payload)),
+      transaction: call.id,
+      time: call.time,
+      reason: `${call.code}: ${call.message}`,
+    },
+  };
+}
+
+export function summarizeJob({ name, id, status, entries, startedAt }: ReturnType<typeof listJobs>[number]) {
+  return { name, id, status, entries, startedAt };
+}

@@ -1,0 +1,48 @@
+/** Producer sets of a running node's irreversible chain. The engine and the signers of every block follow from them. */
+import { listBranch } from "../../../chain/forkDatabase.ts";
+import type { Genesis } from "../../../chain/genesis.ts";
+import type { Ledger } from "../../../chain/ledger.ts";
+import { type EngineHistoryEntry, buildEngineHistory } from "../../../chain/producers/engineHistory.ts";
+import type { ProducerSets, SetsFrom } from "../../../chain/producers/producerSets.ts";
+import type { ChainReader } from "../../storage/chain/chainReader.ts";
+import { decodeStoredSets } from "../../storage/chain/storedBlocks.ts";
+
+export class ProducerSetHistory {
+  readonly #genesis: Genesis;
+  readonly #ledger: Ledger;
+  readonly #chain: ChainReader;
+  /** The cached history. It is valid while the same producer sets follow the irreversible block. */
+  #cached:
+    | { readonly newest: ProducerSets; readonly sets: SetsFrom[]; readonly engines: readonly EngineHistoryEntry[] }
+    | undefined;
+
+  constructor(genesis: Genesis, ledger: Ledger, chain: ChainReader) {
+    this.#genesis = genesis;
+    this.#ledger = ledger;
+    this.#chain = chain;
+  }
+
+  /** Sets from block 0 on, ascending. The last ones vote on the child of the irreversible block. */
+  get sets(): readonly SetsFrom[] {
+    return this.#getCurrent().sets;
+  }
+
+  get engines(): readonly EngineHistoryEntry[] {
+    return this.#getCurrent().engines;
+  }
+
+  #getCurrent() {
+    const { oldest, irreversible } = this.#ledger;
+    if (this.#cached?.newest === irreversible.setsAfter) return this.#cached;
+    // chain.db has the sets up to the oldest block in memory, and may lack later ones.
+    const stored = decodeStoredSets(this.#chain.file, this.#genesis, this.#chain.readProducerSets());
+    const sets = stored.filter(({ from }) => from <= oldest.height + 1);
+    for (const { height, sets: before, setsAfter } of listBranch(oldest, irreversible))
+      if (setsAfter !== before) sets.push({ from: height + 1, sets: setsAfter.successor ?? setsAfter });
+    return (this.#cached = {
+      newest: irreversible.setsAfter,
+      sets,
+      engines: buildEngineHistory(this.#genesis.engine, sets),
+    });
+  }
+}

@@ -1,0 +1,67 @@
+/**
+ * Checks that the state of a snapshot is the one that the header of its block names, since version 3 of the rules [T6]. So
+ * nobody can sign a false state for a true block.
+ */
+import { toBinaryString } from "../../base/bytes.ts";
+import type { Genesis } from "../../chain/genesis.ts";
+import type { Header } from "../../chain/block/header.ts";
+import { type ProducerSets, type SetsFrom, getSetsAt, getSetVersions } from "../../chain/producers/producerSets.ts";
+import type { SnapshotEntry } from "../../chain/snapshot.ts";
+import { LeafCache } from "../../chain/state/tree/leafCache.ts";
+import { TREE_RULES } from "../../chain/state/stateRoot.ts";
+import { StateTree } from "../../chain/state/tree/stateTree.ts";
+import { TreeBuilder } from "../../chain/state/tree/treeBuilder.ts";
+import { isWorthStoring, listChangedRows, type TreeRow } from "../../chain/state/tree/treeStore.ts";
+
+export class StateVerifier {
+  readonly #first: Genesis["versions"];
+  readonly #setsOf: () => ProducerSets;
+  #sets: ProducerSets | undefined;
+  readonly #leaves = new LeafCache(0);
+  readonly #builder = new TreeBuilder(this.#leaves);
+
+  /**
+   * @param history returns the chain's producer sets, and is called when the first entries arrive
+   * @param height height of the block to which the state belongs
+   */
+  constructor({ versions }: Pick<Genesis, "versions">, history: () => readonly SetsFrom[], height: number) {
+    this.#first = versions;
+    this.#setsOf = () => getSetsAt(history(), height);
+  }
+
+  /** Adds the next entries, in key order. */
+  add(entries: readonly SnapshotEntry[]): void {
+    if (entries.length === 0 || !this.hasRoot) return;
+    for (const { key, value } of entries) this.#builder.add(toBinaryString(key), value);
+  }
+
+  /** Returns the tree for a new state database, once, after the last entry. */
+  saveTree(): TreeRow[] {
+    const tree = this.#finishTree();
+    return tree !== undefined && isWorthStoring(tree) ? listChangedRows(undefined, tree.root, this.#leaves) : [];
+  }
+
+  #finishTree(): StateTree | undefined {
+    const root = this.#builder.end();
+    return root && StateTree.fromRoot(root, this.#leaves);
+  }
+
+  /**
+   * Whether the entries match a block header, as far as the header commits to the state. It is called after the last
+   * entry.
+   */
+  matchesHeader({ configuration, stateHash }: Header): boolean {
+    // The header names the producers with their versions, so nobody can say that the rules are older.
+    const isOfBlock = configuration === this.#ofBlock.hash;
+    return isOfBlock && (!this.hasRoot || stateHash === this.#finishTree()?.stateHash);
+  }
+
+  get #ofBlock(): ProducerSets {
+    return (this.#sets ??= this.#setsOf());
+  }
+
+  /** Whether the header has a hash of the whole state. */
+  get hasRoot(): boolean {
+    return getSetVersions(this.#ofBlock, this.#first).rules >= TREE_RULES;
+  }
+}

@@ -1,0 +1,75 @@
+/** Breaks a node's CPU time down by purpose, from a V8 profile of its main thread. */
+import type { Profiler } from "node:inspector";
+
+const PURPOSES = {
+  http: "HTTP, JSON and checks of requests",
+  link: "links: libp2p, noise, yamux",
+  consensus: "consensus, sync and routing",
+  chain: "blocks, execution and state",
+  crypto: "hashes and signatures",
+  storage: "journal and databases",
+  node: "the program around it",
+  garbage: "garbage collection",
+  runtime: "Node.js itself: event loop, sockets, compiling",
+  threads: "other threads: databases, V8, checks of signatures",
+} as const;
+
+export type Purpose = keyof typeof PURPOSES;
+export type CpuTimes = Readonly<Record<Purpose, number>>;
+
+/** The purpose of each source file, by its path. The first match counts. */
+const PURPOSE_BY_PATH: readonly (readonly [RegExp, Purpose])[] = [
+  [/\/base\/hash\.|\/src\/system\/(signatures\.|ed25519)|\/chain\/block\/signing\.|\/sodium-native\//, "crypto"],
+  [/\/src\/storage\/|\/src\/snapshot\/|\/node_modules\/better-sqlite3\//, "storage"],
+  [/\/src\/http\/|\/node_modules\/(@fastify|fastify|find-my-way|zod|pino|prom-client)|^node:_http/, "http"],
+  [/\/net\/link\/|\/node_modules\//, "link"],
+  [/\/net\/|\/consensus\//, "consensus"],
+  [/\/chain\/|\/src\/(kv|application)\//, "chain"],
+  [/\/src\//, "node"],
+];
+
+/** A profile as a node writes it, with the CPU time that its main thread used meanwhile, µs. */
+export interface WrittenProfile {
+  readonly profile: Profiler.Profile;
+  readonly mainThreadUs: number;
+}
+
+/**
+ * Divides the CPU time of the main thread among the purposes, µs. The time of a function without an owner, such as
+ * one of `base` or of Node.js, counts for its caller.
+ */
+export function computeCpuTimes({ profile, mainThreadUs }: WrittenProfile): CpuTimes {
+  const { nodes, samples = [], timeDeltas = [] } = profile;
+  const own = new Map<number, number>();
+  samples.forEach((id, index) => own.set(id, (own.get(id) ?? 0) + (timeDeltas[index] ?? 0)));
+  const byId = new Map(nodes.map((node) => [node.id, node]));
+  const times = createEmptyTimes();
+  // The profile lists a function before those that it calls.
+  const owners = new Map<number, Purpose>();
+  for (const { id, callFrame, children = [] } of nodes) {
+    const owner = findPurpose(callFrame) ?? owners.get(id) ?? "runtime";
+    for (const child of children) if (byId.has(child)) owners.set(child, owner);
+    if (callFrame.functionName !== "(idle)") times[owner] += own.get(id) ?? 0;
+  }
+  // The profile measures wall time, so it is scaled to the thread's CPU time.
+  const passed = Object.values(times).reduce((sum, each) => sum + each, 0);
+  for (const purpose of listPurposes()) times[purpose] *= mainThreadUs / Math.max(1, passed);
+  return times;
+}
+
+export function listPurposes(): Purpose[] {
+  return Object.keys(PURPOSES) as Purpose[];
+}
+
+export function createEmptyTimes(): Record<Purpose, number> {
+  return Object.fromEntries(listPurposes().map((name) => [name, 0])) as Record<Purpose, number>;
+}
+
+export function getPurposeLabel(purpose: Purpose): string {
+  return PURPOSES[purpose];
+}
+
+function findPurpose({ functionName, url }: Profiler.Profile["nodes"][number]["callFrame"]): Purpose | undefined {
+  if (functionName === "(garbage collector)") return "garbage";
+  return PURPOSE_BY_PATH.find(([path]) => path.test(url))?.[1];
+}

@@ -1,0 +1,51 @@
+/** A folder of aged chains. No node ever runs in it, so each measurement begins with the same files. */
+import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { CODE_FOLDER } from "../../../src/directory/codeFiles.ts";
+import type { NetworkNode } from "../../../src/directory/network.ts";
+import { type AgedChainSize, createAgedChain } from "../../consortium/agedChain.ts";
+import { Consortium } from "../../consortium/consortium.ts";
+import { copyDatabases } from "../../network/offlineChain.ts";
+import { NodeProcess } from "../../network/processes.ts";
+
+/** This file is written last, so a chain without it is unfinished. */
+const NODES_FILE = "nodes.json";
+const PRODUCERS = 4;
+const PROGRESS_BLOCKS = 10_000;
+
+/** Generates a chain unless the folder has it. @returns its directory */
+export function ensureAgedChain(
+  folder: string,
+  age: AgedChainSize,
+  founder: { readonly checkout: string; readonly basePort: number },
+): Promise<string> {
+  const dir = join(folder, `${age.blocks}-blocks-${age.entries}-entries`);
+  return ensureCachedChain(dir, () =>
+    createAgedChain({ ...founder, dir, producers: PRODUCERS, followers: 1 }, age, (height) => {
+      if (height % PROGRESS_BLOCKS === 0) process.stderr.write(`${dir} has ${height} blocks\n`);
+    }),
+  );
+}
+
+/** Lets `found` put four producers into a directory, unless an earlier run has done so. @returns the directory */
+export async function ensureCachedChain(dir: string, found: () => Promise<readonly NetworkNode[]>): Promise<string> {
+  if (existsSync(join(dir, NODES_FILE))) return dir;
+  rmSync(dir, { recursive: true, force: true });
+  mkdirSync(dir, { recursive: true });
+  writeFileSync(join(dir, NODES_FILE), JSON.stringify(await found()));
+  return dir;
+}
+
+/** Copies a kept chain. All producers get its blocks and its code, and the follower stays at the genesis. */
+export function copyChain(kept: string, dir: string): Consortium {
+  const listed = JSON.parse(readFileSync(join(kept, NODES_FILE), "utf8")) as NetworkNode[];
+  for (const { name } of listed)
+    cpSync(join(kept, name), join(dir, name), { recursive: true, preserveTimestamps: true });
+  const nodes = listed.map((node) => ({ ...node, dir: join(dir, node.name, "node") }));
+  const [first] = nodes as [NetworkNode];
+  for (const other of nodes.slice(1, PRODUCERS)) {
+    copyDatabases(first.dir, other.dir);
+    cpSync(join(first.dir, CODE_FOLDER), join(other.dir, CODE_FOLDER), { recursive: true, preserveTimestamps: true });
+  }
+  return new Consortium(nodes.map((node) => new NodeProcess(node)));
+}

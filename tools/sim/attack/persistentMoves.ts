@@ -1,0 +1,107 @@
+/** Attack moves that last until the attack ends. Most drop or delay frames of the attacker's replica. */
+import { concatBytes } from "../../../base/bytes.ts";
+import type { Header } from "../../../chain/block/header.ts";
+import { decodeSyncMessage, type Payload } from "../../../consensus/messages.ts";
+import type { Lane } from "../../../net/types.ts";
+import { advertiseFalseRoutes } from "../byzantine/hostile.ts";
+import { decodeFramePayload } from "../byzantine/messages.ts";
+import type { BehaviourName } from "../byzantine/producer.ts";
+import type { ByzantineToolkit, FrameParts } from "../byzantine/toolkit.ts";
+import type { Attacker, Move } from "./attacker.ts";
+
+/** Delays, ms. They lie just below the times at which a leader or a voter acts. 0 stands for never. */
+const DELAYS_MS = [0, 0, 100, 300, 450, 900, 1_400, 2_900];
+
+type FrameSelector = (toolkit: ByzantineToolkit, lane: Lane, parts: FrameParts) => boolean;
+
+function selectOwnBlocks(is: (header: Header) => boolean): FrameSelector {
+  return ({ key }, lane, parts) => {
+    const decoded = lane === "chain" ? decodeSyncMessage(concatBytes(...parts)) : undefined;
+    const header = decoded?.ok === true && "block" in decoded.value ? decoded.value.block.header : undefined;
+    return header?.producer === key && is(header);
+  };
+}
+
+function selectPayloads(is: (payload: Payload) => boolean): FrameSelector {
+  return (toolkit, lane, parts) => {
+    const payload = lane === "urgent" ? decodeFramePayload(toolkit, parts) : undefined;
+    return payload !== undefined && is(payload);
+  };
+}
+
+/** Makes a move that delays some frames by its amount in ms, or drops them if that is 0. */
+function makeDelayMove(needs: Move["needs"], isHeld: FrameSelector): Move {
+  const make = (attacker: Attacker, delayMs: number, audience: readonly number[]): void =>
+    attacker.byzantine.add({
+      rewriteFrame(lane, parts, to) {
+        if (!audience.includes(to) || !isHeld(attacker.toolkit, lane, parts)) return [parts];
+        if (delayMs > 0) attacker.schedule(delayMs, () => attacker.node.sendFrame(to, lane, parts));
+        return [];
+      },
+    });
+  return { needs, lasts: true, amounts: DELAYS_MS, perform: make };
+}
+
+/** Makes a move that begins one of the Byzantine behaviours of ordinary runs. */
+function makeBehaviourMove(needs: Move["needs"], behaviour: BehaviourName): Move {
+  return { needs, lasts: true, amounts: [0], perform: ({ byzantine }) => byzantine.begin(behaviour, Infinity) };
+}
+
+export const PERSISTENT_MOVES = {
+  holdBlocks: makeDelayMove(
+    "key",
+    selectOwnBlocks(() => true),
+  ),
+  holdOpeners: makeDelayMove(
+    "key",
+    selectOwnBlocks(({ entryHash }) => entryHash !== undefined),
+  ),
+  holdClosers: makeDelayMove(
+    "key",
+    selectOwnBlocks(({ closing }) => closing),
+  ),
+  holdVotes: makeDelayMove(
+    "key",
+    selectPayloads(({ kind }) => kind === "votes"),
+  ),
+  holdViewChanges: makeDelayMove(
+    "key",
+    selectPayloads((payload) => payload.kind === "signed" && payload.message.kind === "viewChange"),
+  ),
+  holdCertificates: makeDelayMove(
+    "nothing",
+    selectPayloads(({ kind }) => kind === "certificate"),
+  ),
+  /** Forwards transactions late or never, so that they stay for the attacker's own blocks. */
+  holdTransactions: makeDelayMove("key", (_, lane) => lane === "bulk"),
+  holdChain: makeDelayMove("nothing", (_, lane) => lane === "chain"),
+  holdAll: makeDelayMove("nothing", () => true),
+  /** Advertises the shortest route to every producer, and drops the messages that it attracts. */
+  attract: {
+    needs: "nothing",
+    lasts: true,
+    amounts: [0],
+    perform: ({ byzantine, node }) =>
+      byzantine.add({
+        rewriteFrame: (lane, parts) => (lane === "chain" ? [parts] : advertiseFalseRoutes(node.key, parts)),
+      }),
+  },
+  /** Shifts the attacker's clock by `amount` ms. */
+  wrongClock: {
+    needs: "key",
+    lasts: true,
+    amounts: [-86_400_000, -3_000, 3_000, 86_400_000],
+    perform: ({ node }, offsetMs) => node.jumpClock(offsetMs),
+  },
+  censorship: makeBehaviourMove("key", "censorship"),
+  favours: makeBehaviourMove("key", "favours"),
+  twoBlocks: makeBehaviourMove("key", "twoBlocks"),
+  invalidBlocks: makeBehaviourMove("key", "invalidBlocks"),
+  falseOpenings: makeBehaviourMove("key", "falseOpenings"),
+  towers: makeBehaviourMove("key", "towers"),
+  votesForAll: makeBehaviourMove("key", "votesForAll"),
+  staleReports: makeBehaviourMove("key", "staleReports"),
+  falseHellos: makeBehaviourMove("nothing", "falseHellos"),
+  falseAnswers: makeBehaviourMove("nothing", "falseAnswers"),
+  replays: makeBehaviourMove("nothing", "replays"),
+} satisfies Record<string, Move>;

@@ -1,0 +1,156 @@
+/**
+ * Runs an application that a test has imported as a node would. Node.js has evaluated the imported module as it is, so the
+ * module is evaluated once more: in the runtime, or in the sandbox of trusted code.
+ */
+import { readFileSync } from "node:fs";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import { type Application, TransactionFailed } from "../../../chain/execution/application.ts";
+import { definitionSites, type Site } from "../../../src/application/callSites.ts";
+import { ApplicationFailed } from "../../../src/application/define.ts";
+import { CallMemo } from "../../../src/application/isolation/callMemo.ts";
+import { loadIsolatedSource } from "../../../src/application/loading/isolatedSource.ts";
+import { explainFailure } from "../../../src/application/packing/packIsolated.ts";
+import { isCairnSource } from "../../../src/application/packing/sourceFiles.ts";
+import { withGuardedGlobals } from "../../../src/application/trusted/globals.ts";
+import { installHooks, loadForTest } from "../../../src/application/trusted/loadTrusted.ts";
+import { withStepLimit } from "../../../src/application/trusted/sandbox.ts";
+
+type ApplicationWithCodes = Application & { readonly codes: ReadonlySet<string> | undefined };
+
+export interface RunOptions {
+  /** True gives the results of trusted code: unpacked files, or `cairn pack --trusted`. Default: those of isolated code. */
+  readonly trusted?: boolean;
+}
+
+/** Sandboxed applications, by the last change of their definitions. */
+const sandboxedCache = { trusted: new WeakMap<object, Application>(), isolated: new WeakMap<object, Application>() };
+
+/** Returns the application as a node runs it. Throws if a node would not begin a chain with it. */
+export function toSandboxed(application: ApplicationWithCodes, { trusted = false }: RunOptions): Application {
+  const key = definitionSites.get(application) ?? application;
+  const cache = trusted ? sandboxedCache.trusted : sandboxedCache.isolated;
+  let sandboxed = cache.get(key);
+  if (sandboxed === undefined) {
+    const site = findDefinitionSite(application);
+    const copy =
+      site && !isTestFile(site) ? (trusted ? loadTrustedCopy : loadIsolatedCopy)(application, site) : undefined;
+    if (copy === undefined && !trusted) warnNotSandboxed(application);
+    sandboxed = copy ?? withStepLimit(withoutClocks(application));
+    cache.set(key, (sandboxed = withNamedCodes(sandboxed, application.codes)));
+  }
+  return sandboxed;
+}
+
+/** The copies that `cairn found` would run, keyed by the result of {@link toSandboxed}. */
+const founderCopies = new WeakMap<Application, Application>();
+
+/** Returns the application as `cairn found` runs it for a value that does not fit into the genesis. */
+export function toFounderCopy(application: ApplicationWithCodes, options: RunOptions): Application {
+  const [onNode, site] = [toSandboxed(application, options), findDefinitionSite(application)];
+  if (options.trusted === true || site === undefined || isTestFile(site)) return onNode;
+  const founder = founderCopies.get(onNode) ?? loadIsolatedCopy(application, site, true) ?? onNode;
+  founderCopies.set(onNode, founder);
+  return founder;
+}
+
+/** A test cannot be evaluated once more, so an application that it defines or changes itself has no copy. */
+function isTestFile({ file }: Site): boolean {
+  return (
+    /\.(?:test|spec)\.\w+$/.test(file) ||
+    /["'](?:cairn-ledger\/testing|[^"'\n]*\/sim\/test(?:ing|Chain)\.[jt]s)["']/.test(readFileSync(file, "utf8"))
+  );
+}
+
+const warnedApplications = new Set<string>();
+
+function warnNotSandboxed({ name }: Application): void {
+  if (warnedApplications.has(name)) return;
+  warnedApplications.add(name);
+  const remedy = "Export it from the module that defines it, or pass trusted: true";
+  process.emitWarning(
+    `${name} is not isolated, because a test defines or changes it, or no module exports it. ${remedy}`,
+  );
+}
+
+/** Loads the application's module as isolated code. Returns undefined if the module does not export the application. */
+function loadIsolatedCopy(
+  { name, version }: ApplicationWithCodes,
+  { file, line }: Site,
+  isFounding = false,
+): Application | undefined {
+  const options = isFounding ? { isFounding } : { memo: new CallMemo() };
+  const loaded = loadIsolatedSource({ file, wanted: { name, version, line } }, undefined, options);
+  if (loaded.ok) return loaded.value;
+  if (loaded.error.code === "notExported") return undefined;
+  throw new Error(`a node cannot load the application: ${explainFailure(loaded.error, "the option trusted: true")}`);
+}
+
+function loadTrustedCopy(application: ApplicationWithCodes, site: Site): Application | undefined {
+  const exports = loadForTest(site.file);
+  if (!exports.ok) throw new Error(`a node cannot load the application: ${exports.error}`);
+  const copies = [...new Set(Object.values(exports.value))].filter((each): each is Application => {
+    const { name, version } = Object(each) as Partial<Application>;
+    return name === application.name && version === application.version && definitionSites.has(each as object);
+  });
+  const copy =
+    copies.find((each) => findDefinitionSite(each)?.line === site.line) ??
+    (copies.length === 1 ? copies[0] : undefined);
+  return copy && withStepLimit(copy);
+}
+
+/** The top-level statement that has last changed the definition of an application. */
+function findDefinitionSite(application: object): Site | undefined {
+  const sites = definitionSites.get(application) ?? [];
+  const loader = sites.findIndex(({ file }) => file.startsWith("node:"));
+  const outside = (loader < 0 ? sites : sites.slice(0, loader))
+    .map(({ file, line }) => ({ file: file.startsWith("file:") ? fileURLToPath(file) : file, line }))
+    .filter(({ file }) => !isCairnSource(pathToFileURL(file).href));
+  // A test runner may have a loader of its own, which is a package.
+  const site = outside.findLast(({ file }) => !file.includes("node_modules")) ?? outside[0];
+  return site !== undefined && /\.[cm]?[jt]s$/.test(site.file) ? site : undefined;
+}
+
+/** Refuses the real clock and random numbers to an application whose source was not rewritten. */
+function withoutClocks(application: Application): Application {
+  installHooks();
+  const guarded = <F>(method: F): F =>
+    typeof method === "function"
+      ? (((...given: unknown[]) => withGuardedGlobals(() => Reflect.apply(method, application, given) as unknown)) as F)
+      : method;
+  const guardedMethod = <N extends keyof Application>(name: N): NonNullable<Application[N]> =>
+    guarded(application[name]) as never;
+  return {
+    name: application.name,
+    version: application.version,
+    initialize: guardedMethod("initialize"),
+    check: guardedMethod("check"),
+    screen: guardedMethod("screen"),
+    execute: guardedMethod("execute"),
+    ask: guardedMethod("ask"),
+    prepare: (...given) => {
+      const steps = application.prepare?.(...given);
+      return steps && { next: () => withGuardedGlobals(() => steps.next()) };
+    },
+  };
+}
+
+/** An error loses its class when it leaves the runtime, so its stack has to show that `fail` has thrown it. */
+function isThrownByFail(error: unknown): error is TransactionFailed {
+  if (!(error instanceof TransactionFailed)) return false;
+  return error.stack?.includes(" at fail (node_modules/cairn-ledger/") === true || error instanceof ApplicationFailed;
+}
+
+/** In a test, `fail` with a code that `failures` does not name is a mistake. */
+function withNamedCodes(application: Application, codes: ReadonlySet<string> | undefined): Application {
+  return {
+    ...application,
+    execute: (payload, state, context) => {
+      try {
+        return application.execute(payload, state, context);
+      } catch (error) {
+        if (!isThrownByFail(error) || codes?.has(error.code) !== false) throw error;
+        throw new TypeError(`fail("${error.code}"): failures() does not name this code`, { cause: error });
+      }
+    },
+  };
+}
