@@ -55,7 +55,7 @@ function chainOf(name: string, length: number) {
 /** A node whose chain does not grow, while its stream stays open. */
 function nodeOf(chain: ReturnType<typeof chainOf>, chainId = CHAIN) {
   return {
-    status: async () => ({ chainId, name: "test", irreversible: { height: chain.length - 1 } }),
+    status: async () => ({ chainId, name: "test", firstHeight: 0, irreversible: { height: chain.length - 1 } }),
     genesis: async () => ({ application: { name: "kv", initialState: { "of the genesis": "1" } } }),
     async *stream({ from, signal }) {
       yield* chain.slice(from);
@@ -80,7 +80,7 @@ const rows = (file: string, text: string): unknown[] => {
 async function run(client: unknown, open: (chainId: string) => Promise<Target>, options = {}) {
   const events: FollowEvent[] = [];
   const signal = new AbortController().signal;
-  await followChain({ client, open, signal, once: true, tell: (event) => events.push(event), ...options } as never);
+  await followChain({ client, open, signal, once: true, onEvent: (event) => events.push(event), ...options } as never);
   return events;
 }
 
@@ -211,7 +211,7 @@ describe("Following a chain", () => {
     let height = 7;
     const node = {
       ...nodeOf(chain),
-      status: async () => ({ chainId: CHAIN, name: "test", irreversible: { height: 9 } }),
+      status: async () => ({ chainId: CHAIN, name: "test", firstHeight: 0, irreversible: { height: 9 } }),
       genesis: async () => ({ application: { name: "tickets" } }),
       get: async (path: string) => {
         if (path === "/v1/collections") return { collections: ["totals"], keyNames: {} };
@@ -495,11 +495,11 @@ describe("Following a chain", () => {
       return { ...target, write };
     };
     const events: FollowEvent[] = [];
-    const tell = (event: FollowEvent): void => {
+    const onEvent = (event: FollowEvent): void => {
       events.push(event);
       if (event.event === "caughtUp") stop.abort();
     };
-    await run(nodeOf(chain), failing, { once: false, signal: stop.signal, tell });
+    await run(nodeOf(chain), failing, { once: false, signal: stop.signal, onEvent });
     expect(events.map(({ event }) => event)).toEqual([
       "follows",
       "waits",
@@ -515,8 +515,8 @@ describe("Following a chain", () => {
   test("Two runs into one database write each block once", async () => {
     const chain = chainOf("a", 5_000);
     const stop = new AbortController();
-    const tell = ({ event }: FollowEvent): void => void (event === "caughtUp" && stop.abort());
-    const one = (): Promise<unknown> => run(nodeOf(chain), open, { once: false, signal: stop.signal, tell });
+    const onEvent = ({ event }: FollowEvent): void => void (event === "caughtUp" && stop.abort());
+    const one = (): Promise<unknown> => run(nodeOf(chain), open, { once: false, signal: stop.signal, onEvent });
     await Promise.all([one(), one()]);
     expect(rows(file(), "SELECT count(*), max(height) FROM blocks")).toEqual([[5_000, 4_999]]);
   });

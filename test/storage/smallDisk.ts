@@ -35,6 +35,6 @@ export function useSmallDisk(megabytes: number) {
         expect(error).toMatchObject({ code: "ENOSPC" });
       }
     },
-    compactToLimits: (): void => rmSync(join(dir, "ballast")),
+    makeRoom: (): void => rmSync(join(dir, "ballast")),
   };
 }

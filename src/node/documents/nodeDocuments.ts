@@ -50,7 +50,7 @@ export class NodeDocuments {
     this.store = new DocumentStore(locateDocuments(dir), {
       chainId,
       quotaBytes,
-      hasRoom: (bytes) => hasDiskSpace(dir, bytes),
+      hasSpace: (bytes) => hasDiskSpace(dir, bytes),
       onDamaged: (file) => log.write("warn", "storage", "a document's file is damaged, and is fetched again", { file }),
     });
     const readState: DocumentsOptions["readState"] = isDev

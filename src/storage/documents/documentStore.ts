@@ -29,13 +29,13 @@ import { type Upload, Uploads } from "./uploads.ts";
 interface StoreOptions {
   readonly chainId: string;
   readonly quotaBytes: number;
-  readonly hasRoom: (bytes: number) => boolean;
+  readonly hasSpace: (bytes: number) => boolean;
   readonly onDamaged: (path: string) => void;
 }
 
 export class DocumentStore implements DocumentIndex {
   readonly index: FileIndex;
-  readonly hasSpace: StoreOptions["hasRoom"];
+  readonly hasSpace: StoreOptions["hasSpace"];
   /** Number of documents whose files were deleted since the start. */
   erasedCount = 0;
   /** The organisations whose files can be on the disk. */
@@ -49,8 +49,8 @@ export class DocumentStore implements DocumentIndex {
   #loaded: Promise<void> | undefined;
   #isClosed = false;
 
-  constructor(folder: string, { chainId, quotaBytes, hasRoom, onDamaged }: StoreOptions) {
-    this.hasSpace = hasRoom;
+  constructor(folder: string, { chainId, quotaBytes, hasSpace, onDamaged }: StoreOptions) {
+    this.hasSpace = hasSpace;
     this.#onDamaged = onDamaged;
     this.#files = new HeldFiles(folder);
     this.#uploads = new Uploads(this.#files, quotaBytes);

@@ -16,6 +16,8 @@ import { type Answer, answerOf } from "../../fixtures/commandLine.ts";
 import { listen, ServedChain } from "../../fixtures/byzantineServer.ts";
 import { FakeNode } from "../../http/fakeNode.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
+import { ChainDirectory } from "../../../src/inspect/chainDirectory.ts";
+import { createDirectorySource } from "../../../src/inspect/source/source.ts";
 import { forksRoute } from "../../../src/api/chain.ts";
 
 const PYTHON = fileURLToPath(new URL("../../../tools/proofs/check_proof.py", import.meta.url));
@@ -40,11 +42,15 @@ beforeAll(async () => {
   await makeChain(dir, { ...shape, signed: false, changes });
   chain = new ServedChain(dir, chainGenesis());
   const { evidence } = parsed((await run("inspect", dir, "evidence", "--json")).out);
+  const directory = ChainDirectory.open(dir);
+  const history = await createDirectorySource(directory).getProducerHistory();
+  directory.close();
   url = await listen(server, async (asked) => {
     const path = new URL(asked).pathname;
     if (path === "/v1/genesis") return Response.json(chain.genesis.value);
     if (path === "/v1/evidence") return Response.json({ evidence });
     if (path === "/v1/status") return Response.json(new FakeNode(chainGenesis()).status());
+    if (path === "/v1/producers/history") return Response.json(history);
     if (path === "/v1/forks") return Response.json(forksRoute.example);
     return chain.fetch()(asked);
   });

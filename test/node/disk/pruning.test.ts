@@ -11,9 +11,9 @@ for (let i = 1; i <= 1_000; i++) line.push(naiveChild(genesis, line.at(-1)!, { t
 
 /** A pruning that has looked once which blocks may go. */
 function pruning(keepBlocks: number, applied: number, asked = applied, proven: number | undefined = applied) {
-  const byHeight = (height: number) => line[height] && toStoredBlock(line[height].block);
+  const readBlockAt = (height: number) => line[height] && toStoredBlock(line[height].block);
   const { expiryAheadMs } = genesis.limits;
-  const chain = { file: "chain.db", readFirstHeight: () => 1, readProducerSets: () => [], byHeight };
+  const chain = { file: "chain.db", readFirstHeight: () => 1, readProducerSets: () => [], readBlockAt };
   const made = makePruning(chain, {
     keepBlocks,
     expiryAheadMs,
@@ -80,7 +80,7 @@ for (let i = 1; i <= 100; i++) hourly.push(naiveChild(genesis, hourly.at(-1)!, {
 const readHourly = (height: number) => toStoredBlock(hourly[height]!.block);
 
 function pruneHourly(retention: Retention, first = 1) {
-  const chain = { file: "chain.db", readFirstHeight: () => first, readProducerSets: () => [], byHeight: readHourly };
+  const chain = { file: "chain.db", readFirstHeight: () => first, readProducerSets: () => [], readBlockAt: readHourly };
   const made = makePruning(chain, {
     ...retention,
     expiryAheadMs: 0,
