@@ -17,6 +17,8 @@ export interface Write {
   readonly kind: "issue" | "suspend";
   /** Number of the certificate. */
   readonly number: number;
+  /** Index of the producer that the client asks first. */
+  readonly node: number;
   /** Time of `performance.now()`. */
   readonly beganAt: number;
   readonly waitMs: number;
@@ -59,13 +61,14 @@ export class Issuers {
       const number = kind === "issue" ? entries + issued++ : suspended++ % entries;
       const { admin, office, client } = this.#organisations[number % PRODUCERS];
       const { id, input } = describeCertificate(number);
+      const node = kind === "issue" ? number % PRODUCERS : 0;
       const beganAt = performance.now();
       const submitted =
         kind === "issue"
           ? this.#submit(client, office, { issue: { ...input, title: NEW_TITLE } })
           : this.#submit(first, admin, { suspend: { id, suspended: true } });
       const ended = submitted.catch(getErrorMessage).then((failure) => {
-        this.writes.push({ kind, number, beganAt, waitMs: Math.round(performance.now() - beganAt), failure });
+        this.writes.push({ kind, number, node, beganAt, waitMs: Math.round(performance.now() - beganAt), failure });
         this.#pending.delete(ended);
       });
       this.#pending.add(ended);

@@ -140,9 +140,9 @@ export class Timeline {
     if (writes.length === 0) return "no writes";
     const sorted = writes.toSorted((a, b) => a.waitMs - b.waitMs);
     const [median, high] = [0.5, 0.99].map((share) => sorted[Math.floor(share * sorted.length)].waitMs);
-    const { waitMs, beganAt } = sorted.at(-1);
+    const { waitMs, beganAt, node } = sorted.at(-1);
     const failed = writes.filter(({ failure }) => failure !== undefined).length;
-    const waits = `p50 ${median} ms, p99 ${high} ms, longest ${waitMs} ms at ${this.describeMoment(beganAt)}`;
+    const waits = `p50 ${median} ms, p99 ${high} ms, longest ${waitMs} ms via node${node} at ${this.describeMoment(beganAt)}`;
     return `${writes.length} writes, ${failed} failed, ${waits}`;
   }
 }
