@@ -32,6 +32,8 @@ export interface LeaderLoad {
   readonly othersWait?: boolean;
   /** Number of the block's ancestors that are not committed. */
   readonly uncommitted?: number;
+  /** Minimum pause after each of the chain's own calls, ms. */
+  readonly chainRestMs?: number;
 }
 
 export class BlockSchedule {
@@ -113,13 +115,13 @@ export class BlockSchedule {
     const { hasShares, height, time, pace } = this.#setting;
     const allowed = this.#listAllowedCalls();
     if (load === undefined || !hasShares || allowed[0]?.tier === "priority") return allowed[0];
-    const { isLate = false, othersWait = false, uncommitted = 0 } = load;
-    const { last } = pace;
+    const { isLate = false, othersWait = false, uncommitted = 0, chainRestMs } = load;
+    const { last, chainDoneAt } = pace;
     // Step counts underestimate slow machines, so paced calls also wait until their previous block is committed.
     const isInFlight = last !== undefined && last.height >= height - uncommitted && pace.owedSteps > 0;
     if (isLate || isInFlight || this.#pacedSteps >= PACED_BLOCK_STEPS) return undefined;
-    const paceNow = { ...this.computePace(0, othersWait), last };
-    const ready = allowed.filter(({ tier }) => findResumeTime(paceNow, tier) <= time);
+    const paceNow = { ...this.computePace(0, othersWait), last, chainDoneAt };
+    const ready = allowed.filter(({ tier }) => findResumeTime(paceNow, tier, chainRestMs) <= time);
     // One call can fill a block, so the tiers come first in turn.
     return ready.find(({ tier }) => tier !== last?.tier) ?? ready[0];
   }

@@ -38,6 +38,8 @@ export interface CallPace {
   /** The calls of each tier have used its share up to this time. */
   readonly usedUntil: Readonly<Record<PacedTier, number>>;
   readonly busyUntil: number;
+  /** Time at which an ordinary node has executed the last of the chain's own calls. */
+  readonly chainDoneAt: number;
   /** Part of a node's time that other transactions have recently taken. */
   readonly load: number;
   /** Steps that other transactions must use before a second uncommitted block may have paced calls. */
@@ -49,7 +51,13 @@ export interface CallPace {
   readonly last?: { readonly height: number; readonly tier: PacedTier; readonly doneAt: number } | undefined;
 }
 
-export const IDLE_PACE: CallPace = { usedUntil: { chain: 0, parties: 0 }, busyUntil: 0, load: 0, owedSteps: 0 };
+export const IDLE_PACE: CallPace = {
+  usedUntil: { chain: 0, parties: 0 },
+  busyUntil: 0,
+  chainDoneAt: 0,
+  load: 0,
+  owedSteps: 0,
+};
 
 export interface BlockWork {
   readonly height: number;
@@ -72,17 +80,25 @@ export function advancePace(before: CallPace, work: BlockWork): CallPace {
   const owedSteps = Math.max(0, (tier === undefined ? before.owedSteps : pacedSteps + 1) - work.otherSteps);
   const doneAt = time + Math.max(PACED_INTERVAL_MIN_MS, Math.ceil(pacedSteps / STEPS_PER_MS));
   const last = tier === undefined ? before.last : { height, tier, doneAt };
+  const chainDoneAt = steps.chain > 0 ? doneAt : before.chainDoneAt;
   const stallMs = measureStall(before, work);
   const busyUntil = work.hasSubmitted || stallMs > 0 ? time + BUSY_MS : before.busyUntil;
   const load =
     before.load * Math.max(0, 1 - (time - work.parentTime) / LOAD_MS) + work.otherSteps / STEPS_PER_MS / LOAD_MS;
-  if (time >= busyUntil) return { ...before, load, owedSteps, last };
+  if (time >= busyUntil) return { ...before, chainDoneAt, load, owedSteps, last };
   const advance = (each: PacedTier, share: number): number => {
     const from = Math.max(before.usedUntil[each] + stallMs, time - BURST_MS);
     return Math.min(from + steps[each] / (share * STEPS_PER_MS), time + AHEAD_MAX_MS);
   };
   const parties = advance("parties", PARTIES_SHARE / (1 + Math.min(1, load / HIGH_LOAD)));
-  return { usedUntil: { chain: advance("chain", CHAIN_SHARE), parties }, busyUntil, load, owedSteps, last };
+  return {
+    usedUntil: { chain: advance("chain", CHAIN_SHARE), parties },
+    busyUntil,
+    chainDoneAt,
+    load,
+    owedSteps,
+    last,
+  };
 }
 
 /**
@@ -95,7 +111,16 @@ function measureStall({ last, busyUntil }: CallPace, { height, time, parentTime 
   return isOverlong && time > last.doneAt + BUSY_MS ? time - parentTime : 0;
 }
 
-/** Time from which the next call of a tier may run, ms. */
-export function findResumeTime({ usedUntil, busyUntil, last }: CallPace, tier: Tier): number {
-  return tier === "priority" ? 0 : Math.max(last?.doneAt ?? 0, Math.ceil(Math.min(usedUntil[tier], busyUntil)));
+/**
+ * Time from which the next call of a tier may run, ms.
+ * @param chainRestMs minimum pause after each of the chain's own calls
+ */
+export function findResumeTime(
+  { usedUntil, busyUntil, chainDoneAt, last }: CallPace,
+  tier: Tier,
+  chainRestMs = 0,
+): number {
+  if (tier === "priority") return 0;
+  const restedAt = tier === "chain" ? chainDoneAt + chainRestMs : 0;
+  return Math.max(last?.doneAt ?? 0, restedAt, Math.ceil(Math.min(usedUntil[tier], busyUntil)));
 }

@@ -16,7 +16,7 @@ export interface NextCall extends WaitingCall {
 const LANELESS_QUEUES = { priority: 0, chain: undefined, parties: 1 } as const;
 
 /** Lists the first call of each tier. A state without calls costs one read, and no range. */
-function listNextCalls(state: StateView): NextCall[] {
+export function listNextCalls(state: StateView): NextCall[] {
   const counts = countCalls(state);
   return TIERS.flatMap((tier) => {
     const queue = LANELESS_QUEUES[tier];
@@ -35,6 +35,14 @@ export function findDueCalls(state: StateView, time: number): NextCall[] {
 }
 
 /** Time from which a leader runs the next call, ms; Infinity if none waits. */
-export function findNextCallTime(state: StateView, pace: CallPace = IDLE_PACE): number {
-  return Math.min(...listNextCalls(state).map(({ tier, readyAt }) => Math.max(readyAt, findResumeTime(pace, tier))));
+export function findNextCallTime(state: StateView, pace?: CallPace): number {
+  return findFirstCallTime(listNextCalls(state), pace);
+}
+
+/** Time from which a leader runs the first of these calls, ms; Infinity if there is none. */
+export function findFirstCallTime(calls: readonly NextCall[], pace = IDLE_PACE, chainRestMs = 0): number {
+  let first = Number.POSITIVE_INFINITY;
+  for (const { tier, readyAt } of calls)
+    first = Math.min(first, Math.max(readyAt, findResumeTime(pace, tier, chainRestMs)));
+  return first;
 }

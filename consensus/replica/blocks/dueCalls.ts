@@ -4,10 +4,12 @@ import type { Core } from "../core.ts";
 /**
  * Time until a block is due for a scheduled call, ms; 0 or less if it is due. Infinity if no call waits, or while a block is
  * uncommitted: without a quorum, such blocks would pile up.
+ * @param chainRestMs minimum pause after each of the chain's own calls
  */
-export function computeCallBlockDelayMs({ ledger, getCommonTime: time, start }: Core): number {
-  const { head, committed, nextCallTime } = ledger;
+export function computeCallBlockDelayMs({ ledger, getCommonTime: time, start }: Core, chainRestMs = 0): number {
+  const { head, committed } = ledger;
   if (head.height > committed.height) return Number.POSITIVE_INFINITY;
+  const nextCallTime = ledger.findNextCallTime(chainRestMs);
   const { header, transactions } = head.block;
   // An empty block had no room for the call that was due, and the next one may have none either.
   const hadNoRoom = transactions.count === 0 && header.time >= nextCallTime;
