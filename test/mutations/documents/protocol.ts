@@ -31,6 +31,7 @@ export const DOCUMENT_PROTOCOL: readonly MutationSpec[] = [
     find: 'this.start.organisations.includes("*")',
     replace: "true",
   },
+  { ...HOLDER, name: "a holder ignores an erasure", find: "erased.push(id);", replace: "void id;" },
   {
     ...HOLDER,
     name: "a node erases nothing after it has stopped holding",

@@ -112,6 +112,41 @@ test("A node that has lost its disk fetches its documents, although the author g
   expect(cluster.status(1).faults.refusedMessage).toBeGreaterThan(0);
 });
 
+test.each(["was down", "has lost its disk", "is restored"])(
+  "A holder that %s, and installs a snapshot of pruned peers, keeps, fetches and erases as if it had seen the blocks",
+  (fate) => {
+    const { cluster, attach, commit, settle, listHolders } = open({
+      followers: 1,
+      snapshots: true,
+      prunes: () => 1,
+      joinBlocks: 8,
+      syncLimits: { farBehindBlocks: 4, rangeBlocks: 4, rangeBytes: 16 * 1024, pullRanges: 4 },
+    });
+    const [kept, erased] = [attach([]), attach([])];
+    settle();
+    expect(listHolders(erased)).toEqual([0, 4]);
+    const { documentFiles } = cluster.node(4);
+    documentFiles.makeBackup();
+    cluster.crash(4);
+    if (fate === "has lost its disk") cluster.loseDisk(4);
+    if (fate === "is restored") documentFiles.replace("backup");
+    commit((edit) => edit.erase(erased));
+    const added = attach([]);
+    const height = cluster.height(0);
+    // The others prune these blocks once their transactions have expired.
+    for (let rounds = 0; rounds < 4; rounds++) {
+      cluster.advance(9_000);
+      cluster.growChain(0, 20);
+    }
+    for (const index of cluster.listOtherNodes(4)) expect(cluster.node(index).disk.firstHeight).toBeGreaterThan(height);
+    cluster.start(4);
+    cluster.runUntil("it has joined", () => cluster.simulation.oracles.snapshots.joined === 1, 30_000);
+    settle(10_000);
+    expect(cluster.node(4).disk.firstHeight).toBeGreaterThan(height);
+    expect([kept, erased, added].map(listHolders)).toEqual([[0, 4], [], [0, 4]]);
+  },
+);
+
 test("A holder refuses non-parties, removed organisations, and requests that are old or forged", () => {
   const { cluster, parties, attach, commit, settle } = open();
   const id = attach(["south", "east"]);
