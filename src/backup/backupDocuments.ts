@@ -144,14 +144,20 @@ export async function checkDocuments(
   const checked = { organisations: files.listOrganisations(), files: 0, bytes: 0, damaged: [] as string[] };
   if (checked.organisations.length === 0) return undefined;
   for (const name of checked.organisations) await target?.addOrganisation(name);
+  // A mirror that never deletes has an erased document beside its tombstone.
+  const listLive = ({ id, files: all }: { id: string; files: DocumentFile[] }) => (files.hasTombstone(id) ? [] : all);
   for await (const document of files.listDocuments())
-    for (const file of document.files) {
+    for (const file of listLive(document)) {
       if (await (target?.copy(file, files.read(file)) ?? files.verify(file))) {
         checked.bytes += file.bytes;
         onFile(++checked.files);
       } else checked.damaged.push(files.locate(file));
     }
   for await (const document of openInventory(files).listDocuments())
-    checked.damaged.push(...document.files.map((file) => files.locate(file)).filter((path) => !existsSync(path)));
+    checked.damaged.push(
+      ...listLive(document)
+        .map((file) => files.locate(file))
+        .filter((path) => !existsSync(path)),
+    );
   return checked;
 }

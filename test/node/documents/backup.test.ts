@@ -1,4 +1,4 @@
-import { rmSync, writeFileSync } from "node:fs";
+import { cpSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { checkDocuments, resetDocumentCursor, saveDocuments } from "../../../src/backup/backupDocuments.ts";
@@ -101,4 +101,15 @@ test("A holder that lacks an erasure does not bring the document back into a bac
   expect(await backUp(dir, folder)).toMatchObject({ erased: 1 });
   await backUp(behind, folder);
   expect(findCopies(folder, sample)).toEqual([]);
+});
+
+test("A restore leaves out an erased document that a mirror of the backup has kept", async () => {
+  const { dir, folder, store, sample } = await makeBackup();
+  const [mirror, restored] = [makeFolder(), makeFolder()];
+  cpSync(folder, mirror, { recursive: true });
+  await apply(store, [], [sample]);
+  await backUp(dir, folder);
+  cpSync(folder, mirror, { recursive: true });
+  expect(await checkDocuments(mirror, restored, () => undefined)).toMatchObject({ files: 0, damaged: [] });
+  expect(findCopies(restored, sample)).toEqual([]);
 });
