@@ -67,6 +67,7 @@ export class NodeDocuments {
   }
 
   start(): void {
+    this.store.checkFiles().catch((error: unknown) => this.#onError(error));
     this.#expireUploads();
     this.#timer = setInterval(() => this.#expireUploads(), EXPIRE_EVERY_MS);
   }

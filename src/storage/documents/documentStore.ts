@@ -4,6 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { setImmediate } from "node:timers/promises";
 import { countParts } from "../../../chain/documents/pieces.ts";
 import {
   type DocumentIndex,
@@ -161,6 +162,23 @@ export class DocumentStore implements DocumentIndex {
     const isExpired = ({ expiresAt }: Upload): boolean => expiresAt <= time;
     for (const id of this.#uploads.listIds(isExpired))
       await this.#enqueue([id], () => this.#uploads.drop(id, isExpired));
+  }
+
+  /**
+   * Compares the index with the disk, which an operator may have changed while the node was stopped. An erased document that
+   * was copied back is deleted, and a lost file is fetched again.
+   */
+  async checkFiles(): Promise<void> {
+    for (let page = this.index.listSettled(0); page.entries.length > 0; page = this.index.listSettled(page.cursor)) {
+      for (const entry of page.entries)
+        await this.#enqueue([entry.id], async () => {
+          if ("erased" in entry) await this.#files.erase(entry.id);
+          else if (this.#findExactState(entry) === "held" && !(await this.#files.has(entry)))
+            this.index.setState(entry, "fetching");
+        });
+      // A page of erasures may wait for no disk, and the next one must not keep consensus waiting.
+      await setImmediate();
+    }
   }
 
   async #apply({ organisation, cursor, files, erased }: Extract<DocumentTask, { kind: "apply" }>): Promise<void> {

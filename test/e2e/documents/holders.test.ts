@@ -126,6 +126,13 @@ async function followDocument(consortium: Consortium, basePort: number): Promise
   for (const { stdout } of await backUp()) expect(stdout).toContain("dropped 1 erased");
   expectOnlyAt("older");
 
+  // An operator copies the documents of the older backup into the node.
+  await recipient.stop("SIGTERM");
+  cpSync(join(dir, "older", "documents"), join(recipient.node.dir, "documents"), { recursive: true });
+  await recipient.start(FLAGS);
+  await expect.poll(() => existsSync(locate(recipient.node.dir)), { timeout: 30_000 }).toBe(false);
+  await consortium.awaitLeader(timeoutMs);
+
   // A node from the older backup replaces the recipient's, by the steps that the restore prints.
   const { peers, http } = computeNodePorts(basePort, 3);
   const addresses = `--listen 127.0.0.1:${peers} --http 127.0.0.1:${http} --peer ${stranger.node.address}`;

@@ -9,6 +9,18 @@ export const DOCUMENT_STORE: readonly MutationSpec[] = [
   { ...STORE, name: "an erasure leaves a document's uploads", find: "await this.#uploads.drop(id);", replace: "" },
   { ...STORE, name: "a node that is behind expires uploads", find: "if (!isCurrent) return;", replace: "" },
   {
+    ...STORE,
+    name: "an erased document that is copied back stays",
+    find: "await this.#files.erase(entry.id);",
+    replace: "return;",
+  },
+  {
+    ...BACKUP,
+    name: "a restore takes a document that has a tombstone",
+    find: "files.hasTombstone(id)",
+    replace: "false",
+  },
+  {
     ...SERVICE,
     name: "any account reads a document",
     find: "if (organisation !== undefined) requireRecipient(record, organisation);",

@@ -161,3 +161,18 @@ test("A fetched file stays held when the index loses its last writes", async () 
   await store.run({ kind: "defer", file: sample.file, state: "missing", dueAt: 1 });
   expect(findState(store, sample)).toBe("held");
 });
+
+test("A check deletes erased files that were copied back, and has lost files fetched again", async () => {
+  const [dir, older] = [makeFolder(), makeFolder()];
+  const store = openStore(dir);
+  const [kept, erased, lost] = [await hold(store), await hold(store), await hold(store)];
+  // These erasures put the last one beyond the first page of the index.
+  const earlier = Array.from({ length: 600 }, () => makeSample(1));
+  cpSync(join(dir, "documents", "held"), older, { recursive: true });
+  await apply(store, [], [...earlier, erased]);
+  cpSync(older, join(dir, "documents", "held"), { recursive: true });
+  rmSync(join(dir, lost.path));
+  await store.checkFiles();
+  expect([findCopies(dir, kept), findCopies(dir, erased)]).toEqual([[kept.path], []]);
+  expect([findState(store, kept), findState(store, lost)]).toEqual(["held", "fetching"]);
+});
