@@ -52,6 +52,10 @@ test("A command takes no second node for failover", async () => {
   expect(await run(`attach bill.pdf --about a --key ann --url ${urls} 2>&1; test $? = 2`)).toContain("give one --url");
 });
 
+test("A dash as the output is refused, so that no plaintext is left in a file of that name", async () => {
+  expect(await run("open ID --out - --key sam --identity south.agekey 2>&1; test $? = 2")).toContain("name a file");
+});
+
 test("The client's sample compiles and runs", async () => {
   programmer.write("sample.ts", guide.text("Use the client", "ts"));
   const flags = "--noEmit --strict --skipLibCheck --allowImportingTsExtensions --module nodenext --types node";
