@@ -145,7 +145,7 @@ describe("cairn recover refuses after it has asked the other nodes", () => {
   });
 });
 
-test("recover finds a producer that has moved, and gives it the address at which it answers", async () => {
+test("recover finds a producer that has moved, gives it the address at which it answers, and reminds holders of their documents", async () => {
   for (const name of ["node3", "node4"])
     cpSync(join(root, "net", name), join(root, "moved", name), { recursive: true });
   const [old, moved] = [`127.0.0.1:${BASE_PORT + 30}`, `127.0.0.1:${BASE_PORT + 35}`];
@@ -166,7 +166,9 @@ test("recover finds a producer that has moved, and gives it the address at which
   await running.pop()?.stop();
   edit("node4", { "p2p.peers": [moved], "p2p.listen": `127.0.0.1:${BASE_PORT + 45}` });
   await run("moved/node3");
+  mkdirSync(join(root, "moved/node4/documents"));
   const made = await answerOf([...flags, "--confirm"], root);
+  expect(made.out).toContain("each holder moves its folder documents");
   expect(made.err).toContain(`node4 is not set up for 127.0.0.1:${BASE_PORT + 40}`);
   const { producers } = JSON.parse(readFileSync(join(root, "moved/out/genesis.json"), "utf8"));
   expect(producers[0]).toMatchObject({ name: "node3", address: moved });

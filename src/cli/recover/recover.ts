@@ -26,6 +26,7 @@ import {
   surveyNodes,
   withStoppedNode,
 } from "../../recovery/safety.ts";
+import { locateDocuments } from "../../storage/documents/folder.ts";
 import { toPrintable, formatUtcTime } from "../../system/displayText.ts";
 import { CliError, EXIT, type ExitStatus, orThrow, throwWriteError } from "../error.ts";
 import { formatFields, print, printError, printJson, formatTable } from "../terminal.ts";
@@ -94,6 +95,10 @@ async function recoverFrom(node: NodeDirectory, flags: Flags["recover"]): Promis
       `it accepts transactions from ${formatUtcTime(begins)} on, when all transactions of the old chain have expired`,
     );
   print(`next: a directory for each node, made with cairn join (docs/guides/recovery.md, "A lost majority")`);
+  if (existsSync(locateDocuments(dir)))
+    print(
+      `then each holder moves its folder documents there (docs/reference/backups.md, "Documents after a recovery")`,
+    );
   return EXIT.ok;
 }
 
