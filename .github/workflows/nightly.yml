@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [raft, vsr, bft, mutations, searches, tests, soaks]
+        part: [raft, vsr, bft, mutations, searches, tests, soaks, everything]
     # Some tests and soaks mount a small disk or make network namespaces, so they run as root in Debian.
     container:
       image: node:24-trixie

@@ -68,6 +68,11 @@ const SOAKS = {
     defaults: { entries: 20_000 },
     run: async (options) => (await import("./netting.ts")).netInvoices(options),
   },
+  everything: {
+    about: "gives a consortium imports, jobs, upgrades, documents, pruning, backups and kills at once, for an hour",
+    defaults: { seconds: 3_600, transactions: 10, entries: 5_000 },
+    run: async (options) => (await import("./everything/everything.ts")).runEverything(options),
+  },
   "grow-shrink": {
     about: "adds, replaces and removes producers, and restarts them",
     defaults: { engine: "raft", producers: 7, times: 1 },
@@ -202,8 +207,16 @@ async function main(): Promise<number> {
     .option("--seconds <n>", "how long something goes wrong (migration: the load before and after it)", count)
     .option("--seed <n>", "seed of the delays before kills", count)
     .option("--blocks <n>", "length of the chain at the beginning", count)
-    .option("--transactions <n>", "number of transactions (client: in flight at a time; migration: a second)", count)
-    .option("--entries <n>", "number of certificates or invoices at the beginning", integer(1, 100_000_000))
+    .option(
+      "--transactions <n>",
+      "number of transactions (client: in flight at a time; migration, everything: a second)",
+      count,
+    )
+    .option(
+      "--entries <n>",
+      "number of certificates or invoices at the beginning (everything: orders of an import)",
+      integer(1, 100_000_000),
+    )
     .option(
       "--dir <dir>",
       "a stopped node, which is only read, in place of a new chain (kill-history, migration: a cache of chains)",

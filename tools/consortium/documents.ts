@@ -30,12 +30,15 @@ export function getKeyPath({ node }: NodeProcess, name: string): string {
 }
 
 /** Starts the nodes, each as the holder of its own organisation's documents. */
-export async function startDocumentNodes(consortium: Consortium, flags: readonly string[] = []): Promise<void> {
+export async function startDocumentNodes(
+  consortium: Consortium,
+  chooseFlags: (index: number) => readonly string[] = () => [],
+): Promise<void> {
   for (const { node } of consortium.nodes) {
     const file = join(node.dir, CONFIG_FILE);
     writeFileSync(file, withSettings(readFileSync(file, "utf8"), { "documents.organisations": [node.name] }));
   }
-  await consortium.startAll(flags);
+  await Promise.all(consortium.nodes.map((node, index) => node.start(chooseFlags(index))));
   await consortium.awaitLeader(timeoutMs);
   for (const member of consortium.nodes) {
     const { identity, encryptionKey } = await newEncryptionKey();

@@ -67,7 +67,7 @@ async function followDocument(consortium: Consortium, basePort: number): Promise
   const cairn = (line: string) => promisify(execFile)(process.execPath, [CAIRN, ...line.split(" ")], { cwd: dir });
   mkdirSync(join(dir, "tmp"));
   vi.stubEnv("TMPDIR", join(dir, "tmp"));
-  await startDocumentNodes(consortium, FLAGS);
+  await startDocumentNodes(consortium, () => FLAGS);
 
   // One document is erased later. The other is for the recipient alone, so only a backup can restore it.
   const [content, about] = [randomBytes(600_000), randomBytes(16).toString("hex")];

@@ -58,7 +58,7 @@ function* findFaults(state: State, entries: number, writes: readonly Write[]): G
     yield `${found.all} certificates have ${found.otherRows} rows in ${INDEXES.length} indexes`;
 }
 
-function* readRows(state: State) {
+export function* readRows(state: State) {
   let rows = state.range("", undefined, PAGE_ROWS, false);
   for (; rows.length > 0; rows = state.range(`${rows.at(-1).key}\0`, undefined, PAGE_ROWS, false)) yield* rows;
 }

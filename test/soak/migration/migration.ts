@@ -23,7 +23,7 @@ const CATCH_UP_TIMEOUT_MS = 900_000;
 /** A new node has to execute so many blocks of the producers. Each of them names the hash of the state. */
 const FOLLOWED_BLOCKS = 20;
 /** A node sizes its caches by its memory. On a large machine they would hold the whole state, and hide any other growth. */
-const AS_IF_4_GIB = "--import=data:text/javascript,process.constrainedMemory=()=>2**32";
+export const AS_IF_4_GIB = "--import=data:text/javascript,process.constrainedMemory=()=>2**32";
 const KILL_AFTER_MS = 3_000;
 const PACKED = "registry-2.cairn";
 const SWITCHED = ["converting", "after"];

@@ -74,7 +74,7 @@ async function measure(consortium: Consortium, flags: FlagsOf<typeof makeCommand
   const [sender, recipient] = consortium.nodes as [NodeProcess, NodeProcess];
   const [sent, opened] = [join(sender.node.dir, "..", "sent"), join(recipient.node.dir, "..", "opened")];
   for (let left = flags.megabytes; left > 0; left--) appendFileSync(sent, randomBytes(1e6), { flush: left === 1 });
-  await startDocumentNodes(consortium, ["--log-level", "warn"]);
+  await startDocumentNodes(consortium, () => ["--log-level", "warn"]);
   const load = new SteadyWrites(consortium.nodes, await Buyers.register(consortium), flags.writes);
   await load.runPhase("warm-up", sleep(1_000 * flags.warmUp));
   await load.runPhase("writes alone", sleep(1_000 * flags.seconds));
