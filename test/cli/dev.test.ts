@@ -33,6 +33,16 @@ it("cairn dev refuses to replay a chain while a node runs on it, since the node'
   expect(readdirSync(dir)).toEqual(["node0"]);
 });
 
+it.each([
+  ["--base-port", { basePort: "abc" }],
+  ["--base-port", { basePort: "65535" }],
+  ["--inspect", { inspect: "abc" }],
+])("cairn dev ends at once for a wrong %s, which no edit can correct", async (flag, flags) => {
+  const dir = join(root, "flags");
+  await expect(devCommand({ dir, application: "kv", ...flags })).rejects.toThrow(flag);
+  expect(readdirSync(root)).not.toContain("flags");
+});
+
 it("A replay keeps the user's files and copies, and drops the snapshots of the old chain", async () => {
   const dir = makeChain("files");
   const kept = ["node0/tls/server.key", "node0/chain.db.bak", "node0.old/chain.db", "node0.next/chain.db"];

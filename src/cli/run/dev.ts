@@ -51,6 +51,7 @@ export async function devCommand(flags: Flags["dev"]): Promise<ExitStatus> {
   if (flags.replay) return runReplayProcess(dir, flags);
   if (flags.serve) return runServeProcess(dir, flags);
   if (existsSync(dir)) assertNotRunning(dir);
+  assertValidPorts(flags);
   ignoreOutputErrors();
   process.env["CAIRN_APPLICATION_TWICE"] ??= "true"; // for the node that this process starts
   const ending = Promise.withResolvers<"end">();
@@ -104,6 +105,12 @@ function assertSingleProducer(dir: string): void {
   if (!genesis.ok || genesis.value.producers.length === 1) return;
   const why = `${dir} has a chain with several producers, whose blocks cairn dev would replace`;
   throw new CliError(EXIT.usage, `${why}; choose another --dir, or run this node with cairn start`);
+}
+
+/** Throws CliError 2 for a wrong flag. A later error would make the command wait for an edit, which cannot help. */
+function assertValidPorts({ basePort, inspect }: Flags["dev"]): void {
+  if (basePort !== undefined) parseIntegerFlag("--base-port", basePort, 1, 65_534);
+  if (typeof inspect === "string") parseIntegerFlag("--inspect", inspect, 1, 65_535);
 }
 
 /** One reload of the application, which the next edit cancels. */
