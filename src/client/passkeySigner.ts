@@ -36,9 +36,8 @@ export async function newPasskeySigner(name: string, options: PasskeyOptions = {
     pubKeyCredParams: ALGORITHMS.map((alg) => ({ type: "public-key", alg })),
     authenticatorSelection: { residentKey: "required", userVerification: "required" },
   });
-  const { enabled, results } = made.getClientExtensionResults().prf ?? {};
-  // Some authenticators evaluate the PRF only when they sign in.
-  const needsSignIn = enabled === true && results === undefined;
+  // Some authenticators evaluate the PRF only when they sign in, and not all of them announce that.
+  const needsSignIn = made.getClientExtensionResults().prf?.results === undefined;
   const allowCredentials = [{ type: "public-key", id: made.rawId }];
   return deriveSigner(needsSignIn ? await requestAssertion(options, { allowCredentials }) : made, options);
 }
@@ -84,7 +83,7 @@ async function deriveSigner(passkey: Passkey, { keepAs }: PasskeyOptions): Promi
 interface Passkey {
   readonly rawId: ArrayBuffer;
   getClientExtensionResults(): {
-    readonly prf?: { readonly enabled?: boolean; readonly results?: { readonly first: ArrayBuffer } };
+    readonly prf?: { readonly results?: { readonly first: ArrayBuffer } };
   };
 }
 

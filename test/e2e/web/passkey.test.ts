@@ -49,6 +49,20 @@ describe.skipIf(CHROMIUM === undefined)("A passkey", async () => {
     expect((await devtools.send("WebAuthn.getCredentials", { authenticatorId })).credentials).toHaveLength(2);
   });
 
+  test.each(["{}", "{ prf: {} }", "{ prf: { enabled: false } }", "{ prf: { enabled: true } }"])(
+    "that reports %s at its creation, and has PRF at a sign-in, gives its key",
+    async (results) => {
+      const { page, run } = await open({ hasPrf: true });
+      await page.evaluate(`{
+        const create = navigator.credentials.create.bind(navigator.credentials);
+        navigator.credentials.create = async (options) =>
+          Object.assign(await create(options), { getClientExtensionResults: () => (${results}) });
+      }`);
+      const key = await run(`(await cairn.newPasskeySigner("Ann")).publicKey`);
+      expect(await run("(await cairn.passkeySigner()).publicKey")).toBe(key);
+    },
+  );
+
   test("that is missing, or lacks PRF, gives an error and no key", async () => {
     const { run } = await open({ hasPrf: false });
     const codeOf = (call: string) => run(`cairn.${call}.catch((error) => error.code)`);
