@@ -396,7 +396,7 @@ function requireCanWait(call: GuardedCall<unknown>, request: OpenRequest, state:
   // A nested call cannot wait for approvals, because its caller would go on as if it had run.
   if (call.isNested)
     failOperation("APPROVALS_MISSING", `${call.name} needs more approvals than the operation that calls it has`);
-  requireListable(call.sent);
+  requireListable(call.sent, state);
   requireWithinLimits(request, state, context);
 }
 

@@ -1,15 +1,18 @@
 /** Limits on the input of a waiting request. The list of another organisation shows it, so no input may make that query fail. */
-import { failOperation } from "./state.ts";
+import { failOperation, hasInbox, type View } from "./state.ts";
 
 /** Maximum size of a waiting input as JSON. The receipt of the last approval repeats the input. */
 const BYTES_MAX = 16_384;
+/** With the option `inbox`, an input can fill half of that receipt, which is enough for an electronic invoice in XML. */
+const INBOX_BYTES_MAX = 32_768;
 /** Maximum nesting of a waiting input. A query result may have 100 levels, and needs some of them around the input. */
 const DEPTH_MAX = 64;
 /** Range of the numbers other than 0. The runtime takes tens of thousands of steps to read or write one such as 5e-324. */
 const [NUMBER_MIN, NUMBER_MAX] = [1e-40, 1e40];
 
-export function requireListable(input: unknown): void {
-  if (countUtf8Bytes(JSON.stringify(input)) > BYTES_MAX) failInputTooLarge(`has at most ${BYTES_MAX} bytes`);
+export function requireListable(input: unknown, state: View): void {
+  const bytesMax = hasInbox(state) ? INBOX_BYTES_MAX : BYTES_MAX;
+  if (countUtf8Bytes(JSON.stringify(input)) > bytesMax) failInputTooLarge(`has at most ${bytesMax} bytes`);
   requireValueLimits(input, 0);
 }
 

@@ -101,6 +101,18 @@ test("Approvals for which a receipt has no room are skipped, and succeed when th
   expect(approve(requests.slice(4))).toEqual(["failed", "executed", "executed", "executed"]);
 });
 
+test("An input of 32 KiB waits and runs, and one of 16 KiB without the option", () => {
+  const chain = begin();
+  const requests = open(chain, 2, () => ({ note: "a".repeat(32_700) }));
+  expect(listInbox(chain)).toHaveLength(2);
+  const approve = (ids: string[]) => chain.as("bob").approveEach({ requests: ids }).result;
+  expect(approve(requests)).toMatchObject([{ status: "executed" }, { status: "skipped" }]);
+  expect(approve(requests.slice(1))).toMatchObject([{ status: "executed" }]);
+  const tooLarge = failure("INPUT_TOO_LARGE");
+  expect(() => chain.as("ann").accept({ id: "large", note: "a".repeat(32_768) })).toThrow(tooLarge);
+  expect(() => open(begin(defineOffice(false)), 1, () => ({ note: "a".repeat(16_384) }))).toThrow(tooLarge);
+});
+
 test("Beside another operation, a failed approval fails the transaction", () => {
   const chain = begin();
   const requests = open(chain, 1, () => ({ note: "fail" }));
