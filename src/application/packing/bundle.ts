@@ -13,6 +13,7 @@ import { LIBRARY } from "./guestLibrary.ts";
 import { createStableIdPlugin } from "./stableModuleIds.ts";
 import { memoizeResult } from "./packCache.ts";
 import { sloppyModePlugin } from "./sloppyMode.ts";
+import { unpackedFilesPlugin } from "./unpackedFiles.ts";
 import { findProjectFolder, type ImportingFile, isInProject, isCairnSpecifier, readModuleType } from "./sourceFiles.ts";
 import { readLossyText } from "../../system/textFile.ts";
 
@@ -122,7 +123,11 @@ async function bundlePackages(
     ...(isIsolated && { transform: { define: { "process.env": "({})" } } }),
     tsconfig: false,
     external: (specifier) => isBuiltin(specifier) || isCairnSpecifier(specifier),
-    plugins: [ofStubs, createStableIdPlugin(folder, isOwn, packages), isIsolated && sloppyModePlugin],
+    plugins: [
+      ofStubs,
+      createStableIdPlugin(folder, isOwn, packages),
+      isIsolated && [sloppyModePlugin, unpackedFilesPlugin],
+    ],
     onLog: (_, { code, message }) => {
       if (code === "UNRESOLVED_IMPORT") throw new Error(message);
     },

@@ -42,6 +42,9 @@ export function createStableIdPlugin(
       ids.set(found.id, id);
       return { ...found, id };
     },
-    load: (id) => modules.get(id)?.text,
+    load(id) {
+      const known = modules.get(id);
+      return known && { code: known.text, meta: { file: known.file } };
+    },
   };
 }

@@ -53,6 +53,30 @@ it.each(REFUSED)("Packing refuses $name, and names the package and the cause", (
     expect(packed).toMatchObject({ error: { message: expect.stringContaining(words) } });
 });
 
+it("A locale that moment would load on demand fails the call, unless the application imports it", () => {
+  const findWeekStart = (locale: string): string =>
+    `moment.utc("2027-01-03").locale("${locale}").startOf("week").date()`;
+  const head = 'import moment from "moment-timezone"; import "moment/locale/de.js";';
+  const packed = pack(head, ["fr", "de", "de-DE", "en-US"].map(findWeekStart));
+  if (!packed.ok) expect.fail(packed.error.message);
+  expect(outcomeOf(packed.value, { run: 0 })).toMatch(/^NOT_DETERMINISTIC: .*import "moment\/locale\/fr.js"/);
+  for (const [at, result] of [28, 28, 3].entries())
+    expect(outcomeOf(packed.value, { run: at + 1 })).toBe(JSON.stringify({ ok: true, result }));
+  expect(pack(`${head} moment.locale("fr");`, [])).toMatchObject({
+    error: { message: expect.stringContaining('import "moment/locale/fr.js"') },
+  });
+});
+
+it("A package cannot hide that Intl lacks the formats of a time zone, or the week of a locale", () => {
+  const packed = pack('import { DateTime } from "luxon";', [
+    'DateTime.now().setZone("Etc/UTC").toISO()',
+    '{ a: (() => { try { new Intl.DateTimeFormat("en-US", { timeZone: "UTC", timeZoneName: "longOffset" }); } catch {} })() }',
+    'DateTime.now().setLocale("he-IL").isWeekend',
+  ]);
+  if (!packed.ok) expect.fail(packed.error.message);
+  for (const run of [0, 1, 2]) expect.soft(outcomeOf(packed.value, { run })).toMatch(/^NOT_DETERMINISTIC: Intl/);
+});
+
 it("The guide's due date skips weekends and follows summer time, in a small part of a scheduled call's steps", () => {
   const recipe = read("docs/guides/applications.md")
     .split("```")
@@ -65,6 +89,7 @@ it("The guide's due date skips weekends and follows summer time, in a small part
   const result = ["2026-04-03T15:00Z", "2026-07-16T15:00Z", "2026-10-30T16:00Z"].map(Date.parse);
   expect(outcomeOf(packed.value, { run: 0 })).toBe(JSON.stringify({ ok: true, result }));
   expect(packed.value.usedSteps?.()).toBeLessThan(500_000);
+  expect(pack(recipe?.slice(2).replace("Berlin", "Munich") ?? "", []).ok).toBe(false);
 });
 
 it("The manual lists these results", () => {

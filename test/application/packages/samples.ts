@@ -39,7 +39,7 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
     {
       name: "luxon",
       head: 'import { DateTime } from "luxon";',
-      use: '[DateTime.fromISO("2026-01-31").plus({ months: 1 }).toISO(), DateTime.fromFormat("31.01.2026", "dd.MM.yyyy").weekNumber, DateTime.now().setZone("UTC+2").toFormat("d MMMM yyyy HH:mm")]',
+      use: '[DateTime.fromISO("2026-01-31").plus({ months: 1 }).toISO(), DateTime.fromFormat("31.01.2026", "dd.MM.yyyy").weekNumber, DateTime.now().setZone("UTC+2").toFormat("d MMMM yyyy HH:mm"), DateTime.fromISO("2027-01-03").startOf("week", { useLocaleWeeks: true }), DateTime.fromISO("2027-01-03").localWeekNumber]',
       lacks: ['DateTime.now().setZone("Europe/Berlin")', "for named time zones"],
     },
     {

@@ -1,11 +1,25 @@
 /** `node:module`, from which bundled packages take `require`. */
 import { listCallers } from "../callers.ts";
+import { refuseCall } from "../refusals.ts";
 
 /** Global names in the modules that isolated code can require. */
 const MODULES: Readonly<Record<string, readonly string[]>> = { buffer: ["Buffer"], url: ["URL", "URLSearchParams"] };
 
+/** Paths by which the application can import the files that a package would require on demand, by their specifiers. */
+const unpackedFiles = new Map<string, string>();
+
+/** Records a folder whose files Node.js would find. `packing/unpackedFiles.ts` writes the calls. */
+export function noteUnpackedFiles(folder: string, importPath: string, files: readonly string[]): void {
+  for (const file of files)
+    for (const name of [file, file.slice(0, file.lastIndexOf("."))])
+      unpackedFiles.set(folder + name, importPath + file);
+}
+
 export function createRequire(): (specifier: string) => object {
   return (specifier) => {
+    const unpacked = unpackedFiles.get(specifier);
+    if (unpacked !== undefined)
+      refuseCall(`a package requires ${specifier} on demand, so that is not packed; try import "${unpacked}"`);
     const name = specifier.replace(/^node:/, "");
     if (!Object.hasOwn(MODULES, name)) {
       const [file = "a package"] = /node_modules\/\d[\w-]*\.js/.exec(listCallers().join()) ?? [];
