@@ -7,9 +7,9 @@ import { makeScratchDir, removeScratchDir } from "../../src/inspect/scratch.ts";
 
 const MODULE = new URL("../../src/inspect/scratch.ts", import.meta.url).href;
 const WORK = `
-  const { makeScratch } = await import(${JSON.stringify(MODULE)});
+  const { makeScratchDir } = await import(${JSON.stringify(MODULE)});
   const { writeFileSync } = await import("node:fs");
-  const dir = makeScratch("cairn-scratch-");
+  const dir = makeScratchDir("cairn-scratch-");
   writeFileSync(dir + "/file", "");
   process.stdout.write(dir);
   setInterval(() => undefined, 1_000);
