@@ -162,7 +162,7 @@ class Line {
     return Date.now() - began;
   }
 
-  async awaitEqual(): Promise<number> {
+  async awaitConvergence(): Promise<number> {
     const nodes = Array.from({ length: this.#count }, (_, node) => node);
     return poll("equal chains", RECOVERY_MS, async () => {
       const statuses = await Promise.all(nodes.map((node) => this.status(node).catch(() => undefined)));
@@ -195,7 +195,7 @@ export async function disturbWires({ port, note }: SoakOptions): Promise<SoakRep
     await Promise.all(Array.from({ length: PRODUCERS + FOLLOWERS }, (_, node) => line.start(node)));
     note("five producers in a line of followers: no two producers share a network");
     await everywhere("line", ends);
-    note(`equal chains at height ${await line.awaitEqual()}`);
+    note(`equal chains at height ${await line.awaitConvergence()}`);
 
     for (const wire of line.wires) wire.disturb({ delayMs: 50, lossPercent: 5 });
     const view = await line.view();
@@ -204,7 +204,7 @@ export async function disturbWires({ port, note }: SoakOptions): Promise<SoakRep
     await everywhere("loss, later", ends);
     note(`views ${view} to ${await line.view()}; round trips of node 1's links: ${await line.roundTrips(1)}`);
     for (const wire of line.wires) wire.disturb({});
-    note(`5 % loss and 50 ms each way on every link: equal chains at height ${await line.awaitEqual()}`);
+    note(`5 % loss and 50 ms each way on every link: equal chains at height ${await line.awaitConvergence()}`);
 
     // The leader is left with one producer beside it, or is in the middle, with the greater part.
     const leader = await line.leader();
@@ -214,13 +214,13 @@ export async function disturbWires({ port, note }: SoakOptions): Promise<SoakRep
     await everywhere("cut", [leader < 3 ? 4 : 0]);
     bridge.cut("up");
     await everywhere("mended", ends);
-    note(`a bridge cut and restored: equal chains at height ${await line.awaitEqual()}`);
+    note(`a bridge cut and restored: equal chains at height ${await line.awaitConvergence()}`);
 
     const noisy = line.wires[4] as Wire;
     noisy.disturb({ corruptPercent: 2 });
     await everywhere("corruption", ends);
     noisy.disturb({});
-    note(`2 % of packets corrupted on a link: equal chains at height ${await line.awaitEqual()}`);
+    note(`2 % of packets corrupted on a link: equal chains at height ${await line.awaitConvergence()}`);
     failed = false;
     return { figures, faults: [] };
   } finally {

@@ -85,7 +85,7 @@ describe.each(ENGINE_NAMES)("upgrades under %s", (engine) => {
       cluster,
       migrations: () => migrations,
       install: (version: number) => void (newest = version),
-      getVersionsAt: (index: number) => cluster.node(index).replica.ledger.getVersionsAt("irreversible"),
+      versionsAt: (index: number) => cluster.node(index).replica.ledger.getVersionsAt("irreversible"),
     };
   }
 

@@ -91,8 +91,8 @@ describe("a node that is far behind", () => {
   });
 
   it("If its snapshots are off and all peers have pruned, it converges once its operator turns them on", () => {
-    const snapshotHabitsOf = (index) => (index === NEWCOMER ? { everyPeriods: Number.POSITIVE_INFINITY } : {});
-    const { cluster, joined } = longChain({ snapshotHabitsOf, prunes: () => 10 });
+    const getSnapshotTiming = (index) => (index === NEWCOMER ? { everyPeriods: Number.POSITIVE_INFINITY } : {});
+    const { cluster, joined } = longChain({ getSnapshotTiming, prunes: () => 10 });
     cluster.start(NEWCOMER);
     cluster.runUntil(
       "it asks for snapshots",

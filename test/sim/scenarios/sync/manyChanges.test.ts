@@ -45,8 +45,8 @@ describe.each(ENGINE_NAMES)("under %s", (engine) => {
 
   it("A new node finds a trusted block beyond the first page", () => {
     const trusted = new Map();
-    const trustedBy = (index) => trusted.get(index);
-    const { cluster, finality, catchUp } = changedOften(PROOF_STEPS_MAX + 4, { engine, trustedBy });
+    const getTrustedBlock = (index) => trusted.get(index);
+    const { cluster, finality, catchUp } = changedOften(PROOF_STEPS_MAX + 4, { engine, getTrustedBlock });
     trusted.set(NEWCOMER, { height: finality.height - 5, id: finality.getBlockId(finality.height - 5) });
     catchUp(10_000);
     cluster.settle();
