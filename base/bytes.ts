@@ -8,7 +8,10 @@ const DIGITS = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padSta
 
 export const EMPTY_BYTES = new Uint8Array(0);
 
-/** V8 keeps arrays up to this length in its heap. Asking for their `buffer` moves them out, which takes a microsecond. */
+/**
+ * Arrays up to this length are copied: V8 stores them in its heap, and reading their `buffer` moves them out, which
+ * takes a microsecond.
+ */
 const HEAP_ARRAY_BYTES = 64;
 const shortCopyBuffer = typeof Buffer === "undefined" ? undefined : Buffer.alloc(HEAP_ARRAY_BYTES);
 
@@ -103,8 +106,8 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
 }
 
 /**
- * A byte string as a JavaScript string with one char code (0 to 255) a byte: a map key whose `<` order is the
- * order of the bytes, and a quarter of the heap of a `Uint8Array`.
+ * Converts bytes to a string with one char code (0 to 255) per byte, for use as a map key. The string sorts like the
+ * bytes under `<`, and uses a quarter of the heap of a `Uint8Array`.
  */
 export function toBinaryString(bytes: Uint8Array): string {
   if (shortCopyBuffer !== undefined) return decodeWithBuffer(bytes, "latin1", shortCopyBuffer);

@@ -65,8 +65,8 @@ export interface Message<T> {
   /** @throws RangeError when the value is out of its bounds */
   encode(value: T): Uint8Array;
   /**
-   * Encodes like {@link Message.encode}, with the byte `kind` in front. For messages that are sent soon: they share
-   * memory.
+   * Encodes like {@link Message.encode}, prefixed with the byte `kind`. The result is part of a shared slab, so use it
+   * only for short-lived messages.
    */
   encodeAs(kind: number, value: T): Uint8Array;
   decode(bytes: Uint8Array): Result<T, DecodeError>;
@@ -156,7 +156,7 @@ export function message<S extends Shape>(name: string, shape: S): Message<ShapeV
   return { name, fields: shape, encode, encodeAs, decode, readFrom, writeTo } as unknown as Message<ShapeValue<S>>;
 }
 
-/** The writer that all messages share. Encoding one message never starts another one in between. */
+/** The writer that all messages share. Sharing is safe because calls of `encode` never nest. */
 const SHARED_WRITER = new WireWriter();
 /** Memory for messages that are about to be sent. */
 const SEND_SLABS = new SlabAllocator();

@@ -17,7 +17,7 @@ export const sha256Binary: (bytes: Uint8Array) => string =
     ? (bytes) => hash("sha256", bytes, "binary")
     : (bytes) => createHash("sha256").update(bytes).digest("binary");
 
-/** SHA-256 of one buffer, as a plain `Uint8Array`: the `slice` of a Buffer would not copy. */
+/** Returns the SHA-256 of one buffer as a plain `Uint8Array`, because `slice` on a Buffer would not copy. */
 export function sha256(bytes: Uint8Array): Uint8Array {
   const digest = new Uint8Array(HASH_BYTES);
   sha256Into(bytes, digest, 0);

@@ -1,4 +1,7 @@
-/** Indents JSON for people. Indentation grows with depth times width, so a megabyte of input could become hundreds. */
+/**
+ * Indents JSON for display, with a size limit. Without the limit, a megabyte of deeply nested input could grow to
+ * hundreds.
+ */
 
 /** Limits of the indentation's size: a fixed number of characters, plus a multiple of the compact text's length. */
 const INDENT_BASE_CHARACTERS = 64 * 1024;

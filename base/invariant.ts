@@ -1,9 +1,9 @@
 /**
- * Checks that code makes of its own state, also in production. A violation is a bug or damaged memory, so the node halts
- * before it writes or sends anything more (`consensus/replica/driver.ts`).
+ * Runtime assertions about the node's own state, also in production. A violation is a bug or damaged memory, so the
+ * node halts before it writes or sends anything more (`consensus/replica/driver.ts`).
  *
- * An invariant states what this node alone guarantees. What a peer or a user can make false is validated instead, or
- * they could halt the node.
+ * Assert only what this node alone guarantees. Input from peers and users is validated instead, or they could halt the
+ * node.
  */
 
 export class InvariantViolation extends Error {
@@ -11,8 +11,9 @@ export class InvariantViolation extends Error {
 }
 
 /**
- * @param rule what always holds, as a sentence
- * @param facts the values that decide it, for the report
+ * Throws an {@link InvariantViolation} unless `holds` is true.
+ * @param rule the invariant, as a sentence
+ * @param facts values to include in the error message
  */
 export function invariant(holds: boolean, rule: string, facts?: Readonly<Record<string, unknown>>): asserts holds {
   if (holds) return;

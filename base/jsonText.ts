@@ -1,10 +1,10 @@
-/** Parses the JSON of files. `JSON.parse` keeps the last of two members with one name, and drops the other without a word. */
+/** Parses JSON files and rejects duplicate member names, of which `JSON.parse` silently drops all but the last. */
 
 const [QUOTE, BACKSLASH, COLON, OPEN_OBJECT, CLOSE_OBJECT] = [0x22, 0x5c, 0x3a, 0x7b, 0x7d];
 /** Maximum length of a member name in an error message. */
 const NAME_MAX_CHARACTERS = 60;
 
-/** One object has two members with the same name. The message follows the name of the file. */
+/** Error for a JSON object with two members of the same name. The message is worded to follow the file's name. */
 export class RepeatedName extends Error {
   override readonly name = "RepeatedName";
   constructor(member: string, line: number, firstLine: number) {
@@ -25,10 +25,10 @@ export function parseJsonText(text: string): unknown {
 }
 
 /**
- * Finds the first name that an object has twice, however it is spelled.
+ * Finds the first duplicate member name in any object, comparing names after unescaping.
  * @param text valid JSON
  * @param firstLine the number of the text's first line in its file
- * @param comment a name that may be repeated
+ * @param comment a member name that is used for comments and may be repeated
  */
 export function findRepeatedName(text: string, firstLine = 1, comment?: string): RepeatedName | undefined {
   const lineAt = (place: number): number => {

@@ -1,12 +1,12 @@
 /**
  * Memory for many short byte strings. Allocating a `Uint8Array` of more than 64 bytes costs microseconds, because its
- * memory is outside the JavaScript heap. A view of memory that exists already costs a tenth of a microsecond. So {@link
- * Slabs} cuts many short arrays from one large one.
+ * memory is outside the JavaScript heap. A view of existing memory costs a tenth of a microsecond. So
+ * {@link SlabAllocator} returns views of one large array, the slab.
  *
- * The price: a slab stays in memory as long as any piece of it. So slabs serve short-lived data only, such as messages
- * and values that wait for the next flush. A short message that waits for a slow peer keeps its whole slab. Queues are
- * bounded in bytes, so this multiplies their memory by at most the ratio of slab to message. Data that is kept with a
- * block has memory of its own.
+ * A slab stays in memory as long as any of its views. So slabs serve short-lived data only, such as messages and values
+ * that wait for the next flush. A short message that waits for a slow peer retains its whole slab. Queues are bounded
+ * in bytes, so this multiplies their memory by at most the ratio of slab size to message size. Data that is stored with
+ * a block is allocated separately.
  */
 import { utf8 } from "./bytes.ts";
 

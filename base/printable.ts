@@ -1,8 +1,8 @@
 /** Checks that names are printable. Names come from the chain and from peers, and end up in terminals and logs. */
 
 /**
- * Characters that no name needs in any script: controls, which move the cursor or begin commands of the terminal, also those
- * from U+0080 to U+009F; marks that turn the direction of text; and halves of surrogate pairs.
+ * Characters that are not allowed in names: control characters (including U+0080 to U+009F), which can drive a
+ * terminal; bidirectional text controls; and lone surrogates.
  */
 export const UNPRINTABLE = String.raw`\p{Cc}\p{Cs}\p{Bidi_Control}`;
 

@@ -7,9 +7,9 @@ export const FORMAT_VERSION = 1;
 
 export const HEADER_MAX_BYTES = 1024;
 
-/** Highest view that is accepted from others. It leaves room for the views that follow to be safe integers, too. */
+/** Highest view number accepted from a peer. The margin ensures that later views are still safe integers. */
 export const VIEW_MAX = 2 ** 48;
-/** Latest time that any clock shows, ms: the end of the year 9999. Sums of it and a limit are safe integers. */
+/** Maximum timestamp, ms: the end of the year 9999. Adding any configured duration still gives a safe integer. */
 export const TIME_MAX_MS = 253_402_300_799_999;
 export const SIGNATURE_BYTES = 64;
 export const KEY_BYTES = 32;
@@ -22,7 +22,7 @@ export const HARD_LIMITS = {
   transactionBytes: 1024 * 1024,
 } as const;
 
-/** Lowest and highest value of each limit of a chain that is a number. */
+/** Allowed minimum and maximum of each numeric chain limit. */
 export const LIMIT_RANGES = {
   blockBytes: [1, HARD_LIMITS.blockBytes],
   blockTransactions: [1, HARD_LIMITS.blockTransactions],
@@ -40,7 +40,9 @@ export const ATTACHMENTS_MAX_BYTES = 128 * 1024;
 /** Maximum size of an encoded block beyond its transactions: header, signature, field tags and attachments. */
 export const BLOCK_OVERHEAD_BYTES = 64 * 1024 + ATTACHMENTS_MAX_BYTES;
 
-/** Maximum size of a producer set. A certificate with a signature of each producer must fit an urgent frame. */
+/**
+ * Maximum size of a producer set. A certificate signed by all producers must fit into one high-priority network frame.
+ */
 export const PRODUCERS_MAX = 200;
 
 /** Values for limits that a genesis file leaves out. */
@@ -48,7 +50,7 @@ export const GENESIS_DEFAULTS = {
   expiryAheadMs: 60_000,
   duplicateWindowCount: 8_000_000,
   clockToleranceMs: 1_000,
-  /** The key-value application needs at most 2,000: its transactions have up to 1,000 operations. */
+  /** Default limit of state accesses per transaction. The built-in key-value application needs at most 2,000. */
   executionOperations: 100_000,
   executionBytes: 64 * 1024 * 1024,
   producerApproval: "quorum",
@@ -57,8 +59,8 @@ export const GENESIS_DEFAULTS = {
 /** Maximum size of all blocks whose parent is unknown. Beyond it the oldest are dropped. */
 export const ORPHAN_MAX_BYTES = 64 * 1024 * 1024;
 /**
- * Maximum number of blocks whose parent is unknown. Small blocks take more memory than their bytes, and each new block
- * may cost a walk through all of them.
+ * Maximum number of blocks whose parent is unknown. The byte limit alone is not enough: small blocks have a memory
+ * overhead, and each new block may scan all orphans.
  */
 export const ORPHANS_MAX = 1_024;
 
@@ -66,10 +68,10 @@ export const ORPHANS_MAX = 1_024;
 export const REJECTED_BLOCKS_MAX = 1_000;
 
 /**
- * Maximum number of irreversible transactions that wait to be written to the state database. Execution pauses beyond
- * it. Each takes about 600 bytes of the heap, for its changes and for undoing it.
+ * Maximum number of irreversible transactions not yet written to the state database. Execution pauses beyond it. Each
+ * uses about 600 bytes of heap for its changes and undo data.
  */
 export const UNFLUSHED_MAX_TRANSACTIONS = 200_000;
 
-/** Largest packed application. It travels between nodes in one frame. */
+/** Maximum size of a packed application, which is sent between nodes in a single frame. */
 export const PACKED_CODE_MAX_BYTES = 4 * 1024 * 1024;

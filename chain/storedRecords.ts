@@ -23,7 +23,7 @@ export function toStoredBlock({ id, header, headerBytes, signature, body }: Bloc
   return { height: header.height, id, parent: header.parent, header: headerBytes, signature, body };
 }
 
-/** Certificate of a block that is or was on a node's chain. */
+/** The stored quorum certificate of a block that is, or once was, on this node's chain. */
 export interface StoredCertificate {
   readonly height: number;
   readonly id: string;
@@ -43,7 +43,7 @@ export interface StoredIrreversible {
 /** Producer sets that vote on the irreversible blocks from a height on. */
 export interface StoredSets {
   readonly from: number;
-  /** If a change of the producers ends here, the `irreversibleHeight` of the block below `from`; otherwise 0. */
+  /** If this entry completes a producer change: the `irreversibleHeight` of the block at `from - 1`. Otherwise 0. */
   readonly provenHeight: number;
   /** The producer sets, encoded by `encodeProducerSets`. */
   readonly sets: Uint8Array;
@@ -61,7 +61,10 @@ export function toStoredSets({
   return { from: height + 1, provenHeight, sets: encodeProducerSets(following) };
 }
 
-/** A piece of evidence against a producer (docs/design/protocol.md, section 7): one of each kind is kept. */
+/**
+ * Stored proof of a producer's misbehaviour (docs/design/protocol.md, section 7). One is retained per producer and
+ * kind.
+ */
 export interface StoredEvidence {
   /** Key of the accused producer, lower-case hex. */
   readonly producer: string;
@@ -70,9 +73,12 @@ export interface StoredEvidence {
   readonly bytes: Uint8Array;
 }
 
-/** A block becomes the last irreversible one. Branches that do not descend from it are deleted. */
+/** Records a new last irreversible block. Branches that do not descend from it are deleted. */
 export interface IrreversibleWrite extends StoredIrreversible {
-  /** If `certificate` is empty: the newest certificate of a block below, unless it was written before. Proofs need one. */
+  /**
+   * If `certificate` is empty: the newest certificate of an earlier block, unless already stored. Block proofs need a
+   * certificate.
+   */
   readonly below?: StoredCertificate;
   /** Changes of the producer sets since the last irreversible block that was written, ascending. */
   readonly producerSets?: readonly StoredSets[];
@@ -82,7 +88,7 @@ export interface IrreversibleWrite extends StoredIrreversible {
 export interface ChainWrite {
   readonly token: number;
   readonly blocks: readonly StoredBlock[];
-  /** Whether `blocks` replace intact copies that are there already. Otherwise they replace only damaged ones. */
+  /** Whether `blocks` overwrite intact stored copies. Otherwise they overwrite only damaged copies. */
   readonly replaces?: true;
   /** The whole vote record, replacing the one before. Stored with a checksum. */
   readonly record?: Uint8Array;
@@ -94,6 +100,9 @@ export interface ChainWrite {
    * (`DerivedStore.makeDurable`) may go: they cannot be replayed any more. Prune in small steps.
    */
   readonly firstHeight?: number;
-  /** Height up to which all irreversible blocks, with those of this write, have valid signatures of their producers. */
+  /**
+   * Height up to which the producer signatures of all irreversible blocks are known to be valid, including this write's
+   * blocks.
+   */
   readonly signedUpTo?: number;
 }

@@ -1,6 +1,6 @@
 /**
- * Irreversible blocks whose results are not in the state database yet. They are flushed in runs, one run at a time.
- * Until a run can be read from the database, the results of its blocks are read from here.
+ * Irreversible blocks whose results are not in the state database yet. They are flushed in batches, one at a time.
+ * Until a batch can be read from the database, its results are read from memory.
  */
 import { invariant } from "../base/invariant.ts";
 import type { BlockNode } from "./forkDatabase.ts";
@@ -38,7 +38,7 @@ export class UnflushedBlocks {
     return flushing[index] ?? this.#waiting[index - flushing.length];
   }
 
-  /** Adds blocks, oldest first. They must follow the newest one here. */
+  /** Adds blocks, oldest first. They must follow the newest unflushed block. */
   add(nodes: readonly BlockNode[]): void {
     this.#waiting.push(...nodes);
     for (const { block } of nodes) this.#transactions += block.transactions.count;
@@ -50,8 +50,8 @@ export class UnflushedBlocks {
   }
 
   /**
-   * Starts a run with the waiting blocks; undefined if there are none, or if the last run has not ended.
-   * @param endsRun ends the run at a certain block, although others wait
+   * Starts a flush and returns its blocks; undefined if no block waits, or if the previous flush has not ended.
+   * @param endsRun selects the last block of the batch; later blocks wait for the next flush
    */
   beginFlush(endsRun: (node: BlockNode) => boolean = () => false): readonly BlockNode[] | undefined {
     if (this.#flushing !== undefined || this.#waiting.length === 0) return undefined;

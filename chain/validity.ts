@@ -1,14 +1,14 @@
 /**
- * What makes a block valid, for every reader: streams, ranges, the start of a node, backups, imports, snapshots and
- * `cairn inspect verify` (docs/design/protocol.md, section 3, "Valid blocks").
+ * The validity rules of a block, shared by streams, ranges, node startup, backups, imports, snapshots and `cairn
+ * inspect verify` (docs/design/protocol.md, section 3, "Valid blocks").
+ * 1. It decodes, and its body matches the hashes in its header (`assembleBlock`). Every `Block` has passed this check.
+ * 2. Its header is valid, given its parent: {@link findRuleViolation}.
+ * 3. Its signatures are valid: {@link listBlockClaims}, and the engine's `listAttachmentClaims`.
+ * 4. Its execution gives the roots in its header.
  *
- *  1. It decodes, and its body is the one that its header names (`assembleBlock`). No `Block` exists without that.
- *  2. It keeps the rules of headers, given its parent: {@link findRuleViolation}.
- *  3. Its signatures hold: {@link listBlockClaims}, and the engine's `listAttachmentClaims`.
- *  4. Its execution gives the roots in its header.
- *
- * The id covers every byte of a block except the producer's signature. A certificate therefore vouches for the signatures
- * in a body, but not for that one. A copy in which it is wrong is *spoiled*: the block may be valid, and another copy good.
+ * The id covers every byte of a block except the producer's signature. A certificate therefore vouches for the
+ * signatures in the body, but not for the producer's. A copy with a wrong producer signature is *spoiled*: another copy
+ * of the same block may be valid.
  */
 import { sha256Hex } from "../base/hash.ts";
 import { readBill, toVoucherClaim } from "./block/bill.ts";
@@ -21,7 +21,9 @@ import type { BlockNode, InvalidReason } from "./forkDatabase.ts";
 import { type HeaderRule, type HeaderRuleContext, validateHeader } from "./headerRules.ts";
 import { mayHaveSignatures, listTransactionClaims } from "./producers/transactionClaims.ts";
 
-/** The first rule of the chain or of its engine that a block breaks; undefined if it keeps all. */
+/**
+ * Returns the first header rule of the chain or its consensus engine that a block violates; undefined if there is none.
+ */
 export function findRuleViolation(
   block: Block,
   parent: Pick<BlockNode, "block" | "frontier" | "sets" | "setsAfter">,
@@ -32,13 +34,13 @@ export function findRuleViolation(
   return validateHeader(block, parent, setting) ?? engineRule(block, parent, chain);
 }
 
-/** A signature of a block. `transaction` is the index of the transaction that bears it; absent for the others. */
+/** A signature to verify in a block. `transaction` is the index of the transaction that contains it, if any. */
 export type BlockClaim = SignatureClaim & { readonly transaction?: number; readonly isVoucher?: true };
 
 /**
- * Signatures of the block's producer, of its vouchers and in its transactions.
- * @param rules version of the rules that judge the block; undefined: it is not known yet
- * @param isChecked tells by its index whether a transaction's signatures are known to hold
+ * Lists the signatures to verify in a block: the producer's, the vouchers' and the transactions'.
+ * @param rules rules version of the block; undefined if not known yet
+ * @param isChecked whether the signatures of the transaction at this index are already verified
  */
 export function listBlockClaims(
   chainId: string,

@@ -6,7 +6,7 @@ export const WINDOW_BLOCKS = 64;
 /** Settings that an operator can change. All engines use them. */
 export interface ConsensusSettings {
   readonly heartbeatMs: number;
-  /** Minimum election timeout. Each timeout is drawn at random, up to (1 + electionSpread) times the minimum. */
+  /** Minimum election timeout, ms. Each timeout is drawn at random, up to (1 + electionSpread) times the minimum. */
   readonly electionTimeoutMs: number;
   /** BFT: time without progress after which the leader is suspected, and length of a leader's turn, ms. */
   readonly viewTimeoutMs: number;
@@ -26,7 +26,7 @@ export interface ConsensusSettings {
   readonly batchDelayMs: number;
   /** Age of the newest block at which a leader makes an empty block, ms; 0: never. */
   readonly idleBlockMs: number;
-  /** A block is full when it reaches one of these limits, or one of the genesis. */
+  /** A block is full when it reaches one of these limits, or a limit set in the genesis. */
   readonly blockBytes: number;
   readonly blockTransactions: number;
   readonly mempoolBytes: number;
@@ -81,8 +81,8 @@ export const LEADER_STALL_TIMEOUTS = 20;
 export const READ_ROUND_INTERVAL_MS = 2;
 
 /**
- * Longest step between the times of two blocks under BFT while the chain is ahead of the clocks, ms. A producer that was
- * away does not know when the others prepared the last block, so this limits what a Byzantine producer gains from it.
+ * BFT: maximum increase of the timestamp between two blocks while the chain's time is ahead of the clocks, ms. Limits
+ * how far a Byzantine leader can advance the time with voters that were offline when the last block was prepared.
  */
 export const AHEAD_TIME_STEP_MAX_MS = 250;
 

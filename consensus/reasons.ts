@@ -1,6 +1,6 @@
 /**
- * Why a node halts, receives no blocks, or does not vote. Programs branch on the codes, which never change their
- * meaning. `src/node/health/reasonTexts.ts` writes the sentences.
+ * Reasons why a node halts, receives no blocks, or does not vote. Programs branch on the codes, so their meanings never
+ * change. Their texts are in `src/node/health/reasonTexts.ts`.
  */
 import type { MissingRequirement } from "../chain/execution/codeSelection.ts";
 import { type BlockNode, type InvalidReason, OPERATOR_REJECTED, findRootCause } from "../chain/forkDatabase.ts";

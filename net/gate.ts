@@ -1,10 +1,11 @@
 /**
- * The gate decides which connections become links, and which links stay (docs/design/network.md, "Private chains"). The link
- * layer and the simulator carry its frames, and do what it says.
+ * The gate is the admission check: it decides which connections become peer links, and which links are closed
+ * (docs/design/network.md, "Private chains"). The link layer and the simulator transport its frames and apply its
+ * decisions.
  */
 import type { CloseReason, PeerKey } from "./types.ts";
 
-/** Maximum size of a frame between two gates. The largest frame has one certificate and one producer set. */
+/** Maximum size of a frame of the admission protocol. The largest frame has one certificate and one producer set. */
 export const GATE_FRAME_BYTES = 192 * 1024;
 
 /** An authenticated connection that awaits or has passed the admission check. */
@@ -14,7 +15,7 @@ export interface GateLink {
   readonly isDialed: boolean;
   /** True if the peer runs the admission protocol. Command-line tools do not, and get none of its frames. */
   readonly hasGate: boolean;
-  /** True if the peer's gate asks for proofs in pages. Releases up to 0.4.0 do not. */
+  /** True if the peer requests admission proofs in pages. Releases up to 0.4.0 do not. */
   readonly hasPages: boolean;
   /** True if either node withholds its Init message, because it considers the chain private. */
   readonly isVeiled: boolean;
@@ -22,7 +23,7 @@ export interface GateLink {
   send(frame: Uint8Array): void;
   /** Sends this node's full Init message, if it was withheld. */
   sendFullInit(): void;
-  /** Lets the connection become a link. */
+  /** Admits the peer, so that the connection becomes a link. */
   admit(): void;
   close(reason: CloseReason, detail: string): void;
 }

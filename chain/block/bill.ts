@@ -1,15 +1,19 @@
 /**
- * The bill of a block says which members pay for its transactions, and how much of their caps they have used. Only a chain with
- * caps has bills. They are no part of the state, because code that stands in for earlier code counts other steps.
+ * A block's bill lists the members that pay for its transactions, and how much of their caps (quotas) they have used.
+ * Only a chain with caps has bills. Bills are not part of the state, because a replay with substitute application code
+ * counts different steps.
  */
 import { type Decoded, fixedBytes, hash, message, nested, repeated, uint } from "../../base/codec.ts";
 import { fromTrustedHex } from "../../base/bytes.ts";
 import { HARD_LIMITS, PRODUCERS_MAX, SIGNATURE_BYTES } from "../constants.ts";
 import { type SignatureClaim, computeSigningDigest } from "./signing.ts";
 
-/** Most transactions of a voucher. A block holds all their ids, even if it has only one of them. */
+/**
+ * Maximum number of transactions per voucher. A block stores all ids of a voucher, even if it contains only one of the
+ * transactions.
+ */
 export const VOUCHER_IDS_MAX = 16;
-/** Most vouchers of a block. They take at most 42 KiB of its attachments. */
+/** Maximum number of vouchers per block. Together they use at most 42 KiB of the block's attachments. */
 export const BILL_VOUCHERS_MAX = 64;
 
 /** A node's signed statement that it has submitted these transactions, and pays for them. */
@@ -34,7 +38,7 @@ export const redeemedVoucherMessage = message("RedeemedVoucher", {
   paid: uint(2),
 });
 
-/** The part of a cap that is used at the time of a block. */
+/** Steps and bytes of an account's cap (quota) that are used up at the block's time. */
 export const capUseMessage = message("CapUse", { account: uint(1), steps: uint(2), bytes: uint(3) });
 
 export const billMessage = message("Bill", {

@@ -1,7 +1,7 @@
 /**
- * Blocks: a header, the producer's signature, and a body with the transactions. Here they are encoded, decoded and
- * checked for consistency. Header and body are kept as the received bytes, from which ids, hashes and storage are made.
- * `proto/chain.proto` describes the format.
+ * Encodes, decodes and checks blocks: a header, the producer's signature, and a body with the transactions. Header and
+ * body are retained as the received bytes, which are used for ids, hashes and storage. `proto/chain.proto` describes
+ * the format.
  */
 import { fromTrustedHex, toHex } from "../../base/bytes.ts";
 import type { DecodeError } from "../../base/codec.ts";
@@ -34,16 +34,16 @@ export interface Block {
   readonly transactionIds: Uint8Array;
   /** The producers that the block proposes. The header contains the hash of this set. */
   readonly nextConfiguration?: Configuration;
-  /** Data of the consensus engine, which the chain does not look into. The header contains the hashes. */
+  /** Consensus data that is opaque to the chain layer. The header contains the hashes of `entry` and `proof`. */
   readonly entry?: Uint8Array;
   readonly proof?: Uint8Array;
-  /** Who pays for the transactions (bill.ts). The header contains the hash. */
+  /** The encoded list of members that pay for the transactions (bill.ts). The header contains its hash. */
   readonly bill?: Uint8Array;
 }
 
 type BodyParts = Pick<Block, "transactions" | "nextConfiguration" | "entry" | "proof" | "bill">;
 
-/** The part of a body behind its transactions. */
+/** The fields of a block body that follow its transactions. */
 export type Attachments = Pick<Block, "nextConfiguration" | "entry" | "proof" | "bill">;
 
 export type BlockError =
@@ -165,7 +165,7 @@ export function encodeBlockParts(block: Pick<Block, "headerBytes" | "signature" 
   return [prefix, body];
 }
 
-/** Approximate size of a block on the wire and on disk, for budgets. */
+/** Approximate size of a block on the wire and on disk, in bytes. */
 export function estimateBlockBytes(block: Pick<Block, "headerBytes" | "signature" | "body">): number {
   return block.headerBytes.length + block.signature.length + block.body.length + 16;
 }
@@ -175,7 +175,7 @@ export function estimateBlockMemory(block: Block): number {
   return estimateBlockBytes(block) + block.transactionIds.length + block.transactions.offsets.buffer.byteLength;
 }
 
-/** The claim that `block.header.producer` has signed the block. */
+/** Returns the key, digest and signature needed to verify that `block.header.producer` signed the block. */
 export function toBlockClaim(chainId: string, block: Pick<Block, "id" | "header" | "signature">): SignatureClaim {
   return {
     key: block.header.producer,

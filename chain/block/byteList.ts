@@ -30,9 +30,9 @@ export interface ListBounds {
 }
 
 /**
- * Reads elements from `start` up to another tag or the end. Refuses lengths that are not minimal, and more than the
- * bounds allow.
- * @returns the list, and the offset behind its last element
+ * Reads elements from `start` up to a different tag or the end. Rejects non-minimal length varints, and lists that
+ * exceed `bounds`.
+ * @returns the list, and the offset after its last element
  */
 export function scanList(
   buffer: Uint8Array,

@@ -33,7 +33,7 @@ export const headerMessage = message("Header", {
   /** Whether this is the last block of its view. */
   closing: bool(13),
   /**
-   * Hashes of two parts of the body, BFT only. The entry justifies the first block of a view; the proof is the
+   * BFT only: hashes of the body's `entry`, which justifies the first block of a view, and of its `proof`, the quorum
    * certificate for `irreversibleHeight`.
    */
   entryHash: optional(hash(14)),

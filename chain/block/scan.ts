@@ -55,7 +55,7 @@ export function countDelimitedBytes(length: number): number {
   return 1 + countVarintBytes(length) + length;
 }
 
-/** Writes a varint. @returns the offset behind it */
+/** Writes a varint. @returns the offset after the varint */
 export function writeVarint(buffer: Uint8Array, at: number, value: number): number {
   let rest = value;
   let offset = at;

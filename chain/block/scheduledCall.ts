@@ -1,7 +1,7 @@
 /**
- * A scheduled call as a block contains it [Q1]: an unsigned transaction whose expiry is a mark, and whose nonce says when it
- * was due and who scheduled it. Receipts, proofs and all readers therefore treat it like any transaction, and nobody can submit
- * one, because it has expired.
+ * Encodes scheduled calls in blocks [Q1]. A call is an unsigned transaction with the sentinel expiry below, and a nonce
+ * that holds its due time and the position of the scheduling transaction. Receipts, proofs and all readers treat it
+ * like any transaction. Nobody can submit a call, because its expiry is in the past.
  */
 import { NONCE_BYTES } from "../constants.ts";
 import type { Transaction } from "./transaction.ts";
@@ -14,7 +14,7 @@ export const SCHEDULED_TIME_MAX = 2 ** 48 - 1;
 export interface CallOrigin {
   /** Block height as the application sees it, which continues across a disaster recovery. */
   readonly height: number;
-  /** Index of the transaction in its block, and of the call among those of the transaction. */
+  /** `index` is the transaction's position in its block; `ordinal` numbers the calls that the transaction scheduled. */
   readonly index: number;
   readonly ordinal: number;
 }

@@ -1,4 +1,7 @@
-/** What signatures cover: a hash of (kind, chain id, content). So a signature cannot be used for anything else [S8]. */
+/**
+ * Computes signing digests with domain separation: a hash of (kind, chain id, content). A signature is therefore not
+ * valid for any other kind of message or chain [S8].
+ */
 import { concatBytes, fromTrustedHex, utf8 } from "../../base/bytes.ts";
 import { sha256 } from "../../base/hash.ts";
 import { ScratchBuffer } from "../../base/memory.ts";

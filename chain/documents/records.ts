@@ -1,18 +1,19 @@
 /**
- * What the chain holds of private documents. A document is a list of immutable age files: its body, and key files that
- * open the body. Hashes and keys are 64 lower-case hex digits. Packed code and pages use this file, so it imports nothing.
+ * On-chain records of private documents. A document is a list of immutable files encrypted with `age`: the body, and
+ * key files that decrypt the body. Hashes and keys are 64 lower-case hex digits. Packed applications and web pages use
+ * this file, so it imports nothing.
  */
 
 /** Files are hashed, uploaded and fetched in parts of this size. */
 export const PART_BYTES = 262_144;
 export const CONTENT_MAX_BYTES = 2 ** 30;
-/** The largest content fits, with its header and the overhead of age. */
+/** Maximum size of an encrypted body: the largest content, plus its header and the overhead of `age` encryption. */
 export const BODY_MAX_BYTES = 2 ** 30 + 2 ** 20;
 export const KEY_FILE_MAX_BYTES = 8_192;
 export const RECIPIENTS_MAX = 32;
 /** Maximum number of nodes that hold the documents of one organisation. */
 export const NODES_MAX = 8;
-/** Maximum number of renewals of one document by one organisation. */
+/** Maximum number of times that one organisation may renew the keys of one document. */
 export const RENEWALS_MAX = 8;
 
 /** An encrypted file of a document. */
@@ -45,11 +46,16 @@ export interface DocumentGrant {
   /** The new recipients. A renewal has none. */
   readonly to: readonly string[];
   readonly key: FileReference;
-  /** The first 16 digits of the SHA-256 of the sorted encryption keys, joined by commas. */
+  /**
+   * Fingerprint of the key file's encryption keys: the first 16 hex digits of the SHA-256 of the sorted, comma-joined
+   * keys.
+   */
   readonly audience: string;
 }
 
-/** A document in the state. The record outlasts the erasure, so that its id cannot be used again. */
+/**
+ * A document's record in the state. The record remains after the document is erased, so that its id cannot be reused.
+ */
 export interface DocumentRecord {
   readonly by: string;
   readonly about: string;
@@ -57,9 +63,9 @@ export interface DocumentRecord {
   readonly size: number;
   /** The body, and then the key files. An erased document has none. */
   readonly files: readonly (FileReference & { readonly by: string; readonly audience?: string })[];
-  /** `file` is the index of the key file that has added the recipient. */
+  /** The recipient organisations, each with the index of the key file that granted it access. */
   readonly recipients: readonly { readonly organisation: string; readonly file: number }[];
-  /** Number of the last change of this record, counted over all documents. */
+  /** Sequence number of this record's last change. All documents share one sequence. */
   readonly change: number;
   readonly erased?: true;
 }
@@ -71,9 +77,9 @@ export interface DocumentState {
   listChanges(organisation: string, after: number, limit: number): { readonly change: number; readonly id: string }[];
   readLastChange(): number;
   listOrganisations(): string[];
-  /** Lists the nodes that an organisation has named as its holders. A removed organisation has none. */
+  /** Lists the nodes that an organisation has registered to store its documents. A removed organisation has none. */
   listNodes(organisation: string): string[];
-  /** Finds the organisation of the account for which a key signs. */
+  /** Finds the organisation of the account that owns this signing key. */
   findOrganisation(accountKey: string): string | undefined;
 }
 

@@ -1,4 +1,6 @@
-/** The rules for caps within one block: who pays for a transaction, and whether it may begin [M1] [M2]. */
+/**
+ * Enforces the members' caps (quotas) within one block: who pays for a transaction, and whether it may run [M1] [M2].
+ */
 import { BILL_VOUCHERS_MAX, billMessage, readBill, type Voucher } from "../block/bill.ts";
 import type { Block } from "../block/block.ts";
 import { type Caps, findCaps } from "../producers/caps.ts";
@@ -22,9 +24,9 @@ export class BlockBill {
   readonly #sets: ProducerSets;
   readonly #caps: Caps;
   readonly #accounts: ReadonlyMap<number, CapAccount>;
-  /** For each cap account, the time from the block's start until it has room again, ms. */
+  /** For each cap account, the time from the block's start until it is below its cap again, ms. */
   readonly waitsMs: ReadonlyMap<number, number>;
-  /** The vouchers that a received block names, by the ids for which they pay. */
+  /** The vouchers in a received block's bill, keyed by the ids of the transactions that they pay for. */
   readonly #declaredVouchers = new Map<string, Voucher>();
   /** The vouchers used so far, each with a bit mask of the transactions that it pays for. */
   readonly #redeemedVouchers = new Map<Voucher, number>();
@@ -60,7 +62,7 @@ export class BlockBill {
     return undefined;
   }
 
-  /** Notes the voucher of a submitted transaction that has run. */
+  /** Records the voucher of an executed transaction in the bill, if the bill requires the voucher. */
   redeem(id: string, voucher = this.#declaredVouchers.get(id)): void {
     if (this.#isVoucherRequired(voucher))
       this.#redeemedVouchers.set(voucher, (this.#redeemedVouchers.get(voucher) ?? 0) | (1 << voucher.ids.indexOf(id)));

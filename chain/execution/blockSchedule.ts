@@ -18,7 +18,7 @@ export interface ScheduleContext extends SchedulerContext {
   readonly pace: CallPace;
   /** False if substitute code executes the block. Its step counts differ, so no rule may depend on them. */
   readonly knowsSteps: boolean;
-  /** Number of transactions that the duplicate window allows in the block, from rules 7 on. */
+  /** Number of transactions that the duplicate window allows in the block. Enforced from rules version 7 on. */
   readonly windowRoom: number;
   /** Number of transactions in the duplicate window, with those of the block so far. */
   readonly countWindowTransactions: () => number;
@@ -40,7 +40,9 @@ export class BlockSchedule {
   readonly #setting: ScheduleContext;
   readonly #scheduler: CallScheduler;
   readonly #payloadBytesMax: number;
-  /** Calls without priority leave at least half of a block to submitted transactions. */
+  /**
+   * Maximum number of calls without priority in the block. Leaves at least half of the block to submitted transactions.
+   */
   readonly #blockCallsMax: number;
   /** The calls without priority that the block has run so far: the tier of each, and their steps. */
   readonly #tiers: PacedTier[] = [];
@@ -85,7 +87,8 @@ export class BlockSchedule {
     const { state, time, knowsSteps, limits, countWindowTransactions: windowCount, hasShares } = this.#setting;
     const due = findDueCalls(state, time);
     if (due[0]?.tier === "priority") return due;
-    // Calls that repeat would otherwise take each place of the window as soon as it is free.
+    // Before rules version 7, stop at a half-full duplicate window, or repeating calls would take every slot that
+    // becomes free.
     if (!hasShares && 2 * (windowCount() + 1) > limits.duplicateWindowCount) return [];
     const hasSteps = this.#pacedSteps < SCHEDULE_LIMITS.blockSteps || !knowsSteps;
     return this.#tiers.length < this.#blockCallsMax && hasSteps ? due : [];
@@ -110,7 +113,7 @@ export class BlockSchedule {
       : this.#listAllowedCalls().find((call) => equalBytes(bytes, this.encodeCall(call)));
   }
 
-  /** The call that a leader runs next. Without a load, no pace applies. */
+  /** Chooses the scheduled call that the leader runs next. Without `load`, calls are not rate-limited. */
   chooseNextCall(load?: LeaderLoad): NextCall | undefined {
     const { hasShares, height, time, pace } = this.#setting;
     const allowed = this.#listAllowedCalls();
@@ -122,7 +125,7 @@ export class BlockSchedule {
     if (isLate || isInFlight || this.#pacedSteps >= PACED_BLOCK_STEPS) return undefined;
     const paceNow = { ...this.computePace(0, othersWait), last, chainDoneAt };
     const ready = allowed.filter(({ tier }) => findResumeTime(paceNow, tier, chainRestMs) <= time);
-    // One call can fill a block, so the tiers come first in turn.
+    // Alternate which tier goes first in a block, because a single call can fill the block.
     return ready.find(({ tier }) => tier !== last?.tier) ?? ready[0];
   }
 
@@ -140,7 +143,9 @@ export class BlockSchedule {
     this.#running = call;
   }
 
-  /** Notes a transaction of the block before it runs. A call leaves the schedule, whatever its result will be. */
+  /**
+   * Records a transaction before it runs. If it is a scheduled call, removes it from the schedule, whatever its result.
+   */
   onTransactionStart(index: number, call: NextCall | undefined, account: number | undefined): void {
     this.#account = account;
     this.#index = index;

@@ -1,4 +1,6 @@
-/** The use of each cap, as two leaky buckets that drain with the chain's time: one of steps, and one of bytes [M2]. */
+/**
+ * Tracks the usage of each cap (quota) as two leaky buckets, for steps and for bytes, that drain with block time [M2].
+ */
 import { readBill } from "../block/bill.ts";
 import type { Block } from "../block/block.ts";
 import { type Cap, type Caps, encodeCap, findCaps } from "../producers/caps.ts";
@@ -31,8 +33,8 @@ export class CapAccount {
   }
 
   /**
-   * Time until a transaction may begin, ms; Infinity under a cap of zero.
-   * @param before the cost of the transactions that come before it
+   * Returns the time until the cap allows a transaction, ms; Infinity under a cap of zero.
+   * @param before cost of the transactions queued ahead of it
    */
   computeWaitMs(before = NO_COST): number {
     let waitMs = 0;
@@ -55,7 +57,7 @@ export function restoreCapAccounts(
   const before = new Set([...findCaps(sets).values()].map(encodeCap));
   for (const use of readBill(bill).uses) {
     const account = accounts.get(use.account);
-    // A changed cap begins unused. Under a lowered one, the use so far could take years to drain.
+    // Reset the usage when a cap changes. Under a lowered cap, the earlier usage could take years to drain.
     if (account === undefined || !before.has(encodeCap(account.cap))) continue;
     for (const { unit, limit, periodMs } of BUCKETS) {
       const drained = countAccrued(account.cap[limit] ?? 0, periodMs, header.time, Math.max(header.time, time));

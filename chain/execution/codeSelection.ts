@@ -1,4 +1,4 @@
-/** The choice of the code that executes a block, on a chain whose terms name the code of its application. */
+/** Selects the application code that executes a block, on a chain that references its code by hash. */
 import { ok, type Result } from "../../base/result.ts";
 import { type ProducerSets, getSetVersions } from "../producers/producerSets.ts";
 import type { Terms } from "../producers/terms.ts";
@@ -19,7 +19,10 @@ interface GenesisTerms {
 
 type CurrentProducerSet = Pick<ProducerSets, "current">;
 
-/** Hash of the code for the blocks that these sets commit; undefined if the chain names none. */
+/**
+ * Returns the hash of the application code for blocks under these producer sets; undefined if the chain references no
+ * code.
+ */
 export function getCodeHash(
   { current }: CurrentProducerSet,
   { terms }: Pick<GenesisTerms, "terms">,
@@ -27,7 +30,7 @@ export function getCodeHash(
   return current.code ?? terms?.code;
 }
 
-/** The application that executes the blocks that these sets commit, or why this node has none. */
+/** Returns the application that executes blocks under these producer sets, or the reason why this node lacks it. */
 export function resolveApplication(
   application: Application,
   sets: CurrentProducerSet,
@@ -40,8 +43,10 @@ export function resolveApplication(
 }
 
 /**
- * Whether the producers of a block are sure to agree on the result of a scheduled call, which no leader can leave out [Q6].
- * @param application the code that executes the block. If it stands in for other code, that code counts as isolated
+ * Whether all producers of a block are sure to agree on the result of a scheduled call. This is required because no
+ * leader can skip a due call [Q6].
+ * @param application the code that executes the block. If it is a substitute, the original code is assumed to be
+ * isolated
  */
 export function canAgreeOnCalls(application: Application, sets: ProducerSets, first: GenesisTerms): boolean {
   if (sets.members.length === 1 || application.standsForIsolated === true) return true;
@@ -54,7 +59,7 @@ export type MissingRequirement =
   | MissingVersion
   | {
       readonly code: "CODE_MISSING";
-      /** Hash of the code that the chain names; undefined if it names none. */
+      /** Hash of the code that the chain references; undefined if it references none. */
       readonly hash: string | undefined;
       /** Why the application cannot be loaded; undefined if later code is installed in its place. */
       readonly detail: string | undefined;
@@ -76,7 +81,7 @@ export function findMissingRequirement(
 
 /**
  * Finds the code that this node lacks to vote or to answer current queries. Both need exactly the code that the chain
- * names, and no later substitute [U5].
+ * references by hash, not a later substitute [U5].
  */
 export function findMissingVotingCode(
   application: Application,

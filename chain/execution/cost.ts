@@ -2,8 +2,8 @@
 import { hasSignatureField } from "../block/transaction.ts";
 
 /**
- * Fees in steps. A signature costs about the time of its check. A byte costs more than its CPU time, because each link and each
- * disk carries it: a node's second is worth 20 MB.
+ * Fees in steps. A signature costs about the time of its verification. A byte costs more than its CPU time, because
+ * every link and disk carries it: 20 MB cost as much as one second of execution.
  */
 export const FEES = { transaction: 400, byte: 4, signature: 8_000 } as const;
 

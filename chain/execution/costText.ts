@@ -1,4 +1,4 @@
-/** Steps and their shares, as the status and the explorer write them. */
+/** Formats step counts and percentages for the status and the explorer. */
 
 export function formatSteps(steps: number): string {
   return steps.toLocaleString("en", { notation: "compact" });

@@ -1,18 +1,18 @@
 /**
  * Replay protection: the ids of all transactions in the recent blocks of the current branch. A transaction with a known
- * id may not be in the chain again.
+ * id may not be included again.
  *
- * There may be millions of ids, so they are kept outside the JavaScript heap, at about 40 bytes each: a ring of 32-byte
- * ids in chain order, and a hash table into it (open addressing, linear probing, at most half full).
+ * There may be millions of ids, so they are stored outside the JavaScript heap, at about 40 bytes each: a ring buffer
+ * of 32-byte ids in chain order, and a hash table into it (open addressing, linear probing, at most half full).
  *
- * Senders can choose transactions whose ids collide in some leading bits. So the place in the table depends on 64 bits
- * of the id, mixed with a secret seed. The seed never changes an answer.
+ * Senders can choose transactions whose ids collide in some leading bits. So the table slot depends on 64 bits of the
+ * id, mixed with a secret seed. The seed never affects the result of a lookup.
  */
 
 const ID_BYTES = 32;
 const NO_IDS = new Uint8Array(0);
 const MIN_CAPACITY = 1024;
-/** Maximum number of ids: 2 GiB of them. More places would leave no bits for the hash in the entries of the table. */
+/** Maximum number of ids (2 GiB). A larger ring index would leave no bits for the hash in a table entry. */
 const MAX_CAPACITY = 2 ** 26;
 /** The ring shrinks to a quarter when less than this share of it is used. So growing and shrinking cannot alternate. */
 const SHRINK_THRESHOLD = 1 / 8;
@@ -59,16 +59,16 @@ export class DuplicateWindow {
   /** Sequence numbers of the oldest id in the window, and of the next id to come. */
   #firstSequence = 0;
   #next = 0;
-  /** Place of the oldest id in the ring. Newer ids follow it, and continue at the start of the ring. */
+  /** Ring index of the oldest id. Newer ids follow it and wrap around. */
   #firstRingIndex = 0;
 
   #ring = new Uint8Array(MIN_CAPACITY * ID_BYTES);
   /**
-   * The hash table. 0 is an empty slot. Otherwise the bits of `#mask` contain a place in the ring plus 1, and the bits
-   * above it come from the id's hash.
+   * The hash table. 0 is an empty slot. Otherwise the bits of `#mask` hold a ring index plus 1, and the higher bits
+   * come from the id's hash.
    */
   #slots = new Uint32Array(2 * MIN_CAPACITY);
-  /** Number of slots - 1, which is also the mask of the bits with a place. The ring has (mask + 1) / 2 places. */
+  /** Number of slots - 1, which also masks the ring index in an entry. The ring holds (mask + 1) / 2 ids. */
   #mask = 2 * MIN_CAPACITY - 1;
 
   /** @param seed a random safe integer that stays secret */
@@ -284,7 +284,7 @@ export class DuplicateWindow {
     return true;
   }
 
-  /** Adds the id at a place of the ring to the hash table. Returns false if an equal id is in the table. */
+  /** Adds the id at this ring index to the hash table. Returns false if an equal id is in the table. */
   #addToTable(place: number): boolean {
     const slots = this.#slots;
     const mask = this.#mask;
@@ -314,8 +314,7 @@ export class DuplicateWindow {
   }
 
   /**
-   * Removes the id at a place of the ring from the hash table. Later entries move up, so that no deletion marks are
-   * needed.
+   * Removes the id at this ring index from the hash table. Later entries shift back, so that no tombstones are needed.
    */
   #removeFromTable(place: number): void {
     const slots = this.#slots;
@@ -334,7 +333,7 @@ export class DuplicateWindow {
     slots[gap] = 0;
   }
 
-  /** Copies ids into the ring behind the newest one. The caller has reserved the room. */
+  /** Copies ids into the ring after the newest id. The caller has reserved the capacity. */
   #copyIn(ids: Uint8Array): void {
     const at = this.#toRingIndex(this.#next) * ID_BYTES;
     const untilWrap = Math.min(ids.length, this.#ring.length - at);

@@ -1,13 +1,13 @@
 /**
- * Migrates the state as soon as the last block of the old version is executed. All nodes thus work at the same time, whoever
- * leads, and the first block of the new version only repeats the writes (migrationCache.ts).
+ * Migrates the state as soon as the last block of the old version is executed. All nodes thus migrate at the same time,
+ * whichever is the leader, and the first block of the new version only replays the cached writes (migrationCache.ts).
  */
 import type { BlockNode } from "../forkDatabase.ts";
 import { getSetVersions } from "../producers/producerSets.ts";
 import type { Versions } from "../versions.ts";
 import { BlockExecution, type ExecutionEnvironment } from "./execution.ts";
 
-/** Whether the children of a block have another version of the application. @param first versions of the genesis */
+/** Whether the application version changes after this block. @param first versions of the genesis */
 export function endsVersion({ sets, setsAfter }: BlockNode, first: Versions): boolean {
   return sets !== setsAfter && getSetVersions(sets, first).application !== getSetVersions(setsAfter, first).application;
 }
@@ -16,7 +16,7 @@ export class EarlyMigration {
   readonly #setting: ExecutionEnvironment;
   /** A provisional block in which the migration runs. It is always aborted. */
   #execution: BlockExecution | undefined;
-  /** Id of the last block above which a migration was begun. */
+  /** Id of the last block on top of which a migration was started. */
   #parent: string | undefined;
 
   constructor(setting: ExecutionEnvironment) {
@@ -43,7 +43,7 @@ export class EarlyMigration {
     if (this.#execution.runMigrationBatch()) this.stop();
   }
 
-  /** Undoes the writes, and leaves the work to the next block with the same parent. */
+  /** Rolls back the migration's writes. The next block with the same parent resumes the cached work. */
   stop(): void {
     this.#execution?.abort();
     this.#execution = undefined;

@@ -1,12 +1,12 @@
 /**
- * The scheduled calls that have failed, from rules 7 on [Q8]. Each stays in the state until its key is retried, cancelled or
- * scheduled again, or until newer failures push it out. PLACE is the height and index of its transaction.
- *
- *     PREFIX f c PLACE          a failed call
- *     PREFIX f k KEY            the place of the one with this key
- *     PREFIX f o PLACE          one that other parties' failures can push out, which those of the chain itself are not
- *     PREFIX f p OWNER PLACE    one of this party, whose background calls count apart
- *     PREFIX f n [OWNER]        their number, and that of one owner
+ * Stores failed scheduled calls, from rules version 7 on [Q8]. Each stays in the state until its key is retried,
+ * cancelled or scheduled again, or until newer failures evict it. PLACE is the height and index of its transaction.
+ * State keys:
+ * - `PREFIX f c PLACE`: a failed call
+ * - `PREFIX f k KEY`: the PLACE of the failed call with this key
+ * - `PREFIX f o PLACE`: index of the calls that other parties' failures can evict, which excludes the chain's own
+ * - `PREFIX f p OWNER PLACE`: index by party; a party's background calls count as a separate owner
+ * - `PREFIX f n [OWNER]`: number of failed calls, in total or per owner
  */
 import type { StateAccess, StateView } from "./application.ts";
 import { SCHEDULE_LIMITS } from "./calls/limits.ts";

@@ -1,9 +1,9 @@
 /**
- * The work of an application before the first transaction of a block, such as the migration to a new version, in steps.
+ * Runs and caches the migration that precedes the first transaction of a block, in steps.
  *
- * It depends only on the parent and its state, and on the versions. So when the block is given up, the next one with the
- * same parent goes on where it stopped. Otherwise a migration that lasts longer than a view of BFT would never end: each
- * leader would begin it anew.
+ * A migration depends only on the parent block, its state and the versions. So when a block is abandoned, the next
+ * block with the same parent resumes the migration. Otherwise a migration that lasts longer than a BFT view would never
+ * finish, because each leader would restart it.
  */
 import type { Application, MigrationPlace } from "./application.ts";
 import { BudgetedState, BudgetExceeded } from "./executionBudget.ts";

@@ -1,9 +1,11 @@
 /**
- * Sizes a piece of background work. A call asks before each entry whether it may go on. No code can catch the end of a budget,
- * so a piece that fails is attempted again with fewer entries. It fails for good only by its first entry.
+ * Limits how many entries one background call processes. The call asks for admission before each entry. Code cannot
+ * catch an exhausted budget, so a failed call is retried with fewer entries, and fails permanently only if its first
+ * entry fails.
  *
- * The size goes by accesses to the state, because these are the same for trusted code, and for code that stands in for the
- * named code. Steps end only the pieces of heavy entries, and only at a power of two, so that a few more rarely matter.
+ * The limit counts state accesses, because these are the same for trusted and substitute code. The step limit affects
+ * only expensive entries, and is checked only when the entry count is a power of two, so that small differences in
+ * steps rarely matter.
  */
 import type { PieceControl } from "./application.ts";
 import { SCHEDULE_LIMITS } from "./calls/limits.ts";
@@ -38,8 +40,8 @@ export class PieceSize implements PieceControl {
   }
 
   /**
-   * Attempts the call at most three times: at full size, with about half the entries, and with one. In a migration, a single
-   * entry has the steps of a transaction, since a transaction has written it.
+   * Attempts the call at most three times: at full size, with about half the entries, and with one. In a migration, a
+   * single entry gets a whole transaction's step limit, since a transaction wrote the entry.
    * @param attempt executes the call, and undoes its changes if it fails
    * @returns the last receipt
    */

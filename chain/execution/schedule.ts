@@ -35,24 +35,26 @@ export interface WaitingCall {
   readonly key: string;
   /** JSON of an operation. */
   readonly payload: string;
-  /** A call of rules 6 has a credit in place of a kind, and has priority if that is above 0. */
+  /**
+   * The call's kind. Under rules version 6 a call has a `credit` instead, and has priority if the credit is above 0.
+   */
   readonly kind?: CallTerms["kind"];
   readonly credit?: number | undefined;
   readonly nonce: Uint8Array;
-  /** Most steps that the call may take. */
+  /** Step limit of the call. */
   readonly steps: number;
   /**
    * Steps that the call has reserved in its period: its limit, or more on a chain with small blocks. 0 means no
    * priority [Q5].
    */
   readonly booked: number;
-  /** The party whose share of the schedule the call uses [Q5]. */
+  /** The party whose quota of scheduling capacity the call uses [Q5]. */
   readonly party: string;
   /** Number of storage slots that the call uses, from rules 7 on [Q5]. */
   readonly places?: number | undefined;
-  /** Account of the cap to which the call is charged, if its first transaction had one [M3]. */
+  /** Cap account that pays for the call, inherited from the submitted transaction that it descends from [M3]. */
   readonly account?: number | undefined;
-  /** See {@link RunningCall}. The time is absent if the nonce has it. */
+  /** See {@link RunningCall}. `plannedAt` is absent if it equals the time in the nonce. */
   readonly plannedAt?: number | undefined;
   readonly hasRepeated?: boolean | undefined;
 }
@@ -92,7 +94,7 @@ export function countCalls(state: StateView): [number, number, number] {
   return Array.isArray(counts) ? [Number(counts[0]), Number(counts[1]), Number(counts[2] ?? 0)] : [0, 0, 0];
 }
 
-/** The first calls of each queue. A state without calls costs one read, and no range. */
+/** Lists the first calls of each queue. An empty schedule costs one state read and no range scan. */
 export function listFirstWaitingCalls(state: StateView, limit: number): WaitingCall[] {
   const counts = countCalls(state);
   return QUEUES.flatMap((queue) => (counts[queue] > 0 ? listQueue(state, queue, limit) : []));
@@ -108,12 +110,15 @@ export function findCallByKey(state: StateView, key: string): WaitingCall | unde
   return typeof place === "string" ? readCall(state, place) : undefined;
 }
 
-/** @param place queue and nonce */
+/** Reads a waiting call. @param place the queue's digit, followed by the call's nonce */
 export function readCall(state: StateView, place: string): WaitingCall | undefined {
   return parseQueueEntry(SCHEDULE_PREFIX + place, state.get(SCHEDULE_PREFIX + place));
 }
 
-/** Reads an entry of a queue. Under earlier rules, an application with its own keys could write anything there. */
+/**
+ * Parses and validates a queue entry, because under earlier rules an application with raw keys could write anything
+ * there.
+ */
 export function parseQueueEntry(place: string, value: Uint8Array | undefined): WaitingCall | undefined {
   const record = Object(parseRecord(value)) as Partial<WaitingCall>;
   const { key, payload, kind, credit, steps, booked, party, places, account, plannedAt, hasRepeated } = record;

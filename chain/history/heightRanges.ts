@@ -28,7 +28,7 @@ export interface RetainedBlocks {
   isBackfilling?(): boolean;
 }
 
-/** Finds the missing range around a height. Block 0 counts with block 1. */
+/** Finds the range of missing blocks that contains a height. Height 0 is treated as height 1. */
 export function findGap(kept: RetainedBlocks, height: number): HeightRange | undefined {
   return findRange(listGaps(kept.firstHeight(), kept.archived()), Math.max(1, height));
 }

@@ -1,6 +1,7 @@
 /**
  * History pages: consecutive irreversible blocks with their receipts, as peers send them and backups store them
- * (docs/design/protocol.md, section 8, "History"). The id of its last block proves a page without executing anything [T7].
+ * (docs/design/protocol.md, section 8, "History"). A page is verified by hashes against the id of its last block,
+ * without execution [T7].
  */
 import { concatBytes, toHex } from "../../base/bytes.ts";
 import { bytes, type Decoded, message, nested, optional, repeated } from "../../base/codec.ts";
@@ -28,7 +29,7 @@ const pageEntryMessage = message("PageEntry", {
   block: bytes(1, BLOCK_MAX_BYTES),
   /** The encoded list of the block's receipts; absent if the source has none. */
   receipts: optional(bytes(2, PAGE_MAX_BYTES)),
-  /** A certificate of exactly this block. Only backups have any, and the check of a page does not cover them. */
+  /** The quorum certificate of exactly this block. Present only in backups, and not checked when a page is verified. */
   certificate: optional(bytes(3, ATTACHMENTS_MAX_BYTES)),
 });
 export type PageEntry = Decoded<typeof pageEntryMessage>;
@@ -63,16 +64,16 @@ export function countEntryBytes({ block, receipts, certificate }: PageEntry): nu
 }
 
 /**
- * Decodes the blocks of a page, and checks that the id of each proves everything before it: the blocks, their receipts
- * and the frontier. The caller compares an id with one that it trusts, and checks the producers' signatures, which no id
- * covers. @returns the first fault, in words
+ * Decodes a page and checks that its hashes link the blocks, their receipts and the frontier. The caller must compare a
+ * block id with a trusted id, and verify the producers' signatures, which ids do not cover. @returns the page, or a
+ * description of the first error
  */
 export function verifyHistoryPage(page: HistoryPage): Result<VerifiedHistoryPage, string> {
   const steps = verifyHistoryPageInSteps(page);
   for (let step = steps.next(); ; step = steps.next()) if (step.done === true) return step.value;
 }
 
-/** Does what {@link verifyHistoryPage} does, and yields each block on the way. */
+/** Verifies a page like {@link verifyHistoryPage}, but yields after each block. */
 export function* verifyHistoryPageInSteps(
   page: HistoryPage,
 ): Generator<Block, Result<VerifiedHistoryPage, string>, undefined> {

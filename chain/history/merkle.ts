@@ -22,7 +22,7 @@ export const EMPTY_ROOT: Uint8Array = sha256(new Uint8Array(0));
 // Reused inputs of SHA-256, with the prefix as first byte. Their content is not needed between calls.
 const nodeInput = new Uint8Array(1 + PAIR_BYTES);
 nodeInput[0] = NODE_PREFIX;
-/** Longest leaf for which the reused buffer serves. By default no transaction is longer. */
+/** Maximum leaf size that fits the reused buffer. With default limits, every transaction fits. */
 const LEAF_INPUT_BYTES = 64 * 1024;
 const leafInput = new Uint8Array(1 + LEAF_INPUT_BYTES);
 leafInput[0] = LEAF_PREFIX;
@@ -358,7 +358,10 @@ function countOnes(value: number): number {
   return ones;
 }
 
-/** Takes the frontier of the leaves before a leaf from that leaf's inclusion proof, whose left siblings are its peaks. */
+/**
+ * Extracts the frontier of all leaves before `index` from that leaf's inclusion proof. The proof's left siblings are
+ * the peaks.
+ */
 export function extractFrontier(index: number, treeSize: number, proof: readonly Uint8Array[]): Frontier {
   const path = new ProofCursor(index, treeSize - 1);
   const peaks: Uint8Array[] = [];

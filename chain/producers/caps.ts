@@ -1,10 +1,10 @@
-/** Caps: the clauses that limit what a member may put into the chain (docs/design/protocol.md, section 4, "Caps"). */
+/** Caps: quotas of steps and bytes that limit what a member may submit (docs/design/protocol.md, section 4, "Caps"). */
 import { CLAUSE, parseClauses, listClausesByPrefix } from "./clauses.ts";
 import type { ProducerSets } from "./producerSets.ts";
 
 /** A member's cap. A null leaves that resource unlimited. */
 export interface Cap {
-  /** Id of the account in which blocks count the member's use. It survives changes of the member's key and cap. */
+  /** Id of the account that tracks the member's usage. It stays the same when the member's key or cap changes. */
   readonly account: number;
   readonly stepsPerSecond: number | null;
   readonly bytesPerDay: number | null;
@@ -13,7 +13,7 @@ export interface Cap {
 /** Caps by the keys of their producers. */
 export type Caps = ReadonlyMap<string, Cap>;
 
-/** Highest number in a cap. Sums of it stay safe integers. */
+/** Maximum value of a number in a cap, low enough that sums stay safe integers. */
 export const CAP_MAX = 10 ** 15;
 
 export function encodeCap({ account, stepsPerSecond, bytesPerDay }: Cap): string {
@@ -42,7 +42,9 @@ export function readCaps(clauses: string | undefined): Map<string, Cap> {
 
 const CAPS_CACHE = new WeakMap<ProducerSets, Caps>();
 
-/** The caps for the blocks that these sets commit. While a key is being replaced, both keys have its cap. */
+/**
+ * Returns the caps for blocks under these producer sets. During a key rotation, the old and the new key share one cap.
+ */
 export function findCaps(sets: ProducerSets): Caps {
   const known = CAPS_CACHE.get(sets);
   if (known !== undefined) return known;

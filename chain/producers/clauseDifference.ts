@@ -1,4 +1,4 @@
-/** The difference between two texts of clauses, as data. */
+/** Compares two versions of a chain's clauses (its governed settings), and returns the changes as structured data. */
 import { type Cap, encodeCap, readCaps } from "./caps.ts";
 import { CLAUSE, type Clauses, parseClauses, getGovernanceKey, listClausesByPrefix } from "./clauses.ts";
 import type { ProducerEntry } from "./producerChange.ts";
@@ -8,7 +8,7 @@ import type { Terms } from "./terms.ts";
 export interface ClauseDifference {
   /** Changed governance keys. Null means that the producer has none. */
   readonly governanceKeys?: readonly (ValueChange & { readonly producer: ProducerEntry })[];
-  /** Changed limits, spelled as in clauses. Null stands for the genesis value if that is unknown here. */
+  /** Changed limits, as clause text. Null stands for the genesis value if the caller did not supply the limits. */
   readonly limits?: readonly (ValueChange & { readonly name: string })[];
   /** Changed caps. Null means that the producer has none. */
   readonly caps?: readonly (ValueChange<Cap> & { readonly producer: ProducerEntry })[];
@@ -28,7 +28,10 @@ interface ComparedClauses {
   readonly limits?: object | undefined;
 }
 
-/** @param newKeys producers that get another node key, and are expected to keep their governance key and cap */
+/**
+ * Lists the changes between two sets of clauses.
+ * @param newKeys producers that rotate their node key, and are expected to retain their governance key and cap
+ */
 export function diffClauses(
   before: ComparedClauses,
   after: ComparedClauses,

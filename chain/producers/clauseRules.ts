@@ -16,11 +16,14 @@ import {
 import { CLAUSES_MAX_BYTES } from "./configuration.ts";
 import type { Terms } from "./terms.ts";
 
-/** Smallest values to which a proposal can lower a limit. Below them the proposal that undoes it might not get through. */
+/**
+ * Smallest values to which a proposal can lower a limit. Lower values could block the proposal that raises the limit
+ * again.
+ */
 const LIMIT_MINIMUMS: Readonly<Record<string, number>> = {
-  // Scheduled calls may take half of each block, and at least one place.
+  // At least 2, because scheduled calls may use half of each block, and at least one transaction.
   blockTransactions: 2,
-  // A full duplicate window blocks proposals, too.
+  // Must stay large, because a full duplicate window also blocks proposals.
   duplicateWindowCount: 100_000,
   // Clients and commands set an expiry of 30 s, and their clocks differ a little.
   expiryAheadMs: 40_000,
@@ -45,7 +48,7 @@ const CLAUSE_KINDS: Readonly<
   [CLAUSE.revision]: (_, value) => !isCount(value) && "must be a number",
 };
 
-/** Lowest and highest value that a proposal can give a limit, which has the value `first` in the genesis. */
+/** Returns the lowest and highest value that a proposal can set for a limit. `first` is the limit's genesis value. */
 export function getProposableRange(name: keyof typeof LIMIT_RANGES, first: number): [min: number, max: number] {
   const [lowest, max] = LIMIT_RANGES[name];
   return [Math.min(LIMIT_MINIMUMS[name] ?? lowest, first), max];
@@ -82,7 +85,8 @@ export function findClausesError(text: string, producers: readonly string[], fir
   const barred = producers.find((key) => clauses.has(CLAUSE.barred + key));
   if (barred !== undefined) return `the producer ${barred} would be barred`;
   const caps = readCaps(text);
-  // A proposal that replaces a capped key must say what becomes of the cap.
+  // Reject a cap for a non-producer, so that a proposal that replaces a capped key must move or remove the cap
+  // explicitly.
   const outsider = [...caps.keys()].find((key) => !producers.includes(key));
   if (outsider !== undefined) return `${outsider} would have a cap without being a producer`;
   if (new Set([...caps.values()].map(({ account }) => account)).size < caps.size) return "two caps have one account";
@@ -97,7 +101,10 @@ export function findClausesError(text: string, producers: readonly string[], fir
   return `a transaction of ${transactionBytes} bytes would not fit a block of ${blockBytes} bytes`;
 }
 
-/** Whether clauses name a governance key for a node outside the set. Approvers would not see it, and that node might join. */
+/**
+ * Whether the clauses set a governance key for a non-producer. Approvers would not see that key, and it would apply if
+ * the node joined.
+ */
 export function hasNonProducerGovernanceKey(text: string, producers: readonly string[]): boolean {
   return listClausesByPrefix(parseClauses(text), CLAUSE.governanceKey).some(([key]) => !producers.includes(key));
 }

@@ -1,6 +1,6 @@
 /**
- * Clauses: the terms of a chain that have no field of their own. They are one text, with a line `NAME=VALUE` for each
- * clause in the order of the names. Configurations, proposals and proofs carry that text without reading it, so a new kind
+ * Clauses: governed settings of a chain that have no field of their own. They are stored as one text, with a line
+ * `NAME=VALUE` per clause, sorted by name. Configurations, proposals and proofs treat the text as opaque, so a new kind
  * of clause needs only a row in `CLAUSE_KINDS` (`clauseRules.ts`) and a reader.
  */
 import type { ChainLimits } from "../genesis.ts";
@@ -8,9 +8,9 @@ import type { Terms } from "./terms.ts";
 
 export type Clauses = ReadonlyMap<string, string>;
 
-/** Names of clauses. One that ends with a slash is followed by its subject. */
+/** Names of clauses. A name that ends with a slash is a prefix, followed by a node key or the name of a limit. */
 export const CLAUSE = {
-  /** A node key that gets no links on a private chain. The value is empty. */
+  /** Bans a node key from connecting on a private chain. The value is empty. */
   barred: "barred/",
   /** The cap of the producer with this node key (`caps.ts`). */
   cap: "cap/",
@@ -20,11 +20,14 @@ export const CLAUSE = {
   keptLongerMs: "keptLongerMs",
   /** A limit that replaces the one of the genesis. */
   limit: "limit/",
-  /** Names and addresses are not part of a configuration. This number makes a new one when only they change. */
+  /**
+   * A counter that changes the configuration's hash when a proposal changes only names or addresses, which are not
+   * hashed.
+   */
   revision: "revision",
 } as const;
 
-/** Terms of the genesis, which hold until producers decide about others. */
+/** The terms in the genesis, which apply until the producers change them. */
 interface GenesisTerms {
   readonly terms?: Terms | undefined;
 }
@@ -85,8 +88,8 @@ export function limitsUnder(configuration: Terms, { limits: first }: { readonly 
 }
 
 /**
- * Time by which the blocks under a configuration stay in the duplicate window longer than the genesis says, ms. It grows with
- * `expiryAheadMs` and never falls, so blocks leave the window in their order, and no node needs a block that it has deleted.
+ * Returns how much longer than the genesis `expiryAheadMs` blocks stay in the duplicate window, ms. It grows with
+ * `expiryAheadMs` and never shrinks, so blocks leave the window in order, and no node needs a block that it has pruned.
  */
 export function getWindowExtensionMs({ clauses }: Terms): number {
   return clauses === undefined ? 0 : Number(parseClauses(clauses).get(CLAUSE.keptLongerMs) ?? 0);

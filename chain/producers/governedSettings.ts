@@ -52,7 +52,7 @@ interface AcceptedProducerChange extends ProducerChange {
   readonly nonce: Uint8Array;
 }
 
-/** Proposals that the transactions of a block have brought into the chain. */
+/** Lists the producer changes that a block's transactions proposed successfully. Confirmations are left out. */
 export function listAcceptedChanges(transactions: ByteList, receipts: readonly Uint8Array[]): AcceptedProducerChange[] {
   return receipts.flatMap((receipt, index) => {
     if (decodeChangeReceipt(receipt)?.ok !== true) return [];

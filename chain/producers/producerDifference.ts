@@ -1,6 +1,6 @@
 /**
- * The difference that a change of the producers makes, as data and in words. Commands, nodes and the page all show it from
- * here, for proposals and for the history of a chain.
+ * Computes what a producer change alters, as data and as text. The CLI, nodes and the web page all use it, for
+ * proposals and for a chain's history.
  */
 import type { ChainLimits } from "../genesis.ts";
 import { describeCap } from "./caps.ts";
@@ -16,14 +16,14 @@ export interface GovernedSettings {
   readonly engine: EngineName;
   readonly versions: Versions;
   readonly terms: Terms;
-  /** Absent if a node of an earlier release has told the rest. */
+  /** The limits in force; absent if the settings come from a node of an older release. */
   readonly limits?: ChainLimits | undefined;
 }
 
-/** How many producers may fail while the others go on committing. */
+/** Number of producers that may fail while the chain still commits blocks. */
 export interface FaultTolerance {
   readonly crashed: number;
-  /** Number of producers that may be Byzantine. They count as crashed ones, too. */
+  /** Number of producers that may be Byzantine. These are included in `crashed`. */
   readonly lying: number;
 }
 
@@ -42,7 +42,7 @@ export interface ProducerDifference extends ClauseDifference {
   readonly edited: readonly ValueChange<ProducerEntry>[];
   /** Names that several producers of the new set have. */
   readonly sharedNames: readonly string[];
-  /** True if producers that stay get another order, in which they lead. */
+  /** True if the remaining producers change their order, which determines the leader rotation. */
   readonly reordered?: boolean;
   readonly engine?: ValueChange<EngineName>;
   readonly rules?: ValueChange<number>;
@@ -52,7 +52,7 @@ export interface ProducerDifference extends ClauseDifference {
   readonly tolerates: ValueChange<FaultTolerance & { readonly producers: number }>;
   /** True if the change does not wait for all new producers. */
   readonly force?: boolean;
-  /** True if a change that waits for its new producers is given up. */
+  /** True if the proposal cancels a pending change whose new producers have not all confirmed it. */
   readonly cancelsWaiting?: boolean;
 }
 
@@ -102,9 +102,9 @@ export function diffGovernedSettings(before: GovernedSettings, after: GovernedSe
 }
 
 /**
- * The difference that a proposal makes.
- * @param before what the proposal replaces, from a source that the reader trusts
- * @param isWaiting whether an accepted change waits for its new producers
+ * Computes the changes that a proposal makes.
+ * @param before the current settings, from a trusted source
+ * @param isWaiting whether an accepted change is still waiting for its new producers to confirm
  */
 export function diffProposal(
   before: GovernedSettings,

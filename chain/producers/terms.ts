@@ -1,10 +1,9 @@
 /**
- * The terms of a chain: who may link with its nodes, which code they run, and its clauses. The genesis names the first terms,
- * and producers decide about later ones as they decide about producers. Messages, files and answers all use these field
- * names.
+ * The terms of a chain: which nodes may connect, which application code they run, and its clauses. The genesis sets the
+ * initial terms, and producers change them by proposals. Messages, files and API responses all use these field names.
  */
 export interface Terms {
-  /** True if only admitted nodes get links. */
+  /** True if only admitted nodes may connect. */
   readonly private?: boolean | undefined;
   /** SHA-256 of the packed application, hex. */
   readonly code?: string | undefined;
@@ -37,7 +36,10 @@ export function getTermsInForce(configuration: Terms, first: Terms = {}): Presen
   return { ...terms, private: terms.private === true };
 }
 
-/** Terms that the next configuration names. It leaves out a term that has never changed, so that one set has one hash. */
+/**
+ * Returns the terms to store in the next configuration. Omits terms that have never changed, so that equal
+ * configurations have equal hashes.
+ */
 export function computeNextTerms(configuration: Terms, first: Terms | undefined, wanted: Terms): Terms {
   const now = getTermsInForce(configuration, first);
   const { private: isPrivate = now.private, code = now.code, clauses = now.clauses ?? "" } = wanted;

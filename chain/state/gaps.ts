@@ -1,7 +1,7 @@
 /**
- * Stretches of keys without an entry that are expensive to cross, because deleted entries are still in the database or the
- * overlay. Crossing them takes no steps, so without gaps an application that reads past the same deleted entries again and again
- * could hold a node for minutes.
+ * Remembers empty key ranges that are slow to scan, because the database or the overlay still holds their deleted
+ * entries. Skipping deleted entries is not metered, so an application that scans them repeatedly could otherwise stall
+ * a node for minutes.
  */
 import { OrderedMap } from "./orderedMap.ts";
 

@@ -4,8 +4,8 @@
  */
 
 /**
- * Maximum length of a sorted array. Longer arrays cost more to change, and shorter arrays are more numerous. From 128 to 1,024
- * it makes no difference.
+ * Maximum length of a sorted array: a trade-off between the cost of an update and the number of arrays. Values from 128
+ * to 1,024 perform alike.
  */
 const RUN_KEYS_MAX = 512;
 /**
@@ -70,7 +70,10 @@ export class OrderedMap<V> {
   }
 }
 
-/** Counts a change of a group. @returns its sorted keys, if they are still worth keeping */
+/**
+ * Counts a change to a group, and drops its sorted index after too many changes without a range read. @returns the
+ * index, if any
+ */
 function getIndexForUpdate(group: Group<unknown>): SortedKeys | undefined {
   if (group.sorted !== undefined && ++group.unread > CHANGES_BEFORE_INDEX_DROP * group.values.size)
     group.sorted = undefined;
@@ -123,7 +126,7 @@ class SortedKeys {
     const at = findLowerBound(run, key);
     run.splice(at, 0, key);
     if (run.length <= RUN_KEYS_MAX) return;
-    // If keys are added in ascending order, this leaves full arrays behind.
+    // Split at the end for an appended key, so that inserts in ascending order leave full arrays.
     const half = at === RUN_KEYS_MAX ? RUN_KEYS_MAX : RUN_KEYS_MAX / 2;
     this.#runs.splice(index + 1, 0, run.splice(half));
   }

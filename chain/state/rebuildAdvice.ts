@@ -1,4 +1,6 @@
-/** Advice for a damaged state.db. Deleting the file is the cure, unless the chain cannot be replayed. */
+/**
+ * Builds the operator's advice for a damaged state.db. Deleting the file fixes it, unless the chain cannot be replayed.
+ */
 
 /** Newest rules under which release 0.2.0 could commit a wrong state hash. No release can replay a chain past such a block. */
 const WRONG_HASH_RULES = 4;

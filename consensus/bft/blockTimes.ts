@@ -1,7 +1,7 @@
 /**
- * Which times a BFT producer accepts in the blocks that it prepares (docs/design/protocol.md, section 4, "Time"). A block that
- * is dated ahead would make all new transactions count as expired, and one that is dated back would revive expired ones
- * [B13].
+ * Validates the timestamps of blocks that a BFT producer prepares (docs/design/protocol.md, section 4, "Time"). A block
+ * dated in the future would make all new transactions count as expired, and a backdated one would revive expired
+ * transactions [B13].
  */
 import type { BlockNode } from "../../chain/forkDatabase.ts";
 import { AHEAD_TIME_STEP_MAX_MS } from "../constants.ts";
@@ -42,8 +42,8 @@ export class BlockTimes {
   }
 
   /**
-   * Whether a block opens its view above blocks that nobody has voted for. They would commit with it, whatever their times.
-   * An honest leader builds on a certified block.
+   * Whether a block opens its view on a parent that is neither certified nor prepared by this producer. That parent
+   * would commit with an unchecked timestamp. An honest leader builds on a certified block.
    */
   #hasUnvotedParent(node: BlockNode): boolean {
     return node.parent !== undefined && opensAboveReports(node) && !this.#isJudged(node.parent);
@@ -60,9 +60,9 @@ export class BlockTimes {
   }
 
   /**
-   * Time that must pass before a block that is ahead of the clocks may be prepared, ms; Infinity if only the clocks can
-   * make it right. It is the step from the newest ancestor whose time was judged: by a quorum, by this producer, or by
-   * the clocks. If no block is ahead yet, only steps of one millisecond a block lead there.
+   * Returns the delay before a block dated in the future may be prepared, ms; Infinity if it must wait for the clocks.
+   * The delay is the block's time minus that of the newest ancestor with an accepted time. If that ancestor is not in
+   * the future, the time may grow by only one millisecond per block.
    */
   #computeAheadDelayMs(node: BlockNode): number {
     let base = node.parent;
@@ -74,7 +74,7 @@ export class BlockTimes {
   }
 }
 
-/** Whether a block opens its view, and its parent is higher than the greatest block that its entry reports. */
+/** Whether a block opens its view on a parent above the highest block reported in its timeout certificate. */
 export function opensAboveReports({ block: { entry }, height }: BlockNode): boolean {
   const reported = entry && findReportedBlock(entry);
   return reported !== undefined && height - 1 > reported.height;

@@ -34,13 +34,16 @@ export class BftLeadership implements EngineLeadership {
     return this.#voting.earlyVotes;
   }
 
-  /** Refuses a read index. Only a node that has missed the change to BFT asks one producer alone. */
+  /**
+   * Refuses a read index, because BFT trusts no single producer's answer. Only a node that has missed the switch to BFT
+   * asks.
+   */
   requestReadIndex(read: number): void {
     this.#host.onReadIndex([read], undefined);
   }
 
   transferLeadership(): void {
-    // A single producer would transfer the leadership to itself in every view.
+    // Skip the transfer if this node is the only producer: it would hand the leadership to itself in every view.
     if (listBlockAndChildVoters(this.#host.ledger.head).every((key) => key === this.#host.self)) return;
     this.#isLeaving = true;
     if (this.#views.isLeading) this.#viewTransferred = this.#views.view;
@@ -58,9 +61,10 @@ export class BftLeadership implements EngineLeadership {
     const { head } = ledger;
     const parent = this.#chooseParent(head);
     const irreversible = this.#findIrreversibleProof(parent);
-    // The first block of this engine needs the certificate of its parent [E2]. A node that has fetched ranges may lack it.
+    // Produce nothing without the parent's commit certificate, which an engine's first block needs [E2]. A node that
+    // synced by ranges may lack it.
     if (startsEngine(head) && irreversible.height < head.height) return undefined;
-    // The block that ends a change of the producers is made as soon as possible.
+    // Close the view at once if this block can complete a producer change.
     const ends = endsChange(head.setsAfter, irreversible.height);
     const isFull = this.#views.isOutOfTime();
     const mustClose = this.#isLeaving || ends || isFull;
@@ -69,13 +73,13 @@ export class BftLeadership implements EngineLeadership {
       return entry && { view, opening: true, closing: mustClose, isFull, entry, parent, irreversible };
     }
     if (head.view !== view || head.block.header.closing) return undefined;
-    // While the producers change, a view can have two leaders on two branches. Neither continues the other's branch.
+    // Extend only this node's own blocks: during a producer change, a view can have two leaders on two branches.
     if (head.block.header.producer !== self) return undefined;
     if (this.#isWindowFull) return undefined;
     const closesNow = mustClose || this.#views.isInTheWay;
     const closing = closesNow || this.#views.isTurnOver();
-    // Transactions in flight use up the turn, so the closing block is made at once. An idle leader closes its view with
-    // the next transaction.
+    // With uncommitted transactions, produce the closing block at once, as they use up the turn. An idle leader closes
+    // with its next transaction.
     const isInFlight = head.height > ledger.committed.height && head.block.transactions.count > 0;
     return { view, opening: closesNow || (closing && isInFlight), closing, isFull, irreversible };
   }
@@ -97,9 +101,9 @@ export class BftLeadership implements EngineLeadership {
   }
 
   /**
-   * Chooses the next block's parent: the head, or the last block of the engine if the next carrier replaces those above
-   * it [E1]. Releases with earlier rules refuse such a carrier, so with them carriers are stacked as long as a
-   * certificate has room for them.
+   * Chooses the next block's parent. Normally the head; during an engine switch the old engine's last block, so that a
+   * new empty carrier block replaces earlier ones [E1]. Earlier rules forbid that, so carriers are stacked until they
+   * fill a certificate.
    */
   #chooseParent(head: BlockNode): BlockNode {
     const last = findCommitTarget(head);

@@ -1,6 +1,6 @@
 /**
- * The view timeout that the network needs, learned from how long blocks take from their arrival to their commit. A leader can
- * delay that at will. So a slow commit counts only as far as more than f leaders were that slow in their last turn.
+ * Adapts the view timeout to the measured time from a block's arrival to its commit. A Byzantine leader can inflate
+ * that time, so each sample is capped at the latency that more than f leaders had in their last turn.
  */
 import type { BlockRef } from "../../chain/block/header.ts";
 import type { Configuration } from "../../chain/producers/configuration.ts";
@@ -49,7 +49,7 @@ export class LearnedTimeout {
     const timed = this.#measuredBlock;
     if (timed === undefined || view < timed.view || (view === timed.view && height < timed.height)) return;
     this.#measuredBlock = undefined;
-    // A block that a later view has committed or given up has waited for a view change, not for the network.
+    // Discard the sample if the commit came in a later view: it measures a view change, not the network.
     if (view > timed.view) return;
     const tookMs = now - timed.at;
     this.#commitLatencyMs.set(leader, tookMs);

@@ -1,6 +1,7 @@
 /**
- * How long one transaction can keep an honest leader silent, judged by the slow steps of this node (docs/design/protocol.md,
- * section 7, "Slow blocks"). A leader chooses its blocks, so they earn time only for the other leaders [B15].
+ * Estimates how long one slow transaction can keep an honest leader silent, from this node's own slow processing steps
+ * (docs/design/protocol.md, section 7, "Slow blocks"). A leader chooses its blocks, so they extend only the other
+ * leaders' time [B15].
  */
 import type { Header } from "../../chain/block/header.ts";
 import type { Configuration } from "../../chain/producers/configuration.ts";
@@ -8,7 +9,10 @@ import { getMaxFaults } from "./rules.ts";
 
 /** Number of views for which a slow step is remembered. */
 const RETAINED_VIEWS = 64;
-/** Upper bound for a recorded slow step, ms. Isolated code reaches its limit in this time on a twelfth of a core. */
+/**
+ * Upper bound for a recorded slow step, ms. Even on a twelfth of a CPU core, isolated code reaches its step limit in
+ * this time.
+ */
 const STEP_MAX_MS = 15_000;
 
 export class SlowSteps {
@@ -38,9 +42,9 @@ export class SlowSteps {
   }
 
   /**
-   * Estimates the longest silence in a view, ms. If more than f leaders of the last round were slow, such transactions are the
-   * chain's usual work, and a check and an execution may come in a row.
-   * @param judged the leader whose own blocks do not count
+   * Estimates how long an honest leader may be silent, ms. If more than f leaders of the last round were slow, slow
+   * transactions are normal, and their time is doubled for a check followed by an execution.
+   * @param judged the current leader, whose own blocks are ignored
    */
   estimateSilenceMs(current: number, judged: string, set: Configuration): number {
     const steps = [...this.#byView].filter(([, { leader }]) => leader !== judged).sort(([, a], [, b]) => b.ms - a.ms);

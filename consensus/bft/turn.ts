@@ -1,37 +1,38 @@
 /**
- * The turn of a BFT leader (docs/design/protocol.md, section 7, "Turns"). The leader closes its view after a view timeout of
- * work, whatever it has done in that time. The others measure the turn too, by their own clocks, and no block extends it [B12].
+ * Tracks a BFT leader's turn (docs/design/protocol.md, section 7, "Turns"). The leader closes its view after working
+ * for one view timeout, however many blocks it made. Voters measure the turn by their own clocks, and no block extends
+ * it [B12].
  */
 import type { Block } from "../../chain/block/block.ts";
 import type { ConsensusSettings } from "../constants.ts";
 import { EMPTY_BLOCKS_MAX } from "./guarantees.ts";
 
 /**
- * Part of each idle period that counts towards a turn, as a share of the view timeout. A leader thus gains nothing by
- * withholding a transaction, of which voters learn within {@link REBROADCAST_DELAY_SHARE}. The leader counts both times, so it
- * never measures a shorter turn than the voters.
+ * Part of each idle period that counts towards a turn, as a fraction of the view timeout. A leader thus gains nothing
+ * by withholding a transaction, which voters receive within {@link REBROADCAST_DELAY_SHARE}. The leader counts the sum
+ * of both, so it never measures a shorter turn than the voters.
  */
 const VOTER_PAUSE_SHARE = 0.15;
 export const REBROADCAST_DELAY_SHARE = 0.1;
 const LEADER_PAUSE_SHARE = VOTER_PAUSE_SHARE + REBROADCAST_DELAY_SHARE;
 /**
- * Length from which a pause proves that no transaction was pending, as a share of the view timeout. The leader's
- * threshold is higher, because it may learn of a transaction only from a reminder.
+ * Length from which a pause shows that no transaction was pending, as a fraction of the view timeout. The leader's
+ * threshold is higher, because it may receive a transaction only when it is resent.
  */
 const VOTER_IDLE_SHARE = 0.17;
 const LEADER_IDLE_SHARE = 0.29;
 /**
- * Time that a long pause adds to a turn, as a share of the view timeout. A leader can delay each write by two reminders
- * at this cost, so a lower value would let it take over half of a client's rate.
+ * Time that a long pause adds to a turn, as a fraction of the view timeout. At this cost a Byzantine leader can delay
+ * each write by two resends, so a lower value would let it cut a client's throughput by more than half.
  */
 const IDLE_CHARGE_SHARE = 0.075;
 
 /** Factor by which a turn may be longer for the voters. The closing block needs time to reach them. */
 export const VOTER_GRACE_FACTOR = 1.5;
 /**
- * Factor by which voters extend a turn once the closing block is certified, which adds the third of a timeout that a
- * commit may take. An honest successor opens its view by that certificate, so a Byzantine leader gains this time only
- * if its successor fails, too.
+ * Factor by which voters extend a turn once the closing block is certified, to give that block time to commit. An
+ * honest successor opens its view with that certificate, so a Byzantine leader gains this time only if its successor
+ * fails, too.
  */
 export const CLOSING_GRACE_FACTOR = 1.25;
 
@@ -53,7 +54,7 @@ export class Turn {
   /** A voter's counters from before the current work began. They are restored if the work ends without a block. */
   #savedCounters: { readonly usedMs: number; readonly pausedMs: number } | undefined;
 
-  /** @param isIdleFree whether long pauses hardly count */
+  /** @param isIdleFree whether a long pause adds only `IDLE_CHARGE_SHARE` of the view timeout to the turn */
   constructor(settings: TurnSettings, isIdleFree = (): boolean => false) {
     this.#isIdleFree = isIdleFree;
     this.#settings = settings;
@@ -102,7 +103,8 @@ export class Turn {
       this.#pausedMs = undefined;
     } else if (before === undefined) this.#pausedMs ??= 0;
     else {
-      // The work has vanished without a block, so the leader may never have heard of it.
+      // The pending work disappeared without a block. Restore the counters, because the leader may never have received
+      // that work.
       [this.#usedMs, this.#pausedMs, this.#savedCounters] = [before.usedMs, before.pausedMs, undefined];
     }
   }
@@ -125,7 +127,7 @@ export class Turn {
   }
 
   /**
-   * Whether the turn is over: for its leader, who then closes the view, or for a voter, who then wants another leader.
+   * Whether the turn is over. The leader then closes its view, and a voter wants a view change.
    * @param turnMs length of a turn on this network
    */
   isOver(turnMs: number): boolean {

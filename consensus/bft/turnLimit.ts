@@ -1,6 +1,7 @@
 /**
- * How long a BFT leader may take, whatever its blocks cost (docs/design/protocol.md, section 7, "Slow blocks"). An honest leader
- * has time for one slow transaction in a turn, and a faulty one gains nothing by more [B15].
+ * Limits the duration of a BFT leader's turn, however slow its blocks are to execute (docs/design/protocol.md, section
+ * 7, "Slow blocks"). An honest leader has time for one slow transaction per turn, and a Byzantine leader gains no time
+ * by including more [B15].
  */
 import type { Header } from "../../chain/block/header.ts";
 import { CALL_STEPS_MAX, STEPS_PER_MS } from "../../chain/execution/isolation.ts";
@@ -35,7 +36,7 @@ export class TurnLimit {
   #isEndedEarly = false;
   /** Expected longest silence of the leader, estimated from the slow blocks of other leaders, ms. */
   #expectedSilenceMs = 0;
-  /** Time until which a slow closing block may commit although the turn is spent, ms. */
+  /** Time until which a slow closing block may still commit after the turn has expired, ms. */
   #graceUntil = 0;
 
   /** @param certified returns the highest certified block */
@@ -48,7 +49,8 @@ export class TurnLimit {
   }
 
   /**
-   * Adds the time since the last call to the turn. A new view starts a new turn, and settles its leader's overdraft.
+   * Adds the time since the last call to the turn. A new view starts a new turn, and charges its leader for an earlier
+   * overrun.
    */
   addElapsed(view: number, leader: string): void {
     const { self } = this.#host;
@@ -81,8 +83,8 @@ export class TurnLimit {
     if (isHead && executed.closing && !this.#isSpent) this.#graceUntil = endedAt + this.#scale * COMMIT_ALLOWANCE_MS;
     if (this.isSlow) this.#turn.setHasWork(true);
     this.#turn.addElapsed(this.#view, this.#isOwn, endedAt);
-    // Nodes relay only executed blocks, so a producer from which the leader hides a block needs its execution time
-    // again.
+    // End the turn early for an executed block that is not the head. Nodes relay only executed blocks, so a producer
+    // that the leader skipped needs the execution time again.
     if (executed?.view === this.#view && !isHead)
       this.#isEndedEarly ||= this.#turn.isOver(this.#turnMs - ms / VOTER_GRACE_FACTOR);
   }
@@ -93,7 +95,7 @@ export class TurnLimit {
     return Math.min(this.#turn.computeEndTime(this.#turnMs), graceAt);
   }
 
-  /** Time that a block may need until it arrives, ms. */
+  /** Time allowed for a block to arrive, without backoff, ms. */
   get usualTimeoutMs(): number {
     return Math.max(this.#pacemaker.usualMs, this.#expectedSilenceMs);
   }
@@ -106,14 +108,17 @@ export class TurnLimit {
     return Math.max(this.#slowMs, this.#isOwn ? this.#slowSteps.longestMs : 0) + this.#scale * COMMIT_ALLOWANCE_MS;
   }
 
-  /** Whether this turn has had a slow step. Then the others may be in its view, and too busy to say so. */
+  /**
+   * Whether this turn has had a slow step. If so, the other producers may be in this view but too busy to send
+   * messages.
+   */
   get isSlow(): boolean {
     return this.#slowSteps.findLongestMs(this.#view) > 0;
   }
 
   /**
-   * Whether another producer's turn is over. A closing block ends the turn only when it commits: with one voter gone ahead,
-   * the leader decides when each certified block does [B12].
+   * Whether another producer's turn is over. A closing block stops the turn's clock only when it commits, because a
+   * Byzantine leader can delay that commit once one voter has left the view [B12].
    */
   isTurnExpired(view: number): boolean {
     return view === this.#view && this.#isSpent && this.#host.now() >= this.#graceUntil;
@@ -133,7 +138,8 @@ export class TurnLimit {
   }
 
   /**
-   * Whether the leader is skipped to repay its overdrawn turns. After 2f views without a commit, no leader is skipped.
+   * Whether the leader is skipped as a penalty for overrunning earlier turns. After 2f views without a commit, no
+   * leader is skipped.
    */
   get isOwed(): boolean {
     const { view, setsAfter } = this.#host.ledger.committed;
@@ -148,7 +154,7 @@ export class TurnLimit {
     );
   }
 
-  /** Whether this leader has done slow work, and more of it would end after the voters have given up its turn. */
+  /** Whether this leader has had a slow step, and another one would end after the voters consider its turn expired. */
   get isOutOfTime(): boolean {
     if (this.#slowSteps.findLongestMs(this.#view) < PROPAGATION_ALLOWANCE_MS) return false;
     const limitMs = Math.max(this.#slowMs + this.#scale * START_ALLOWANCE_MS, this.#pacemaker.usualTurnMs);

@@ -1,28 +1,32 @@
 /**
- * The time by which each leader has overdrawn its turns (docs/design/protocol.md, section 7, "Slow blocks"). Nobody can
- * interrupt a transaction, so a turn can last several times its length. Its leader repays that by missing turns [B15].
+ * Tracks the time by which each leader has overrun its turns (docs/design/protocol.md, section 7, "Slow blocks"). A
+ * transaction cannot be interrupted, so a turn can last several times its nominal length. The leader is then skipped in
+ * later turns [B15].
  */
 import type { Configuration } from "../../chain/producers/configuration.ts";
 import { getMaxFaults } from "./rules.ts";
 
-/** A turn is overdrawn only beyond these multiples of its nominal length and of the other leaders' turns. */
+/** A turn counts as overrun only beyond these multiples of its nominal length and of the other leaders' turns. */
 const OVERRUN_TOLERANCE = { ofLength: 1.25, ofOthers: 1.1 };
 /**
- * Penalty factor for the time by which a turn is overdrawn. A missed turn costs the others a view change, and is repaid
- * only later.
+ * Penalty factor for overrun time. Above 1, because skipping a leader happens only later and costs the others a view
+ * change.
  */
 const PENALTY_FACTOR = 2;
-/** Most turns that a leader can owe. A stall of the network is charged to whoever leads. */
+/**
+ * Maximum number of turns that a leader can be skipped for. Bounded because a network stall is also charged to the
+ * current leader.
+ */
 const OWED_TURNS_MAX = 4;
 
 export class TurnOverruns {
-  /** Length of each leader's last turn, and its overdraft before that turn. */
+  /** Length of each leader's last turn, and its accumulated penalty time before that turn. */
   readonly #accounts = new Map<string, { readonly lastMs: number; readonly owedMs: number }>();
 
   /**
-   * Settles a leader's last turn when its next one begins, by comparing it with the turns in between. On slow machines all of
-   * them are long, and so nobody owes anything.
-   * @returns whether the leader owes a whole turn
+   * Updates a leader's penalty when its next turn begins, by comparing its last turn with those of the other leaders.
+   * On slow machines all turns are long, so nobody is penalized.
+   * @returns whether the penalty amounts to a whole turn
    */
   settleLastTurn(leader: string, turnMs: number, set: Configuration): boolean {
     const accounts = this.#accounts;

@@ -1,14 +1,14 @@
 /**
- * Requests of producers that may vote only in a later view, as after a lost record [B11]. The others move on to that view, even
- * if they have nothing to commit. A Byzantine producer can ask, too. So a request covers few views, and each producer
- * has to wait twice as long for its next request as for the one before.
+ * Handles requests from producers that may vote only in a later view, as after a lost vote record [B11]. The other
+ * producers then advance to that view, even with nothing to commit. Against Byzantine abuse, a request may skip only a
+ * few views, and each producer's waiting time doubles with every request.
  */
 import { PRODUCERS_MAX } from "../../chain/constants.ts";
 
 /** Request id 0 marks a summary as a request to enter its view. Earlier releases answer it like a recovery request. */
 export const VIEW_REQUEST_ID = 0;
 
-/** Time after a producer's first request until its second one counts, ms. */
+/** Minimum time between a producer's first granted request and its second, ms. */
 const INITIAL_BACKOFF_MS = 10_000;
 
 export class ViewRequests {
@@ -22,8 +22,8 @@ export class ViewRequests {
   }
 
   /**
-   * Grants a view request, unless it is stale, too far ahead or too frequent. An honest producer asks for at most f + 2
-   * views above a view that is at most f + 2 too high [S13].
+   * Grants a view request, unless it is stale, too frequent, or more than 2(f + 2) views ahead, which no honest
+   * producer needs [S13].
    * @param view the view of this producer
    * @returns whether the request was granted
    */

@@ -1,6 +1,6 @@
 /**
- * Election timeout: the time after which a producer that hears no leader starts an election. It is random, longer after
- * failed attempts, and shorter after the link to the leader broke.
+ * Election timeout: how long a producer waits without a leader's message before it starts an election. It is random,
+ * longer after failed attempts, and shorter after the link to the leader broke.
  */
 import { IDLE_EXPECTED_AFTER_MS, computeIdleExtensionMs, TIMEOUT_GROWTH, TIMEOUT_GROWTH_MAX } from "../constants.ts";
 import type { EngineHost } from "../engine.ts";
@@ -38,14 +38,16 @@ export class ElectionTimer {
   /** Extra silence that is tolerated from an idle leader, ms. */
   #idleMs = 0;
   /**
-   * True from the moment when the link to the leader broke until a leader is heard. Meanwhile attempts follow each
-   * other faster.
+   * True from the loss of the link to the leader until a leader's next message. Meanwhile election attempts are retried
+   * faster.
    */
   #isLeaderLost = false;
   /** True if the next attempt is the first one after the link to the leader broke. */
   #isFirstAttempt = false;
 
-  /** @param timeouts minimum silence of the leader, in election timeouts; more if replacing it costs more */
+  /**
+   * @param timeouts minimum tolerated silence of the leader, in election timeouts; higher if a leader change costs more
+   */
   constructor(host: ElectionTimerHost, timeouts = 1) {
     this.#host = host;
     const { electionTimeoutMs } = host.settings;
@@ -56,8 +58,8 @@ export class ElectionTimer {
   }
 
   /**
-   * Time of the next attempt, ms. If an attempt was made before, its result needs two disk writes: the candidate's and
-   * then those of the voters. Only the speed of this disk is known, but in most networks all are similar.
+   * Time of the next election attempt, ms. Allows for the two disk writes of a previous attempt: the candidate's, then
+   * the voters'. The local disk's latency stands in for theirs.
    */
   get at(): number {
     return this.#isFirstAttempt ? this.#at : this.#at + ELECTION_DISK_WRITES * this.#host.getDiskMs();
@@ -73,7 +75,10 @@ export class ElectionTimer {
     this.#patience.onBusy(ms);
   }
 
-  /** @param isAttempt whether this producer tries to be elected, and does not wait for a busy leader */
+  /**
+   * @param isAttempt true if the timeout is for this producer's election attempt, not for waiting on a possibly busy
+   * leader
+   */
   reset(isAttempt = false): void {
     const { electionTimeoutMs, electionSpread, brokenLinkJitterMs } = this.#host.settings;
     const grown = this.#isLeaderLost
@@ -88,7 +93,7 @@ export class ElectionTimer {
     this.#growth = Math.min(TIMEOUT_GROWTH_MAX, this.#growth * TIMEOUT_GROWTH);
   }
 
-  /** Returns to the normal timeout, because a leader was just heard. */
+  /** Resets the backoff after a message from the leader, and adapts the timeout to the gap since the last one. */
   onLeaderContact(): void {
     const now = this.#host.now();
     if (this.#lastHeartbeatAt !== undefined)
@@ -106,7 +111,7 @@ export class ElectionTimer {
     this.#lastActivityAt = now;
     if (this.#idleMs === 0) return;
     this.#idleMs = 0;
-    // The pause that ends with the next heartbeat began while the leader was idle.
+    // Do not measure the gap to the next heartbeat, because it began while the leader was idle.
     this.#lastHeartbeatAt = undefined;
     this.#at = Math.min(
       this.#at,

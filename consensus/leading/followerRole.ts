@@ -51,18 +51,16 @@ export class FollowerRole<R extends BaseVoteRecord> {
     this.#lastHeartbeat = { view, round };
     this.sendHeartbeatReply(leader, round);
     sendRefusal(this.#host, this.#record, leader);
-    // The ack may have been lost with a link, or not given before a restart. So it is repeated until the block is
-    // committed.
+    // Repeat the ack until the block is committed: it may have been lost with a link, or not sent before a restart.
     const { head } = this.#host.ledger;
     if (head.height > committedHeight) this.acknowledge(head);
     return true;
   }
 
   /**
-   * Tells a leader this producer's view, with the round of the heartbeat; 0 if that was of an earlier view. A producer
-   * that has lost its record does not answer, because it cannot say which view it is in. So no leader relies on it, and
-   * none steps down because of a wrong view. The answer is not a promise and does not wait for the disk. Linearizable
-   * reads rely on votes, which do [R2].
+   * Sends the leader this producer's view and the heartbeat's round (0 for a heartbeat of an earlier view). Sends
+   * nothing after a loss of the vote record, because the view is then unknown and could mislead the leader. The reply
+   * does not wait for the disk: linearizable reads rely only on votes being durable [R2].
    */
   sendHeartbeatReply(leader: string, round: number): void {
     const { isKnown, awaited, view } = this.#record;

@@ -1,25 +1,27 @@
 /**
- * How a leader divides its time among the members (docs/design/protocol.md, section 4, "Shares"). Each has an account, and the
- * one with the least debt goes next. That alone would hand a flood every moment in which the others' transactions are in flight.
- * So while others are active, a member that is ahead of them all waits, even if the leader is idle.
+ * Divides a leader's execution time among the members (docs/design/protocol.md, section 4, "Shares"). The member with
+ * the least debt (time used) goes next. While others are active, a member that has used more than all of them waits
+ * even if the leader is idle. Otherwise a flood would take every gap between the others' transactions.
  *
- * Times count only while this node leads, because it cannot know whom other leaders have served.
+ * Time is counted only while this node leads, because it cannot know which members other leaders have served.
  */
 import { MemberQueue, QUANTUM_MS, type QueueEntry } from "./memberQueue.ts";
 
-/** The payer for followers that nobody has admitted, and for relayed messages whose source is only claimed. */
+/** The payer for unadmitted followers, and for relayed messages whose source is not authenticated. */
 export const ANONYMOUS_PAYER = "unproven";
 
-/** Number of steps from which a check or an execution counts as slow. */
+/** Number of execution steps from which a check or an execution counts as slow. */
 export const SLOW_STEPS = 10_000_000;
 
 /** Number of steps from which a check or an execution counts as long, and can hold up a BFT turn. */
 export const LONG_STEPS = 3 * SLOW_STEPS;
 
-/** Time for which a leader tries no slow work of a member after it had to stop long work, ms. */
+/**
+ * Time for which a leader treats a member's slow work as long, after it had to interrupt long work of that member, ms.
+ */
 const LONG_PAUSE_MS = 5_000;
 
-/** Work by which a member may be ahead of the others, ms. */
+/** Execution time by which a member may exceed the other members' use, ms. */
 export const BURST_MS = 200;
 
 /** Time for which a member stays active after its last block is irreversible, so that its client can send again, ms. */
@@ -42,11 +44,12 @@ export interface TransactionWork {
   /** Factor by which the work is charged to the payer; default 1. */
   readonly weight?: number;
   /**
-   * - `quick`: it took less than {@link SLOW_STEPS}, or its steps are unknown.
-   * - `stopped`: it was ended at that limit, and waits.
-   * - `slowCheck`: a slow check has admitted it, and it waits.
-   * - `slow`: it took more.
-   * - `tooLong`: it was ended at {@link LONG_STEPS}, and waits.
+   * Outcome of the work:
+   * - `quick`: took less than {@link SLOW_STEPS}, or its steps are unknown.
+   * - `stopped`: was interrupted at that limit; the transaction stays queued.
+   * - `slowCheck`: a slow check admitted the transaction, which stays queued.
+   * - `slow`: took more than that limit.
+   * - `tooLong`: was interrupted at {@link LONG_STEPS}; the transaction stays queued.
    */
   readonly kind: "quick" | "stopped" | "slowCheck" | "slow" | "tooLong";
 }
@@ -63,7 +66,10 @@ interface Account<T extends Payable> {
   readonly payer: string;
   readonly queue: MemberQueue<T>;
   debtMs: number;
-  /** Debt for slow transactions. It holds back only further slow ones, so the member's other authors go on. */
+  /**
+   * Debt for slow transactions, ms. It delays only further slow transactions, so the member's other authors are still
+   * served.
+   */
   slowDebtMs: number;
   /** Whether a transaction has passed a slow check. Its execution may then begin in spite of `slowDebtMs`. */
   isHalfDone: boolean;
@@ -137,8 +143,8 @@ export class FairScheduler<T extends Payable> {
     if (account === undefined) return undefined;
     const mayBeSlow = this.#allowsSlow(account);
     if (Math.max(account.debtMs, account.slowDebtMs) <= BURST_MS) account.longestMs = 0;
-    // No other member can use this time, so every account is forgiven the same amount. Only differences in use remain
-    // as debts.
+    // No other member can use this time, so reduce every account's debt by the same amount. Only differences in use
+    // remain.
     const freeMs = Math.max(account.debtMs, mayBeSlow && !account.isHalfDone ? account.slowDebtMs : 0) - BURST_MS;
     if (freeMs > 0) for (const each of this.#accounts.values()) repay(each, freeMs);
     return {
@@ -148,12 +154,12 @@ export class FairScheduler<T extends Payable> {
     };
   }
 
-  /** @param height of the block that has taken the transaction, if any has */
+  /** @param height height of the block that includes the transaction, if any */
   charge({ payer, flow }: T, { ms, kind, weight = 1 }: TransactionWork, height?: number): void {
     if (this.#workedMs !== undefined) this.#workedMs += ms;
     const account = this.#findAccount(payer);
     account.longestMs = Math.max(account.longestMs, ms);
-    // A flow keeps its place between a check and the execution.
+    // A slow check is not charged to the flow, so that the flow keeps its queue position for the execution.
     account.queue.charge(flow, kind === "slowCheck" ? 0 : ms, kind !== "quick");
     if (kind === "tooLong") account.longUntil = this.#leadingMs + LONG_PAUSE_MS;
     if (kind !== "quick" && kind !== "stopped") {
@@ -201,7 +207,8 @@ export class FairScheduler<T extends Payable> {
     for (const account of this.#accounts.values()) {
       const { queue } = account;
       const debtMs = account.debtMs + (queue.hasQuick || account.isHalfDone ? 0 : account.slowDebtMs);
-      // Time repays all debts while the duplicate window is the bottleneck. The member that was served last then yields.
+      // On equal debt, the member served last yields. Ties occur when the duplicate window limits throughput, so that
+      // all debts get repaid.
       const yields = debtMs === leastMs ? account.height >= (chosen?.height ?? 0) : debtMs > leastMs;
       if (queue.count === 0 || yields || this.#isAhead(account, creditMs)) continue;
       if (!queue.hasQuick && !this.#allowsSlow(account)) continue;
@@ -212,9 +219,9 @@ export class FairScheduler<T extends Payable> {
   }
 
   /**
-   * Whether a member has used more time than all other active members. A comparison with the least busy one would let a
-   * trickle hold back everybody. Any member can raise the debt of {@link ANONYMOUS_PAYER}, so that debt excuses no member, and
-   * no member's debt excuses it.
+   * Whether a member has used more time than all other active members. Comparing with the least busy one would let a
+   * trickle block everybody. Any member can inflate the debt of {@link ANONYMOUS_PAYER}, so a high debt there unblocks
+   * no member, and vice versa.
    */
   #isAhead(account: Account<T>, creditMs: number): boolean {
     const aheadMs = account.debtMs + creditMs - BURST_MS;
@@ -236,7 +243,7 @@ export class FairScheduler<T extends Payable> {
   }
 
   #allowsLong(account: Account<T>): boolean {
-    // At the start of its first turn, a leader does not know who is active.
+    // No payer counts as alone early in the leader's first turn, because the leader does not yet know who is active.
     return this.isLongWelcome(
       account.payer,
       this.#leadingMs >= SLOW_COOLDOWN_MS && this.#listCompetitors(account).length === 0,

@@ -1,7 +1,7 @@
 /**
- * The waiting transactions of one member, by deficit round robin among its flows. A flow is an author at the member's producer,
- * or one of its followers. Transactions leave in their order of arrival, because they may depend on each other. Only a flow that
- * has used a quantum of time goes to the back of the line.
+ * Queues one member's transactions, by deficit round robin among its flows. A flow is an author at the member's
+ * producer, or one of its followers. Transactions leave in order of arrival, because they may depend on each other. A
+ * flow moves to the back only after it has used a quantum of time.
  */
 import { Heap, type HeapItem } from "../../base/heap.ts";
 
@@ -33,7 +33,7 @@ export interface QueueSize {
 
 export class MemberQueue<T extends QueueEntry> implements QueueSize {
   readonly #drawTicket: () => number;
-  /** Flows that have transactions or owe a quantum. Each is in either the quick or the slow heap. */
+  /** Flows that have transactions or at least one quantum of debt. Each is in either the quick or the slow heap. */
   readonly #flows = new Map<string, Flow<T>>();
   readonly #quickLine = new Heap<Flow<T>>();
   readonly #slowLine = new Heap<Flow<T>>();
@@ -52,7 +52,7 @@ export class MemberQueue<T extends QueueEntry> implements QueueSize {
   get bytes(): number {
     return this.#bytes;
   }
-  /** Whether a transaction waits that is not expected to be slow. */
+  /** Whether the queue has a transaction that is not expected to be slow. */
   get hasQuick(): boolean {
     return this.#quickCount > 0;
   }

@@ -8,9 +8,12 @@ import type { Configuration } from "../../chain/producers/configuration.ts";
 import { type FindProducerSets, makeJointSets, makeSingleSet } from "../../chain/producers/producerSets.ts";
 import type { Certificate, CertificateDecoder, CertificateError } from "../certificate.ts";
 
-/** The producers that may sign, as far as their changes are proven. */
+/** The producer sets that may sign certificates, according to the producer changes verified so far. */
 export interface KnownSigners {
-  /** The sets that may still hand over, newest last. There are two while this node's chain is in joint consensus. */
+  /**
+   * The sets that may still certify a producer change, newest last. There are two while this node's chain is in joint
+   * consensus.
+   */
   readonly inForce: readonly Configuration[];
   readonly findProducerSets: FindProducerSets;
 }
@@ -24,7 +27,7 @@ export interface Handover {
   readonly isJoint: boolean;
 }
 
-/** Trusts one set from a height on. */
+/** Returns signers that consist of one producer set, trusted from a height on. */
 export function trustSet(set: Configuration, from: number): KnownSigners {
   return {
     inForce: [set],
@@ -32,7 +35,10 @@ export function trustSet(set: Configuration, from: number): KnownSigners {
   };
 }
 
-/** Above a handover both sets sign, and later the new set alone. The old set does not sign alone again [J1]. */
+/**
+ * Returns the signers above a handover: first both sets jointly, then the new set alone. The old set never signs alone
+ * again [J1].
+ */
 export function applyHandover({ height: at, old, next, isJoint }: Handover): KnownSigners {
   // Both sets vote on at least one block after the proposal.
   const alone = trustSet(next, isJoint ? at + 1 : at + 2);
@@ -44,8 +50,8 @@ export function applyHandover({ height: at, old, next, isJoint }: Handover): Kno
 }
 
 /**
- * Finds the sets that may sign a certificate which claims to introduce `next`. `next` counts only jointly with the
- * newest known set, and only above a height at which the known set can have proposed it.
+ * Returns a lookup of the sets that may sign a certificate introducing `next`. It accepts `next` only jointly with the
+ * newest known set, and only above a height at which that set could have proposed it.
  */
 export function findSigners(
   { inForce, findProducerSets }: KnownSigners,
@@ -82,7 +88,7 @@ export function checkHandoverStep(
 }
 
 function findJointSets(old: Configuration, next: Configuration, hash: string): ReturnType<FindProducerSets> {
-  // The block that proposed the next set may be unknown, and certificates do not depend on it.
+  // The height of the proposing block may be unknown. Certificates do not depend on it, so 0 is used.
   const joint = makeJointSets(old, next, 0);
   return joint.hash === hash ? joint : undefined;
 }

@@ -1,6 +1,6 @@
 /**
- * Evidence against a producer, as JSON that anybody can check who has the genesis (docs/proofs.md). The member
- * `evidence` contains everything. The other members repeat it for people and other programs, and must agree with it.
+ * Evidence against a producer, as JSON that anybody with the genesis can verify (docs/proofs.md). The `evidence` field
+ * is complete by itself. The other fields repeat its content in readable form, and must agree with it.
  */
 import { isProducer as isOfSet } from "../../chain/producers/configuration.ts";
 import type { ProducerLookup } from "../../chain/producers/producerSets.ts";

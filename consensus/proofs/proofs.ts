@@ -48,8 +48,8 @@ export function buildTrustAnchor(genesis: TrustedGenesis, changes: readonly Prov
 }
 
 /**
- * Producers whose certificates count. `inForce`: those that no known change has replaced. `everInForce`: also former
- * ones, for a client that only compares histories.
+ * Selects the producers whose certificates are accepted. `inForce`: only sets that no known change has replaced.
+ * `everInForce`: also former sets, for a client that only compares histories.
  */
 export type SignerPolicy = "inForce" | "everInForce";
 
@@ -76,9 +76,11 @@ export interface BlockProof extends CommonMembers {
   readonly header: string;
 }
 
-/** Engines that have committed the blocks. Whom one has to trust depends on them (docs/guides/verify-proofs.md). */
+/**
+ * The engines that committed a proof's blocks, which determine the trust assumptions (docs/guides/verify-proofs.md).
+ */
 export interface CommittedBy {
-  /** Engine that committed the proven block; undefined if the known changes do not tell. */
+  /** Engine that committed the proven block; undefined if the known producer changes do not determine it. */
   readonly engine: EngineName | undefined;
   /** Height of the certified block: the proven one, or a later one. */
   readonly certifiedHeight: number;
@@ -142,7 +144,9 @@ export interface HeadProof extends CommonMembers {
   readonly from: number;
   /** Encoded header of the known block. */
   readonly fromHeader: string;
-  /** Proof that the history below the known block is the beginning of the history below the certified one. */
+  /**
+   * Merkle consistency proof: the history below the known block is a prefix of the history below the certified block.
+   */
   readonly consistencyPath: readonly string[];
 }
 
@@ -338,9 +342,9 @@ const TREE_PEAKS_MAX = 15;
 const TREE_PATH_MAX = 15;
 
 /**
- * Proves the number of elements of a list, which must have at least one. A header contains only Merkle roots, and an
- * inclusion proof does not show the index of a leaf unless the size of the tree is known. Leaves and inner nodes are
- * hashed differently, so nobody can pass off one for the other, and the number of siblings is the height of a subtree.
+ * Proves the length of a non-empty list. A header has only Merkle roots, and an inclusion proof fixes a leaf's index
+ * only if the tree size is known. Leaves and inner nodes are hashed differently, so a path's length proves its
+ * subtree's height.
  */
 export function proveTreeSize(list: ByteList): ProvenPeak[] {
   const hashes = hashLeaves(list.buffer, list.offsets);
@@ -370,12 +374,12 @@ export function verifyTreeSize(peaks: readonly ProvenPeak[], root: Uint8Array): 
   return equalBytes(computeFrontierRoot({ size, peaks: hashes }), root) ? size : undefined;
 }
 
-// Checks that all proofs share
+// Checks shared by all proofs
 
 /** Maximum length of a history path, for a chain of 2^53 blocks. */
 const HISTORY_PATH_MAX = 53;
 
-/** Reads a proof with exactly these members, and checks its format and chain id. */
+/** Reads a proof with exactly these fields, and checks its format and chain id. */
 export function readProof(
   value: unknown,
   format: string,

@@ -1,9 +1,8 @@
 /**
- * Producer sets that somebody without the chain can know: the one of the genesis, and those of proven changes
- * (docs/proofs.md).
+ * Derives producer sets without the chain, from the genesis and from verified producer changes (docs/proofs.md).
  *
- * It is not known where a change ended, and this is not needed. When the block that began it is irreversible, both sets
- * commit together, and later the new set alone. The old set never commits alone again.
+ * The height at which a change ended is unknown, and not needed. Once the block that began it is irreversible, both
+ * sets commit together, and later the new set alone. The old set never commits alone again.
  */
 import type { Configuration } from "../../chain/producers/configuration.ts";
 import type { EngineName } from "../../chain/producers/engineName.ts";
@@ -24,7 +23,7 @@ export function createProvenSetLookup(first: Configuration, changes: readonly Pr
   return (hash, height) => applyChanges(first, changes, countBelow(changes, height)).findProducerSets(hash, height);
 }
 
-/** Finds who may sign after the first `count` changes. */
+/** Returns the producer sets that may sign after the first `count` changes. */
 export function applyChanges(
   first: Configuration,
   changes: readonly ProvenChange[],
@@ -40,7 +39,7 @@ export function getNewestSet(first: Configuration, changes: readonly ProvenChang
   return changes.at(-1)?.next ?? first;
 }
 
-/** The producers of a chain as far as a proof shows them: those of the genesis with their engine, and proven changes. */
+/** A chain's producers as known to a verifier: the genesis set with its engine, and the verified changes. */
 export interface KnownProducers {
   readonly engine: EngineName;
   readonly configuration: Configuration;
@@ -48,12 +47,11 @@ export interface KnownProducers {
 }
 
 /**
- * Finds out whether the signers of a certificate have been replaced. Former producers, or thieves of their keys, can
- * certify any block at their old heights. This proves nothing to somebody who knows the change [L1]. Producers who have
- * changed to BFT may be Byzantine since then. So what they signed before, by an engine that trusts them, does not count
- * either.
+ * Checks whether a certificate's signers have been replaced. Former producers, or thieves of their keys, can certify
+ * any block at their old heights, so such a certificate proves nothing [L1]. A switch to BFT counts as a replacement:
+ * the producers may be Byzantine since then, which Raft and VSR certificates do not tolerate.
  * @param certified header of a certificate that the sets of its height have signed
- * @returns height of the block that began to replace them; undefined if they are still producers, as far as known
+ * @returns height of the block that began the replacement; undefined if no known change replaced the signers
  */
 export function findReplacementHeight(
   { engine: first, configuration, changes = [] }: KnownProducers,

@@ -12,7 +12,10 @@ export const requestVoteMessage = message("RequestVote", {
 });
 export type RequestVote = Decoded<typeof requestVoteMessage>;
 
-/** Answers a {@link requestVoteMessage}. It names the candidate, so that a relay cannot use it for another one [S8]. */
+/**
+ * Answers a {@link requestVoteMessage}. Includes the candidate's key, so that a relay cannot reuse the vote for another
+ * candidate [S8].
+ */
 export const voteMessage = message("Vote", {
   view: uint(1),
   candidate: hash(2),

@@ -2,17 +2,16 @@
 import { OFFER_WAIT_MS } from "../sync/constants.ts";
 
 /**
- * Transactions executed in one step, and the time after which a step executes no more, ms. So consensus messages are
- * handled in between, however much an application does in a transaction.
+ * Maximum transactions and execution time (ms) in one step. They let consensus messages be handled in between, however
+ * slow the application is.
  */
 export const EXECUTION_SLICE_TRANSACTIONS = 1_000;
 export const STEP_BUDGET_MS = 5;
 /** Time after which a node that is still executing committed blocks moves its head to the block that it has reached, ms. */
 export const HEAD_OVERDUE_MS = 1_000;
 /**
- * Time after which a leader ends a block and begins the next, ms. The others execute it before they acknowledge it, and
- * meanwhile the leader executes the next. While they are still busy with earlier blocks, a block may take longer: smaller
- * ones would only make more work.
+ * Time after which a leader ends a block, ms, so that voters execute it while the leader builds the next. The higher
+ * limit applies while voters are still busy with earlier blocks, when smaller blocks would only add work.
  */
 export const BLOCK_BUDGET_MS = 100;
 export const BLOCK_MAX_MS = 500;
@@ -30,14 +29,14 @@ export const SIGNATURE_CHECKS_MAX = 1_024;
 /** Memory for the unread frames of one flow. A paused lane can still deliver its window of up to 16 MiB. */
 export const BACKLOG_BYTES = { own: 20 * 1024 * 1024, relayed: 7 * 1024 * 1024 } as const;
 /**
- * Memory for the unread frames of one link. A faulty member can fill eight flows of an honest relay, and room remains
- * for others.
+ * Memory for the unread frames of one link. A faulty member can fill eight flows of an honest relay, and capacity
+ * remains for others.
  */
 export const LINK_BACKLOG_BYTES = 64 * 1024 * 1024;
 /** Pause between two steps that serve backlogged flows, ms. So all floods together take at most half of the time. */
 export const BACKLOG_INTERVAL_MS = STEP_BUDGET_MS;
 
-/** Linearizable reads of this node that may wait. Further ones are refused at once. */
+/** Maximum number of pending linearizable reads on this node. Further reads are refused at once. */
 export const READS_MAX = 10_000;
 /** Maximum number of nodes whose read index request may wait at this leader. Others have to retry. */
 export const READ_REQUESTERS_MAX = 1_000;
@@ -50,8 +49,8 @@ export const QUORUM_READ_INTERVAL_MS = 5;
 export const QUORUM_READ_OVERLAP_MS = 50;
 
 /**
- * Election timeouts that a stopping node waits at most: two to hand over its lead, two for the transactions that it
- * has.
+ * Maximum wait of a stopping node, in election timeouts: two to transfer leadership, and two for its pending
+ * transactions.
  */
 export const SHUTDOWN_TIMEOUTS = 4;
 
@@ -72,7 +71,7 @@ export const AWAITED_RECORD_DELAY_MS = 5;
 /** Minimum interval between certificate broadcasts that are not urgent, ms. */
 export const CERTIFICATE_INTERVAL_MS = 20;
 
-/** Time that irreversible blocks wait for more before they go to the state database together, ms. */
+/** Time for which irreversible blocks are batched before they are written to the state database, ms. */
 export const FLUSH_DELAY_MS = 100;
 /** Waiting transactions at which irreversible blocks go to the state database at once. */
 export const FLUSH_TRANSACTIONS = 5_000;
@@ -87,20 +86,20 @@ export const PULL_PERSISTS_MAX = 8;
 export const GAP_MIN_BLOCKS = 16;
 
 /**
- * Writes that may be outstanding, and their bytes: some seconds of the busiest chain. With more than that the disk is
- * full or broken, and blocks must not pile up in memory.
+ * Maximum number and size of outstanding writes: some seconds of the busiest chain. Beyond that the disk is full or
+ * broken, and blocks must not pile up in memory.
  */
 export const OUTSTANDING_PERSISTS_MAX = 2_048;
 export const OUTSTANDING_BYTES_MAX = 256 * 1024 * 1024;
 /** Time after which a write that has not ended counts as stuck, ms. */
 export const DISK_STUCK_MS = 30_000;
 
-/** Score of faults at which a peer that is not a producer loses its link, and at which any peer is slowed. */
+/** Fault scores at which a non-producer peer is disconnected, and at which any peer is throttled. */
 export const SCORE_DISCONNECT = 100;
 export const SCORE_THROTTLE = 50;
 /** Interval in which a flood of one class counts as one fault, ms. */
 export const FLOOD_FAULT_INTERVAL_MS = 10;
-/** Time in which a score halves, ms. Ten honest slips in a minute are forgiven, a hundred are not. */
+/** Half-life of a peer's fault score, ms. Ten minor faults in a minute are tolerated, a hundred are not. */
 export const SCORE_HALF_LIFE_MS = 30_000;
 /** Maximum number of peers whose score is remembered. It is far above the number of links. */
 export const SCORED_PEERS_MAX = 4_096;
@@ -116,8 +115,8 @@ export const ROOT_RESEND_MS = 20_000;
 /** Time that neighbours get to prove their chains before a node that is far behind chooses one, ms. */
 export const CHAIN_PROOF_WAIT_MS = OFFER_WAIT_MS;
 /**
- * Views above the newest certified one that a node follows while it may have missed the end of Raft or VSR [E3]. Short
- * faults stay below it, and BFT passes as many views within some seconds.
+ * Maximum number of views above the newest certified one that a node enters while it may have missed a switch from Raft
+ * or VSR [E3]. Short faults stay below it, and BFT catches up that many views in seconds.
  */
 export const UNCERTIFIED_VIEWS_MAX = 4;
 /** Extra time that a neighbour gets to finish its proof, for each change of the producers that it has proven, ms. */
@@ -139,12 +138,14 @@ export const ANCESTOR_LOOKUPS_MAX = 64;
 export const ANCESTOR_RETRY_MS = 5_000;
 /** Time for which a node with a wrong state looks for the part that differs before it halts, ms. */
 export const STATE_DIFF_TIMEOUT_MS = 2_000;
-/** Least time between two roots of one producer that are checked, ms. Honest producers need minutes for a snapshot. */
+/**
+ * Minimum interval between verified snapshot roots of one producer, ms. Honest producers need minutes for a snapshot.
+ */
 export const ROOT_CHECK_INTERVAL_MS = 500;
 
 /**
- * Number of duplicate messages that a peer may send beyond those that new messages explain. Some are normal when a link
- * is new or the broadcast tree changes.
+ * Number of duplicate messages that a peer may send beyond the allowance earned by new messages. Some are normal when a
+ * link is new or the broadcast tree changes.
  */
 export const EXCESS_DUPLICATES_MAX = 512;
 
@@ -153,14 +154,14 @@ export const FAULT_LOG_INTERVAL_MS = 10_000;
 
 /** Interval at which a producer announces its presence, ms. This costs some hundred bytes per producer and link. */
 export const PRESENCE_INTERVAL_MS = 3_000;
-/** A producer of which no signed message came for this time is faulty, ms: three of its notices are lost or late. */
+/** Time without a signed message after which a producer counts as faulty, ms: three missed presence notices. */
 export const SILENT_AFTER_MS = 10_000;
 /** Interval at which silent producers are looked for, ms. */
 export const SILENCE_CHECK_INTERVAL_MS = 1_000;
-/** Most difference between a notice's time and the time here, ms. Beyond it the notice may be a replay. */
+/** Maximum difference between a notice's timestamp and the local time, ms. Beyond it the notice may be a replay. */
 export const NOTICE_SKEW_MAX_MS = 60_000;
 
-/** Time for which a producer's clock is known after it was heard, ms: that of four notices. */
+/** Time for which a producer's clock reading stays valid, ms: four presence intervals. */
 export const CLOCK_READING_TTL_MS = 12_000;
 /** Window in which the least delayed message is chosen to estimate a producer's clock, ms. */
 export const CLOCK_SAMPLE_WINDOW_MS = 4_000;
@@ -197,7 +198,7 @@ export const ADDRESS_SAVE_INTERVAL_MS = 5_000;
 export const DEFERRED_BLOCKS_MAX = 1024;
 
 /**
- * Delay of a timer from which the process counts as suspended, and not as busy, ms. That says nothing about the load of the
- * other producers, so they get no more time for it.
+ * Timer delay above which the process counts as suspended rather than busy, ms. A suspension implies no load on other
+ * producers, so it does not extend their timeouts.
  */
 export const SUSPENDED_MS = 30_000;

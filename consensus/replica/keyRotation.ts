@@ -1,7 +1,7 @@
 /**
- * A producer that replaces its own key (docs/design/protocol.md, section 4, "Key rotation"). While the producers change, the old set
- * needs the old key and the new set needs the new key. So the node signs each vote with both, from one vote record [K1]. This
- * file knows when it does so, and tells the shell when to start again with the new key, and when to retire the old key.
+ * Rotates a producer's own key (docs/design/protocol.md, section 4, "Key rotation"). During the producer change the old
+ * set needs the old key and the new set the new key, so the node signs each vote with both, from one vote record [K1].
+ * This module decides when it does, and signals the shell to restart with the new key and to retire the old one.
  */
 import type { Configuration } from "../../chain/producers/configuration.ts";
 import { isMember, type ProducerSets } from "../../chain/producers/producerSets.ts";
@@ -14,7 +14,10 @@ import type { SecondKey } from "./start.ts";
  */
 const LAST_COMMIT_WAIT_MS = 1_000;
 
-/** Messages that count towards a quorum. A node leads, and stands for election, only with the key of its links. */
+/**
+ * Message kinds that count towards a quorum, and so are signed with both keys. A node leads and campaigns only with the
+ * key that its links use.
+ */
 const QUORUM_MESSAGE_KINDS: ReadonlySet<SignedContentKind> = new Set([
   "ack",
   "vote",
@@ -37,7 +40,7 @@ export function needsSecondSignature(message: SignedContent): boolean {
   );
 }
 
-/** Whether two sets differ only in that one key takes the place of another. */
+/** Whether two producer sets are equal except that `next` replaces `old`. */
 function replacesOnlyKey(before: Configuration, after: Configuration, old: string, next: string): boolean {
   const expected = before.producers.map((key) => (key === old ? next : key));
   return before.producers.includes(old) && expected.join() === after.producers.join();
@@ -71,13 +74,13 @@ export class KeyRotation {
     return next && other && this.#isRotation(current, next.configuration, other) ? other : undefined;
   }
 
-  /** The next key of this node, if a change that waits replaces the present key by it and leaves all other producers. */
+  /** Returns this node's next key, if the waiting change replaces only the current key with it. */
   findIncomingKey(current: Configuration, waiting: Configuration): SecondKey | undefined {
     const other = this.#core.start.getSecondKey?.();
     return other?.role === "next" && this.#isRotation(current, waiting, other) ? other : undefined;
   }
 
-  /** Tells the shell when to switch to the new key or retire the old one. Called at the end of every step. */
+  /** Signals the shell to switch to the new key or retire the old one. Called at the end of every step. */
   onStepEnd(): void {
     const other = this.#other;
     if (other === undefined || this.#isTold) return;
@@ -91,8 +94,8 @@ export class KeyRotation {
   }
 
   /**
-   * Whether the new set needs the next key to lead or to vote [K2]. Usually the last block of the change is irreversible by
-   * then. If it is not, only a view of the new set may be able to commit it.
+   * Whether the node must switch to its next key, because the new set needs that key to lead or vote [K2]. Also true
+   * after a timeout if the change's last block is uncommitted, since committing it may need a view of the new set.
    */
   #mustSwitch(next: string): boolean {
     const { ledger, effects, now } = this.#core;
@@ -115,7 +118,8 @@ export class KeyRotation {
   }
 
   /**
-   * The second key of a rotation. It exists before a proposal names it, so it is read again only when the sets change.
+   * The second key of a rotation. The key exists before any proposal references it, so it is reread only when the
+   * producer sets change.
    */
   get #other(): SecondKey | undefined {
     const { ledger, start } = this.#core;

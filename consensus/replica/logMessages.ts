@@ -1,4 +1,4 @@
-/** Log messages that the simulator and the playground recognise. They compare with these names, so the words may change. */
+/** Log messages that the simulator and the playground match on. They use these constants, so the wording may change. */
 export const LOG_MESSAGES = {
   misbehaviour: "a producer misbehaves",
   invalidBlock: "a block is not valid",

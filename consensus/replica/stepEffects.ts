@@ -1,9 +1,9 @@
 /**
- * Collects the effects of a step. A step writes to disk at most once (`persist`). Messages that promise something
- * leave after this write and all before it [S5].
+ * Collects the effects of a step. A step writes to disk at most once (`persist`). Votes and acks are sent only after
+ * this write and all earlier ones are durable [S5].
  *
- * Each write has a token, and two answers come for it. `persisted` says that the disk has it, so promises may leave.
- * `onStored` comes later: its blocks can be read from chain.db, so their memory may go.
+ * Each write has a token and gets two confirmations. `persisted`: the write is durable, so votes may be sent.
+ * `onStored`, later: its blocks can be read from chain.db, so their memory may be freed.
  */
 import { invariant } from "../../base/invariant.ts";
 import type { DurableAction } from "../engine.ts";
@@ -40,7 +40,7 @@ export class StepEffects {
   /** The last vote record that was written. */
   #record: Uint8Array | undefined;
   #irreversible: { readonly node: BlockNode; readonly persisted: IrreversibleWrite } | undefined;
-  /** The newest record of an irreversible block. */
+  /** The newest write that records a block as irreversible. */
   #lastIrreversibleWrite: { readonly node: BlockNode; readonly recorded: Omit<IrreversibleWrite, "below"> } | undefined;
   /** Time at which `#irreversible` is written even if nothing else is, ms. */
   #irreversibleDueAt = Number.POSITIVE_INFINITY;
@@ -59,7 +59,7 @@ export class StepEffects {
   #outstandingBytes = 0;
   /** Disk time of the slowest write since `since`, and of the slowest one in the period before, ms. */
   #slowestWrite = { since: 0, ms: 0, beforeMs: 0 };
-  /** Irreversible blocks whose record is not stored yet, by its token, ascending. */
+  /** Irreversible blocks whose write cannot be read from chain.db yet, by token, ascending. */
   readonly #unstored: { readonly token: number; readonly node: BlockNode }[] = [];
   /** Tokens of the blocks whose write is under way or comes with this step, ascending. */
   readonly #tokenByBlock = new Map<string, number>();
@@ -74,8 +74,8 @@ export class StepEffects {
   }
 
   /**
-   * Time that this machine's disk takes for a write at present, ms: that of the slowest write of the last half minute or more,
-   * or of the one that is under way if that takes longer. 0 if there was none lately.
+   * Current disk write latency, ms: that of the slowest recent write (last half minute or more), or of the running
+   * write if that is longer. 0 if there was no recent write.
    */
   get diskMs(): number {
     const now = this.#now();
@@ -95,7 +95,10 @@ export class StepEffects {
     return this.outstanding > OUTSTANDING_PERSISTS_MAX || this.#outstandingBytes > OUTSTANDING_BYTES_MAX;
   }
 
-  /** Takes a slow step out of the time of the writes under way. Their answers have waited for that step, not for the disk. */
+  /**
+   * Subtracts a slow step from the measured time of the running writes, whose confirmations waited for that step and
+   * not for the disk.
+   */
   onSlowStep(ms: number): void {
     for (const write of this.#writes) write.begunAt += ms;
   }
@@ -121,8 +124,8 @@ export class StepEffects {
   }
 
   /**
-   * Stops the replica for good: this node or a quorum is broken.
-   * @param certificates those that contradict each other
+   * Halts the replica permanently, because this node or a quorum is broken.
+   * @param certificates the certificates that contradict each other
    */
   halt(reason: HaltReason, certificates: readonly Uint8Array[] = []): void {
     if (this.#halted !== undefined) return;
@@ -162,8 +165,8 @@ export class StepEffects {
     return this.#record;
   }
   /**
-   * Writes down that a block is irreversible: with the next write, or after a moment without one.
-   * @param newest certificate that is known, of this block or one below
+   * Records a block as irreversible, with the next write or after a short delay.
+   * @param newest the newest known certificate, of this block or an ancestor
    */
   persistIrreversible(
     node: BlockNode,
@@ -186,8 +189,8 @@ export class StepEffects {
   }
 
   /**
-   * Writes down a certificate that was made after its block had been recorded as irreversible. One that comes earlier is
-   * written with that record.
+   * Persists a certificate built after its block was recorded as irreversible. An earlier certificate is written
+   * together with that record.
    */
   persistCertificate(certificate: StoredCertificate): void {
     const { node, recorded } = this.#lastIrreversibleWrite ?? {};
@@ -201,8 +204,8 @@ export class StepEffects {
   }
 
   /**
-   * Writes down the certificate of the block with which the replica began. A node that begins with a snapshot has none, and
-   * on an idle chain no later record brings one.
+   * Persists the certificate of the replica's starting block. A node that starts from a snapshot has none, and an idle
+   * chain causes no later write that would store one.
    */
   persistFirstCertificate(node: BlockNode, certificate: Uint8Array): void {
     if (this.#lastIrreversibleWrite !== undefined) return;
@@ -247,7 +250,7 @@ export class StepEffects {
   }
 
   /**
-   * A write is on disk, and so are those before it.
+   * Handles the confirmation that a write and all earlier ones are durable.
    * @returns the irreversible blocks and the actions that waited for these writes, in order
    */
   onPersisted(token: number): { readonly irreversible: readonly BlockNode[]; readonly after: readonly AfterPersist[] } {
@@ -265,9 +268,9 @@ export class StepEffects {
   }
 
   /**
-   * Everything up to this token can be read from chain.db.
-   * @param diskMs time that the disk took for it. The time until `persisted` would contain waits for the CPU
-   * @returns the newest irreversible block that can be read there; undefined: it is the same as before
+   * Handles the confirmation that all writes up to this token can be read from chain.db.
+   * @param diskMs the disk's own time for the write, which unlike the time until `persisted` excludes waits for the CPU
+   * @returns the newest irreversible block that is readable there; undefined if unchanged
    */
   onStored(token: number, diskMs: number): BlockNode | undefined {
     invariant(token <= this.#token, "chain.db takes only writes that it was given", { token, last: this.#token });

@@ -1,6 +1,6 @@
 /**
- * How long steps last. It decides how the execution of blocks is divided into steps and blocks, so that consensus
- * messages are handled in between. No result depends on it.
+ * Measures the duration of steps, to divide execution into steps and blocks so that consensus messages are handled in
+ * between. No execution result depends on it.
  */
 import { BLOCK_BUDGET_MS, HEAD_OVERDUE_MS, STEP_BUDGET_MS } from "./constants.ts";
 
@@ -14,7 +14,7 @@ export class StepTime {
   #unfinishedSince = Number.POSITIVE_INFINITY;
   #headMovedAt = Number.NEGATIVE_INFINITY;
 
-  /** @param now time of the step @param nowWithin the same clock as it goes on during a step */
+  /** @param now returns the step's start time @param nowWithin reads the same clock during the step */
   constructor(now: () => number, nowWithin: () => number = now) {
     this.#now = now;
     this.#nowWithin = nowWithin;

@@ -1,8 +1,8 @@
 /**
- * Proof of the newest block for a node that is far behind (docs/design/protocol.md, section 3, "Far behind"). The node does
- * not know the current producers, so their certificate alone proves nothing to it. The proof therefore contains one
- * certificate for each change of the producers. Each is signed by producers that are known at that point, and names the
- * next ones. The last certificate is the newest. A long proof comes in pages, each of which continues the one before.
+ * Proof of the newest block for a node that is far behind (docs/design/protocol.md, section 3, "Far behind"). That node
+ * does not know the current producers, so it cannot verify their certificate directly. The proof therefore has one
+ * certificate per producer change, each signed by an already known set and committing to the next set. The newest
+ * certificate comes last. A long proof is split into consecutive pages.
  */
 import { bytes, type Decoded, message, nested, optional, repeated, uint } from "../../base/codec.ts";
 import { err, ok, type Result } from "../../base/result.ts";
@@ -31,10 +31,13 @@ export const PROOF_STEPS_MAX = 16;
 /** Maximum size of an encoded page, the same as for a range. Three steps with the largest producer sets fit. */
 export const PROOF_MAX_BYTES = 512 * 1024;
 
-/** Size of a proof up to which the producers' keys are retained. Only messages to the operator need them. */
+/** Proof size above which the producers' keys are dropped to save memory. Only messages to the operator use them. */
 const RETAIN_KEYS_MAX_BYTES = 2 * 1024 * 1024;
 
-/** Distance between two checkpoints, in changes or in bytes. Twice as much and two pages fit into a snapshot's offer. */
+/**
+ * Interval between proof checkpoints, in producer changes or bytes. A snapshot offer must fit two intervals plus two
+ * pages.
+ */
 const CHECKPOINT_CHANGES = 96;
 const CHECKPOINT_BYTES = 384 * 1024;
 
@@ -48,7 +51,7 @@ export const proofRequestMessage = message("ProofRequest", {
 
 export const proofStepMessage = message("ProofStep", {
   certificate: bytes(1, CERTIFICATE_MAX_BYTES),
-  /** The next producer set, encoded, if the certified header names it. */
+  /** The encoded next producer set, if the certified header references it by hash. */
   producers: optional(bytes(2, CONFIGURATION_MAX_BYTES)),
 });
 export type ProofStep = Decoded<typeof proofStepMessage>;
@@ -67,8 +70,8 @@ export interface StoredProof {
 }
 
 /**
- * Proves blocks above a height, up to the newest certificate or the limits of a proof.
- * @param changeProving finds the first change of the producers whose end proves a block above a height
+ * Builds a page of a catch-up proof, from a height up to the newest certificate or the page's limits.
+ * @param changeProving returns the proof of the first producer change that is certified above a height
  */
 export function buildCatchUpProof(
   above: number,
@@ -99,7 +102,7 @@ export interface ProvenProducers {
   readonly certificates: readonly Certificate[];
 }
 
-/** A chain that a neighbour has proven, with the certificate of its newest block. */
+/** A neighbour's chain as shown by its catch-up proof, with the certificate of its newest block. */
 export interface ProvenChain extends ChainSummary {
   readonly newest: KnownCertificate;
   /** Present if the proof stops at the end of a producer set, so that another page can continue it. */
@@ -108,7 +111,7 @@ export interface ProvenChain extends ChainSummary {
   readonly checkpoints?: readonly Checkpoint[];
 }
 
-/** The end of a page, from which a proof can go on. */
+/** The verification state at the end of a proof page, from which the next page continues. */
 export interface Checkpoint {
   readonly height: number;
   readonly known: KnownSigners;
@@ -117,7 +120,7 @@ export interface Checkpoint {
   readonly bytes: number;
 }
 
-/** Whether the certificate of an anchor is here. */
+/** Whether an anchor block includes the bytes of its certificate. */
 export function isCertificate(anchor: Anchor): anchor is KnownCertificate {
   return "bytes" in anchor;
 }
@@ -129,9 +132,9 @@ export interface DecodedProof {
 }
 
 /**
- * Checks a page of a proof except for its signatures.
- * @param before the chain that the same neighbour has proven last. If that awaits a page, no other page counts: a repeated
- * one could pass for a first page where the chain has returned to an earlier set.
+ * Verifies a page of a catch-up proof, except for its signatures.
+ * @param before the result of this neighbour's previous page. If it is incomplete, only its continuation is accepted: a
+ * repeated page could be mistaken for a first page if an earlier producer set is in force again.
  */
 export function decodeCatchUpProof(
   steps: readonly ProofStep[],
@@ -159,8 +162,8 @@ function addPage(
   const size = steps.reduce((sum, step) => sum + computeStepBytes(step), before?.continuation?.bytes ?? 0);
   const ends = (before?.ends ?? []).concat(size > RETAIN_KEYS_MAX_BYTES ? page.ends.map(dropKeys) : page.ends);
   const reached = { height, known, changes: (before?.continuation?.changes ?? 0) + page.ends.length, bytes: size };
-  // A proof ends at the most changes that a snapshot can hold, since former producers can sign any number. Blocks are
-  // fetched up to there first.
+  // Stop at the maximum number of changes that a snapshot can hold, because former producers can forge any number. The
+  // node fetches the blocks up to there before it continues.
   const mayContinue = ends.at(-1)?.id === id && ends.length <= SNAPSHOT_CHANGES_MAX;
   const { checkpoints = [] } = before ?? {};
   const chain = mayContinue

@@ -1,7 +1,7 @@
 /**
- * Compares chains that are proven without their blocks: by the blocks at which producer sets handed over to the next
- * ones, and by the newest block (docs/design/protocol.md, section 3, "Which chain"). Keys of former producers may have been
- * stolen, but a set that has signed its own end commits nothing above it.
+ * Detects conflicts between chains from their proofs alone, which list the producer handovers and the newest block
+ * (docs/design/protocol.md, section 3, "Which chain"). Former producers' keys may be stolen, so blocks that a set
+ * certifies after its own handover are rejected.
  */
 import { getWindowExtensionMs } from "../../chain/producers/clauses.ts";
 import { countBelow } from "../proofs/nextSigners.ts";
@@ -9,7 +9,10 @@ import type { Anchor } from "./bulk/range.ts";
 import type { Header } from "../../chain/block/header.ts";
 import { listConfigurations, hashJointSets, type ProducerSets } from "../../chain/producers/producerSets.ts";
 
-/** End of a producer set: a block that a quorum of the set has certified. Above it the next set must sign, too. */
+/**
+ * The handover block of a producer set, certified by a quorum of that set. Later blocks also need the next set's
+ * signatures.
+ */
 export interface ProducerSetEnd {
   readonly height: number;
   readonly id: string;
@@ -17,9 +20,9 @@ export interface ProducerSetEnd {
   readonly of: string;
   /** The next producer set. A long proof drops its keys and the signers, to save memory. */
   readonly next: { readonly hash: string; readonly producers?: readonly string[] };
-  /** Time for which the next set's terms keep transactions longer than the genesis does, ms. */
+  /** Extra time for which transactions are retained under the next set's terms, compared with the genesis, ms. */
   readonly keptLongerMs: number;
-  /** Whether both sets vote on the block itself. Then the change began below it. */
+  /** Whether the old and new sets both vote on this block, which means that the change began at a lower height. */
   readonly isJoint: boolean;
   /** Public keys of the signers. */
   readonly signers?: readonly string[];
@@ -27,15 +30,15 @@ export interface ProducerSetEnd {
 
 export interface ChainSummary {
   /**
-   * Ends of the producer sets, ascending. A proof is valid without the change that is under way here, and without changes
-   * that lead back to the same set, so two proofs of one chain may differ by these.
+   * Producer handovers by ascending height. A proof may omit the change in progress on this node and changes that
+   * return to the same set, so two proofs of one chain can differ.
    */
   readonly ends: readonly ProducerSetEnd[];
   readonly newest: Anchor;
 }
 
 /**
- * Finds {@link getWindowExtensionMs} for a block of a shown chain.
+ * Returns {@link getWindowExtensionMs} of the producer set in force at a block of a peer's chain.
  * @param known the sets from which the chain's proof starts
  */
 export function findExtraRetentionMs({ ends }: ChainSummary, known: ProducerSets, block: Header): number {
@@ -43,7 +46,7 @@ export function findExtraRetentionMs({ ends }: ChainSummary, known: ProducerSets
   const own = listConfigurations(known).map((next) => ({ next, keptLongerMs: getWindowExtensionMs(next) }));
   const sets = [...own, ...ends.slice(Math.max(0, count - 2), count)];
   const [before, last] = [sets.at(-2), sets.at(-1) as (typeof sets)[number]];
-  // The terms of the old set hold until the change has ended.
+  // The old producer set's retention time applies until the change is complete.
   return (before !== undefined && isVotedBy(before.next.hash, last.next.hash, block) ? before : last).keptLongerMs;
 }
 
@@ -52,7 +55,7 @@ function isVotedBy(old: string, next: string, { configuration }: Header): boolea
 }
 
 export type Conflict =
-  /** One chain continues with a producer set that has signed its own end in the other chain. */
+  /** One chain continues under a producer set that has already handed over in the other chain. */
   | { readonly kind: "outlived"; readonly wrong: "first" | "second"; readonly end: ProducerSetEnd }
   /** One producer set has signed two different ends. This does not show which chain is right. */
   | { readonly kind: "changes"; readonly first: ProducerSetEnd; readonly second: ProducerSetEnd };
@@ -82,7 +85,10 @@ function findSetStartIndex({ ends }: ChainSummary, from: number, end: ProducerSe
   return from + 1 + below.findLastIndex(({ next }) => next.hash === end.of);
 }
 
-/** Whether a chain has a change above all changes of another one. Their numbers do not tell, since a proof may omit some. */
+/**
+ * Whether a chain has a producer change above all of `others`. Compares heights, not counts, since proofs may omit
+ * changes.
+ */
 export function hasLaterChange({ ends }: ChainSummary, others: readonly ProducerSetEnd[]): boolean {
   const [last, other] = [ends.at(-1), others.at(-1)];
   if (last === undefined || other === undefined) return last !== undefined;
@@ -100,7 +106,10 @@ function createOutlivedConflict(wrong: "first" | "second", end: ProducerSetEnd):
   return { kind: "outlived", wrong, end };
 }
 
-/** Whether two blocks can belong to the same change. If they differ, both sets must vote on the higher one. */
+/**
+ * Whether two handover blocks can belong to the same producer change. If their heights differ, the higher block must be
+ * under joint consensus.
+ */
 function canBeSameChange(a: ProducerSetEnd, b: ProducerSetEnd): boolean {
   if (a.next.hash !== b.next.hash) return false;
   if (a.height === b.height) return a.id === b.id;

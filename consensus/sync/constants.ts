@@ -1,22 +1,25 @@
 /** Limits and timeouts of block sync. */
 
-/** Maximum size of the blocks on their way to one peer that its link has not sent yet. */
+/** Maximum bytes of blocks queued for one peer and not yet sent by its link. */
 export const SEND_BUDGET_BYTES = 8 * 1024 * 1024;
 
-/** Time without progress after which a new hello is sent, ms. Applies while searching or waiting for the peer. */
+/**
+ * Time without progress after which a Hello is resent while searching for the common ancestor or waiting for the peer,
+ * ms.
+ */
 export const SEARCH_STALL_MS = 2_000;
 
-/** Time without progress after which a new hello is sent, ms. Applies while both have the same chain. */
+/** Time without progress after which a Hello is resent while the connection is idle or streaming, ms. */
 export const IDLE_HELLO_MS = 10_000;
 
 /**
- * Time after which an announced block is requested by a graft, if no other link has delivered it, ms. A block over
- * several links takes longer than an announcement over one. The time doubles with each attempt, up to the maximum.
+ * Delay before an announced block that has not arrived is requested by a Plumtree graft, ms. It allows for the block
+ * travelling more hops than its announcement, and doubles with each attempt up to the maximum.
  */
 export const GRAFT_AFTER_MS = 250;
 export const GRAFT_AFTER_MAX_MS = 4_000;
 
-/** Minimum time between two announcements to one peer, ms. Neighbours that both hear the leader need none. */
+/** Minimum time between two block announcements to one peer, ms. Peers that both receive from the leader need none. */
 export const ANNOUNCE_INTERVAL_MS = 50;
 /**
  * Time after a change of the broadcast tree during which announcements and certificates are not throttled, ms. They
@@ -27,28 +30,26 @@ export const LINKS_SETTLE_MS = 1_000;
 /** Time after which a missing block is requested again, ms. */
 export const REQUEST_RETRY_MS = 2_000;
 /**
- * Time after which a stalled connection causes another request for the same block, ms. A slow link needs that long for the
- * largest block, and copies that are requested sooner would fill it for good.
+ * Time after which a stalled connection requests the same block again, ms. A slow link needs this long for the largest
+ * block, so earlier retries would congest it permanently.
  */
 export const STALL_RETRY_MS = 16_000;
 
 /**
- * Maximum number of open requests for single blocks per peer that caused them. Its chain is requested from its head or
- * from a gap downwards, one block after the other, so an honest peer rarely causes two. Peers that have disconnected
- * share one allowance.
+ * Maximum number of open single-block requests triggered by one peer. Missing ancestors are requested one at a time, so
+ * an honest peer rarely triggers two. Disconnected peers share one quota.
  */
 export const REQUESTS_PER_PEER = 16;
 /**
- * Maximum number of blocks that are remembered of one peer's announcements, and of its requests that wait for the budget. A
- * branch of one view fits.
+ * Maximum number of block announcements, and of queued block requests, retained per peer. Enough for one view's branch.
  */
 export const ANNOUNCED_BLOCKS_MAX = 128;
 /**
- * Maximum number of open requests of the consensus engine. It needs fewer blocks than it remembers certificates of
- * missing ones, and repeats the requests that it still needs.
+ * Maximum number of open block requests of the consensus engine. The engine repeats any dropped request that it still
+ * needs.
  */
 export const ENGINE_REQUESTS_MAX = 256;
-/** Maximum number of requests to one peer that are remembered, so that a late answer is not a fault of its sender. */
+/** Maximum number of past requests retained per peer, so that a late response is not penalized as unrequested. */
 export const REQUEST_HISTORY_MAX = 256;
 
 /** Maximum number of blocks sent to one peer in one step. */
@@ -69,7 +70,7 @@ export interface SyncLimits {
    * block.
    */
   readonly pullRanges: number;
-  /** Number of certificates at which a page of a proof of changes ends; default: as many as it can hold. */
+  /** Maximum number of certificates in one page of a catch-up proof. Default: as many as a page can hold. */
   readonly proofSteps?: number;
 }
 
@@ -80,11 +81,11 @@ export const SYNC_LIMITS: SyncLimits = {
   rangeBlocks: 256,
   // A range of this size takes 3 ms to read and 10 ms to hash. Consensus messages are handled between ranges.
   rangeBytes: 512 * 1024,
-  // 32 MiB, or two seconds of work. So the ledger is not idle while a range is requested a second time.
+  // 32 MiB, or two seconds of work, which keeps the ledger busy while a range is retried.
   pullRanges: 64,
 };
 
-/** Maximum number of ranges requested from one peer at once. The next one is on its way while one is read. */
+/** Maximum number of ranges requested from one peer at once. Several allow transfer and processing to overlap. */
 export const RANGES_PER_PEER = 3;
 
 /**
@@ -95,9 +96,8 @@ export const RANGE_TIMEOUT_MS = 2_000;
 export const RANGE_TIMEOUT_MAX_MS = 16_000;
 
 /**
- * Time without blocks after which an anchor is abandoned, ms. It is longer than the slowest peer may take for a range.
- * A whole range adds the same time again, and a part of one only its share, so a peer that sends little cannot delay
- * the node.
+ * Time without progress after which a range pull abandons its anchor block, ms. Exceeds the longest range timeout. Each
+ * response extends it in proportion to the data delivered, so a peer that trickles data cannot stall the node.
  */
 export const ANCHOR_TIMEOUT_MS = 20_000;
 
@@ -106,18 +106,18 @@ export const OFFER_WAIT_MS = 2_000;
 /** Number of missing blocks from which a node asks for a snapshot before it has measured its replay. */
 export const SNAPSHOT_SYNC_LAG_BLOCKS = 4_096;
 /**
- * A node that lacks {@link SNAPSHOT_SYNC_LAG_BLOCKS} blocks syncs by snapshot, unless replay is estimated to be faster by this much,
- * ms.
+ * A node that lacks {@link SNAPSHOT_SYNC_LAG_BLOCKS} blocks syncs by snapshot, unless replay is estimated to be faster
+ * by this much, ms.
  */
 export const SNAPSHOT_SYNC_MARGIN_MS = 1_000;
 /**
- * Time that a snapshot must save a node that lacks fewer blocks, ms. Its peers may be unable to send the skipped
- * history.
+ * Minimum estimated time saving for snapshot sync when fewer than {@link SNAPSHOT_SYNC_LAG_BLOCKS} blocks are missing,
+ * ms. It is high because peers may be unable to supply the skipped history later.
  */
 export const SNAPSHOT_SYNC_MIN_GAIN_MS = 30_000;
 /**
- * Chain time that a snapshot must skip for each of its parts, ms. Fetching and installing a part takes a quarter of
- * that, and replaying the blocks of that time mostly takes less.
+ * Minimum chain time that a snapshot must skip per part to be worth fetching, ms. Fetching and installing a part takes
+ * a quarter of this time, and replaying the skipped blocks usually takes less.
  */
 export const SKIP_PER_PART_MIN_MS = 200;
 /**
@@ -127,22 +127,21 @@ export const SKIP_PER_PART_MIN_MS = 200;
 export const BLOCKS_UNAVAILABLE_MS = 30_000;
 /** Time after which a node that found no snapshot searches again, ms. */
 export const SNAPSHOT_SYNC_RETRY_MS = 30_000;
-/** Time after which another snapshot is chosen if neighbours have sent nothing of this one, ms. */
+/** Time without data for the chosen snapshot after which another snapshot is chosen, ms. */
 export const SNAPSHOT_SYNC_STALL_MS = 60_000;
-/**
- * Maximum number of snapshot parts (1 MiB each) that are requested or written at once: of all neighbours, and of one.
- */
+/** Maximum number of snapshot parts (1 MiB each) being requested or written at once: in total, and per neighbour. */
 export const PARTS_IN_FLIGHT_MAX = 16;
 export const PARTS_PER_PEER = 4;
 /**
- * Time after which a missing part is requested from another neighbour, ms. It is longer for one that was late before.
+ * Time after which a missing snapshot part is requested from another neighbour, ms. It grows with each timeout of a
+ * peer.
  */
 export const PIECE_TIMEOUT_MS = 8_000;
 export const PIECE_TIMEOUT_MAX_MS = 60_000;
 /** Longest time until a missing part is requested from the same neighbour again, ms. It is well below `SNAPSHOT_SYNC_STALL_MS`. */
 export const PIECE_LOST_MS = 32_000;
 
-/** A request for a range or a part counts as lost after this many times the longest that its peer needs for an answer. */
+/** A range or snapshot part request counts as lost after this multiple of the peer's slowest response time. */
 export const LOST_REQUEST_FACTOR = 4;
 
 /**
@@ -162,7 +161,7 @@ export const UNAVAILABLE_BACKOFF_MS = 5_000;
  */
 export const BULK_REQUESTS_MAX = 16;
 
-/** Maximum size of ranges and snapshot parts on their way to one peer that its link has not sent yet. */
+/** Maximum bytes of ranges and snapshot parts queued for one peer and not yet sent by its link. */
 export const BULK_BUDGET_BYTES = 4 * 1024 * 1024;
 
 /** Maximum number of chunks of the history tree that one step reads: 4,096 ids. */
@@ -176,7 +175,7 @@ export const HELLO_BURST = 8;
 export const HELLO_INTERVAL_MS = 250;
 
 /**
- * Number of views with uncommitted blocks from which a leader opens another one only if a quorum has got so far.
- * Ordinary faults stay below it, because it may take a hello, and so some seconds, to learn that.
+ * Number of views with uncommitted blocks at which a leader opens a further view only once a quorum has caught up. Set
+ * above what ordinary faults cause, because confirming this can take a Hello exchange of several seconds.
  */
 export const UNCOMMITTED_VIEWS_MAX = 8;

@@ -1,6 +1,6 @@
 /**
- * The table of requests to neighbours: who was asked for what, when the next one is asked, and which answers may still
- * come. A request asks each neighbour at most once, and then ends. An owner that still needs the answer makes it again.
+ * Tracks requests to neighbours, with timeouts and failover. A request tries each neighbour at most once and then ends;
+ * a caller that still needs the response must repeat it.
  */
 import type { PeerKey } from "../../base/key.ts";
 import { REQUEST_HISTORY_MAX } from "./constants.ts";
@@ -56,8 +56,8 @@ export class RequestTable<Subject> {
   }
 
   /**
-   * Opens a request, unless one has this key.
-   * @param peer is asked at once even then, because the earlier peers may be Byzantine
+   * Opens a request, unless one with this key is open.
+   * @param peer is asked at once even if the request is already open, because the earlier peers may be Byzantine
    */
   request(key: string, subject: Subject, peer?: PeerKey): void {
     const known = this.#open.get(key);

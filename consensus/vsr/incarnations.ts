@@ -1,10 +1,10 @@
 /**
- * Incarnations: a replica that has lost its record comes back with a greater incarnation number (docs/design/protocol.md,
+ * Incarnation numbers, which increase each time a replica recovers from a lost vote record (docs/design/protocol.md,
  * section 6, "Recovery"; Michael et al., "Recovering Shared Objects Without Stable Storage", 2017).
  *
- * Messages from before the loss may still arrive. They do not count if another replica that has spoken knows a later
- * incarnation. So replicas remember the new incarnation when they answer a recovery, and the recovering one learns all
- * incarnations that the others know.
+ * Messages from before the loss may still arrive. They are ignored if another replica's message reports a later
+ * incarnation. Replicas therefore store the new incarnation when they answer a recovery, and the recovering replica
+ * learns all incarnations that they know.
  */
 import type { Incarnation } from "./messages.ts";
 
@@ -31,7 +31,7 @@ export class Incarnations {
     return [...this.#numbers].map(([replica, number]) => ({ replica, number }));
   }
 
-  /** Forgets replicas that are not producers any more. If one returns, it has its own record or a new key. */
+  /** Forgets replicas that have left the producer set. A returning replica has either its vote record or a new key. */
   retainProducers(isProducer: (key: string) => boolean): void {
     for (const replica of this.#numbers.keys()) if (!isProducer(replica)) this.#numbers.delete(replica);
   }
@@ -40,7 +40,7 @@ export class Incarnations {
 /** Messages of several replicas, with the incarnations that each of them knew, including its own. */
 export type IncarnationReports = ReadonlyMap<string, { readonly incarnations: Incarnations }>;
 
-/** Whether the message of a replica counts: none of the others knows a later incarnation of it [V2]. */
+/** Whether a replica's message is from its latest incarnation, according to all other replicas' messages [V2]. */
 export function isLatest(replica: string, said: IncarnationReports): boolean {
   const own = said.get(replica)?.incarnations.get(replica) ?? 0;
   return [...said.values()].every(({ incarnations }) => incarnations.get(replica) <= own);

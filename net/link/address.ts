@@ -14,8 +14,8 @@ const HOST_AND_PORT = /^(?:\[([0-9a-fA-F:.]+)\]|([^:/\s[\]]+)):(\d{1,5})$/;
 const IPV4 = /^\d{1,3}(?:\.\d{1,3}){3}$/;
 
 /**
- * Address of a peer, and the identity that is expected there. `text` has no `/p2p/` part; it names the address in maps
- * and logs.
+ * A peer's address, and the identity expected there. `text` has no `/p2p/` part, and identifies the address in maps and
+ * logs.
  */
 export interface Address {
   readonly text: string;
@@ -56,7 +56,7 @@ export function isAddress(text: string): boolean {
   }
 }
 
-/** Whether a multiaddr names its host by DNS. */
+/** Whether a multiaddr's host is a DNS name. */
 export function isDnsAddress(text: string): boolean {
   return text.startsWith("/dns");
 }

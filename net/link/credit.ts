@@ -45,7 +45,7 @@ interface Sample {
   /** The round-trip measurement ends when the peer has read this many bytes. */
   readonly endBytes: number;
   readonly sentAtMs: number;
-  /** Whether the window delayed the lane meanwhile. If not, the round trip says nothing about the window. */
+  /** Whether the window limited sending during the measurement. If not, the sample does not adjust the window. */
   limited: boolean;
 }
 
@@ -132,7 +132,7 @@ export class CreditWindow {
     this.#sentBytes += bytes;
     invariant(this.#sentBytes <= this.#grantedBytes, "a lane sends no more than its credit");
     this.#waitsSinceMs = undefined;
-    // The receiver sends credit after reading a chunk of this size, whether more follows or not.
+    // Measure the round trip only for a chunk this large, because only then is the receiver sure to reply with credit.
     if (this.#sample === undefined && bytes >= this.#limits.refillBytes) {
       this.#sample = { endBytes: this.#sentBytes, sentAtMs: nowMs, limited: false };
     }

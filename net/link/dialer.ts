@@ -21,9 +21,9 @@ const NON_RETRYABLE_REASONS: ReadonlySet<CloseReason> = new Set([
   "duplicateIdentity",
 ]);
 
-/** Number of dials for which a node expects to be admitted soon. They take about ten minutes. */
+/** Number of dials that are retried quickly after the peer refused admission. They take about ten minutes. */
 const ADMISSION_RETRY_DIALS = 200;
-/** Most addresses of a name that are dialed. Anybody can announce a name, so a learned name has few. */
+/** Maximum number of addresses dialed per DNS name. Lower for learned names, because any peer can announce one. */
 const DNS_ADDRESSES_MAX: Readonly<Record<TargetOrigin, number>> = { configured: 32, learned: 4 };
 
 export interface Target {
@@ -61,7 +61,7 @@ export interface DialerOptions {
   readonly resolve: (target: Target) => void;
   /** Whether `peer` need not be dialed now, because it is linked already or switched off. */
   readonly shouldSkipPeer: (peer: PeerKey) => boolean;
-  /** Whether there is no room for another link. */
+  /** Whether the node has its maximum number of links. */
   readonly isAtPeerLimit: () => boolean;
 }
 
@@ -89,8 +89,8 @@ export class Dialer {
   }
 
   /**
-   * Adds an address that other nodes announced, if there is room. It never replaces a configured one. A false
-   * announcement costs this node one useless dial.
+   * Adds an address that other nodes announced, unless `maxTargets` is reached. Never replaces a configured address. A
+   * false announcement costs this node one useless dial.
    */
   addDiscovered(address: string, peer: PeerKey): void {
     const name = toDiscoveredTargetName(address, peer);
@@ -100,7 +100,7 @@ export class Dialer {
     this.#add(name, address, peer, "learned");
   }
 
-  /** Also dials an address without an expected key, until any dial becomes a link. */
+  /** Adds a dial target that accepts any peer key at this address. It is removed as soon as any dial yields a link. */
   dialWithAnyKey(address: string): void {
     const name = toAnyKeyTargetName(address);
     if (!this.#targets.has(name) && this.#targets.size < this.#options.limits.maxTargets)
@@ -178,8 +178,8 @@ export class Dialer {
     target.linkedAtMs = undefined;
     if (livedMs !== undefined && livedMs >= this.#options.limits.stableLinkMs) target.failures = 0;
     else if (reason !== "duplicateLink") this.#onDialFailed(target, reason, `${reason}: ${detail}`);
-    // The peer is stopping and will be away for a while. When it is back, it dials by itself or its address is
-    // announced. A node that is not admitted asks at the same pace, because its operator may be waiting.
+    // Redial after a restart's delay, without backoff, if the peer is shutting down. Do the same if it has not admitted
+    // this node yet, because the operator may be waiting.
     if (reason === "shutdown" || (reason === "notAdmitted" && target.failures < ADMISSION_RETRY_DIALS))
       this.redialSoon(target);
     else this.#reschedule(target);
@@ -220,7 +220,7 @@ export class Dialer {
     }));
   }
 
-  /** Identities that have answered a dial at the configured addresses; undefined while one of these has not answered. */
+  /** Lists the peer keys that answered at the configured addresses; undefined until every such address has answered. */
   listConfiguredPeers(): PeerKey[] | undefined {
     const peers = this.#dialed
       .filter(({ origin, isOwn }) => origin === "configured" && isOwn !== true)
@@ -245,7 +245,8 @@ export class Dialer {
     target.failures += 1;
     const mustOpen = target.failures >= limits.breakerFailures || NON_RETRYABLE_REASONS.has(reason);
     if (mustOpen && target.breaker === "closed") {
-      // Announced addresses are often outdated or behind a firewall, and this node's operator cannot change that.
+      // Warn only for configured addresses. Announced ones are often outdated or firewalled, which this node's operator
+      // cannot fix.
       const level = target.origin === "configured" ? "warn" : "debug";
       log(level, "address keeps failing: asked rarely from now on", { address: target.address, lastError });
     }
@@ -277,7 +278,7 @@ export class Dialer {
   #attemptDial(target: Target): void {
     const { shouldSkipPeer: needless, isAtPeerLimit: full, dial, resolve } = this.#options;
     const peer = getTargetPeer(target);
-    // A linked peer is dialed again when its link goes down.
+    // Skip a linked peer without rescheduling: it is dialed again when its link goes down.
     if (target.busy || (peer !== undefined && needless(peer))) return;
     if (full()) {
       target.lastError = "no room: as many links as allowed";
@@ -287,7 +288,7 @@ export class Dialer {
     if (target.breaker === "open") target.breaker = "halfOpen";
     target.busy = true;
     if (isDnsAddress(target.address) && !target.isProxied) return resolve(target);
-    // The node may have moved to another address of the name.
+    // After a failure, resolve the DNS name again: the peer may have moved to another address.
     if (target.resolvedFrom !== undefined && target.failures > 0) this.#schedule(target.resolvedFrom, 0);
     dial(target, target.pinned);
   }

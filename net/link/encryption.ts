@@ -13,15 +13,15 @@ import { asCrypto, defaultCrypto, nodeCrypto } from "@chainsafe/libp2p-noise/cry
 import type { ConnectionEncrypter, MessageStream } from "@libp2p/interface";
 
 /**
- * Maximum number of noise messages per connection. noise counts them in 32 bits and ends the connection after the last
- * one. Some are left for data that is under way.
+ * Maximum number of Noise messages per connection. Noise counts them in 32 bits and fails after the last, so this
+ * leaves a margin for data in flight.
  */
 const MESSAGES_MAX = 2 ** 32 - 2 ** 20;
 const LENGTH_BYTES = 2;
 /** Maximum length of a noise message, including its length field. A longer write contains several messages. */
 const MESSAGE_BYTES = LENGTH_BYTES + 65_535;
 
-/** Messages from this size on are encrypted by node:crypto, smaller ones by WebAssembly: each is faster there. */
+/** Message size from which node:crypto encrypts faster than WebAssembly, and is used instead. */
 const NATIVE_CRYPTO_MIN_BYTES = 1_000;
 
 type CreateEncrypter<Components> = (components: Components) => ConnectionEncrypter;
@@ -32,7 +32,7 @@ export function createFastNoise(): CreateEncrypter<NoiseComponents> {
   const keyObject = (bytes: Uint8Array): Uint8Array => {
     const key = keys.get(bytes) ?? createSecretKey(bytes);
     keys.set(bytes, key);
-    // The library only passes the key on to node:crypto.
+    // The cast is safe because the library only passes the key on to node:crypto.
     return key as unknown as Uint8Array;
   };
   const crypto: typeof defaultCrypto = {
@@ -50,8 +50,8 @@ export function createFastNoise(): CreateEncrypter<NoiseComponents> {
 }
 
 /**
- * Makes an encrypter that sends each message in one write. A connection ends after its maximum number of messages, and
- * the next one starts to count anew.
+ * Wraps an encrypter to send each message in one write. Aborts a connection after `messages` messages, so that a new
+ * one gets fresh keys.
  */
 export function withSingleWrite<Components>(
   create: CreateEncrypter<Components>,
@@ -70,8 +70,8 @@ export function withSingleWrite<Components>(
 }
 
 /**
- * Requires that the peer names its muxer in the handshake, as all honest nodes do. Otherwise it would be negotiated
- * separately, without limits.
+ * Requires the peer to select its muxer in the Noise handshake, as all honest nodes do. A separate negotiation would
+ * have no limits.
  */
 function prepareSecuredConnection<
   Secured extends { readonly connection: MessageStream; readonly streamMuxer?: unknown },

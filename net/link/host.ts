@@ -25,7 +25,7 @@ export interface HostOptions {
   readonly limits: LinkLimits;
   /** Whether a connection from this multiaddr is dropped before its handshake. */
   readonly shouldDrop: (address: string) => boolean;
-  /** Undefined without a proxy. */
+  /** Tunnels through the HTTP proxy; undefined if no proxy is configured. */
   readonly tunnels: Tunnels | undefined;
 }
 
@@ -62,7 +62,8 @@ export async function createHost(options: HostOptions): Promise<Libp2p> {
       denyOutboundEncryptedConnection: notEd25519,
     },
     connectionManager: {
-      // The link layer counts connections itself. libp2p's pruner chooses by other rules, so it must never run.
+      // Set high enough that libp2p never prunes connections: the link layer enforces its own limit, by different
+      // rules.
       maxConnections: 2 * connections + 100,
       maxIncomingPendingConnections: limits.maxHandshakes,
       inboundConnectionThreshold: limits.inboundPerHostPerSecond,
@@ -123,8 +124,7 @@ function createNullDatastore(): NonNullable<Libp2pOptions["datastore"]> {
 const PKCS8_HEADER = Buffer.from("302e020100300506032b657004220420", "hex");
 
 /**
- * Makes the key pair. libp2p would compute the public key in JavaScript, which takes longer than everything else when a
- * node starts.
+ * Derives the key pair with node:crypto. libp2p's JavaScript derivation would be the slowest part of a node's start.
  */
 function derivePrivateKey(seed: Uint8Array): PrivateKey {
   const key = createPrivateKey({ key: Buffer.concat([PKCS8_HEADER, seed]), format: "der", type: "pkcs8" });

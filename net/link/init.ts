@@ -32,14 +32,14 @@ const initSchema = z.strictObject({
   startedAt: countSchema,
 });
 
-// Another major version may have a different Init, so its number is read before everything else.
+// Parses only the major version, which is checked first because another major version may have a different Init format.
 const versionSchema = z.looseObject({ versionMajor: versionNumberSchema });
 
 const closeSchema = z.strictObject({ reason: z.string().max(64), detail: z.string().max(DETAIL_CHARACTERS) });
 
 /**
- * Encodes this node's Init. Throws if it exceeds the limits that other nodes check. Some scripts write names with format
- * characters, which the Init may not have: they are left out.
+ * Encodes this node's Init message. Throws if it exceeds the limits that peers check. Strips Unicode format characters
+ * from the name, because some writing systems use them but peers reject them.
  */
 export function encodeInit(init: Init): Uint8Array {
   return utf8(JSON.stringify(initSchema.parse({ ...init, name: init.name.replace(/\p{Cf}/gu, "") })));
@@ -52,7 +52,7 @@ export const GATE_PAGES_FEATURE = "gate/2";
 /** Feature flag of a redacted Init. The real Init follows when the peer is admitted. */
 export const REDACTED_FEATURE = "veiled";
 
-/** Makes the Init for a peer that is not admitted yet. */
+/** Makes a redacted Init for a peer that is not admitted yet, without this node's name, addresses and heights. */
 export function redactInit({ versionMajor, versionMinor, chainId, startNonce }: Init): Init {
   const nothing = { name: "", listenAddresses: [], firstHeight: 0, irreversibleHeight: 0, startedAt: 0 };
   const features = [GATE_FEATURE, GATE_PAGES_FEATURE, REDACTED_FEATURE];

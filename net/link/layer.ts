@@ -1,14 +1,10 @@
 /**
  * The link layer: one link per peer, over libp2p (docs/design/network.md, "Links").
  *
- *     const links = await LinkLayer.start({ privateKeySeed, listen: "127.0.0.1:26600", init, maxPeers: 50, log }, events);
- *     links.setTarget("127.0.0.1:26610");
- *     links.send(peer, "urgent", [payload]);
- *
  * If two nodes have several connections, the node with the smaller key (the decider) chooses which one becomes the
  * link, by being the first to send `ready` on it; the other node waits for that. During the handshake the decider
- * prefers the connection that it dialed itself, and later it keeps a link that works. So both sides always agree, and
- * no link comes up that is dropped at once.
+ * prefers the connection that it dialed itself, and later it retains a working link. So both sides always agree, and no
+ * link is dropped right after it comes up.
  */
 
 import type { Connection, Libp2p, Stream } from "@libp2p/interface";
@@ -36,7 +32,7 @@ import type { EndedBy, LinkEvents, LinkLimits, LinkOptions, LinkStats, PeerInfo,
 /** Close reasons that are not refusals. */
 const NORMAL_CLOSE_REASONS: ReadonlySet<CloseReason> = new Set(["duplicateLink", "shutdown", "connectionLost"]);
 
-/** Refusals that are not worth a warning. Any outsider could fill the log with `notAdmitted`. */
+/** Refusals that are logged at debug level only. Any outsider could fill the log with `notAdmitted` warnings. */
 const QUIET_REFUSALS: ReadonlySet<CloseReason> = new Set([
   "duplicateLink",
   "connectionLost",
@@ -161,7 +157,7 @@ export class LinkLayer {
     return queued;
   }
 
-  /** Closes the link to `peer` and tells it the reason. Its addresses are dialed again later. */
+  /** Closes the link to `peer` and sends it the reason. Its addresses are dialed again later. */
   close(peer: PeerKey, reason: CloseReason, detail = ""): void {
     for (const session of this.#listSessions(peer)) session.end(reason, detail);
   }
@@ -188,12 +184,16 @@ export class LinkLayer {
   addDiscoveredTarget(address: string, peer: PeerKey): void {
     const { text } = parseAddress(address);
     toDialAddress(text, peer);
-    // At the proxy, a local address means the proxy's own machine or network, which no peer may point at.
+    // Never dial an announced local address through the proxy: a peer could use it to reach the proxy's own host or
+    // network.
     if (getAddressScope(text) !== "public" && this.#proxy?.isUsedFor(text) === true) return;
     this.#dialer.addDiscovered(text, peer);
   }
 
-  /** Dials an address at which another key than the expected one answers, until any dial has become a link. */
+  /**
+   * Dials an address without an expected peer key, until any dial yields a link. Used when an unexpected key answers
+   * there.
+   */
   dialWithAnyKey(address: string): void {
     this.#dialer.dialWithAnyKey(address);
   }
@@ -243,7 +243,7 @@ export class LinkLayer {
     return this.#refusals.list();
   }
 
-  /** Identities that have answered a dial at the configured addresses; undefined while one of these has not answered. */
+  /** Lists the peer keys that answered at the configured addresses; undefined until every such address has answered. */
   listConfiguredPeers(): PeerKey[] | undefined {
     return this.#dialer.listConfiguredPeers();
   }
@@ -351,7 +351,7 @@ export class LinkLayer {
       const connection = await this.#tunnels.withTunnel(address, tunnel, () =>
         this.#host.dial(toDialAddress(address, peer), { signal, force: true }),
       );
-      // libp2p joins several dials to one peer. This connection may belong to a dial of another address.
+      // libp2p merges concurrent dials to one peer, so this connection may already belong to a dial of another address.
       if (this.#sessions.has(connection.id)) {
         this.#dialer.onConnectionEnded(
           target,
@@ -387,7 +387,7 @@ export class LinkLayer {
       this.#recordDialFailure(target, "otherKey", `the node there does not have the key ${target.pinned}`);
     else this.#recordDialFailure(target, reason, why);
     this.#dialer.onConnectionEnded(target, "connectionLost", why);
-    // Peers may be unable to dial this node, so it has to notice by itself that its proxy is back.
+    // Retry soon while the proxy is down: peers may be unable to dial this node, so it must detect the recovery itself.
     if (reason === "proxyDown") this.#dialer.redialSoon(target);
   }
 
@@ -503,7 +503,7 @@ export class LinkLayer {
     const { theirs, peer, direction } = session;
     if (theirs === undefined) throw new Error("a link came up without an Init");
     this.#options.log("info", "link up", { peer, name: theirs.name, direction });
-    // A peer beyond the proxy is in another network, whatever its address looks like.
+    // Treat a peer behind the proxy as public, because it is in another network even if its address looks private.
     const scope = target?.isProxied === true ? "public" : (getAddressScope(session.address) ?? "public");
     this.#events.onLinkUp(peer, theirs, { direction, address: session.address, scope });
   }
@@ -525,7 +525,7 @@ export class LinkLayer {
       const { direction, theirs } = session;
       this.#refusals.add({ key: peer, name: theirs?.name, address, direction, isConfigured, reason, detail, by });
     }
-    // Another session of this peer may have waited for this one, and an address of the peer may need a new dial.
+    // Re-evaluate the peer's other sessions, which may have waited for this one, and schedule a redial if needed.
     queueMicrotask(() => {
       if (this.#stopping.signal.aborted) return;
       for (const rival of this.#listSessions(peer)) this.#evaluateSession(rival);

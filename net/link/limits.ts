@@ -8,8 +8,8 @@ const KiB = 1024;
 const MiB = 1024 * KiB;
 
 export const DEFAULT_LIMITS: LinkLimits = {
-  // Votes and routes are small. The other lanes must carry a block of the largest genesis setting (4 MiB) with some
-  // room.
+  // Maximum frame size per lane. Urgent frames (votes, routes) are small; the other lanes must fit the largest block (4
+  // MiB) plus overhead.
   frameBytes: FRAME_BYTES,
   // The queue of a lane holds at least two of its largest frames.
   queueBytes: { urgent: 4 * MiB, chain: 16 * MiB, bulk: 16 * MiB },
@@ -22,9 +22,9 @@ export const DEFAULT_LIMITS: LinkLimits = {
   // little.
   handshakeTimeoutMs: 5_000,
   maxHandshakes: 64,
-  // Honest nodes that share a host (a devnet, a NAT) open far fewer connections per second.
+  // Limit of new connections per host and second. Honest nodes that share a host (a devnet, a NAT) open far fewer.
   inboundPerHostPerSecond: 200,
-  // A dozen followers behind one address can wait for their admission, and still hear why they are refused.
+  // Large enough that a dozen unadmitted followers behind one address still receive the reason for their refusal.
   refusalsPerHost: 50,
   refusalIntervalMs: 200,
   pingIntervalMs: 5_000,
@@ -33,7 +33,7 @@ export const DEFAULT_LIMITS: LinkLimits = {
   closeLingerMs: 1_000,
   redialMinMs: 250,
   redialMaxMs: 30_000,
-  // Restarting a process takes a second or two.
+  // Delay before redialing a peer that shut down. Long enough for a restart, which takes a second or two.
   departedRedialMs: 4_000,
   breakerFailures: 6,
   breakerOpenMs: 30_000,

@@ -18,7 +18,7 @@ const FLAG_SYN = 1;
 /** Maximum number of streams that one side may open during a connection. A dialer needs one per lane. */
 const MAX_STREAMS_OPENED = 16;
 
-/** Initial and maximum window of a yamux stream. The lanes' own credit is smaller and takes effect first. */
+/** Initial and maximum window of a yamux stream. The lanes' own credit-based flow control limits sending first. */
 const INITIAL_WINDOW_BYTES = 256 * 1024;
 const MAX_WINDOW_BYTES = 16 * 1024 * 1024;
 
@@ -31,7 +31,7 @@ const CONTROL_BYTES = 1024 * 1024;
 /** Makes an entry for libp2p's `streamMuxers`. */
 export function createBoundedYamux(): () => StreamMuxerFactory {
   const create = yamux({
-    // yamux's ping measures the round trip, from which it enlarges the window.
+    // Keep-alive is needed because yamux grows its window from the round trips of its pings.
     enableKeepAlive: true,
     maxInboundStreams: 2 * LANES.length,
     maxOutboundStreams: 2 * LANES.length,
@@ -129,8 +129,8 @@ const ESTABLISHED = 3;
 const pausedStreams = new WeakSet<Stream>();
 
 /**
- * Withholds the window updates of a stream, or sends them again. The library's own pause would also buffer the rest of the
- * window, in as many pieces as the peer likes.
+ * Pauses or resumes a stream's window updates. The library's own pause is avoided because it buffers the rest of the
+ * window, in as many pieces as the peer chooses.
  */
 export function pauseWindow(stream: Stream, isPaused: boolean): void {
   if (isPaused) pausedStreams.add(stream);

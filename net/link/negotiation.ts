@@ -17,8 +17,8 @@ const NAME_BYTES_MAX = 1024;
 const NAMES_MAX = 8;
 
 /**
- * Makes an entry for libp2p's `transports` that guards the negotiation of `protocols`, the encryption of new
- * connections.
+ * Wraps a libp2p transport to enforce the negotiation limits while a new connection selects its encryption from
+ * `protocols`.
  */
 export function createGuardedTransport<Components extends object>(
   create: (components: Components) => Transport,
@@ -40,7 +40,8 @@ export function createGuardedTransport<Components extends object>(
 
 /** Calls `prepare` with every stream of a muxer, of either side, before other code gets it. */
 export function prepareStreams(muxer: StreamMuxer, prepare: (stream: Stream) => void): void {
-  // An additional listener for streams would take the early ones away from libp2p's own listener.
+  // Patch `onRemoteStream` instead of adding a listener, which would consume early streams before libp2p's own
+  // listener.
   const inner = muxer as StreamMuxer & { onRemoteStream?: (stream: Stream) => void };
   const announce = inner.onRemoteStream?.bind(muxer);
   if (announce === undefined) throw new Error("the muxer announces streams in another way than it did");
@@ -57,8 +58,8 @@ export function prepareStreams(muxer: StreamMuxer, prepare: (stream: Stream) => 
 }
 
 /**
- * Aborts `stream` at a fault, before the faulty data is read. A stream stores its data until somebody listens, so the
- * guard starts at the moment when multistream-select does, just before it.
+ * Aborts `stream` if its negotiation exceeds the limits, before multistream-select reads the data. A stream buffers
+ * data until it has a listener, so the guard attaches just before multistream-select's listener.
  */
 export function guardNegotiation(stream: MessageStream, protocols: readonly string[]): void {
   const scanner = new ProtocolNameScanner(protocols);
@@ -82,7 +83,7 @@ export function guardNegotiation(stream: MessageStream, protocols: readonly stri
 }
 type MessageStreamEvent = Event & { readonly data: Uint8Array | Iterable<Uint8Array> };
 
-/** Scans the messages of multistream-select, up to the one that names the protocol. */
+/** Scans multistream-select messages for exceeded limits, until one selects an accepted protocol. */
 export class ProtocolNameScanner {
   readonly #ends: ReadonlySet<string>;
   #length = 0;
@@ -99,7 +100,7 @@ export class ProtocolNameScanner {
     this.#ends = new Set(protocols.map((protocol) => `${protocol}\n`));
   }
 
-  /** True after the protocol was named, or after a fault. Later data is not checked here. */
+  /** True once a protocol was selected or a limit was exceeded. Later data is not scanned. */
   get isOver(): boolean {
     return this.#isNamed || this.fault !== undefined;
   }

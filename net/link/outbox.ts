@@ -44,7 +44,7 @@ export class Outbox {
   drops = 0;
   /** Number of frames added since the waiting messages were last searched for obsolete ones. */
   #framesSinceCoalescing = 0;
-  /** Payloads of the background frames that wait beside the queue. They have a maximum size of their own. */
+  /** Payloads of low-priority frames that have not entered the main queue yet. They have a separate size limit. */
   #background: (readonly Uint8Array[])[] = [];
   #backgroundBytes = 0;
   /** Value of `bytesOut` at which the last background frame has left the queue. */
@@ -56,8 +56,8 @@ export class Outbox {
   }
 
   /**
-   * Queues a frame. If the queue is full, only the newest message of each key is kept. Returns false if there is still
-   * no room. The parts must not change afterwards.
+   * Queues a frame. If the queue is full, first drops all but the newest message of each coalescing key. Returns false
+   * if the frame still does not fit. The parts must not change afterwards.
    */
   add(type: FrameType, parts: readonly Uint8Array[], isData: boolean): boolean {
     const payloadBytes = countBytes(parts);
@@ -136,7 +136,7 @@ export class Outbox {
     return chunk;
   }
 
-  /** Whether there is room for a small frame. */
+  /** Whether the queue has capacity for a small frame. */
   get hasRoom(): boolean {
     return this.queuedBytes + SMALL_FRAME_BYTES <= this.#cap;
   }

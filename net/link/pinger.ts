@@ -4,18 +4,18 @@
  */
 
 /**
- * Weight of a longer round trip in the smoothed one (alpha in RFC 6298). A shorter one replaces it completely, because
- * a busy machine answers late, especially when it starts, and that says nothing about the path.
+ * Weight of a longer sample in the smoothed round-trip time (alpha in RFC 6298). A shorter sample replaces the value,
+ * because late answers often come from a busy peer and not from the network path.
  */
 const RTT_WEIGHT = 1 / 8;
 
-/** Number of first pings that follow each other without a pause. The first one often finds one side busy starting. */
+/**
+ * Number of initial pings sent without the usual interval. The first sample is often too high, because a node is still
+ * starting.
+ */
 const WARMUP_PINGS = 3;
 
-/**
- * If the peer has been silent for this time, a message to it is followed by a ping, ms. So it is soon known whether it
- * is alive.
- */
+/** Silence of a peer after which an outgoing message is followed by a ping, ms. This detects a dead peer early. */
 const SILENT_MS = 500;
 
 /** Maximum number of unanswered pings that are remembered. Beyond it the oldest is forgotten. */
@@ -37,7 +37,7 @@ export class Pinger {
   /** Number of pings answered in time. */
   #pongCount = 0;
   #heardAtMs = performance.now();
-  /** Time of the first ping since the last sign of life, ms. */
+  /** Time of the first ping sent since data was last received, ms. */
   #firstUnansweredAtMs: number | undefined;
   #waiting: ((lives: boolean) => void)[] = [];
   #stopped = false;
@@ -48,7 +48,7 @@ export class Pinger {
     this.#options = options;
   }
 
-  /** Time for which a ping has been waiting for a sign of life, ms; 0 if none waits. */
+  /** Time since the first unanswered ping, ms; 0 if no ping is unanswered. */
   get unansweredMs(): number {
     return this.#firstUnansweredAtMs === undefined ? 0 : performance.now() - this.#firstUnansweredAtMs;
   }
@@ -111,8 +111,8 @@ export class Pinger {
     const sentAtMs = this.#send();
     const timeoutMs = timeoutsMs[Math.min(resend, timeoutsMs.length - 1)] ?? intervalMs;
     this.#timer = setTimeout(() => {
-      // If this process was stopped for a while, timers run before sockets are read. So the check waits until they were
-      // read.
+      // After a pause of this process, timers fire before sockets are read. Defer the check, so that a waiting pong is
+      // seen first.
       setImmediate(() => this.#onPingTimeout(sentAtMs, resend));
     }, timeoutMs);
   }

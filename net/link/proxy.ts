@@ -80,7 +80,10 @@ export class HttpProxy {
     return !this.#direct.some((matches) => matches(host));
   }
 
-  /** Resolves with a socket that leads to the address. The proxy resolves a name. Rejects with a ProxyError. */
+  /**
+   * Opens a tunnel to the address and resolves with its socket. The proxy looks up DNS names. Rejects with a
+   * ProxyError.
+   */
   async openTunnel(address: string, signal?: AbortSignal, timeoutMs = TUNNEL_TIMEOUT_MS): Promise<Socket> {
     const target = formatTarget(address);
     const { host, port, authorization } = this.#server;
@@ -97,7 +100,8 @@ export class HttpProxy {
       // Silence is not blamed on the proxy, which may still be waiting for the peer.
       else fail("unreachable", `has not connected to ${target}: ${why}`);
     };
-    // The socket has no other listener for errors between the answer and its use.
+    // Ignore socket errors: between the proxy's response and the tunnel's use, an unhandled one would crash the
+    // process.
     socket.once("connect", () => (isConnected = true)).on("error", () => undefined);
     const timer = setTimeout(onBroken, timeoutMs, `no answer within ${timeoutMs / 1000} s`);
     request({

@@ -2,7 +2,7 @@
 import type { PeerKey } from "../types.ts";
 import type { Refusal } from "./types.ts";
 
-/** Most refusals that are kept of each kind: of configured addresses, and of all other connections. */
+/** Maximum number of refusals retained for configured addresses, and separately for all other connections. */
 export const REFUSALS_MAX = 32;
 /** Time for which a refusal is kept, ms. A node that still wants the link tries again several times within it. */
 export const REFUSAL_TTL_MS = 120_000;
@@ -24,8 +24,8 @@ export class Refusals {
   }
 
   /**
-   * Replaces the earlier refusal of the same configured address, or of the same peer. After `otherKey`, an address is
-   * also dialed without an expected key. Both dials repeat, so each keeps its own refusal.
+   * Records a refusal, replacing the earlier one of the same configured address or peer. An `otherKey` refusal is
+   * stored separately, because the address is then also dialed without an expected key.
    */
   add(refusal: Omit<Refusal, "at">): void {
     const { isConfigured, address, key } = refusal;
@@ -39,7 +39,7 @@ export class Refusals {
     kept.delete(unreachable?.[0] ?? (kept.keys().next().value as string));
   }
 
-  /** Forgets the refusals that a new link has overcome. @param address that was dialed, if this node dialed */
+  /** Removes the refusals of a peer whose link is up. @param address the dialed address, if this node dialed */
   onLinkUp(peer: PeerKey, address: string | undefined): void {
     if (address !== undefined) this.onAddressRemoved(address);
     this.#removeWhere(({ refusal }) => refusal.key === peer);

@@ -9,7 +9,7 @@ const HOSTS_MAX = 4_096;
 
 export class RefusedHosts {
   readonly #limits: Pick<LinkLimits, "refusalsPerHost" | "refusalIntervalMs">;
-  /** For each IP address, the time at which its budget is whole again. */
+  /** For each IP address, the time at which its budget of refusals is fully refilled. */
   readonly #budgetRefilledAt = new Map<string, number>();
 
   constructor(limits: Pick<LinkLimits, "refusalsPerHost" | "refusalIntervalMs">) {

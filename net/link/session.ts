@@ -74,7 +74,10 @@ interface LaneState {
   framesIn: number;
 }
 
-/** Maximum number of bytes written at once. This takes a few milliseconds; then sockets are read again. */
+/**
+ * Maximum number of bytes written in one batch. A batch takes a few milliseconds, and then yields so that sockets are
+ * read.
+ */
 const PUMP_BYTES = 512 * 1024;
 /** Processing time of control frames that accumulates before it is reported, ms. */
 const WORK_REPORT_THRESHOLD_MS = 2;
@@ -202,7 +205,7 @@ export class Session {
     this.#tryCompleteHandshake();
   }
 
-  /** Tells the other side that this one accepts data. The link is up when both sides have done so. */
+  /** Sends `ready`, which signals that this side accepts data. The link is up when both sides have sent it. */
   sendReady(): void {
     if (this.phase !== "complete" || this.weAreReady) return;
     this.weAreReady = true;
@@ -235,12 +238,12 @@ export class Session {
     if (stream !== undefined && this.#isUp() && this.connection.status === "open") pauseWindow(stream, isPaused);
   }
 
-  /** Whether the peer gives a sign of life within `timeoutMs`. */
+  /** Pings the peer, and resolves to whether any data arrives within `timeoutMs`. */
   probeLiveness(timeoutMs: number): Promise<boolean> {
     return this.#pinger.probe(timeoutMs);
   }
 
-  /** Ends the session from this side: tells the peer the reason and closes the connection. */
+  /** Ends the session from this side: sends the reason to the peer and closes the connection. */
   end(reason: CloseReason, detail: string): void {
     if (this.#isClosingOrClosed()) return;
     const urgent = this.#lanes.urgent;
@@ -254,8 +257,7 @@ export class Session {
     for (const lane of LANES) this.#lanes[lane]?.outbox.clear();
     this.#sendControlFrame(FRAME.close, encodeClose(reason, detail));
     this.#pump();
-    // If this side closed at once, the operating system might reset the connection and lose the frame. So the peer
-    // closes it.
+    // Wait for the peer to close the connection. Closing it at once could reset it and lose the close frame.
     this.#lingerTimer = setTimeout(
       () => abortConnection(this.connection, new Error(reason)),
       this.#limits.closeLingerMs,
@@ -404,8 +406,8 @@ export class Session {
   }
 
   /**
-   * Ends the session if the peer answers pings but reads no data. Otherwise it would keep its place and its queue for
-   * ever.
+   * Ends the session if the peer answers pings but reads no data. Otherwise it would hold a link slot and a send queue
+   * for ever.
    */
   #endIfStuck(): void {
     for (const lane of PACED_LANES) {
@@ -451,7 +453,7 @@ export class Session {
       },
       close: (reason, detail) => this.end(reason, detail),
     });
-    // The connection may have ended before the gate returned it.
+    // Notify the gate if the session ended during `connect`, before `#gateConnection` was set.
     if (this.#isClosingOrClosed()) this.#gateConnection?.onClosed();
   }
 
@@ -496,7 +498,10 @@ export class Session {
     });
   }
 
-  /** Tells the peer how much was read of its lanes. If the urgent lane has no room, this waits until it has. */
+  /**
+   * Sends credit frames with the bytes read from each lane. If the urgent lane's queue is full, a later call sends
+   * them.
+   */
   #grantCredit(): void {
     const urgent = this.#lanes.urgent;
     for (const lane of PACED_LANES) {
@@ -507,8 +512,8 @@ export class Session {
   }
 
   /**
-   * Sends queued data, the most urgent lane first, until its stream is full or its credit is used up. It is called
-   * again when the stream has room or credit arrives.
+   * Sends queued data, the most urgent lane first, until the lane's stream is full or its credit is used up. Runs again
+   * when the stream drains or credit arrives.
    */
   #pump(): void {
     if (this.phase === "closed") return;
@@ -544,7 +549,7 @@ export class Session {
       stream.send(chunk);
       return true;
     } catch (error) {
-      // The stream has closed. Its own event may follow later.
+      // A write error means that the stream has closed. End the session now, since the close event may come later.
       this.#onEnded("connectionLost", error instanceof Error ? error.message : String(error), "network");
       return false;
     }
@@ -574,9 +579,8 @@ export class Session {
 }
 
 /**
- * Whether a stream cannot take more data. When the connection has room again, libp2p clears `writableNeedsDrain` of
- * every stream, and sets it again in a later microtask if the stream's window is used up. In between, only the buffer
- * shows that the last chunk was not sent.
+ * Whether a stream cannot accept more data. Also checks the write buffer, because libp2p briefly clears
+ * `writableNeedsDrain` of all streams when the connection drains, even if a stream's window is used up.
  */
 function isFull(stream: Stream): boolean {
   return stream.writableNeedsDrain || stream.writeBufferLength > 0;

@@ -22,7 +22,9 @@ export class Tunnels {
     };
   }
 
-  /** Offers a tunnel while `dial` runs, and closes it if libp2p has reached the peer in another way. */
+  /**
+   * Makes a tunnel available to the TCP transport while `dial` runs, and closes the tunnel if libp2p did not use it.
+   */
   async withTunnel<T>(address: string, tunnel: Socket | undefined, dial: () => Promise<T>): Promise<T> {
     const waiting = { address, tunnel };
     this.#waiting.add(waiting);

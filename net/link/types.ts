@@ -34,7 +34,7 @@ export interface Init {
   readonly startedAt: number;
 }
 
-/** Who ended a connection: this side, the peer by a close frame, or the network. */
+/** The party that ended a connection: this node, the peer (by a close frame), or the network. */
 export type EndedBy = "us" | "peer" | "network";
 
 /** Whether an address is from the configuration or was announced by other nodes. */
@@ -61,7 +61,7 @@ export interface LinkLimits {
   readonly refusalsPerHost: number;
   readonly refusalIntervalMs: number;
   readonly pingIntervalMs: number;
-  /** Timeouts of a ping and of its repetitions. The last one is used once more after the last repetition. */
+  /** Timeouts of a ping and of each retry. The final retry reuses the last value. */
   readonly pingTimeoutsMs: readonly number[];
   /** Time in which an existing link must answer when the same key connects again. */
   readonly duplicateProbeMs: number;
@@ -89,7 +89,9 @@ export interface ProxyOptions {
   readonly direct: readonly string[];
 }
 
-/** Why a dial has reached nobody. A proxy can be down, want other credentials, or forbid the address. */
+/**
+ * Why a dial failed: the peer is unreachable, or the proxy is down, rejects the credentials, or forbids the address.
+ */
 export type DialFailure = "unreachable" | "proxyDown" | "proxyLogin" | "proxyDenied";
 
 export interface LinkOptions {
@@ -101,10 +103,13 @@ export interface LinkOptions {
   /** Returns this node's current Init. Called for every handshake. */
   readonly getInit: () => Init;
   readonly maxPeers: number;
-  /** Number of links that must stay free for others if this peer wants one; default 0. */
+  /** Returns the number of link slots that are reserved for other peers, and that this peer may not use; default 0. */
   readonly countReservedLinks?: (peer: PeerKey) => number;
   readonly log: LinkLog;
-  /** Why there can be no link to a peer with this Init, reported as `wrongVersion`; undefined if there can. */
+  /**
+   * Returns why a peer with this Init is incompatible, which is reported as `wrongVersion`; undefined if it is
+   * compatible.
+   */
   readonly findIncompatibility?: (theirs: Init) => string | undefined;
   /** Decides which peers are admitted; default: all. */
   readonly gate?: Gate;
@@ -170,7 +175,7 @@ export interface PeerInfo {
   readonly origin: TargetOrigin | undefined;
   /** Smoothed round-trip time; undefined before the first answer to a ping. */
   readonly rttMs: number | undefined;
-  /** Time for which a ping has been waiting for a sign of life; 0 if none waits. */
+  /** Time since the first unanswered ping, ms; 0 if no ping is unanswered. */
   readonly unansweredMs: number;
   readonly connectedAtMs: number;
   readonly lanes: Readonly<Record<Lane, LaneInfo>>;
@@ -186,7 +191,7 @@ export interface Refusal {
   readonly address: string;
   readonly direction: LinkDirection;
   readonly isConfigured: boolean;
-  /** `otherKey`: a node with another key than the expected one answers there. */
+  /** Cause of the refusal. `otherKey` means that the node at this address has an unexpected key. */
   readonly reason: CloseReason | DialFailure | "otherKey";
   readonly detail: string;
   readonly by: EndedBy;

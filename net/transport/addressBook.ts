@@ -1,8 +1,7 @@
 /**
- * The address book: signed records that say where other nodes can be reached, the newest one per node. Its size is
- * bounded. Somebody who makes many keys can fill only the room for unproven records. Records of producers, of linked
- * nodes, and of nodes that were reached before are kept. Among the others, the neighbour that has announced most loses
- * a record first.
+ * The address book: the newest signed address record of each node. Its size is bounded. Records of producers, of linked
+ * nodes, and of nodes that were dialed successfully are never evicted, so an attacker with many keys can displace only
+ * the rest. Among those, the neighbour that announced the most records loses one first.
  */
 import { computeBackoffMs } from "../../base/backoff.ts";
 import { invariant } from "../../base/invariant.ts";
@@ -25,7 +24,7 @@ export interface StoredAddresses {
   readonly record: AddressRecord;
   /** The addresses of the record that this node may dial. */
   readonly usable: readonly string[];
-  /** Time of the last link to this node by its own key, ms; undefined if there was none. */
+  /** Time of the last successful outbound link to the node, ms; undefined if there was none. */
   readonly linkedAt: number | undefined;
 }
 
@@ -75,7 +74,7 @@ export class AddressBook {
     const time = this.#host.getClusterTime();
     const known = this.#entries.get(record.node);
     if (record.node === this.#host.self || record.sequence > time + ADDRESS_CLOCK_SKEW_MS) return false;
-    // Honest nodes do not pass on such old records, so somebody is replaying it.
+    // Reject a stale record as a replay, because honest nodes do not forward records this old.
     if (record.sequence < time - ADDRESSES_STALE_MS) return false;
     if (known !== undefined && known.record.sequence >= record.sequence) return false;
     return listUsableAddresses(record, scope).length > 0;
@@ -100,7 +99,7 @@ export class AddressBook {
     return true;
   }
 
-  /** Marks a node as proven: an outbound link shows that it is reachable and has its key. */
+  /** Marks a node's record as verified: an outbound link shows that the node is reachable there and owns the key. */
   onOutboundLink(node: PeerKey): void {
     const entry = this.#entries.get(node);
     if (entry === undefined) return;
@@ -134,7 +133,9 @@ export class AddressBook {
       if (notBefore <= now) yield { node, isProven: linkedAt !== undefined };
   }
 
-  /** Records that may be sent to a neighbour that is reached in `scope`. */
+  /**
+   * Lists the records that may be sent to a neighbour in `scope`: those that are fresh and have an address it can use.
+   */
   *listShareableRecords(scope: AddressScope, but: PeerKey): Generator<AddressRecord> {
     const oldest = this.#host.getClusterTime() - ADDRESSES_STALE_MS;
     for (const [node, { record }] of this.#entries)
@@ -145,7 +146,7 @@ export class AddressBook {
     return [...this.#entries.values()].map(({ record, usable, linkedAt }) => ({ record, usable, linkedAt }));
   }
 
-  /** Evicts an unproven record if a limit is reached. @returns false if no record can be evicted */
+  /** Evicts a never-dialed, unprotected record if a limit is reached. @returns false if no record can be evicted */
   #evictIfFull(from: PeerKey): boolean {
     const told = new Map<PeerKey, PeerKey[]>();
     for (const [node, { source, linkedAt }] of this.#entries) {

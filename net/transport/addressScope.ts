@@ -28,7 +28,8 @@ export function getAddressScope(address: string): AddressScope | undefined {
 }
 
 /**
- * Whether an address may be exchanged with a peer that is reached in scope `from`. It may not be narrower than that.
+ * Whether an address of scope `address` may be exchanged with a peer in scope `from`: it must be at least as widely
+ * reachable.
  */
 export function isWithinScope(address: AddressScope, from: AddressScope): boolean {
   return SCOPES.indexOf(address) >= SCOPES.indexOf(from);
@@ -61,7 +62,7 @@ function getIp6Scope(text: string): AddressScope | undefined {
   const [first] = groups as [number];
   const upToLast = groups.slice(0, 7);
   if (upToLast.every((group) => group === 0)) return groups[7] === 1 ? "loopback" : undefined;
-  // IPv4 addresses within IPv6 are refused, because they would be judged by the wrong rules.
+  // Reject IPv4-mapped and IPv4-compatible addresses, because the IPv6 rules would give them the wrong scope.
   if (upToLast.slice(0, 5).every((group) => group === 0)) return undefined;
   if (first >= 0xff00) return undefined;
   const isPrivate = (first & 0xfe00) === 0xfc00 || (first & 0xffc0) === 0xfe80;
@@ -80,8 +81,8 @@ export function parseIp6(text: string): number[] | undefined {
 }
 
 /**
- * Scope of a DNS name; undefined for an invalid name. A name does not show where it leads, but names that only a local
- * resolver knows are not passed on to public peers.
+ * Returns the scope of a DNS name; undefined for an invalid name. Names that only a local resolver knows count as
+ * private, so that they are not sent to public peers.
  */
 export function getDnsNameScope(name: string): AddressScope | undefined {
   if (!DNS_NAME_PATTERN.test(name)) return undefined;

@@ -27,7 +27,7 @@ export interface BroadcastTreeHost {
 /** Time for which announcements are batched, ms. Meanwhile the message is on its way over active links. */
 const ANNOUNCE_AFTER_MS = 20;
 /**
- * Time after which an announced message is requested, ms. Its way over the tree is longer than that of the
+ * Delay before an announced message is requested, ms. The full message travels over the tree, and may arrive after its
  * announcement.
  */
 const GRAFT_AFTER_MS = 250;
@@ -52,7 +52,7 @@ interface AwaitedBroadcast {
 
 export class BroadcastTree {
   readonly #host: BroadcastTreeHost;
-  /** Broadcasts that were passed on, oldest first. */
+  /** Cache of sent and relayed broadcasts, oldest first, from which grafts are answered. */
   readonly #messageCache = new Map<string, { readonly lane: Lane; readonly payload: Uint8Array }>();
   #keptBytes = 0;
   readonly #awaited = new Map<string, AwaitedBroadcast>();
@@ -155,7 +155,7 @@ export class BroadcastTree {
   }
 
   #queueAnnouncement(peer: PeerKey, id: string): void {
-    // A peer that has announced the message has it.
+    // Skip a peer that has announced this message, because it already has it.
     if (this.#awaited.get(id)?.announcers.includes(peer) === true) return;
     const ids = this.#toAnnounce.get(peer);
     if (ids === undefined) this.#toAnnounce.set(peer, [id]);

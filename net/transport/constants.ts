@@ -1,12 +1,12 @@
 /** Times and limits of routing, with their reasons. */
 
 /**
- * The metric of a path is its smoothed round-trip time plus this for each link, ms. It is high because every relay may
- * fail, stop or be busy, which is noticed late. So a detour is used only if it is faster than a direct link by more
- * than this. Round trips of busy machines vary by as much.
+ * Cost added per link to a route's metric, on top of the smoothed round-trip time, ms. It is high because a relay may
+ * fail or be busy, which is detected late. So a detour replaces a direct link only if it is faster by more than this.
+ * Round trips of busy machines vary by as much.
  */
 export const HOP_COST_MS = 150;
-/** Maximum cost of a link that answers, ms. */
+/** Maximum cost of a link whose pings are answered, ms. */
 export const LINK_COST_MAX_MS = 1_000;
 /**
  * Extra cost of a link to a non-producer, ms. Anybody can run such a node and advertise short routes, so routes through
@@ -23,9 +23,9 @@ export const UNANSWERED_COST_MS = 5_000;
 export const INFINITE_METRIC = 65_535;
 
 /**
- * A route replaces the current one only if it is better by this share of the metric and by this many ms, because
- * metrics vary. Shares are those of a metric of {@link SHARED_METRIC_MAX_MS} at most, as measurements vary no more on
- * ways over followers.
+ * Route hysteresis: a route replaces the current one only if it is better by this fraction of the metric and by this
+ * many ms. The fraction applies to at most {@link SHARED_METRIC_MAX_MS}, because the fixed extra cost of followers adds
+ * no variation.
  */
 export const HYSTERESIS_SHARE = 0.2;
 export const HYSTERESIS_MS = 5;
@@ -41,18 +41,23 @@ export const ROUTE_EXPIRY_MS = 17_500;
 /** Time for which periodic updates repeat a route's retraction, ms. */
 export const RETRACTION_HOLD_MS = 17_500;
 
-/** Minimum time between two requests for a newer seqno of the same producer, ms. The newest request waits. */
+/**
+ * Minimum time between two requests for a newer sequence number of one producer, ms. The newest request is delayed
+ * until then.
+ */
 export const SEQNO_REQUEST_INTERVAL_MS = 200;
 /** Maximum time between repetitions of an unanswered request, ms. It grows with each one. */
 export const REQUEST_RETRY_MAX_MS = 5_000;
-/** Maximum number of requests to neighbours that know no route. When they learn one, they announce it by themselves. */
+/**
+ * Maximum number of route requests to neighbours that have no route. They announce a route unasked once they learn one.
+ */
 export const ROUTE_REQUESTS_MAX = 3;
 
 /** Maximum number of links that a message may cross. */
 export const HOPS_MAX = 64;
 /**
- * Highest ttl of a message that has failed a relay's reverse path check: it did not come from the direction of its source. Later
- * nodes queue such messages apart, so that a forged source delays no message of the true one.
+ * Maximum ttl of a message that failed a relay's reverse path check, as it did not arrive from the direction of its
+ * source. Later nodes queue such messages separately, so that a forged source cannot delay the real source's messages.
  */
 export const UNVERIFIED_PATH_TTL = 48;
 
@@ -64,8 +69,7 @@ export const RETURN_PATH_EXPIRY_MS = 120_000;
 /** Maximum number of nodes in the address book. */
 export const ADDRESS_BOOK_MAX = 1_024;
 /**
- * Maximum number of address book entries that are proven by an earlier link. Beyond it, the one with the oldest link
- * counts as unproven.
+ * Maximum number of address book entries marked as verified by an outbound link. Beyond it, the oldest mark is removed.
  */
 export const PROVEN_ADDRESSES_MAX = 512;
 /** Maximum number of address book entries from one neighbour, so that it cannot evict all others. */
@@ -73,7 +77,7 @@ export const RECORDS_PER_NEIGHBOUR_MAX = 128;
 /** Age after which a record is not passed on, ms. Nodes renew their own record every day. */
 export const ADDRESSES_STALE_MS = 7 * 24 * 3_600_000;
 export const ADDRESS_RENEW_INTERVAL_MS = 24 * 3_600_000;
-/** Maximum difference between clocks, ms. Records that were signed later than this are refused. */
+/** Maximum clock skew, ms. Address records dated further in the future are refused. */
 export const ADDRESS_CLOCK_SKEW_MS = 24 * 3_600_000;
 
 /** Interval for choosing nodes to dial, ms. */
@@ -83,7 +87,7 @@ export const DIAL_CANDIDATE_TIMEOUT_MS = 30_000;
 /** Time after which a dropped node may be chosen again, ms. It doubles up to an hour. */
 export const REDIAL_BACKOFF_MS = 60_000;
 export const REDIAL_BACKOFF_MAX_MS = 3_600_000;
-/** Number of consecutive failures after which a node is forgotten, if it was not heard of recently. */
+/** Number of consecutive dial failures after which a node's address record is deleted, if the record is stale. */
 export const DIAL_FAILURES_MAX = 4;
 
 /** Grace period before a producer may evict a new follower, ms. The follower dials other nodes meanwhile. */
@@ -92,7 +96,10 @@ export const FOLLOWER_GRACE_MS = 10_000;
 export const GRACE_DOUBLINGS_MAX = 14;
 /** Maximum number of evicted followers that a producer remembers. */
 export const EVICTED_FOLLOWERS_MAX = 4_096;
-/** Share of the surplus followers that a producer evicts at once. Other nodes may still get their blocks from them. */
+/**
+ * Fraction of the surplus followers that a producer evicts at once. Small, because other nodes may get their blocks
+ * from them.
+ */
 export const EVICTION_BATCH_SHARE = 1 / 8;
 /** Number of links of a producer that are reserved for new followers. */
 export const NEW_FOLLOWER_LINKS_MAX = 4;

@@ -1,8 +1,7 @@
 /**
- * Followers that a producer keeps links with: as many as it dials itself. Other nodes get their blocks from these
- * followers, so the leader sends a block only a few times. A new follower may stay until it knows other nodes and has
- * had time to dial them. Then it is sent away. If it returns, it found no other link, and may stay twice as long each
- * time.
+ * Limits the followers that a producer stays linked to, to as many as it dials itself. Other nodes get their blocks
+ * from these followers, so the leader sends each block only a few times. A new follower is evicted once it knows other
+ * nodes and has had time to dial them. If it reconnects, it found no other link, and its grace period doubles.
  */
 import type { Random } from "../../base/random.ts";
 import type { PeerKey } from "../types.ts";
@@ -46,8 +45,8 @@ export class FollowerLinks {
   }
 
   /**
-   * Number of links that must stay free if this peer wants one: those for the other producers, and some for new
-   * followers, which may know no other nodes.
+   * Returns the number of link slots that this peer may not use: those reserved for missing producers and, if the peer
+   * was evicted before, those for new followers.
    */
   countReservedLinks(peer: PeerKey): number {
     const { self } = this.#host;
@@ -65,7 +64,7 @@ export class FollowerLinks {
     const crowd = links.size + this.#countProducerReserve(producers) + this.#forNewcomers - maxPeers;
     if (followers.length <= enough && crowd <= 0) return;
     const leaving = followers.filter(([node, link]) => this.#canEvict(node, link));
-    // New followers must find room, even if others still need their links.
+    // If the slots reserved for new followers are in use, also evict followers that may still need their link.
     const others = followers.filter(
       (each) => crowd > 0 && !leaving.includes(each) && this.#isGracePeriodOver(each[1], 0),
     );

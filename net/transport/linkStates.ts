@@ -27,8 +27,8 @@ export interface LinkStatesHost {
 const GENERATION_MAX = 4_096;
 export const ARRIVALS_MAX = 2 * GENERATION_MAX;
 /**
- * Time after a prune during which messages may still arrive that were under way, ms. They do not show the state of the
- * other end. It is as long as a block needs to cross a slow link.
+ * Grace period after a prune, ms. Messages that arrive in it may have been in flight, so they do not show that the peer
+ * treats the link as active. Long enough for a block to cross a slow link.
  */
 export const PRUNE_GRACE_MS = 250;
 
@@ -74,7 +74,7 @@ export class LinkStates {
     return this.#links;
   }
 
-  /** Adds a new link. It is active until it proves unnecessary. */
+  /** Adds a new link. It stays active until a duplicate message shows that it is redundant. */
   onPeerUp(peer: PeerKey): void {
     this.#links.set(peer, { state: "active", prunedAt: Number.NEGATIVE_INFINITY });
   }
@@ -101,14 +101,14 @@ export class LinkStates {
     return this.#arrivals.get(id) ?? this.#arrivalsBefore.get(id);
   }
 
-  /** Reports that this node is the first to have a message. */
+  /** Records a message that originates at this node. */
   onOwnMessage(id: string): void {
     if (this.getFirstSender(id) === undefined) this.#recordArrival(id, SELF_SENDER);
   }
 
   /**
-   * Reports a complete copy of a message.
-   * @param shapes whether a second copy may cause a prune; only for messages that start where blocks start
+   * Records the arrival of a complete message.
+   * @param shapes whether a duplicate may prune the link; true only for messages from the leader
    * @returns whether it was the first copy
    */
   onBlockArrived(id: string, from: PeerKey, shapes = true): boolean {
@@ -120,14 +120,15 @@ export class LinkStates {
     const link = this.#links.get(from);
     if (link === undefined) return first === undefined;
     if (first === undefined) {
-      // The other end considers the link active, unless the message was already under way when it was pruned.
+      // A full message on a backup link means that the peer treats it as active. Do the same, unless the message was in
+      // flight during a prune.
       if (link.state === "backup" && !this.#isInPruneGrace(link)) this.#setState(from, link, "active");
     } else if (shapes && first !== from && this.#isLinkRedundant(first)) this.#prune(from, link, id);
     return first === undefined;
   }
 
   /**
-   * Makes a peer the preferred source of a duplicated message, and prunes the earlier source. This peer would keep
+   * Makes `from` the preferred sender of a duplicated message, and prunes the first sender instead. For peers that keep
    * sending after a prune.
    */
   preferLink(id: string, from: PeerKey): void {
@@ -155,7 +156,8 @@ export class LinkStates {
     if (link?.state !== "active") return;
     this.#setState(from, link, "backup");
     if (id === undefined || this.getFirstSender(id) === SELF_SENDER) return;
-    // This node may have pruned its other links meanwhile, because it relied on this one.
+    // Reactivate the link to the latest source: this node may have pruned it while relying on the link that is now
+    // pruned.
     if (this.getState(this.#source) === "backup") this.graft(this.#source);
   }
 
@@ -168,8 +170,8 @@ export class LinkStates {
   }
 
   /**
-   * Makes a link active, because an announced message did not arrive over another one. The request is sent even if the
-   * link is active already.
+   * Makes a link active and sends a graft, after an announced message did not arrive. Sends it even if the link is
+   * already active.
    */
   graft(peer: PeerKey, id?: string): void {
     const link = this.#links.get(peer);
@@ -180,8 +182,8 @@ export class LinkStates {
   }
 
   /**
-   * Makes all links active, because most messages will start at this node now, and the direct way is the shortest.
-   * Nodes with a better way prune their link.
+   * Makes all links active, for when most broadcasts will originate at this node. Peers with a shorter path prune their
+   * link again.
    */
   activateAll(): void {
     for (const [peer, link] of this.#links) this.#setState(peer, link, "active");

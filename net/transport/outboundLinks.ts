@@ -1,9 +1,9 @@
 /**
- * Chooses the nodes to dial, in addition to the configured addresses: nodes of the address book, until enough links
- * were dialed from here. Links that others dialed do not count, so somebody who fills those does not control where this
- * node connects. A chosen node that gives no link is dropped after a while, and another one is chosen.
+ * Chooses nodes from the address book to dial, in addition to the configured addresses, until this node has enough
+ * outbound links. Inbound links do not count, so an attacker who fills them does not control this node's peers. A
+ * candidate that yields no link is replaced after a timeout.
  *
- * A producer with enough followers sends this node away. As long as other links are sufficient, it is not dialed again.
+ * A producer with enough followers evicts this node, and is not dialed again while the other links suffice.
  */
 import type { Random } from "../../base/random.ts";
 import type { PeerKey } from "../types.ts";
@@ -21,7 +21,7 @@ export interface OutboundHost {
   dial(node: PeerKey, addresses: readonly string[]): void;
   stopDialing(node: PeerKey, addresses: readonly string[]): void;
   isProducer(node: PeerKey): boolean;
-  /** Whether any producer is reachable and has been heard recently. */
+  /** Whether any producer is reachable and has sent a message recently. */
   canReachProducers(): boolean;
   /** Keeps no link to this producer, even if its address is configured, until {@link resumeDialing}. */
   suspendDialing(producer: PeerKey): void;
@@ -30,7 +30,7 @@ export interface OutboundHost {
 
 interface DialCandidate {
   addresses: readonly string[];
-  /** Time since which there is no lasting link, ms. */
+  /** Time since which the candidate has had no stable link, ms. */
   since: number;
 }
 
@@ -47,7 +47,10 @@ export class OutboundLinks {
   readonly #chosen = new Map<PeerKey, DialCandidate>();
   /** Producers that have evicted this node, and are not dialed. */
   readonly #suspendedProducers = new Set<PeerKey>();
-  /** Whether no producer was heard at the last check. A new route takes a moment to find. */
+  /**
+   * Whether no producer was reachable at the last check. Redialing waits for two failed checks, since a new route takes
+   * a moment.
+   */
   #wasIsolated = false;
 
   constructor(host: OutboundHost) {
@@ -83,7 +86,7 @@ export class OutboundLinks {
     const lived = now - (this.#linked.get(node)?.since ?? now);
     this.#linked.delete(node);
     const chosen = this.#chosen.get(node);
-    // A node that accepts links and drops them soon counts as missing.
+    // Only a long-lived link restarts the timeout, so a node that drops its links quickly is replaced.
     if (chosen !== undefined && lived >= DIAL_CANDIDATE_TIMEOUT_MS) chosen.since = now;
   }
 
@@ -126,8 +129,8 @@ export class OutboundLinks {
       if (!this.isLinked(node) && !this.#chosen.has(node) && !this.#suspendedProducers.has(node))
         (isProven ? proven : others).push(node);
     for (let turn = this.#host.random.below(2); missing > 0 && proven.length + others.length > 0; turn++) {
-      // Proven and other nodes are chosen alternately. Only proven ones would never bring new links, and only others
-      // would let the neighbour choose that announces most.
+      // Alternate between previously reached nodes and others. The former alone would never add new peers; the latter
+      // alone would let the neighbour with the most announcements control the choice.
       const [first, second] = turn % 2 === 0 ? [proven, others] : [others, proven];
       this.#dial(this.#removeRandom(first.length > 0 ? first : second));
       missing--;

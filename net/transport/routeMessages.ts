@@ -25,7 +25,7 @@ export const routeUpdatesMessage = message("RouteUpdates", {
 });
 /** Asks a neighbour for its route to a producer, or for all routes. */
 export const routeRequestMessage = message("RouteRequest", { producer: optional(hash(1)) });
-/** Asks a producer for a seqno that is newer than this one, which the producer has signed. */
+/** Asks a producer for a newer route sequence number. `seqno` is the last known one, with the producer's signature. */
 export const seqnoRequestMessage = message("SeqnoRequest", {
   producer: hash(1),
   seqno: fixedBytes(2, SEQNO_BYTES),

@@ -39,7 +39,7 @@ interface Entry extends AdvertisedRoute {
   readonly expiresAt: number;
 }
 
-/** Best announced route to a producer. */
+/** The best (seqno, metric) that this node has ever announced for a producer. */
 interface FeasibleDistance {
   readonly seqno: bigint;
   readonly metric: number;
@@ -55,7 +55,7 @@ export class RouteTable {
   readonly #feasibleDistances = new Map<PeerKey, FeasibleDistance>();
   readonly #isVoter: (key: PeerKey) => boolean;
 
-  /** @param isVoter whether a neighbour is a present producer, so that a way over it costs no more than its time */
+  /** @param isVoter whether a neighbour is a current producer; routes through other neighbours cost extra */
   constructor(isVoter: (key: PeerKey) => boolean) {
     this.#isVoter = isVoter;
   }
@@ -81,12 +81,15 @@ export class RouteTable {
     return size;
   }
 
-  /** A new neighbour counts as slow until it is measured. It may have just started, and be busy catching up. */
+  /**
+   * Adds a neighbour at the maximum link cost until it is measured, because it may have just started and be busy
+   * catching up.
+   */
   onNeighbourUp(peer: PeerKey): void {
     this.#costs.set(peer, LINK_COST_MAX_MS);
   }
 
-  /** @returns producers with a route over this neighbour */
+  /** Removes a neighbour and its routes. @returns the producers that had a route through it */
   onNeighbourDown(peer: PeerKey): PeerKey[] {
     this.#costs.delete(peer);
     return [...this.#entries].filter(([, entries]) => entries.delete(peer)).map(([producer]) => producer);
@@ -149,8 +152,8 @@ export class RouteTable {
   }
 
   /**
-   * A neighbour is reached over its own link while that answers, because a relay may claim to be near and drop messages.
-   * Otherwise the current route stays unless another one is clearly better.
+   * Finds the best feasible route. Prefers a responsive direct link, because a relay may advertise a low metric and
+   * drop messages. Otherwise retains the current route unless another is clearly better.
    */
   #findBestRoute(producer: PeerKey): Route | undefined {
     const usable = this.listRoutes(producer).filter(

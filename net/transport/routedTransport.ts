@@ -24,11 +24,14 @@ export interface TransportHost extends RoutingHost {
   readonly onLinkStateChanged: (peer: PeerKey) => void;
   /** Whether a broadcast originates at the leader. Other broadcasts never cause a prune. */
   readonly shapesTree: (payload: Uint8Array) => boolean;
-  /** Whether a node's messages also take detours, in case a Byzantine relay attracts routes and drops traffic. */
+  /**
+   * Whether messages from this source are also sent over alternative routes, in case a Byzantine relay attracts and
+   * drops traffic.
+   */
   readonly needsDetours: (source: PeerKey) => boolean;
 }
 
-/** Encoded envelopes between this node and a neighbour. They are the same for all messages. */
+/** Cached encodings of the envelopes between this node and a neighbour, which are the same for all direct messages. */
 interface NeighbourEnvelopes {
   readonly to: Uint8Array;
   readonly from: Uint8Array;
@@ -36,9 +39,13 @@ interface NeighbourEnvelopes {
 }
 
 const NO_DESTINATIONS: readonly PeerKey[] = [];
-/** Number of links that a copy on a detour may cross: to a neighbour of its destination, and from there to the destination. */
+/**
+ * Hop limit of a copy on an alternative route: one link to a neighbour of the destination, and one to the destination.
+ */
 const DETOUR_HOPS = 2;
-/** Largest message of another node that takes detours. Its source may be forged, to make this node send many copies. */
+/**
+ * Maximum size of a relayed message that is also sent over alternative routes. Limits amplification by a forged source.
+ */
 const RELAYED_DETOUR_BYTES = 64 * 1024;
 
 export class RoutedTransport implements Transport {
@@ -291,12 +298,12 @@ function startsWith(frame: Uint8Array, envelope: Uint8Array): boolean {
 }
 
 /**
- * Return paths to nodes that are not producers, so that answers reach readers and submitters several links away. A path
- * leads to the neighbour over which the node's last message arrived. The number of paths is bounded. An impostor can
- * divert an answer at most, and the question is repeated then.
+ * Return paths to non-producers, so that replies reach readers and submitters several links away. A path points to the
+ * neighbour that delivered the node's last message. The number of paths is bounded. A forged source can at most divert
+ * a reply, and the request is then retried.
  */
 class ReturnPaths {
-  /** Return paths by node, least recently heard first. */
+  /** Return paths by node, ordered by the node's last message, oldest first. */
   readonly #paths = new Map<PeerKey, { readonly via: PeerKey; readonly until: number }>();
 
   get size(): number {

@@ -1,10 +1,10 @@
 /**
- * The routing protocol, a form of Babel (RFC 8966, sections 3.7 and 3.8): which routes a node announces to its
- * neighbours, when, and what it asks them. `routeTable.ts` decides which routes are used.
+ * The routing protocol, a form of Babel (RFC 8966, sections 3.7 and 3.8): route announcements and requests between
+ * neighbours. `routeTable.ts` decides which routes are used.
  *
  * A producer signs its sequence number (seqno), which starts at its start time in ms << 16. A node that has lost its
- * last feasible route asks for a newer one, and shows the seqno that it knows; the producer then raises its own. So a
- * producer whose clock was set back still gets above its earlier seqnos, and nobody else can make the seqno jump.
+ * last feasible route requests a newer seqno, and includes the signed seqno that it knows; the producer then goes above
+ * it. So a producer whose clock was set back still exceeds its earlier seqnos, and nobody else can make the seqno jump.
  */
 import { Backoff } from "../../base/backoff.ts";
 import type { PeerKey } from "../types.ts";
@@ -42,7 +42,7 @@ export interface RoutingHost {
   isVoter(key: PeerKey): boolean;
   /** Signs an encoded seqno of this node. */
   signSeqno(seqno: Uint8Array): Uint8Array;
-  /** Reports that the last route to a producer is gone, though its own link did not break just now. */
+  /** Called when the last route to a producer is lost, unless the cause is that the direct link to it just closed. */
   onRouteLost(producer: PeerKey): void;
 }
 
@@ -83,7 +83,7 @@ export class Routing {
   readonly #pendingReplies = new Map<PeerKey, Set<PeerKey>>();
   readonly #wants = new Map<PeerKey, PendingRouteRequest>();
   readonly #waiting = new Map<PeerKey, DelayedSeqnoRequest>();
-  /** Time of the last request for each producer's seqno, or of raising the own one. */
+  /** For each producer, the time when its seqno was last requested; for this node, when it last raised its own. */
   readonly #requestedAt = new Map<PeerKey, number>();
   #tellAllAt: number;
 
@@ -109,8 +109,8 @@ export class Routing {
       this.#renewOwnSeqno(this.#own !== undefined && this.#own.seqno >= start ? this.#own.seqno + 1n : start);
     }
     this.#isProducer = isProducer;
-    // The own route is announced with every change, because a neighbour may have ignored it before it knew an earlier
-    // change.
+    // Announce this node's route after every producer change: a neighbour that was behind may have ignored it as a
+    // non-producer's.
     if (isProducer) this.#changedRoutes.add(self);
     for (const known of [this.#verifiedSeqnos, this.#told, this.#wants, this.#waiting, this.#requestedAt]) {
       for (const key of known.keys()) if (key !== self && !this.#host.isDestination(key)) known.delete(key);
@@ -255,7 +255,10 @@ export class Routing {
 
   // Selecting and announcing routes
 
-  /** @param broken neighbour whose link has just broken */
+  /**
+   * Reselects the route to a producer, and schedules announcements and requests. @param broken neighbour whose link has
+   * just closed
+   */
   #selectRoute(producer: PeerKey, broken?: PeerKey): void {
     const hadRoute = this.#table.hasSelectedRoute(producer);
     const after = this.#table.select(producer);
@@ -297,7 +300,7 @@ export class Routing {
     if (isBetter) this.#enqueueSeqnoRequest({ request: { ...known, hops: HOPS_MAX }, from: undefined });
   }
 
-  /** Sends routes to a neighbour. Each announced route changes which ones are feasible, before the message leaves. */
+  /** Sends routes to a neighbour. Each announcement updates this node's feasible distance before it is sent. */
   #advertiseRoutes(peer: PeerKey, producers: Iterable<PeerKey>): void {
     const updates: RouteUpdate[] = [];
     for (const producer of producers) if (producer !== peer) updates.push(this.#buildRouteUpdate(producer));
@@ -334,7 +337,7 @@ export class Routing {
       want.asked++;
       for (const peer of this.#table.neighbours) this.#send(peer, encodeRouteRequest(producer));
     } else {
-      // A neighbour that learns a route later announces it by itself.
+      // Stop requesting: a neighbour that learns a route later announces it unasked.
       this.#wants.delete(producer);
       return;
     }
@@ -370,8 +373,8 @@ export class Routing {
   }
 
   /**
-   * Neighbours to which a request is sent. An own request goes to all that know a route. A request of another node goes
-   * to one of them, and never back.
+   * Lists the neighbours that get a seqno request. This node's own request goes to all that have a route. A forwarded
+   * request goes to one of them, never back to its sender.
    */
   #listRequestTargets(producer: PeerKey, from: PeerKey | undefined): PeerKey[] {
     if (this.#table.isNeighbour(producer)) return [producer];

@@ -7,11 +7,11 @@ export const ANNOUNCED_MAX = 64;
 /** Types of the broadcast tree's messages. The type is the first byte of the payload. */
 export const KIND = { announcement: 56, graft: 57, prune: 58 } as const;
 
-/** Names broadcasts that the sender has, by the SHA-256 of their payloads. Sent over backup links. */
+/** Announces broadcasts that the sender has, by the SHA-256 of their payloads. Sent over backup links. */
 export const announcementMessage = message("Announcement", { ids: repeated(hash(1), ANNOUNCED_MAX) });
 /** Makes the link active. With an id, it also requests that broadcast. */
 export const graftMessage = message("Graft", { id: optional(hash(1)) });
-/** Makes the link a backup link, because this message had already arrived over another one. */
+/** Makes the link a backup link, because the message with this id had already arrived over a different link. */
 export const pruneMessage = message("Prune", { id: hash(1) });
 
 export type TreeMessage =

@@ -17,7 +17,8 @@ export interface SendOptions {
 /** A received frame, decoded. */
 export interface Delivery {
   /**
-   * Node that claims to have sent the message first. Unless it is the neighbour itself, only the payload can prove it.
+   * The claimed original sender. Unless it is the neighbour itself, only a signature in the payload can authenticate
+   * it.
    */
   readonly source: PeerKey;
   readonly payload: Uint8Array;
@@ -25,8 +26,8 @@ export interface Delivery {
   /** Whether this node is one of the receivers. */
   readonly isMine: boolean;
   /**
-   * Other receivers, and number of links that the frame may still cross. {@link Transport.forward} passes it on after
-   * the check.
+   * The other receivers, and the remaining hop limit. {@link Transport.forward} relays the message after it is
+   * validated.
    */
   readonly onward: readonly PeerKey[];
   readonly ttl: number;
@@ -72,7 +73,7 @@ export interface Transport {
   sendToNeighbour(peer: PeerKey, lane: Lane, payload: Uint8Array): void;
   /** Sends a message to several nodes. Those with the same next hop share one frame. */
   multicast(destinations: readonly PeerKey[], lane: Lane, payload: Uint8Array, options: SendOptions): void;
-  /** Sends a message of another key that this node holds. To the receivers, this node is a relay. */
+  /** Sends a message on behalf of a second key that this node holds. The receivers see this node as a relay. */
   multicastAs(source: PeerKey, destinations: readonly PeerKey[], payload: Uint8Array, options: SendOptions): void;
   /**
    * Sends a message to all nodes except `except`: complete over active links, and as an announcement over backup links.

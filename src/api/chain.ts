@@ -34,7 +34,7 @@ export type GenesisAnswer = AnswerOf<typeof genesisSchema>;
 export interface ChainReports {
   readonly genesis: GenesisFile;
   forks(): ForkView;
-  /** The last lost blocks, newest first. */
+  /** Returns the most recent blocks on abandoned forks, newest first. */
   lostBlocks(): readonly LostBlock[];
 }
 

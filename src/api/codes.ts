@@ -1,6 +1,6 @@
 /**
- * The table of all codes that a user can meet, each with its meaning. docs/reference/errors.md is generated from it.
- * The compiler compares the unions of the core with their sections, and `test/api/codes.test.ts` the other codes.
+ * The table of all user-visible codes and their meanings, from which docs/reference/errors.md is generated. The
+ * compiler checks that the core's code types are covered, and `test/api/codes.test.ts` checks the other codes.
  */
 import type { ProofError } from "../../consensus/proofs/proofReader.ts";
 import type { AbstentionReason, HaltReason, StallReason } from "../../consensus/reasons.ts";
@@ -110,7 +110,7 @@ const defineCritical = (meaning: string) => ({ severity: "critical", meaning }) 
 const defineWarning = (meaning: string) => ({ severity: "warning", meaning }) as const;
 const defineNotice = (meaning: string) => ({ severity: "notice", meaning }) as const;
 
-/** A status lists problems of one severity in this order. */
+/** The problems that a node's status can report. Problems of equal severity are listed in this order. */
 export const PROBLEMS = {
   CODE_MISSING: defineCritical(
     "The node waits for the code that the chain names: it fetches the file, and trusted code needs consent.",
@@ -337,7 +337,7 @@ const EMBEDDING_CODES = {
 
 interface CodeSection {
   readonly title: string;
-  /** Where a user meets these codes. */
+  /** Describes where these codes appear, for the reference documentation. */
   readonly where: string;
   /** Meaning of each error code. Further fields of an entry become columns of the reference table. */
   readonly codes: Readonly<Record<string, string | { readonly meaning: string }>>;

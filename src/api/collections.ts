@@ -231,7 +231,7 @@ function isKey(value: unknown): boolean {
 const changesSchema = z.object({
   entries: z.array(
     z.object({
-      // Clients use the collection's name as the name of an SQL table.
+      // Restricted to identifier characters, because clients use the collection's name as an SQL table name.
       collection: z.string().refine((name) => /^[a-z]\w{0,63}$/i.test(name)),
       key: z.unknown().refine(isKey).describe("a string, a number, a boolean or an array"),
       value: z.unknown().optional().describe("absent: the entry was deleted"),

@@ -6,7 +6,9 @@ import { z } from "zod";
 
 const substituteSchemas = new WeakMap<z.core.$ZodType, z.ZodType>();
 
-/** Makes a schema that has the type and the documentation of `documented`, and checks answers as `checked` does. */
+/**
+ * Returns a schema with the type and documentation of `documented`, whose responses are validated against `checked`.
+ */
 export function checkedAs<Schema extends z.ZodType>(documented: Schema, checked: z.ZodType): Schema {
   const copy = documented.clone();
   substituteSchemas.set(copy, checked);

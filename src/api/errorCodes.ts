@@ -611,7 +611,7 @@ export const COMMON_ERRORS: readonly ErrorCode[] = [
   "UNSUPPORTED_MEDIA_TYPE",
 ];
 
-/** Further errors of every POST, whose body is read even if the route takes none. */
+/** Additional errors of every POST route. The body is read even if the route expects none. */
 export const BODY_ERRORS: readonly ErrorCode[] = ["BODY_TOO_LARGE", "INVALID_CONTENT_LENGTH", "NOT_JSON"];
 
 /** Further errors of a POST that needs more than the right to read. */

@@ -1,4 +1,4 @@
-/** Routes that explain the past of a chain: its producers, the signers of a block, and a block that lost. */
+/** Routes for the chain's history: past producer sets, the signers of a block, and blocks on abandoned forks. */
 import { z } from "zod";
 import { ENGINE_NAMES } from "../../chain/producers/engineName.ts";
 import { blockParams } from "./blocks.ts";

@@ -1,4 +1,4 @@
-/** Routes for programs that watch a node: metrics, health checks and the last hour. */
+/** Routes for monitoring a node: metrics, health checks and statistics of the last hour. */
 import { z } from "zod";
 import { route } from "./route.ts";
 import { type AnswerOf, count, hex, EXAMPLE_KEY, time, wholeNumber } from "./schemas.ts";
@@ -27,7 +27,7 @@ cairn_consensus_height 2
 
 const healthSchema = z.object({ status: z.string() });
 
-/** Health checks need no right, because programs that supervise processes have no token. */
+/** Health checks need no authorization, because process supervisors have no token. */
 export const liveRoute = route({
   method: "GET",
   path: "/health/live",

@@ -1,4 +1,4 @@
-/** Types of GET requests by their path, for code that runs in web pages, which load neither declarations nor zod. */
+/** Maps the paths of GET requests to their types, for web pages, which load neither the route declarations nor Zod. */
 import type * as blocks from "./blocks.ts";
 import type * as chain from "./chain.ts";
 import type * as collections from "./collections.ts";
@@ -50,8 +50,8 @@ type FilledPath<Path> = Path extends `${infer Start}:${string}/${infer Rest}`
 type WithoutQuery<Request> = Request extends `${infer Path}?${string}` ? Path : Request;
 
 /**
- * Finds the route of a path. The types must extend each other, because `/v1/blocks/${string}` also matches the paths of
- * other routes.
+ * Finds the route of a path. The match must hold in both directions, because `/v1/blocks/${string}` also matches the
+ * paths of other routes.
  */
 type RouteAt<Path, R extends Route = GetRoute> = R extends unknown
   ? [Path, FilledPath<R["path"]>] extends [FilledPath<R["path"]>, Path]

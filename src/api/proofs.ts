@@ -25,7 +25,7 @@ export const merklePathSchema = z.array(hex).describe("hashes of siblings, lowes
 
 const certifiedMembers = { chainId: hex, historyPath: merklePathSchema, certificate: base64url };
 
-// The examples have the shape of proofs; their hashes do not match.
+// Common fields of the example proofs. They have the right shape, but their hashes do not verify.
 const EXAMPLE_CERTIFIED = {
   chainId: EXAMPLE_CHAIN_ID,
   historyPath: [EXAMPLE_PARENT_ID],
@@ -84,7 +84,9 @@ export const attachedProducersSchema = z
     "changes of the producers and of versions, if there were any: with them, the genesis is enough for a check",
   );
 
-/** Parameter of routes whose whole answer is a proof. Verifiers of earlier releases refuse a proof with further fields. */
+/**
+ * Query parameter that adds the producer changes to a proof. It is opt-in, because older verifiers reject extra fields.
+ */
 const withProducersParam = flag.default(false).meta({
   description: "adds the changes of the producers, so that a saved response can be verified alone",
   example: "false",

@@ -1,4 +1,4 @@
-/** Routes for the proposals that nodes keep for producers, and the schema of the difference that a change makes. */
+/** Routes for the governance proposals that nodes store and gossip, and the schema of a proposal's diff. */
 import { z } from "zod";
 import type { Result } from "../../base/result.ts";
 import { PRODUCERS_MAX } from "../../chain/constants.ts";
@@ -31,7 +31,7 @@ export interface ProposalReports {
   proposals(): ProposalView[];
   /**
    * Stores and gossips a proposal, or further approvals or withdrawals. They are on disk when the call returns.
-   * @returns the proposal as the node has it then, or why it is refused
+   * @returns the proposal after the update, or the reason for its rejection
    */
   publishProposal(signed: SignedProposal): Result<ProposalView, string>;
 }

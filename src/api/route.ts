@@ -1,6 +1,6 @@
 /**
- * The declaration of a route. The server's checks (`src/http/serve.ts`), `/openapi.json` and the types of clients
- * (`paths.ts`, `src/client/call.ts`) follow from it.
+ * Declares an HTTP route. The server's validation (`src/http/serve.ts`), `/openapi.json` and the client types
+ * (`paths.ts`, `src/client/call.ts`) are derived from the declaration.
  */
 import type { z } from "zod";
 import type { Right } from "../directory/settings.ts";
@@ -26,7 +26,7 @@ export interface Body {
 
 /** The part of a route's declaration that does not affect the types of handlers and clients. */
 interface RouteDescription {
-  /** The right that a request needs. A POST with `read` has the bounds of a GET. */
+  /** The permission that a request needs. A POST that needs only `read` is subject to the limits of a GET. */
   readonly right: Right | "none";
   /** Unique name of the route, for generated clients. */
   readonly operationId: string;
@@ -37,7 +37,7 @@ interface RouteDescription {
   readonly notForKv?: boolean;
   /** Size limit of the body. Default: that of a single transaction. */
   readonly bodyBytes?: number;
-  /** True: a content type that `bodies` lacks is refused before the body is read. */
+  /** If true, a content type that is not listed in `bodies` is rejected before the body is read. */
   readonly checksContentType?: boolean;
   /** True if the handler streams the request body while it responds, and reserves the memory itself. */
   readonly readsWhileAnswering?: boolean;
@@ -47,7 +47,7 @@ interface RouteDescription {
   readonly answerType?: string;
   /** Content of the answer for clients that accept `application/octet-stream`. */
   readonly bytes?: string;
-  /** Errors of the handler. {@link listRouteErrors} adds those of the guards. */
+  /** Errors of the handler. {@link listRouteErrors} adds those of the server's common checks. */
   readonly errors?: readonly ErrorCode[];
 }
 

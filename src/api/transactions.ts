@@ -129,7 +129,7 @@ export type SearchQuery = Omit<Query, "encoding"> & Partial<Pick<Query, "encodin
 type AnyAnswer = AnswerOf<typeof searchSchema>;
 type SearchHit = AnyAnswer["transactions"][number];
 
-/** Found transactions are in blocks: only the receipt and the name of the author may be absent. */
+/** Response of a transaction search. Every hit is in a block, so only its receipt and author name are optional. */
 export interface SearchAnswer extends Omit<AnyAnswer, "transactions"> {
   readonly transactions: readonly (Required<Omit<SearchHit, "receipt" | "authorName">> &
     Pick<SearchHit, "receipt" | "authorName">)[];

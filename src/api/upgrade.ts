@@ -1,4 +1,4 @@
-/** Routes with which a version of the application is read and tried before the producers approve it. */
+/** Routes for fetching an application's code and test-running its upgrade before the producers approve it. */
 import { z } from "zod";
 import { VERSION_MAX } from "../../chain/versions.ts";
 import { route } from "./route.ts";

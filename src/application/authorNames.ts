@@ -1,6 +1,6 @@
 /**
- * Names of authors. An application names them in a collection called `authorNames`, with public keys as its keys and
- * `{ name }` as its values. The name of the collection is fixed, so a proof of an entry needs no code of the application.
+ * The collection in which an application maps authors' public keys to `{ name }`. Its name is fixed, so that a proof of
+ * an entry can be verified without the application's code.
  */
 import { toCollectionPrefix } from "./collection.ts";
 import { decodeJson } from "./json.ts";

@@ -25,7 +25,9 @@ export function listCallSites(called: (...given: never[]) => unknown, limit: num
   }
 }
 
-/** Calls that have last changed the definition of an application. Tests find its module by them. */
+/**
+ * The call stack of the last change to each application's definition. Tests use it to find the application's module.
+ */
 export const definitionSites = new WeakMap<object, readonly Site[]>();
 
 export function noteDefinition<T extends object>(application: T): T {

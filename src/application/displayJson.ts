@@ -1,6 +1,6 @@
 /**
- * Decides which bytes of a chain are shown as JSON. A Byzantine producer can put any payload into a block, and every reader has
- * to get past it. So JSON is passed on only if printers and databases can take it. All else stays bytes, with the reason.
+ * Decides which bytes of a chain are displayed as JSON. A Byzantine producer can include any payload, so only JSON that
+ * is safe to print and store is decoded. Everything else stays bytes, with the reason.
  */
 import { toBase64Url } from "../../base/base64url.ts";
 import { err, ok, type Result } from "../../base/result.ts";
@@ -57,7 +57,7 @@ function decodeSafely<T>(decode: () => T | undefined): Result<T, string> {
     const reason = findUnsafeReason(json);
     return reason === undefined ? ok(json) : err(reason);
   } catch {
-    // An application's own form may throw on bytes that its check would have refused.
+    // An application's own decoder may throw on bytes that its `check` would have rejected.
     return err(UNDECODED_REASONS.otherForm);
   }
 }

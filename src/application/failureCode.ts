@@ -1,4 +1,4 @@
-/** The code that an application gave to `fail`. The receipt of the chain has it at the beginning of its message. */
+/** Extracts the code that an application passed to `fail` from the beginning of a receipt's message. */
 
 const FAILED = "TRANSACTION_FAILED";
 /**

@@ -1,4 +1,4 @@
-/** Contexts of operations, and guards: functions that stand before an operation and decide whether it runs. */
+/** Contexts of operations, and guards: checks that wrap an operation and decide whether it runs. */
 import { type ExecutionContext, TransactionFailed } from "../../chain/execution/application.ts";
 import type { StateOf, ViewOf } from "./parts.ts";
 
@@ -22,12 +22,12 @@ export interface OperationContext extends Omit<
   /** Whether the chain runs this transaction because an operation has scheduled it. It is not signed then. */
   readonly isScheduled: boolean;
   /**
-   * Has the chain run an operation at a time, or later if too many calls are due.
-   * @param key names the call, such as `close/${id}`. It replaces a waiting or failed call with the same key
+   * Schedules an operation to run at a time, or later if too many calls are due.
+   * @param key identifies the call, such as `close/${id}`. It replaces a waiting or failed call with the same key
    * @param at milliseconds since the epoch. A time that has passed means the next block
-   * @param options `steps` is the most that the call may take, a million by default. A `deadline` runs before every
-   *   transaction of that time or later, or else `schedule` fails with `TOO_MANY_SCHEDULED`. By default a call is a deadline
-   *   if there is room, and with `false` it never is
+   * @param options `steps` is the call's step limit, a million by default. A `deadline` runs before every transaction
+   * of that time or later, or else `schedule` fails with `TOO_MANY_SCHEDULED`. By default a call is a deadline if there
+   * is capacity, and with `false` it never is
    */
   readonly schedule: (
     key: string,
@@ -38,7 +38,7 @@ export interface OperationContext extends Omit<
   ) => void;
   /** Cancels the waiting or failed call with this key. @returns whether one was waiting */
   readonly cancel: (key: string) => boolean;
-  /** Has the failed call with this key run again, in a later block. @returns whether there was one */
+  /** Reschedules the failed call with this key for a later block. @returns whether there was one */
   readonly retry: (key: string) => boolean;
 }
 
@@ -63,7 +63,7 @@ export interface GuardedCall<Input> {
   readonly input: Input;
   /** JSON that was given to the schema. */
   readonly sent: unknown;
-  /** Note of {@link CallContext.call}; undefined if the transaction itself names the operation. */
+  /** The `note` passed to {@link CallContext.call}; undefined if the transaction calls the operation directly. */
   readonly note: unknown;
   /** True if another operation has called this one. */
   readonly isNested: boolean;
@@ -73,11 +73,16 @@ export interface GuardedCall<Input> {
   readonly principal: Principal | undefined;
 }
 
-/** The party for which an operation runs, and everything that it calls. A guard can add fields for the guards of those calls. */
+/**
+ * The identity on whose behalf an operation and its nested calls run. A guard can add fields for the nested calls'
+ * guards.
+ */
 export interface Principal {
   /** Public key that these operations see as `author`. */
   readonly author: string;
-  /** Name under which their scheduled calls share the room of a period, such as an organisation. Default: the signing key. */
+  /**
+   * Name against whose quota the operation's scheduled calls count, such as an organisation. Default: the signing key.
+   */
   readonly party?: string;
 }
 
@@ -99,7 +104,7 @@ export interface Guard<P, Input, Added extends object, Result = never> {
     context: CallContext,
     next: (added: Added, principal?: Principal) => unknown,
   ): unknown;
-  /** Name of the part that has made the guard, by which the application's `guardedBy` finds it. */
+  /** Name of the extension that created the guard. The application's `guardedBy` finds operations by it. */
   readonly source?: string;
   /** Type for clients; the field does not exist at run time. */
   readonly result?: Result;

@@ -1,4 +1,4 @@
-/** Finds what JSON would lose or change of a value that somebody is about to send. */
+/** Finds parts of a value that JSON serialization would lose or change, before the value is sent. */
 import { findNonJson } from "./json.ts";
 
 /** Names the first part of a value that JSON loses, such as `pay.amount is NaN`; undefined if everything arrives as it is. */
@@ -6,9 +6,12 @@ export function findJsonLoss(value: unknown): string | undefined {
   return (findNonJson(value) ?? findAlteredValue(value))?.replace(/^[. ]/, "");
 }
 
-/** Finds unsafe integers and undefined array elements. `findNonJson` must allow these, because blocks depend on it. */
+/**
+ * Finds unsafe integers and undefined array elements. `findNonJson` cannot reject these, because that would change
+ * block results.
+ */
 function findAlteredValue(value: unknown): string | undefined {
-  // JavaScript writes larger numbers with an exponent, so nobody takes them for exact ones.
+  // Allow numbers from 1e21 on: JavaScript writes them with an exponent, so they are not mistaken for exact integers.
   if (typeof value === "number" && Number.isInteger(value) && !Number.isSafeInteger(value) && Math.abs(value) < 1e21)
     return ` is ${value}, and numbers beyond 2^53 are not exact; use text`;
   if (typeof value !== "object" || value === null) return undefined;

@@ -85,7 +85,7 @@ function findInexactNumber(text: string, at: number): string | undefined {
   if (literal.length <= SAFE_DIGITS && value >= NORMAL_MIN && value < Number.POSITIVE_INFINITY) return undefined;
   const digits = normalizeDigits(literal);
   const count = Math.max(1, literal.replace(/e.*|\./gi, "").replace(/^0+/, "").length);
-  // Next to a power of two, the shortest form of a number is not a rounded one.
+  // Also compare with the shortest form, which next to a power of two can differ from the rounded one.
   const isKept =
     digits === normalizeDigits(String(value)) ||
     (count <= DIGITS_MAX && digits === normalizeDigits(value.toPrecision(count)));

@@ -10,7 +10,7 @@ import { type InputOf, toJsonSchema, type Schema } from "./schema.ts";
 export interface CollectionPart<V, K extends Key, I = {}> {
   readonly kind: "collection";
   readonly types?: readonly [V, K, I];
-  /** Indexes and numbers; absent if the collection has only its entries. */
+  /** The collection's indexes and counters; absent if it has neither. */
   readonly kept?: Kept;
   readonly keyNames?: readonly string[] | undefined;
 }
@@ -31,7 +31,7 @@ export interface NewCollection<V, K extends Key, I = {}, H extends boolean = boo
     name: N,
     of: (value: V, key: K) => T | ReadonlySet<T> | null | undefined,
   ): NewCollection<V, K, I & { readonly [M in N]: T }, H>;
-  /** Keeps the numbers of entries, so that `count()` is one read. Each new or deleted entry then costs more writes. */
+  /** Maintains entry counters, so that `count()` is one read. Each insertion or deletion then costs more writes. */
   counted(): NewCollection<V, K, I, H>;
   /** Keeps every version of every entry for ever, for `history` and `asOf`. Each change then costs three more writes. */
   versioned(): NewCollection<V, K, I, true>;
@@ -126,7 +126,7 @@ type NotJson<T, Depth extends readonly unknown[] = []> = 0 extends 1 & T
             ? { [N in keyof T]-?: NotJson<T[N], [...Depth, 0]> }[keyof T]
             : never;
 
-/** Shows the compiler which parts have values that JSON cannot represent. */
+/** Causes a compile error for parts whose values JSON cannot represent. */
 export type OnlyJson<P> = {
   readonly [N in keyof P]: P[N] extends { readonly types?: infer T }
     ? [NotJson<T>] extends [never]
@@ -169,7 +169,7 @@ export type Merged<A, B> = {
   readonly [N in keyof A | keyof B]: N extends keyof B ? B[N] : N extends keyof A ? A[N] : never;
 };
 
-/** A collection in a migration. What is stored has the type of the earlier version, and `set` takes that of the next. */
+/** A collection in a migration. Reads return the earlier version's type, and `set` accepts the next version's. */
 export interface MigratingCollection<Old, OldKey extends Key, New, NewKey extends Key> extends Entries<Old, OldKey> {
   get(key: OldKey): Old | undefined;
   has(key: OldKey): boolean;

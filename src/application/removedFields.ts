@@ -15,7 +15,10 @@ export interface RemovedFieldUse {
   readonly name: string;
   /** The application version that has removed the field or index. */
   readonly version: number;
-  /** False if the use is only suspected: the source names it, or no probe that reads the collection runs to its end. */
+  /**
+   * False if the use is only suspected: the handler's source mentions the name, or no probe that reads the collection
+   * completes.
+   */
   readonly isSeen: boolean;
 }
 
@@ -62,7 +65,8 @@ function listRemovedFields(
     const indexes = Object.keys(getIndexDefinitions(before.parts, collection).indexes).filter((name) =>
       [next, newest].every(({ parts }) => !Object.hasOwn(getIndexDefinitions(parts, collection).indexes, name)),
     );
-    // The first run shows which fields the migration reads, and the second lets it copy these with the rest.
+    // Run the migration twice: the first run discovers the fields that it reads, and the second makes them enumerable
+    // for spread copies.
     const read = new Set<string>();
     let written: unknown[] = [];
     for (const _ of [1, 2]) {
@@ -105,7 +109,7 @@ function probeHandler({ collection, kind, name }: RemovedField, handler: Handler
   ];
   const cutShort = runs.filter((run) => {
     let [reads, ends] = [false, false];
-    // Operations mostly begin by asking whether entries exist.
+    // Probe with entries both present and absent, because most operations first check whether they exist.
     for (const hasEntry of [true, false]) {
       for (const haveOthers of [true, false]) {
         const state = createStateStub(collection, createCollectionStub(entry(), hasEntry, watch), haveOthers);

@@ -3,7 +3,7 @@
  * `requestEnded`. The names are fixed, so a tool or a saved proof needs no code of the application to read them.
  */
 
-/** The transaction has opened or approved a request, and the operation has not run. */
+/** A request that the transaction has opened or approved, and whose operation has not run yet. */
 export interface Waiting {
   readonly status: "waiting";
   readonly request: string;
@@ -12,7 +12,7 @@ export interface Waiting {
   readonly missing: number;
 }
 
-/** The transaction has ended a request. With the status `executed`, it has run the operation. */
+/** A request that the transaction has ended. With the status `executed`, its operation has run. */
 export interface Ended {
   readonly status: "executed" | "declined" | "withdrawn" | "expired" | "void";
   readonly request: string;
@@ -23,7 +23,10 @@ export interface Ended {
   readonly requester?: string;
   /** The accounts that have approved an executed operation, beginning with the requester; absent under version 1. */
   readonly approvedBy?: readonly string[];
-  /** The accounts that have declined. Only the option `inbox` records them, and the approvers of other ends. */
+  /**
+   * The accounts that have declined. Recorded only with the option `inbox`, as are the approvers of unexecuted
+   * requests.
+   */
   readonly declinedBy?: readonly string[];
 }
 
@@ -35,8 +38,8 @@ const END_STATUSES: readonly unknown[] = ["executed", "declined", "withdrawn", "
 const toFields = (value: unknown) => Object(value) as Readonly<Record<string, unknown>>;
 
 /**
- * Reads from a receipt which requests wait or have ended. A transaction that opens a request and ends it without an
- * execution has both steps: its operation must not pass for one that has run.
+ * Reads from a receipt which approval requests are pending or have ended. A request that is opened and ends unexecuted
+ * in one transaction yields both steps, so that its operation is not mistaken for executed.
  */
 export function requestStepsOf(receipt: unknown): RequestStep[] {
   const { events } = toFields(receipt);

@@ -1,6 +1,6 @@
 /**
- * Hashes that stand on the chain in place of documents and personal data. They are the same in an application, in Node.js
- * and in a web page.
+ * Hashes to store on the chain instead of documents and personal data. They give the same results in an application, in
+ * Node.js and in a web page.
  */
 import { hmac } from "@noble/hashes/hmac.js";
 import { sha256 as digest } from "@noble/hashes/sha2.js";

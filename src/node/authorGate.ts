@@ -39,8 +39,8 @@ export class AuthorGate {
   }
 
   /**
-   * Calls `pass` at a submission's turn, which comes after earlier submissions of its authors. The budgets of the HTTP server
-   * bound what waits. `leave` is to be called when the replica has answered; only its first call counts.
+   * Calls `pass` once the submission is admitted, after earlier submissions of the same authors. The HTTP server's
+   * budgets bound the queue. The caller calls `leave` when the replica has answered; further calls are ignored.
    */
   enter(transactions: readonly Uint8Array[], pass: QueuedSubmission["onAdmitted"]): void {
     const counts = new Map<string, number>();

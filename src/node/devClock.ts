@@ -11,21 +11,21 @@ import { formatJsonFile, writeAtomically } from "../system/atomicFile.ts";
 
 export const DEV_CHAIN_NAME = "dev";
 /**
- * Maximum number of blocks that one move or one replay spends on running calls at their own times. Calls may repeat
- * every second.
+ * Maximum number of blocks that one clock change or replay produces to run scheduled calls at their due times. A limit
+ * is needed because calls may repeat every second.
  */
 export const CALL_BLOCKS_MAX = 2_000;
 
 const CLOCK_FILE = "dev-clock.json";
 const POLL_INTERVAL_MS = 100;
-/** A call that is due within this time, such as the next piece of a job, runs before the clock goes on. */
+/** A scheduled call due within this time, such as a job's next step, runs before the clock advances further. */
 const DUE_WITHIN_MS = 5;
 
 const clockFileSchema = z.object({
   /** Process id of the node. */
   pid: z.int().positive(),
   aheadMs: z.int().nonnegative(),
-  /** `jumped`: the clock has arrived, but has not stopped at every call. */
+  /** `jumped`: the clock has reached the target time, but did not stop at every scheduled call's due time. */
   status: z.enum(["moving", "arrived", "jumped"]),
 });
 type ClockFile = z.infer<typeof clockFileSchema>;
@@ -43,7 +43,9 @@ export function writeClockFile(dir: string, content: ClockFile): void {
   writeAtomically(join(dir, CLOCK_FILE), formatJsonFile(content));
 }
 
-/** Whether `cairn dev` has made the chain. No other chain may have such a clock, because its time never goes back. */
+/**
+ * Whether `cairn dev` created the chain. Only such a chain may use the dev clock, because chain time never goes back.
+ */
 export function isDevChain({ name, producers, terms }: GenesisFile): boolean {
   return name === DEV_CHAIN_NAME && producers.length === 1 && terms.code === undefined;
 }
@@ -81,7 +83,7 @@ export class DevClock {
     this.#timer = setTimeout(() => this.#poll(), isMoving ? 1 : POLL_INTERVAL_MS);
     if (!isMoving) return;
     this.#advance(wanted);
-    // The replica reads the clock at most once a millisecond, so one call after a jump would not be enough.
+    // Notify on every poll: the replica reads the clock at most once per millisecond, so it could miss a single call.
     this.#onMoved();
   }
 

@@ -88,7 +88,7 @@ export class NodeGate implements Gate {
     this.#gate.refresh();
   }
 
-  /** Whether a node gets links while the chain is private. */
+  /** Whether a node may connect as a peer while the chain is private. */
   isAdmitted(key: string): boolean {
     return this.#gate.members.isAdmitted(key);
   }
@@ -108,7 +108,7 @@ export class NodeGate implements Gate {
     };
   }
 
-  /** Applies what `cairn followers` has written, and answers peers. To be called every second. */
+  /** Reloads and applies `followers.json`, retries failed writes, and answers peers. Call it every second. */
   tick(): void {
     if (this.#unwrittenFrames !== undefined) this.#saveAdmissions(this.#unwrittenFrames);
     this.#readDecisions();
@@ -117,8 +117,8 @@ export class NodeGate implements Gate {
   }
 
   /**
-   * Says how `followers.json` differs from the decisions that this node's key has signed; undefined if it does not. The
-   * file is from before a lost disk then, or somebody else has the key.
+   * Describes how `followers.json` differs from the decisions signed by this node's key; undefined if they match. A
+   * mismatch means that the file is an outdated copy, or that somebody else has the key.
    */
   #describeFileMismatch(): string | undefined {
     if (this.#fileFault !== undefined) return this.#fileFault;

@@ -1,4 +1,4 @@
-/** The second key of a running node that rotates its key: reads it for the replica, and retires it. */
+/** Manages the second key during a key rotation: reads the new or old key for the replica, and retires the old key. */
 import type { SecondKey } from "../../consensus/replica/start.ts";
 import { readRotationKey, retireKey } from "../directory/rotationKey.ts";
 import { getErrorMessage } from "../system/systemError.ts";
@@ -7,7 +7,7 @@ import type { StartOptions } from "./startTypes.ts";
 
 export class NodeKeys {
   readonly #options: Pick<StartOptions, "dir" | "key" | "log">;
-  /** Producers that have refused this node since their last link. */
+  /** Producers whose latest admission check refused this node. */
   readonly #refusingProducers = new Set<string>();
   #faultTold: string | undefined;
 
@@ -28,9 +28,9 @@ export class NodeKeys {
   }
 
   /**
-   * Notes the answer of a peer's gate. On a private chain, the others may end the rotation without this node. They then refuse
-   * its old key, so it never gets the blocks that would tell it to switch [K2].
-   * @returns true if so many producers refuse the old key that one of them is honest
+   * Records whether a peer admitted this node. On a private chain, the other producers may finish a key rotation
+   * without this node and then refuse its old key, so it never receives the blocks that trigger its key switch [K2].
+   * @returns true if so many producers refuse the old key that at least one of them is honest
    */
   isLockedOut(
     peer: string,

@@ -10,7 +10,7 @@ import type { UpgradeReport, UpgradeTask } from "./upgradeWorker.ts";
 
 const WORKER = new URL(import.meta.url.endsWith(".ts") ? "./upgradeWorker.ts" : "./upgradeWorker.js", import.meta.url);
 
-/** Longest trial. The network would wait as long for the first block of the version. */
+/** Time limit of a trial, ms. A real migration of that length would delay the new version's first block equally. */
 const TRIAL_MAX_MS = 240_000;
 /** Bounds of the thread's heap. */
 const HEAP_MIN_MB = 32;
@@ -22,7 +22,7 @@ interface TrialBounds {
   readonly maxMs?: number;
   /** Size of the thread's heap. */
   readonly memoryMb?: number;
-  /** Gives the memory by which the process can still grow. */
+  /** Returns the number of bytes by which the process can still grow. */
   readonly getFreeMemoryBytes?: () => number;
 }
 
@@ -51,7 +51,8 @@ export class UpgradeTrials {
   run(task: UpgradeTask): Promise<UpgradeReport> | undefined {
     const application = `${task.tried.application} ${task.tried.rules} ${task.packed}`;
     if (this.#running === undefined) {
-      // The node needs about twice the memory of the trial for the same migration, because it also writes the changes.
+      // Allow half of the free memory: the real migration needs about twice as much, because it also writes the
+      // changes.
       const growthMb = Math.floor(this.#roomBytes() / 2 / MB);
       const memoryMb = this.#memoryMb ?? computeTrialHeapMb(growthMb);
       const resourceLimits = { maxOldGenerationSizeMb: memoryMb, maxYoungGenerationSizeMb: 8 };
@@ -73,7 +74,7 @@ export class UpgradeTrials {
         fail(`its migration takes longer than ${this.#maxMs / 1000} s`);
         void worker.terminate();
       }, this.#maxMs);
-      // The limit of the heap leaves out buffers, and the values of the state are buffers.
+      // Also poll the RSS, because the heap limit excludes buffers, and state values are buffers.
       const mostBytes = process.memoryUsage.rss() + growthMb * MB;
       const looking = setInterval(() => {
         if (process.memoryUsage.rss() <= mostBytes) return;
@@ -94,7 +95,7 @@ export class UpgradeTrials {
   }
 }
 
-/** The node's own heap has to hold the migration later, so the trial gets no more than that has left. */
+/** Limits the trial's heap to the node's free heap, because the real migration must later fit in there. */
 function computeTrialHeapMb(growthMb: number): number {
   const leftMb = Math.floor(getHeapStatistics().total_available_size / MB);
   return Math.max(HEAP_MIN_MB, Math.min(HEAP_MAX_MB, growthMb, leftMb));

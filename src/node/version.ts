@@ -6,8 +6,8 @@ import type { Init } from "../../net/link/types.ts";
 export const PROTOCOL_VERSION = { major: 2, minor: 0 } as const;
 
 /**
- * The oldest release that nodes link with, its newest rules, and the release before it. An Init names no release, so the
- * rules tell them apart.
+ * The oldest release accepted as a peer, its newest rules version, and the preceding release. The handshake (Init)
+ * contains no release, so the rules version identifies older peers.
  */
 const OLDEST_PEER = { release: "0.3.0", rules: 5, before: "0.2.0" } as const;
 
@@ -21,7 +21,7 @@ export function describeOutdatedPeer({ name, features }: Pick<Init, "name" | "fe
   );
 }
 
-/** Versions as features of the Init, such as `rules/1` and `application/2`. */
+/** Encodes versions as handshake (Init) features, such as `rules/1` and `application/2`. */
 export function toVersionFeatures({ rules, application }: Versions): readonly string[] {
   return [`rules/${rules}`, `application/${application}`];
 }

@@ -1,4 +1,7 @@
-/** The addresses of old producers in a new chain. A producer may have moved since the old chain named its address. */
+/**
+ * Updates the producers' addresses for a recovered chain. A producer may have moved since the old chain recorded its
+ * address.
+ */
 import { getSupportedVersions } from "../../chain/versions.ts";
 import { isAddress, parseAddress } from "../../net/link/address.ts";
 import { findReachableNodes } from "../diagnosis/probePeers.ts";

@@ -1,8 +1,9 @@
 /**
- * Finds the last block of a chain that has stopped, and the state after it.
+ * Finds the last block of a stopped chain, and the state after it.
  *
- * The last block is the one from which the engine would continue [S1, B7], as a stopped node knows it. It may be above the
- * last block that is proven irreversible there, because later blocks may be irreversible, too, and users may rely on them.
+ * The last block is the one from which the consensus engine would continue [S1, B7], according to a stopped node's
+ * data. It may be above the node's irreversible height, because later blocks may be irreversible on other nodes, and
+ * users may rely on them.
  */
 import type { Application } from "../../chain/execution/application.ts";
 import { type BlockNode, listBranch } from "../../chain/forkDatabase.ts";
@@ -36,9 +37,9 @@ export interface LastBlock {
   readonly view: number;
   readonly id: string;
   readonly time: number;
-  /** Number of blocks up to this one that nothing on the node's disk proves irreversible. */
+  /** Number of blocks up to this one for which the node has no stored proof of irreversibility. */
   readonly uncommitted: number;
-  /** Number of other stored blocks. The new chain does not contain them. */
+  /** Number of stored blocks above this one or on other branches. The new chain does not contain them. */
   readonly unproven: number;
   /** Producer sets that vote on the next block. */
   readonly sets: ProducerSets;
@@ -49,7 +50,9 @@ export interface LastBlock {
   readonly producers: readonly ProducerEntry[];
 }
 
-/** Undefined if the old chain has no block. Rejects with a StorageError or a RestoreError. */
+/**
+ * Reads the old chain's last block; undefined if it has only block 0. Rejects with a StorageError or a RestoreError.
+ */
 export async function readLastBlock(node: NodeDirectory, application: Application): Promise<LastBlock | undefined> {
   const directory = ChainDirectory.open(node.dir);
   const [sets, producers] = [directory.getNextSets(), directory.listProducers()];
@@ -152,8 +155,8 @@ export async function withLastState<T>(
 }
 
 /**
- * Throws RestoreError if a block that is better than `last` has another result here. It may be irreversible, and then the
- * application of this node is the one that differs.
+ * Throws RestoreError if a block that ranks above `last` has a different execution result on this node. That block may
+ * be irreversible, which would mean that this node's application is wrong.
  */
 function assertNoDivergentResult(nodes: readonly BlockNode[], last: BlockNode): void {
   for (const node of nodes) {
@@ -170,11 +173,14 @@ function assertNoDivergentResult(nodes: readonly BlockNode[], last: BlockNode): 
   }
 }
 
-/** The greatest certified block that the node knows, which under BFT is on the branch of all irreversible blocks. */
+/**
+ * Returns the block of the highest quorum certificate in the BFT vote record. All irreversible blocks are on its
+ * branch.
+ */
 function findGreatestCertified(ledger: Ledger, { record }: RestoredState): BlockNode | undefined {
   const decoded = record && decodeRecord(record);
   const content = decoded?.ok && decoded.value.engine === "bft" ? decoded.value.content : undefined;
-  // A vote record that has replaced a lost one may lack the highest certificate, so the best block is used.
+  // A record that replaced a lost one may lack the highest certificate, so the caller falls back to the best block.
   if (content === undefined || getRecordStatus(content) === "lost" || content.highQc.view < (content.unknownUpTo ?? 0))
     return undefined;
   return ledger.get(content.highQc.id) ?? ledger.oldest;

@@ -1,6 +1,6 @@
 /**
- * Replaces the vote record of a producer after its operator has confirmed the loss. The new record keeps the producer out of
- * every view in which it may have promised anything (`consensus/record/lostRecord.ts`). Nothing else makes such a record.
+ * Replaces a producer's vote record after its operator has confirmed the loss. The new record prevents voting in any
+ * view in which the producer may have voted (`consensus/record/lostRecord.ts`). Only this module writes such a record.
  */
 import { mapOk, ok, type Result } from "../../base/result.ts";
 import { toBlockRef } from "../../chain/block/header.ts";
@@ -17,14 +17,15 @@ import { acquireLock } from "../storage/lock.ts";
 export interface VoteRecordLoss {
   readonly verdict: "missing" | "damaged" | "undecodable" | "old";
   readonly engine: EngineName;
-  /** Highest view in which the producer may have promised something. */
+  /** Highest view in which the producer may have voted. */
   readonly unknownUpTo: number;
 }
 
 /**
- * @param isConfirmed false: only find out whether it can be done
+ * Replaces a lost vote record.
+ * @param isConfirmed false for a dry run that only checks whether replacing is possible
  * @param isAlone whether the operator says that there is no other producer
- * @throws StorageError: LOCKED while a node runs here; DAMAGED when the rest of chain.db does not tell enough
+ * @throws StorageError: LOCKED while a node runs in the directory; DAMAGED if chain.db lacks the needed data
  */
 export async function confirmLostRecord(
   dir: string,

@@ -1,6 +1,6 @@
 /**
- * Makes a new chain that continues an old one, whose producers can commit nothing any more. The genesis of the new
- * chain names the old chain and its last block, and its first state is the state after that block.
+ * Creates a new chain that continues an old one whose producers cannot commit any more. The new genesis references the
+ * old chain and its last block, and the initial state is the state after that block.
  */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
@@ -66,7 +66,8 @@ export function buildRecoveryGenesis(
   const terms = getTermsInForce(last.sets.current, genesis.terms);
   const made = parseGenesis({
     name,
-    // All transactions of the old chain have expired by then. So none is executed twice, and nobody needs the old blocks.
+    // Start after all of the old chain's transactions have expired, so that none executes twice and no old block is
+    // needed.
     time: Math.max(nowMs, last.time + genesis.limits.expiryAheadMs + getWindowExtensionMs(current)),
     engine,
     producers: producers.map(({ name, key, address, governanceKey }) => ({
@@ -92,7 +93,10 @@ export function buildRecoveryGenesis(
   return made.value;
 }
 
-/** Writes genesis.json, the state, and the packed application if the chain names one. The caller holds the lock of the directory. Throws StorageError or the system's error. */
+/**
+ * Writes genesis.json, the state, and the packed application if the chain references one. The caller holds the lock of
+ * the directory. Throws StorageError or a system error.
+ */
 export async function recover(recovery: Recovery): Promise<GenesisFile> {
   const { node, application, last, lost, producers, out, nowMs } = recovery;
   makeDirectory(out, getTermsInForce(last.sets.current, node.genesis.terms).private);
@@ -129,7 +133,7 @@ function writeState({ dir, genesis }: NodeDirectory, found: LastState, file: str
     state.beginRead();
     const firstHeight = height + 1;
     const place = { height, id, firstHeight, time: last.block.header.time };
-    // The new chain needs neither blocks nor producers of the old one.
+    // The anchor omits the old chain's blocks and producer sets, because the new chain needs neither.
     const deleted = { frontier: last.frontier, genesisPath: [] };
     const anchor = { header: last.block.headerBytes, deleted, firstHeight, producerSets: [] };
     const earlier = { key: new Uint8Array(0), value: encodeEarlierOutcomes(dir, genesis, found, state) };
@@ -182,10 +186,13 @@ function* mergeStateEntries(
   yield* emitChangesBefore(undefined);
 }
 
-/** Number of blocks that are searched for old transactions. All blocks of the last expiry window are searched, too. */
+/**
+ * Maximum number of blocks whose transaction outcomes are collected. Blocks within the last expiry window are collected
+ * beyond it.
+ */
 const SEARCHED_BLOCKS_MAX = 100_000;
 
-/** Encodes the outcomes of the newest transactions, as many as there is room for. */
+/** Encodes the outcomes of the newest transactions, up to the size limit. */
 function encodeEarlierOutcomes(
   dir: string,
   { chainId, continues, limits }: GenesisFile,

@@ -26,7 +26,10 @@ export type RecoveryRefusal =
 /** A node's key and name. The name is empty for followers, since the chain records only those of producers. */
 export type NamedNode = Pick<ProducerEntry, "key" | "name">;
 
-/** Locks the directory of a stopped node, completes its databases, and runs `work`. Rejects with a StorageError. */
+/**
+ * Locks a stopped node's directory, finishes a pending database swap, replays the journal, and runs `work`. Rejects
+ * with a StorageError.
+ */
 export async function withStoppedNode<T>(
   { dir, genesis }: NodeDirectory,
   work: () => Promise<T>,
@@ -41,7 +44,9 @@ export async function withStoppedNode<T>(
   }
 }
 
-/** Refuses unless the loss of these producers stops the chain. */
+/**
+ * Refuses the recovery if the remaining producers still form a quorum, or if this node's producer is listed as lost.
+ */
 export function checkQuorumLost({
   node,
   last,
@@ -54,7 +59,7 @@ export function checkQuorumLost({
   return { code: "QUORUM_LEFT", left, producers: last.producers.length };
 }
 
-/** Refuses a second chain from one directory: the two would contradict each other. */
+/** Refuses a second recovery from the same directory, because the two new chains would conflict. */
 export function checkFirstRecovery(dir: string): RecoveryRefusal | undefined {
   const earlier = readLastRecovery(dir);
   return earlier === undefined ? undefined : { code: "ALREADY_RECOVERED", earlier };
@@ -81,7 +86,10 @@ export async function surveyNodes({ node, application, last, lost }: Recovery): 
   };
 }
 
-/** Refuses unless exactly the lost producers are silent, and no other node has a better block. */
+/**
+ * Refuses the recovery if a lost producer answers, another producer does not, or a node has a higher-ranked or unknown
+ * last block.
+ */
 function checkProbeResults(
   { key }: NodeDirectory,
   last: LastBlock,
@@ -110,7 +118,7 @@ export interface SurveyedNode {
   readonly key: string;
   readonly role: "producer" | "follower";
   readonly state: "this directory" | "answers" | "no answer" | "lost";
-  /** Height of the block that a new chain from this node would continue; undefined: the node did not tell it. */
+  /** Height of the node's last block, from which a recovery would continue; undefined if the node did not report it. */
   readonly height: number | undefined;
   /** The multiaddr at which the node was reached. */
   readonly reachedAt?: string | undefined;

@@ -64,7 +64,9 @@ function readHeightRange(dir: string): HeightRange | undefined {
   }
 }
 
-/** A producer whose operator puts the old file back must not vote by an outdated record [S12]. */
+/**
+ * Deletes the archived vote record, so that a producer cannot vote with it if the operator restores this file [S12].
+ */
 function dropVoteRecord(dir: string): void {
   const connection = openWriter(getChainDbPath(dir), CHAIN_WRITER_SETTINGS);
   try {
@@ -74,13 +76,13 @@ function dropVoteRecord(dir: string): void {
   }
 }
 
-/** A database that is a link to another disk stays on that disk. */
+/** Links a database into the segment. If it is a symlink to another disk, the archived file stays on that disk. */
 function linkDatabase(file: string, segment: string): void {
   if (!existsSync(file)) return;
   const [source, name] = [realpathSync(file), join(segment, basename(file))];
   const target = lstatSync(file).isSymbolicLink() ? `${source}.${basename(segment)}` : name;
   for (const stale of [name, `${target}-wal`, `${target}-shm`]) rmSync(stale, { force: true });
-  // While another process reads the database, its newest commits stay in the log.
+  // Include the write-ahead log: while another process reads the database, the newest commits exist only there.
   for (const suffix of ["-wal", ""]) linkOrCopy(source + suffix, target + suffix);
   if (existsSync(`${target}-wal`)) syncFile(`${target}-wal`);
   if (target !== name) symlinkSync(target, name);
@@ -94,7 +96,7 @@ function linkOrCopy(from: string, to: string): void {
   try {
     linkSync(realpathSync(from), to);
   } catch {
-    // Not every file system has hard links, and they never lead to another disk.
+    // Fall back to copying: some file systems lack hard links, and a hard link cannot cross file systems.
     copyFileSync(from, to);
     chmodSync(to, stats.mode | 0o200); // only a writable file can be synced
     syncFile(to);

@@ -10,7 +10,7 @@ import { findFirstIndexed, StoredHistory } from "../storage/history/storedHistor
 import { finishDatabaseSwap } from "./swapDatabases.ts";
 
 export interface CopiedHistory {
-  /** Heights from which on the node has every block, and every block with its receipts; 1: it has all. */
+  /** Heights from which the node has all blocks, and all blocks with their receipts; 1 if the history is complete. */
   readonly firstHeight: number;
   readonly firstReceiptHeight: number;
   /** Messages about pages that are damaged, false or spoiled. */
@@ -30,7 +30,7 @@ export async function copyHistory(
   makesIndex = false,
 ): Promise<CopiedHistory> {
   finishDatabaseSwap(dir);
-  // Only a start may make a missing state.db.
+  // Throws if state.db is missing, because only a node's startup may create it.
   StateReader.open(dir, chainId).close();
   const faults: string[] = [];
   const onFault = (message: string): void => void faults.push(message);

@@ -14,7 +14,7 @@ import { openExclusive, TEMPORARY_SUFFIX } from "../system/atomicFile.ts";
 
 const CACHE_KIB = 64 * 1024;
 
-/** The state follows no block, so its file names none. */
+/** Placeholder block position for the snapshot file, because the genesis state follows no block. */
 const GENESIS_POSITION = { height: 0, id: "0".repeat(64), firstHeight: 1, time: 0 };
 const GENESIS_ANCHOR = {
   header: new Uint8Array(0),
@@ -25,7 +25,7 @@ const GENESIS_ANCHOR = {
 
 /** A genesis state in a temporary database. Its methods throw SqliteError if the temporary directory is full. */
 export class GenesisStateBuilder implements StateAccess {
-  // SQLite deletes a database without a name however the process ends.
+  // An unnamed SQLite database is temporary, and is deleted even if the process crashes.
   readonly #connection = new Database("");
   readonly #statements = new Map<string, Database.Statement<unknown[], SnapshotEntry>>();
 

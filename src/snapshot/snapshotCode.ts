@@ -1,4 +1,4 @@
-/** The application code that a chain has named. A snapshot holds only the hashes. */
+/** Lists the application code that a chain references. A snapshot contains only the hashes, not the code. */
 import type { Genesis } from "../../chain/genesis.ts";
 import { decodeConfiguration } from "../../chain/producers/configuration.ts";
 import { decodeProducerSets } from "../../chain/producers/producerSets.ts";
@@ -7,7 +7,7 @@ import { findCode } from "../directory/codeFiles.ts";
 import { ChainReader } from "../storage/chain/chainReader.ts";
 import type { SnapshotRecord } from "./snapshotFile.ts";
 
-/** Lists the code hashes that a snapshot names after the genesis. @param first its first record, unverified */
+/** Lists the code hashes that a snapshot references after the genesis. @param first its first record, unverified */
 export function listUpgradeCodes(first: SnapshotRecord): Set<string> {
   const offer = first.kind === "offer" ? snapshotOfferMessage.decode(first.offer.offer) : undefined;
   const steps = first.kind === "offer" && offer?.ok === true ? (first.offer.steps ?? offer.value.steps) : [];
@@ -19,7 +19,10 @@ export function listUpgradeCodes(first: SnapshotRecord): Set<string> {
   return new Set(configurations.flatMap((each) => each?.code ?? []));
 }
 
-/** Lists the hashes of the code that the chain in a directory has named. No signature covers the list in a manifest. */
+/**
+ * Lists the code hashes that the chain in a directory references. Reads chain.db, because a manifest's list is
+ * unsigned.
+ */
 export function listNamedCode(dir: string, { terms }: Pick<Genesis, "terms">): Set<string> {
   const chain = ChainReader.open(dir);
   try {
@@ -30,7 +33,7 @@ export function listNamedCode(dir: string, { terms }: Pick<Genesis, "terms">): S
   }
 }
 
-/** Lists the named code of which a node's directory has no intact file. */
+/** Lists the code hashes that the chain references but for which the node's directory has no intact file. */
 export function listMissingCode(dir: string, genesis: Pick<Genesis, "terms">): string[] {
   return [...listNamedCode(dir, genesis)].filter((hash) => findCode(dir, hash) === undefined);
 }

@@ -1,6 +1,6 @@
 /**
- * Collects a snapshot of other nodes in DIR/joining, part by part, and makes the databases with which this node begins. A
- * new attempt keeps the parts of the one before, which it knows by their hashes.
+ * Stores a snapshot downloaded from peers in DIR/joining, part by part, and builds this node's databases from it. A new
+ * attempt reuses the previous attempt's parts whose hashes match.
  */
 import { existsSync } from "node:fs";
 import { type FileHandle, mkdir, open, readdir, rm } from "node:fs/promises";
@@ -25,7 +25,7 @@ export interface SnapshotJoinerHost {
   step(input: Input): void;
   /** Called with the directory in which the new databases are ready. */
   onDatabasesBuilt(from: string): void;
-  /** Called when joining has failed for good. */
+  /** Called when snapshot sync has failed permanently. */
   onFatalError(error: Error): void;
 }
 
@@ -45,7 +45,7 @@ export class SnapshotJoiner {
   readonly #host: SnapshotJoinerHost;
   readonly #dir: string;
   #attempt: JoinAttempt | undefined;
-  /** Ends when all effects so far are carried out, in their order. */
+  /** Resolves when all effects queued so far have been applied, in order. */
   #effectQueue: Promise<void> = Promise.resolve();
   #thread: SnapshotThread | undefined;
   #isStopped = false;
@@ -81,7 +81,7 @@ export class SnapshotJoiner {
     });
   }
 
-  /** Deletes what an earlier attempt has left, because the node has caught up in another way. */
+  /** Deletes the files of an abandoned download, once the node has caught up without the snapshot. */
   discardLeftovers(): void {
     if (this.#attempt !== undefined || this.#isBuilt || !existsSync(this.#dir)) return;
     this.#effectQueue = this.#effectQueue
@@ -112,7 +112,7 @@ export class SnapshotJoiner {
   async #writePart({ parts, hashes }: JoinAttempt, index: number, part: Uint8Array): Promise<void> {
     const start = index * SNAPSHOT_PART_BYTES;
     await writeAll(parts, part, start);
-    // An earlier attempt may have left a longer file.
+    // Truncate after the last part, because an earlier attempt may have left a longer file.
     if ((index + 1) * HASH_BYTES === hashes.length) await parts.truncate(start + part.length);
     this.#host.step({ kind: "partKept", index });
   }
@@ -199,7 +199,7 @@ export class SnapshotJoiner {
 }
 
 async function writeAll(file: FileHandle, bytes: Uint8Array, position: number): Promise<void> {
-  // A nearly full disk causes a short write without an error.
+  // Write in a loop, because a nearly full disk causes a short write without an error.
   for (let done = 0; done < bytes.length;)
     done += (await file.write(bytes, done, bytes.length - done, position + done)).bytesWritten;
 }

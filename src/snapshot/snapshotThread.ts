@@ -8,14 +8,14 @@ const WORKER = new URL(
   import.meta.url.endsWith(".ts") ? "./snapshotWorker.ts" : "./snapshotWorker.js",
   import.meta.url,
 );
-/** To check a state takes 10 bytes of memory for each entry, and all else a few MB. */
+/** Heap limits of the thread. Verifying a state needs 10 bytes per entry, and everything else needs a few MB. */
 const WORKER_LIMITS = { maxYoungGenerationSizeMb: 4, maxOldGenerationSizeMb: 1_024 };
 
 export interface SnapshotOutcome {
   /** False if the thread was stopped early. */
   readonly isWhole: boolean;
   readonly root: SnapshotRoot | undefined;
-  /** The fault in a snapshot that producers have signed. */
+  /** Reason why the snapshot is invalid although the producers signed it; absent if no fault was found. */
   readonly falseBecause?: string;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Checks the file of a snapshot by the genesis that its reader trusts, one record after the other. Its blocks must follow
- * each other, and be signed by producers.
+ * Verifies a snapshot file record by record, against the genesis that the reader trusts. Its blocks must be consecutive
+ * and signed by producers.
  */
 import type { Application } from "../../chain/execution/application.ts";
 import { type Block, decodeBlock } from "../../chain/block/block.ts";
@@ -36,7 +36,7 @@ class RecordVerifier {
   stateCheck: StateVerifier | undefined;
   protected last: Block | undefined;
   protected signerKeys: readonly string[] = [];
-  /** Producers that the state names. */
+  /** The producers listed in the state's producer record. */
   #stateProducers: readonly ProducerEntry[] = [];
 
   /** Throws SnapshotError if the genesis is invalid. */
@@ -56,7 +56,7 @@ class RecordVerifier {
   }
 
   protected addEntries(entries: readonly SnapshotEntry[], state: StateVerifier): void {
-    // The chain's record of its producers has the empty key, which is the first one.
+    // The producer record is stored under the empty key, so it can only be the first entry.
     const record = entries[0]?.key.length === 0 ? producerSetRecordMessage.decode(entries[0].value) : undefined;
     if (record?.ok === true) this.#stateProducers = [...record.value.producers, ...record.value.left];
     state.add(entries);
@@ -92,8 +92,8 @@ class RecordVerifier {
 }
 
 /**
- * Checks a snapshot that producers have signed. Certificates lead from the producers of the genesis to those who signed,
- * and a quorum of them has signed for all of the state and for the blocks.
+ * Verifies a snapshot that producers have signed. A chain of certificates leads from the genesis producers to the
+ * signers, and a quorum of these has signed the whole state and the blocks.
  */
 export class SignedSnapshotVerifier extends RecordVerifier {
   readonly #offer: SnapshotOffer;
@@ -106,7 +106,8 @@ export class SignedSnapshotVerifier extends RecordVerifier {
     super(genesis);
     const { chainId } = this.genesis;
     const chain = toGenesis(this.genesis);
-    // No certificate of an offer is that of block 0, so a reader without the application can do without its id.
+    // Without the application, use a placeholder for the id of block 0: no certificate in an offer refers to that
+    // block.
     const genesisId = applicationOf ? makeGenesisBlock(chain, applicationOf(this.genesis)).block.id : chainId;
     const kit = createEngineKit(chain, genesisId, createStaticLookup(chain.configuration));
     const opened = decodeOffer(offer, {
@@ -140,10 +141,10 @@ export class SignedSnapshotVerifier extends RecordVerifier {
 
   /** Verifies the next record after the offer. @returns the record's block, if it has one */
   verifyRecord(record: SnapshotRecord): Block | undefined {
-    // The blocks are authenticated only by the last one, through their parent links.
+    // Skip the producer check: the signed last block authenticates all earlier blocks through their parent links.
     if (record.kind === "block") return this.verifyBlock(record.block, this.#offer.firstHeight);
     if (record.kind !== "part") throw new SnapshotError(`it has a record that does not belong here: ${record.kind}`);
-    // A small file can unpack to any number of parts.
+    // Reject more parts than were signed, because a small compressed file can expand to any number of parts.
     if (this.#hashes.length === this.signed.root.parts) throw new SnapshotError(UNSIGNED_STATE_MESSAGE);
     this.#hashes.push(hashSnapshotPart(record.part));
     const entries = this.#reader.add(record.part);
@@ -196,12 +197,14 @@ export class UnsignedSnapshotVerifier extends RecordVerifier {
     return this.head.producerSets.length > 0;
   }
 
-  /** Whether a node that begins with this snapshot can give proofs. They need the earlier blocks, or a summary of them. */
+  /**
+   * Whether a node started from this snapshot can serve proofs, which need the earlier blocks or their Merkle summary.
+   */
   get supportsProofs(): boolean {
     return this.head.firstHeight === 1 || this.head.history !== undefined;
   }
 
-  /** Whether a certified header names the state. Known after {@link finish}. */
+  /** Whether a certified block header contains the hash of this state. Valid after {@link finish}. */
   get isStateCertified(): boolean {
     return this.#state.hasRoot && this.head.state.height <= (this.certified?.height ?? 0);
   }

@@ -1,6 +1,6 @@
 /**
- * Checks that the state of a snapshot is the one that the header of its block names, since version 3 of the rules [T6]. So
- * nobody can sign a false state for a true block.
+ * Verifies a snapshot's state against the state hash in its block's header, from rules version 3 on [T6]. So a false
+ * state is detected even if it is signed for a valid block.
  */
 import { toBinaryString } from "../../base/bytes.ts";
 import type { Genesis } from "../../chain/genesis.ts";
@@ -35,7 +35,7 @@ export class StateVerifier {
     for (const { key, value } of entries) this.#builder.add(toBinaryString(key), value);
   }
 
-  /** Returns the tree for a new state database, once, after the last entry. */
+  /** Returns the state tree's rows for a new state.db. Call it once, after the last entry. */
   saveTree(): TreeRow[] {
     const tree = this.#finishTree();
     return tree !== undefined && isWorthStoring(tree) ? listChangedRows(undefined, tree.root, this.#leaves) : [];
@@ -51,7 +51,8 @@ export class StateVerifier {
    * entry.
    */
   matchesHeader({ configuration, stateHash }: Header): boolean {
-    // The header names the producers with their versions, so nobody can say that the rules are older.
+    // Compare the configuration hash, which covers the versions, so that a snapshot cannot claim older rules to skip
+    // the check.
     const isOfBlock = configuration === this.#ofBlock.hash;
     return isOfBlock && (!this.hasRoot || stateHash === this.#finishTree()?.stateHash);
   }

@@ -32,7 +32,7 @@ export function swapDatabases(dir: string, from: string, chainId: string): void 
   finishDatabaseSwap(dir);
 }
 
-/** Copies the vote record and evidence, because what this node has signed still binds it. */
+/** Copies the vote record and evidence to the new chain.db, because this node's earlier votes remain binding. */
 function copyVoteRecordAndEvidence(dir: string, newChain: string, chainId: string): void {
   replayJournal(dir, chainId);
   const connection = openWriter(newChain, CHAIN_WRITER_SETTINGS);
@@ -74,7 +74,7 @@ export function finishDatabaseSwap(dir: string): void {
 
 function moveDatabase(from: string, to: string): void {
   if (!existsSync(from)) return; // it was taken before a crash
-  // SQLite would apply the old write-ahead log to the new database.
+  // Remove the old write-ahead log first, or SQLite would apply it to the new database.
   removeWalFiles(to);
   moveFile(from, to);
 }
@@ -89,7 +89,7 @@ function removeWalFiles(file: string): void {
   for (const suffix of ["-wal", "-shm"]) rmSync(path + suffix, { force: true });
 }
 
-/** Moves a file. If the old one is a link to another disk, the new one goes there, too. */
+/** Moves a file. If the destination is a symlink, such as to another disk, replaces the link's target. */
 function moveFile(from: string, to: string): void {
   const target = existsSync(to) ? realpathSync(to) : to;
   try {

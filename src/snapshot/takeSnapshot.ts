@@ -46,9 +46,8 @@ export async function* readBestSnapshot(dir: string): AsyncGenerator<SnapshotRec
 }
 
 /**
- * Reads everything up to the newest irreversible block: the snapshot that producers have signed if no transaction
- * came after it, and else the present state. Producers sign no state while no blocks come, so the signed one may lack the last
- * writes of the day for as long as the chain is quiet.
+ * Streams a snapshot with all irreversible transactions: the producer-signed one if no transaction followed it, and
+ * otherwise the current state. An idle chain signs no new snapshots, so the signed one can stay out of date.
  * @throws SnapshotError, StorageError
  */
 export async function* readCompleteSnapshot(dir: string): AsyncGenerator<SnapshotRecord, void, undefined> {
@@ -85,7 +84,7 @@ interface ProvenSnapshot {
   readonly signed: SignedRoot;
 }
 
-/** Opens the newest proven snapshot; undefined if there is none. */
+/** Opens the newest snapshot signed by a quorum; undefined if there is none. */
 function openProven(dir: string): ProvenSnapshot | undefined {
   const genesis = readNodeGenesis(dir);
   const found = openNewestProven(dir);
@@ -117,8 +116,8 @@ export async function* takeSnapshot(dir: string): AsyncGenerator<SnapshotRecord,
   const genesis = readNodeGenesis(dir);
   const state = StateReader.open(dir, genesis.chainId);
   try {
-    // From here on, neither database changes for these readers, even if the node deletes blocks. chain.db has all
-    // blocks of the state.
+    // Read transactions fix the view of both databases, even if the node prunes blocks. state.db is fixed first, so
+    // chain.db has all blocks of the state.
     const applied = state.beginRead();
     const chain = ChainReader.open(dir, genesis.chainId);
     try {
@@ -157,21 +156,24 @@ export async function* takeSnapshot(dir: string): AsyncGenerator<SnapshotRecord,
   }
 }
 
-/** Height of the first block of a snapshot. A change of the producers that has not ended is proven by its first block. */
+/**
+ * Returns the height of the first block to include. Includes the block that began an unfinished producer change, which
+ * its proof needs.
+ */
 function findSnapshotFirstHeight(chain: ChainReader, stateHeight: number, { limits }: GenesisFile): number {
   const needed = findFirstNeededHeight(chain, stateHeight, limits.expiryAheadMs);
   const open = listProducerChangeSpans(chain.readProducerSets()).find(({ ended }) => ended === undefined);
   return Math.max(chain.readFirstHeight() ?? 1, Math.min(needed, open?.began ?? needed));
 }
 
-/** Encodes the best snapshot for a reader that knows the formats up to `format`. */
+/** Encodes the newest signed snapshot, or else the current state, for a reader that supports formats up to `format`. */
 export function exportSnapshot(dir: string, format: number): AsyncGenerator<Uint8Array, void, undefined> {
   if (format >= 4) return writeSnapshot(readBestSnapshot(dir));
   const records = readLegacySnapshot(dir);
   return writeSnapshot(format === 3 ? records : withoutHistory(records), false);
 }
 
-/** Reads the best snapshot, or the present state if only format 4 can hold the proof of the signed one. */
+/** Reads the newest signed snapshot, or the current state if there is none or its proof requires format 4. */
 async function* readLegacySnapshot(dir: string): AsyncGenerator<SnapshotRecord, void, undefined> {
   for await (const record of readBestSnapshot(dir)) {
     if (record.kind === "offer" && record.offer.steps !== undefined) return yield* takeSnapshot(dir);
@@ -179,7 +181,7 @@ async function* readLegacySnapshot(dir: string): AsyncGenerator<SnapshotRecord, 
   }
 }
 
-/** Leaves out of a snapshot what only format 3 has, for a reader of an earlier release. */
+/** Removes the `history` field (format 3) from a snapshot, for a reader of an earlier release. */
 export async function* withoutHistory(
   records: AsyncIterable<SnapshotRecord>,
 ): AsyncGenerator<SnapshotRecord, void, undefined> {
@@ -187,7 +189,7 @@ export async function* withoutHistory(
     yield record.kind === "head" ? { ...record, head: { ...record.head, history: undefined } } : record;
 }
 
-/** The newest certificate. A node may know that a block is irreversible before it has its certificate. */
+/** Returns the irreversible block's certificate or, if that has not arrived yet, the newest stored certificate. */
 function selectNewestCertificate(chain: ChainReader, { certificate }: StoredIrreversible): Uint8Array {
   return certificate.length > 0 ? certificate : (chain.readNewestCertificate()?.certificate ?? certificate);
 }

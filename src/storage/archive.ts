@@ -1,7 +1,7 @@
 /**
- * The blocks that a node had before it installed a snapshot. Each folder DIR/archive/FROM-TO is a segment: the databases
- * of that time, in their usual formats, with the irreversible blocks FROM to TO. A segment is never written again, and is
- * deleted when the backfill has copied it.
+ * Archives the blocks that a node had before it installed a snapshot. Each folder DIR/archive/FROM-TO is a segment: the
+ * old databases, with the irreversible blocks FROM to TO. A segment is read-only, and is deleted once the backfill has
+ * copied it.
  */
 import { existsSync, lstatSync, readdirSync } from "node:fs";
 import { realpath, rename, rm } from "node:fs/promises";
@@ -45,7 +45,7 @@ export function listSegments(dir: string): HeightRange[] {
   );
 }
 
-/** History within a node's directory, which the backfill copies and then deletes. */
+/** A file or folder of old blocks in the node's directory, which the backfill copies and then deletes. */
 export interface LocalSource extends HeightRange {
   /** The file or folder. */
   readonly path: string;
@@ -53,7 +53,8 @@ export interface LocalSource extends HeightRange {
   readPage(height: number): Promise<HistoryPage | undefined>;
   remove(): Promise<void>;
   /**
-   * Renames this source if it may be the only copy of another fork.
+   * Renames this source instead of deleting it, if its last block differs from the chain's: it may be the only copy of
+   * a fork.
    * @param id id of the chain's block at height `to`
    * @returns the new path
    */
@@ -91,7 +92,7 @@ class Segment implements LocalSource {
 
   async readPage(height: number): Promise<HistoryPage | undefined> {
     const { chain, state } = this;
-    // The id of block 0 is needed only with block 1, which names it.
+    // The id of block 0 is needed only if block 1 is stored, and is then its parent.
     const tree = (this.#tree ??= makeHistoryTree(chain, { id: chain.readBlockAt(1)?.parent ?? "" }));
     while (!tree.extend(height, HISTORY_CHUNKS_PER_STEP)) await eventLoop();
     const source: PageSource = {
@@ -123,7 +124,10 @@ class Segment implements LocalSource {
     return `${this.path}.fork`;
   }
 
-  /** Deletes chain.db last, so that the next start finds a half deleted segment. A database can be a link to another disk. */
+  /**
+   * Deletes the segment, including the targets of symlinks. chain.db goes last, so that the next start finds a
+   * half-deleted segment.
+   */
   async remove(): Promise<void> {
     this.isRemoved = true;
     this.close();
@@ -202,8 +206,8 @@ export class Archive {
   }
 
   /**
-   * Skips damaged segments, which would otherwise break every search for a new id. A node never claims that an id is
-   * absent from the blocks below those of its own chain.db.
+   * Searches all segments, and skips damaged ones so that they do not fail every lookup. This is safe, because a node
+   * never reports an id as absent from blocks below its own chain.db.
    */
   #search<T>(find: (segment: Segment) => T | T[]): T[] {
     return this.#segments.flatMap((segment) => {

@@ -1,4 +1,4 @@
-/** Opens SQLite connections with the settings on which durability rests, and checkpoints them. */
+/** Opens SQLite connections with the required durability settings, and checkpoints them. */
 import { existsSync, realpathSync } from "node:fs";
 import { pathToFileURL } from "node:url";
 import Database from "better-sqlite3";
@@ -13,7 +13,7 @@ export type Connection = Database.Database;
 
 export interface WriterSettings {
   /**
-   * true: a commit returns after its fsync (synchronous=FULL). false: a power loss may take the last commits (NORMAL).
+   * true: a commit returns after its fsync (synchronous=FULL). false: a power loss may lose the last commits (NORMAL).
    */
   readonly durable: boolean;
   /** Page size of a new file. */
@@ -41,7 +41,7 @@ export function openWriter(file: string, settings: WriterSettings): Connection {
       );
     }
     connection.pragma(`synchronous = ${settings.durable ? "FULL" : "NORMAL"}`);
-    // On macOS, fsync alone leaves the data in the drive's cache.
+    // Use F_FULLFSYNC, because on macOS a plain fsync leaves the data in the drive's cache.
     connection.pragma(`fullfsync = ${settings.durable ? 1 : 0}`);
     connection.pragma("checkpoint_fullfsync = 1");
     connection.pragma("wal_autocheckpoint = 0");
@@ -55,8 +55,8 @@ export function openWriter(file: string, settings: WriterSettings): Connection {
 }
 
 /**
- * Opens a database for reading. Each read sees all commits before it. The connection leaves no file behind, and where
- * no node runs it needs no right to write. Throws SqliteError.
+ * Opens a database for reading. Each read sees all earlier commits. The connection leaves no files behind, and needs no
+ * write permission while no node runs. Throws SqliteError.
  */
 export function openReader(file: string, cacheBytes: number): Connection {
   const options = { fileMustExist: true, timeout: BUSY_TIMEOUT_MS };
@@ -83,8 +83,8 @@ function isDatabaseClosed(file: string): boolean {
 }
 
 /**
- * Opens a closed database. Each connection makes the files of the log, but only one that may write deletes them again.
- * Where they cannot be made, SQLite reads the file alone if it is told that nobody changes it.
+ * Opens a database that no process has open. Uses a writable connection, because only that deletes its write-ahead log
+ * files again. If these cannot be created, opens the file as immutable.
  */
 function openClosedDatabase(file: string, options: Database.Options): Connection {
   let connection: Connection | undefined;
@@ -114,9 +114,10 @@ export function checkpoint(connection: Connection): void {
 const FORCED_CHECKPOINT_FACTOR = 4;
 
 /**
- * Moves the log into the database when it has this many pages and nothing waits, or four times as many. Writers call this
- * after they have acknowledged a commit, because SQLite would do it within the commit. Throws SqliteError.
- * @returns the duration, ms; undefined: it was not time
+ * Checkpoints the write-ahead log once it has `worthPages` pages and no write is queued, or four times as many pages.
+ * Writers call this after acknowledging a commit, because SQLite's automatic checkpoint would delay the commit. Throws
+ * SqliteError.
+ * @returns the duration, ms; undefined if no checkpoint was due
  */
 export function checkpointWhenDue(connection: Connection, worthPages: number, isQuiet: boolean): number | undefined {
   const [row] = connection.pragma("wal_checkpoint(NOOP)") as { readonly log: number; readonly checkpointed: number }[];

@@ -1,9 +1,8 @@
 /**
- * Turns errors of SQLite and the system into storage errors, and decides whether a node waits or stops.
+ * Converts SQLite and system errors into storage errors, and decides whether a node retries or stops.
  *
- * A node waits for a lock, and for room when a write was refused for want of space: both pass, and leave nothing
- * behind. It stops at everything else. After a failed fsync, Linux forgets which pages are not on the disk. Only a new
- * start learns what the file holds.
+ * A node retries on a lock or a full disk: both are transient and leave no partial write. It stops on any other error,
+ * because after a failed fsync Linux forgets which pages are unwritten, and only a restart reveals the file's content.
  */
 import { existsSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { basename } from "node:path";
@@ -80,7 +79,8 @@ export function toStorageError(error: unknown, file: string, kind: FileKind): St
 const PROBE_BYTES = 64 * 1024;
 
 /**
- * Finds out why a write was refused, by writing a file beside. SQLite does not tell a used-up quota from other reasons.
+ * Finds the cause of a failed write by writing a probe file beside `file`. SQLite does not distinguish an exceeded
+ * quota from other causes.
  */
 function probeWriteError(file: string): string | undefined {
   let probe: string | undefined;
@@ -100,7 +100,7 @@ export function isRetryable(error: StorageError): boolean {
   return error.code === "DISK_FULL" || error.code === "LOCKED";
 }
 
-/** The fault of a database that cannot be written, as status and readiness tell it. */
+/** Describes a database write failure for the status and readiness reports. */
 export function describeWriteFault({ code }: StorageError): string {
   return code === "DISK_FULL" ? "the disk is full" : `the disk fails: ${code}`;
 }

@@ -38,7 +38,7 @@ function tryRealPath(file: string): string {
   }
 }
 
-/** Size of a file, which is not opened for it; undefined if there is none. */
+/** Returns a file's size without opening it; undefined if it does not exist. */
 export function getFileSize(file: string): number | undefined {
   return statSync(file, { throwIfNoEntry: false })?.size;
 }
@@ -65,7 +65,8 @@ export function checkDatabaseFile(file: string, kind: FileKind): void {
   const presentBytes = getFileSize(file) ?? 0;
   const logBytes = Math.max(0, (getFileSize(`${path}-wal`) ?? 0) - WAL_HEADER_BYTES);
   const loggedPages = Math.floor(logBytes / (pageBytes + WAL_FRAME_HEADER_BYTES));
-  // A crash inside a checkpoint leaves a short file whose missing pages are all in the log.
+  // Count the write-ahead log's pages too: a crash during a checkpoint leaves a short file whose missing pages are in
+  // the log.
   if (presentBytes + loggedPages * pageBytes < expectedBytes)
     throw createTruncatedError(file, kind, presentBytes, expectedBytes);
 }

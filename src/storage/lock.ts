@@ -1,7 +1,7 @@
 /**
- * Lets one process at a time use a node's directory. Node.js has no flock, but SQLite has: DIR/lock is a database in
- * which the holder keeps a write transaction open. The operating system ends it when the process dies. Others may read
- * during an IMMEDIATE transaction, so that they can say who holds the directory.
+ * Locks a node's directory for one process. Node.js has no flock, so DIR/lock is a SQLite database in which the holder
+ * keeps a write transaction open. The operating system releases it when the process dies. Other processes can still
+ * read it, to report who holds the lock.
  */
 import Database from "better-sqlite3";
 import { readlinkSync } from "node:fs";
@@ -25,7 +25,7 @@ const READ_HOLDER_TIMEOUT_MS = 200;
 interface LockHolder {
   readonly pid: number;
   readonly host: string;
-  /** Namespace of the process id, because each container counts its processes anew. */
+  /** The PID namespace, because process ids are unique only within one container. */
   readonly processes: string;
 }
 
@@ -35,7 +35,7 @@ export interface HttpAddress {
   readonly port: number;
 }
 
-/** Releases up to 0.4.0 write no address. */
+/** A row of the table `holder`. The HTTP address is optional, because releases up to 0.4.0 do not write it. */
 type HolderRow = LockHolder & { readonly httpHost?: string | null; readonly httpPort?: number | null };
 
 /** Locks a directory. Throws LOCKED if it is locked already, or CANNOT_OPEN if it is not writable. */
@@ -46,7 +46,7 @@ export function acquireLock(dir: string, http?: HttpAddress): Lock {
     beginWriteTransaction(connection);
     writeHolder(connection, http);
     connection.exec("COMMIT");
-    // Another process can get in between the two transactions. Then this one is refused here, which is right, too.
+    // Another process can take the lock between the two transactions. This call then fails, which is also correct.
     beginWriteTransaction(connection);
   } catch (error) {
     const refused = isBusy(error)
@@ -115,7 +115,7 @@ function readPidNamespace(): string {
   }
 }
 
-/** Notes this process as the holder. Earlier releases read its id in `user_version`. */
+/** Records this process as the lock holder. Also writes its id to `user_version`, where earlier releases read it. */
 function writeHolder(connection: Database.Database, http: HttpAddress | undefined): void {
   connection.pragma(`user_version = ${process.pid}`);
   connection.exec("DROP TABLE IF EXISTS holder");

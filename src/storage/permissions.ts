@@ -1,4 +1,4 @@
-/** Finds files in a node's directory that the node may not use, so that it fails at the start and not hours later. */
+/** Checks file permissions in a node's directory, so that a node fails at startup and not hours later. */
 import { accessSync, constants, readFileSync, realpathSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { getJournalPath } from "./chain/journal.ts";
@@ -9,7 +9,7 @@ const { R_OK, W_OK, X_OK } = constants;
 
 const DATABASES = ["chain.db", "state.db", "index.db"];
 
-/** Why one of these files cannot be read; undefined if all can that exist. */
+/** Explains why the directory or one of these files cannot be read; undefined if all existing ones are readable. */
 export function findUnreadableReason(dir: string, names: readonly string[]): string | undefined {
   const files = names.map((name) => join(dir, name));
   return explainAccessDenied([dir], R_OK | X_OK, "rx") ?? explainAccessDenied(files, R_OK, "r");
@@ -17,7 +17,7 @@ export function findUnreadableReason(dir: string, names: readonly string[]): str
 
 /** Throws CANNOT_OPEN unless the node can write all its files. */
 export function requireWritable(dir: string): void {
-  // The other files of a database are beside the file itself, not beside a link to it.
+  // Resolve symlinks, because SQLite puts a database's `-wal` and `-shm` files beside the link's target.
   const databases = DATABASES.map((name) => tryRealPath(join(dir, name)));
   const directories = [dir, ...databases.map((file) => dirname(file))];
   // These files are written in place. Others are replaced, for which only the directory has to be writable.

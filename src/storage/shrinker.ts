@@ -6,17 +6,20 @@
 import Database from "better-sqlite3";
 import { type Connection, readPageBytes } from "./connection.ts";
 
-/** Time after which free pages are given back, ms. */
+/** Time for which pages must stay free before they are released to the file system, ms. */
 const RELEASE_AFTER_MS = 10_000;
-/** Size of a slice, and time between two slices, ms: 20 MB/s, which leaves the disk to others. */
+/**
+ * Bytes released per vacuum step, and time between two steps, ms. The resulting 20 MB/s leaves disk bandwidth for other
+ * writes.
+ */
 const SLICE_BYTES = 1024 * 1024;
 const SLICE_EVERY_MS = 50;
-/** Number of free pages that always stay. */
+/** Number of free pages that are never released. */
 const SPARE_PAGES = 256;
 
 /**
- * Rewrites a file of an earlier release, which cannot shrink, once more than half of it is free. That takes as long as
- * copying the rest. The caller holds the directory's lock.
+ * Vacuums a file that an earlier release created without incremental vacuum, once more than half of it is free. This
+ * takes as long as copying the used pages. The caller holds the directory's lock.
  * @param begins called before the rewrite
  * @returns why it has failed, such as other readers or a full disk
  */

@@ -1,9 +1,10 @@
 /**
- * DIR/snapshots/HEIGHT.snapshot has the parts of a snapshot (`chain/snapshot.ts`), the hashes of all parts, an end that
- * describes them as JSON, and the length of that in 4 bytes. So a file is complete if its end is.
+ * DIR/snapshots/HEIGHT.snapshot contains a snapshot's parts (`chain/snapshot.ts`), their hashes, a JSON footer, and the
+ * footer's length in 4 bytes. The footer is written last, so it marks the file as complete.
  *
- * In format 2, each part is a zstd frame, and the lengths of the frames follow the hashes, in 4 bytes each. Hashes are always
- * those of the plain parts. Format 1 has plain parts: a download writes them in any order, and every release reads them.
+ * In format 2, each part is a zstd frame, and the frame lengths (4 bytes each) follow the hashes. Hashes are always of
+ * the uncompressed parts. Format 1 is uncompressed, so a download can write parts in any order, and every release reads
+ * it.
  */
 import {
   closeSync,
@@ -37,7 +38,7 @@ const hash = z.string().regex(/^[0-9a-f]{64}$/);
 const footerSchema = z.object({
   format: z.literal(2).optional(),
   root: z.object({ height: count, id: hash, parts: count, root: hash }),
-  /** Bytes of all plain parts. */
+  /** Total bytes of the uncompressed parts. */
   bytes: count,
   firstHeight: count,
   time: count,
@@ -45,10 +46,10 @@ const footerSchema = z.object({
 
 const LENGTH_BYTES = 4;
 const FOOTER_MAX_BYTES = 1024;
-/** Bytes between two syncs. Votes wait for their sync, and a long one would hold them up. */
+/** Bytes written between two syncs. One large sync would delay the syncs that votes wait for. */
 const SYNC_BYTES = 8 * 1024 * 1024;
 
-/** Block of a snapshot. */
+/** Describes the block whose state a snapshot contains. */
 export interface SnapshotBlockInfo {
   readonly height: number;
   readonly id: string;
@@ -59,9 +60,9 @@ export interface SnapshotBlockInfo {
 }
 
 /**
- * Writes a snapshot, which is on the disk when this returns. Throws the system's error.
- * @param goesOn asked before each part whether to go on
- * @returns undefined: it was stopped, and the file is incomplete
+ * Writes a snapshot, which is on disk when this returns. Throws a system error.
+ * @param goesOn called before each part; returning false stops the write
+ * @returns undefined if it was stopped, and the file is then incomplete
  */
 export function writeStoredSnapshot(
   file: string,
@@ -125,7 +126,7 @@ function decodeOffsets(lengths: Buffer): number[] {
 
 /** Writes all bytes at a position. Throws a system error. */
 export function writeAt(descriptor: number, bytes: Uint8Array, position: number): void {
-  // A nearly full disk causes a short write without an error.
+  // Write in a loop, because a nearly full disk causes a short write without an error.
   for (let done = 0; done < bytes.length;)
     done += writeSync(descriptor, bytes, done, bytes.length - done, position + done);
 }
@@ -154,7 +155,7 @@ export class StoredSnapshot {
   readonly #descriptor: number;
   /** File offsets of the compressed parts; undefined if the parts are not compressed. */
   readonly #offsets: readonly number[] | undefined;
-  /** Length of all plain parts. */
+  /** Total length of the uncompressed parts. */
   readonly partsBytes: number;
   readonly hashes: Uint8Array;
 
@@ -196,8 +197,8 @@ export class StoredSnapshot {
   }
 
   /**
-   * Reads a part; undefined: there is none, or it is damaged. Other nodes would take the sender of a damaged part for a
-   * Byzantine node.
+   * Reads and verifies a part; undefined if it is missing or damaged. Peers would treat the sender of a damaged part as
+   * Byzantine.
    */
   readPart(index: number): Uint8Array | undefined {
     const length = computePartLength(index, this.partsBytes);

@@ -1,4 +1,7 @@
-/** Starts the thread of a database. The thread gets its data by a message, so that it can load its code before they are known. */
+/**
+ * Starts a database's writer thread. Its parameters arrive by message, so that it can load its code before they are
+ * known.
+ */
 import { type MessagePort, parentPort, receiveMessageOnPort, Worker, workerData } from "node:worker_threads";
 
 /** Memory of a thread. Its data are buffers outside the heap, so a small young generation is enough. */
@@ -6,11 +9,11 @@ const WORKER_LIMITS = { maxYoungGenerationSizeMb: 4, maxOldGenerationSizeMb: 256
 
 interface Thread {
   readonly worker: Worker;
-  /** Becomes 1 when the data are sent. */
+  /** Shared flag that is set to 1 once the thread's parameters have been sent. */
   readonly signal: Int32Array;
 }
 
-/** Threads that wait for their data, by their modules. */
+/** Threads that were started ahead of time and wait for their parameters, by module URL. */
 const preparedThreads = new Map<URL, Thread>();
 
 /** Starts a thread for the next {@link startThread}. If that fails, `startThread` tries again and reports why. */

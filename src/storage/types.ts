@@ -21,7 +21,7 @@ export interface StoredDeletedIds {
   readonly path: Uint8Array;
 }
 
-/** Proof of a change of the producers whose first block is deleted. */
+/** Proof of a producer change that began in a block that has been pruned. */
 export interface StoredChange {
   readonly began: number;
   /** Encoded header of the block that began the change. */
@@ -74,16 +74,16 @@ export interface WriterEvents {
   onCheckpoint?(durationMs: number): void;
 }
 
-/** Changes of the application state by a run of irreversible blocks. */
+/** The changes that consecutive irreversible blocks make to the application state. */
 export interface DerivedWrite {
-  /** Height and id of the newest block of the run. */
+  /** Height and id of the newest block in this write. */
   readonly height: number;
   readonly id: string;
-  /** Net changes of the run, in key order; null: the key is deleted. A key is bytes, or a binary string. */
+  /** Net changes of the blocks, in key order; a null value deletes the key. A key is bytes, or a binary string. */
   readonly changes: readonly { readonly key: Uint8Array | string; readonly value: Uint8Array | null }[];
   /** Changed rows of the state tree. */
   readonly tree?: readonly TreeRow[];
-  /** Blocks of the run, oldest first, with their encoded receipts and the ids of their transactions, 32 bytes each. */
+  /** The blocks, oldest first, with their encoded receipts and their transaction ids, 32 bytes each. */
   readonly blocks: readonly {
     readonly height: number;
     readonly receipts: Uint8Array;

@@ -25,12 +25,12 @@ export interface Writer<W> {
   /** Sent to the store when the database is open. */
   readonly info: unknown;
   decode(message: ArrayBuffer): W;
-  /** Token or height that the acknowledgement of a batch names. */
+  /** Returns the token or height with which a batch is acknowledged. */
   getAckToken(batch: readonly W[]): number;
   /** Runs before a transaction. */
   onBeforeBatch?(): void;
   write(write: W): void;
-  /** Writes what belongs to a batch as a whole, in its transaction. */
+  /** Writes once-per-batch data, within the batch's transaction. */
   finishBatch?(batch: readonly W[]): void;
   /** Runs after the acknowledgement of a batch. */
   onCommit?(batch: readonly W[]): void;
@@ -50,7 +50,7 @@ interface QueuedWrite<W> {
 interface QueuedRequest {
   readonly request: number;
   readonly body: unknown;
-  /** Number of writes after whose commit the request is answered, so that it sees all writes before it. */
+  /** Number of writes that must be committed before the request is answered, so that it sees all earlier writes. */
   readonly afterWrites: number;
 }
 
@@ -100,7 +100,7 @@ class WriteLoop<W> {
     }
   }
 
-  /** Answers the requests whose writes are committed, and all of them while nothing can be written. */
+  /** Answers the requests whose preceding writes are committed, or all requests while writing is failing. */
   #answerDueRequests(): void {
     const isDue = (queued: QueuedRequest) => this.#state !== "running" || queued.afterWrites <= this.#committedWrites;
     const due = this.#requests.filter(isDue);
@@ -245,7 +245,10 @@ class WriteLoop<W> {
   }
 }
 
-/** Time that a call takes without the waits of this thread for the CPU, in whole ms. A busy machine is not a slow disk. */
+/**
+ * Measures a call's duration minus this thread's waits for the CPU, in whole ms, so that a busy machine does not look
+ * like a slow disk.
+ */
 function measureBlockedMs(run: () => void): number {
   const waitedMs = readCpuWaitMs();
   const began = performance.now();
@@ -254,10 +257,12 @@ function measureBlockedMs(run: () => void): number {
   return Math.max(0, Math.round(durationMs - (readCpuWaitMs() - waitedMs)));
 }
 
-/** Time for which this thread could run but had no CPU, since its start, ms. 0 where the system does not tell. */
+/**
+ * Returns the total time that this thread was runnable but waited for a CPU, ms; 0 if the system does not report it.
+ */
 function readCpuWaitMs(): number {
   try {
-    // The fields are the time on the CPU, the time of waiting for it (both in ns), and the number of turns.
+    // The fields are the CPU time, the run queue wait time (both in ns), and the number of time slices.
     return Number(readFileSync("/proc/thread-self/schedstat", "latin1").split(" ")[1]) / 1e6;
   } catch {
     return 0;

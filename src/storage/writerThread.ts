@@ -7,7 +7,7 @@ import { StorageError } from "./types.ts";
 import type { WriterEvents } from "./types.ts";
 import type { FromWriter, ToWriter } from "./writeLoop.ts";
 
-/** Queued bytes above which the caller should take in no more work (`hasCapacity`). */
+/** Queued bytes above which the caller should accept no more work (`hasCapacity`). */
 export const SOFT_LIMIT_BYTES = scaleToMemory(128 * 1024 * 1024);
 /** Queued bytes above which writes are refused. Only a caller that ignores `hasCapacity` gets there. */
 const HARD_LIMIT_BYTES = 1024 * 1024 * 1024;
@@ -91,7 +91,7 @@ export class WriterThread {
     this.#worker.postMessage({ kind: "writes", writes } satisfies ToWriter, writes);
   }
 
-  /** Throws QUEUE_FULL when so many bytes wait, or IO when the thread has ended. */
+  /** Throws QUEUE_FULL if `queuedBytes` exceeds the hard limit, or IO if the thread has ended. */
   requireCapacity(queuedBytes: number): void {
     this.#requireOpen();
     if (queuedBytes <= HARD_LIMIT_BYTES) return;
@@ -187,7 +187,7 @@ export class WriterThread {
     return waiting;
   }
 
-  /** The thread has thrown an error outside the loop, which is a fault of this program. */
+  /** Handles an uncaught error of the writer thread, which indicates a bug. */
   #onWorkerError(error: unknown): void {
     const text = `${this.#file}: the writer thread failed (${error instanceof Error ? error.message : String(error)})`;
     this.#lastError = new StorageError("IO", this.#file, text, { cause: error });

@@ -1,6 +1,6 @@
 /**
- * The one writer of users' files. It writes a whole file or nothing: after a full disk or a power loss the old content is there. The file keeps its place and
- * its owner, also behind a link, as a mount of its own, or in a directory that cannot be changed.
+ * Writes users' files atomically, so that a full disk or a power loss leaves the old content. A file keeps its location
+ * and owner, even if it is a symlink, a mount point, or in a read-only directory.
  */
 import {
   closeSync,
@@ -25,13 +25,18 @@ import { getSystemErrorCode } from "./systemError.ts";
 import { inheritOwner, FILE_MODES } from "./ownership.ts";
 import { FILE_MAX_BYTES, TooLarge } from "./textFile.ts";
 
-/** Errors for a file that is mounted, or whose directory cannot be changed. The file itself can still be written. */
+/**
+ * Error codes of a rename onto a mount point or in a read-only directory. The file can still be overwritten in place.
+ */
 const RENAME_REFUSED_CODES: ReadonlySet<string | undefined> = new Set(["EBUSY", "EXDEV", "EACCES", "EPERM", "EROFS"]);
 
-/** Suffix of a temporary file. Leftovers are deleted, so it is one that no user would choose. */
+/** Suffix of temporary files. It is one that no user would choose, because leftovers with it are deleted. */
 export const TEMPORARY_SUFFIX = ".cairn-new";
 
-/** Longest JSON that is indented. Nobody reads more by eye, and indentation can make it five times as large. */
+/**
+ * Maximum size of JSON that is indented. Larger files are not read by people, and indentation can make them five times
+ * as large.
+ */
 const INDENTED_MAX_BYTES = 1024 * 1024;
 
 /**
@@ -53,10 +58,10 @@ export function openExclusive(file: string, mode: number = FILE_MODES.shared): n
   return descriptor;
 }
 
-/** Writes a file, which is on disk when this returns. Throws the system's error if nothing has changed. */
+/** Writes a file atomically and durably. On failure, throws a system error and leaves the old content. */
 export function writeAtomically(file: string, content: string | Uint8Array): void {
   const before = statSync(file, { throwIfNoEntry: false });
-  // A device or a pipe cannot be replaced.
+  // Write to a device or a pipe directly, because it cannot be replaced by a rename.
   if (before !== undefined && !before.isFile()) return writeFileSync(file, content);
   const target = before === undefined ? file : realpathSync(file);
   try {
@@ -123,7 +128,7 @@ function overwrite(file: string, content: string | Uint8Array): void {
 export function writeAndClose(descriptor: number, content: string | Uint8Array): void {
   try {
     const bytes = Buffer.from(content);
-    // A nearly full disk causes a short write without an error.
+    // Write in a loop, because a nearly full disk causes a short write without an error.
     for (let done = 0; done < bytes.length;) done += writeSync(descriptor, bytes, done);
     fsyncSync(descriptor);
   } finally {

@@ -1,6 +1,6 @@
 /**
- * The two clocks of a node. People and time services set the wall clock, sometimes by hours. Timers use a clock that nobody
- * sets, so that they neither fire early nor wait for a clock that was set back.
+ * A node's wall clock and monotonic clock. The wall clock can jump by hours when it is adjusted, so timers use the
+ * monotonic clock, and fire neither early nor late.
  */
 export interface Clock {
   /** The time of the wall clock at the start plus the time since, in whole milliseconds. It never goes back. */

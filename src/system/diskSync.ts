@@ -2,7 +2,7 @@
 import { closeSync, fsyncSync, openSync } from "node:fs";
 import { open } from "node:fs/promises";
 
-/** Windows refuses to sync a directory. Its file system keeps changes of names in a journal of its own. */
+/** Windows cannot sync a directory. Its file system journals directory changes itself. */
 const canSyncDirectories = (): boolean => process.platform !== "win32";
 
 /** Syncs a file that is not open. Windows syncs only through a descriptor that may write. */
@@ -15,7 +15,7 @@ export function syncDirectory(dir: string): void {
   if (canSyncDirectories()) syncPath(dir, "r");
 }
 
-/** {@link syncDirectory} for a running node, whose thread must not wait for the disk. */
+/** Asynchronous {@link syncDirectory}, for a running node whose event loop must not block on the disk. */
 export async function syncDirectoryInBackground(dir: string): Promise<void> {
   if (!canSyncDirectories()) return;
   const handle = await open(dir, "r");

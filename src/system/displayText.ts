@@ -4,7 +4,10 @@ import { UNPRINTABLE } from "../../base/printable.ts";
 const UNSAFE_CHARACTERS = new RegExp(`[${UNPRINTABLE}\\p{Zl}\\p{Zp}]`, "gu");
 /** Harmful characters in a text of several lines. Line feeds and tabs are allowed there. */
 const UNSAFE_IN_MULTILINE = new RegExp(`(?![\\n\\t])${UNSAFE_CHARACTERS.source}`, "gu");
-/** One of Cairn's own colour codes, or a harmful character. Other codes can hide text. */
+/**
+ * Matches one of Cairn's own colour codes, or an unsafe character. Other escape codes are not allowed, since they can
+ * hide text.
+ */
 const COLOUR_OR_UNSAFE = new RegExp(`\\x1b\\[(?:[012]|3[1236]|90)m|${UNSAFE_IN_MULTILINE.source}`, "gu");
 
 /** One line without harmful characters: each is replaced by U+FFFD. */
@@ -34,7 +37,7 @@ function escapeCharacter(character: string): string {
 /** An armored age file inside a JSON string, where a line ends with the two characters `\n`. */
 const AGE_FILE_PATTERN = /-----BEGIN AGE ENCRYPTED FILE-----[A-Za-z0-9+/=\\]+-----END AGE ENCRYPTED FILE-----\\n/g;
 
-/** Shortens the sealed values in a text with JSON, because nobody can read their ciphertext. */
+/** Replaces the age-encrypted values in JSON text with a placeholder, because their ciphertext is unreadable. */
 export function elideCiphertext(text: string): string {
   return text.replace(AGE_FILE_PATTERN, "(ciphertext)");
 }

@@ -1,7 +1,7 @@
 /**
- * The libraries that compute Ed25519. libsodium takes less than half the time of node:crypto, which stands in where the package
- * has no binary. Both check the equation without the cofactor. `chain/block/ed25519.ts` refuses the inputs on which libraries
- * differ before either is asked, so nodes with different libraries accept the same signatures.
+ * The Ed25519 implementations: libsodium, which is over twice as fast, and node:crypto as the fallback where libsodium
+ * has no binary. Both use cofactorless verification. `chain/block/ed25519.ts` first rejects the inputs on which they
+ * differ, so all nodes accept the same signatures.
  */
 import { createPrivateKey, createPublicKey, type KeyObject, sign, verify } from "node:crypto";
 import { createRequire } from "node:module";
@@ -19,7 +19,7 @@ export interface Ed25519Library {
 const SPKI_PREFIX = Buffer.from("302a300506032b6570032100", "hex");
 const PKCS8_PREFIX = Buffer.from("302e020100300506032b657004220420", "hex");
 
-/** Maximum number of prepared keys that are kept, because authors of transactions come and go. */
+/** Maximum number of cached key objects. It is bounded because the set of transaction authors keeps changing. */
 const KEYS_MAX = 4096;
 const keyObjectCache = new Map<string, KeyObject>();
 

@@ -1,7 +1,9 @@
-/** The error of work that an operator has asked for. Commands turn its kind into an exit status. */
+/** The error class for operations that an operator requested. Commands map its kind to an exit status. */
 import type { Result } from "../../base/result.ts";
 
-/** `refused`: the answer is no. `invalid`: the request is wrong. `unavailable`: a file or a node cannot be used. */
+/**
+ * `refused`: the request was denied. `invalid`: the request is wrong. `unavailable`: a file or a node cannot be used.
+ */
 export type FailureKind = "refused" | "invalid" | "unavailable";
 
 /** The message of a Failure says what is wrong, where, and what to do. */

@@ -11,7 +11,10 @@ export interface JsonPiece {
   readonly line: number;
 }
 
-/** The lines of a file that are not blank. Throws the system's error, or one whose message follows the file's name. */
+/**
+ * Yields the non-blank lines of a file. Throws a system error, or an error whose message is meant to follow the file's
+ * name.
+ */
 export function* readJsonLines(file: string, maxLength: number): Generator<JsonPiece, void, undefined> {
   let [line, rest] = [1, ""];
   for (const chunk of readTextChunks(file)) {
@@ -27,11 +30,11 @@ export function* readJsonLines(file: string, maxLength: number): Generator<JsonP
   if (rest.trim() !== "") yield { text: rest, line };
 }
 
-/** Each member of a file that is one object, as an object of its own. Throws as {@link readJsonLines}. */
+/** Yields each member of a file's top-level JSON object as a one-member object. Throws like {@link readJsonLines}. */
 export function* readJsonMembers(file: string, maxLength: number): Generator<JsonPiece, void, undefined> {
   let [line, depth, members] = [1, 0, 0];
   let [isInString, isEscaped, hasEnded] = [false, false, false];
-  /** The part of the open member that earlier chunks had, and the line of its first character; 0 if it has none yet. */
+  /** The current member's text from earlier chunks, and the line on which it starts (0 before its first character). */
   let [begun, firstLine] = ["", 0];
   for (const chunk of readTextChunks(file)) {
     let from = 0;

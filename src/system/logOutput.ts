@@ -1,7 +1,7 @@
 /**
- * Writes the lines of a log to standard error without ever stopping the node. The disk may be full, the reader gone or slow,
- * the terminal stopped by Ctrl-S. Lines that cannot be written are dropped and counted, and the log says how many as soon as
- * it takes lines again.
+ * Writes log lines to standard error without ever blocking the node, even if the disk is full, the reader is gone or
+ * slow, or Ctrl-S has paused the terminal. Lines that cannot be written are dropped, and their number is logged once
+ * writing works again.
  */
 import { writeSync } from "node:fs";
 import { Socket } from "node:net";
@@ -53,7 +53,9 @@ export class LogOutput {
     });
   }
 
-  /** Writes to a file without Node's stream, which stops after the first error, and takes a part of a line for all of it. */
+  /**
+   * Writes directly to the file descriptor, because Node's stream stops after the first error and ignores short writes.
+   */
   #writeToFile(line: string, onDropped: () => void): void {
     const bytes = Buffer.from(this.#hasPartialLine ? `\n${line}` : line);
     let done = 0;
@@ -70,7 +72,8 @@ export class LogOutput {
 /** Makes a stream's errors harmless to the process, and its writes to a terminal non-blocking. */
 export function ignoreStreamErrors(stream: NodeJS.WriteStream): void {
   if (!stream.listeners("error").includes(ignore)) stream.on("error", ignore);
-  // Node waits for a terminal with each write, so Ctrl-S would stop the whole process. Only the handle can change that.
+  // Node writes to a terminal synchronously, so Ctrl-S would block the whole process. Only the internal handle can
+  // change that.
   const { _handle: handle } = stream as { readonly _handle?: { setBlocking?(isBlocking: boolean): number } };
   if (stream.isTTY) handle?.setBlocking?.(false);
 }

@@ -16,7 +16,7 @@ export type LogFields = Readonly<Record<string, unknown>>;
 
 export interface Logger {
   write(level: LogLevel, layer: string, message: string, fields?: LogFields): void;
-  /** A function that writes with this layer; it fits `LinkLog`. */
+  /** Returns a logging function bound to a layer. It is compatible with `LinkLog`. */
   layer(name: string): (level: LogLevel, message: string, fields?: LogFields) => void;
   isEnabled(level: LogLevel): boolean;
   /** Number of lines that could not be written, if the logger counts them. */
@@ -79,7 +79,7 @@ function formatDroppedLinesJson(count: number): string {
 
 const RESERVED_FIELDS = new Set(["time", "level", "layer", "message"]);
 
-/** Renames fields with the names of a line's own fields, and makes values fit for JSON. */
+/** Renames fields that collide with a log line's reserved fields, and converts the values for JSON. */
 function toLoggableFields(fields: LogFields | undefined): Record<string, unknown> | undefined {
   if (fields === undefined) return undefined;
   const safe: Record<string, unknown> = {};

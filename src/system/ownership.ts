@@ -1,6 +1,6 @@
 /**
- * Sets owner and mode of new files. A file that root makes in another user's directory goes to that user, who is
- * usually the service. Files with the data of a private chain are closed to all but their owner.
+ * Sets the owner and mode of new files. A file that root creates in another user's directory is given to that user,
+ * usually the service account. Files with a private chain's data are accessible only to their owner.
  */
 import {
   chmodSync,
@@ -21,12 +21,15 @@ import { dirname, join } from "node:path";
 /** Modes of new files. */
 export const FILE_MODES = { shared: 0o644, ownerOnly: 0o600 } as const;
 
-/** File systems note times by a clock that lags, by up to this many ms. */
+/** Maximum lag of file timestamps behind the system clock, ms. */
 const FILE_CLOCK_LAG_MS = 20;
 
 const isRoot = (): boolean => process.geteuid?.() === 0;
 
-/** Whether root's files in a directory go to its owner. A directory in which everybody may write is nobody's own. */
+/**
+ * Whether a directory belongs to a non-root user, who then gets root's new files. World-writable directories are
+ * excluded.
+ */
 function isOwnedByOtherUser({ uid, mode }: Stats): boolean {
   return uid !== 0 && (mode & 0o002) === 0;
 }
@@ -47,7 +50,7 @@ export function inheritOwner(descriptor: number, file: string): void {
  */
 export function makeDirectory(dir: string, isPrivate = false): string | undefined {
   const first = mkdirSync(dir, { recursive: true, mode: 0o755 });
-  // A mounted volume may belong to somebody else, who then decides about its mode.
+  // Ignore a failed chmod: a mounted volume may belong to another user, who controls its mode.
   if (isPrivate) runBestEffort(() => chmodSync(dir, statSync(dir).mode & 0o7700));
   if (first !== undefined && isRoot())
     runBestEffort(() => {
@@ -58,8 +61,8 @@ export function makeDirectory(dir: string, isPrivate = false): string | undefine
 }
 
 /**
- * Gives the owner of a directory all that this process has made below it as root, such as databases. Older files of root
- * stay, since an operator may keep settings from the service on purpose. Never throws.
+ * Transfers the files that this process created as root to the directory's owner. Older root-owned files are unchanged,
+ * since an operator may deliberately withhold settings from the service. Never throws.
  */
 export function chownNewFiles(dir: string): void {
   if (!isRoot()) return;
@@ -78,7 +81,7 @@ function chownRecursively(path: string, owner: Stats): void {
         entries().forEach((entry) => chownRecursively(entry, owner)),
       );
     const isNew = (found.birthtimeMs || found.ctimeMs) >= performance.timeOrigin - FILE_CLOCK_LAG_MS;
-    // A file with several hard links may also exist outside the directory.
+    // Skip files with several hard links, because they may also exist outside the directory.
     if (found.uid === 0 && isNew && (found.isDirectory() || found.nlink === 1)) lchownSync(path, owner.uid, owner.gid);
   });
 }

@@ -5,10 +5,10 @@ import { readText } from "./textFile.ts";
 
 /** Memory from which on buffers and caches have their full size. */
 const AMPLE_MEMORY_BYTES = 2 * 2 ** 30;
-/** Smallest share of its full size that a buffer has. Less would not hold the largest block or request. */
+/** Minimum fraction of its full size to which a buffer is scaled. Less would not hold the largest block or request. */
 const MIN_BUFFER_SHARE = 1 / 4;
 
-/** Least memory in which a node syncs a busy chain. */
+/** Minimum memory that a node needs to sync a busy chain. */
 export const MIN_MEMORY_BYTES = 512 * 2 ** 20;
 
 let cachedCgroupLimit: number | undefined;
@@ -44,10 +44,13 @@ export function scaleToMemory(fullBytes: number, limitBytes = getMemoryLimitByte
 
 /** Memory by which this process can still grow. */
 export function getAvailableMemoryBytes(): number {
-  // macOS does not count its caches as free, so it reports little although much is available.
+  // Ignore `freemem` on macOS, which does not count its caches as free and so reports too little.
   const ofMachine = process.platform === "darwin" ? Number.POSITIVE_INFINITY : freemem();
   return Math.max(0, Math.min(ofMachine, getMemoryLimitBytes() - process.memoryUsage.rss()));
 }
 
-/** V8 flags of a node. Without them, `bin/cairn.js` restarts the process, which loses the channel to its parent. */
+/**
+ * V8 flags that a node needs. If they are missing, `bin/cairn.js` restarts the process, which loses its IPC channel to
+ * the parent.
+ */
 export const HEAP_FLAGS = ["--max-semi-space-size=16", "--heap-growing-percent=100"];

@@ -24,7 +24,7 @@ export function removeNow(path: string): void {
 }
 
 function remove(path: string): void {
-  // A thread may still be making files in a directory.
+  // Retry, because a thread may still be creating files in the directory.
   rmSync(path, { recursive: true, force: true, maxRetries: 3 });
 }
 
@@ -32,7 +32,7 @@ function removeAll(): void {
   for (const path of paths) remove(path);
 }
 
-/** Ends the process as the signal would do, but runs the listeners of the exit before. */
+/** Exits with the signal's conventional status through `process.exit`, so that the exit listeners run. */
 function onSignal(signal: NodeJS.Signals): void {
   process.exit(128 + constants.signals[signal]);
 }

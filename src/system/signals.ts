@@ -1,10 +1,10 @@
-/** Signals of the operating system for a program that runs until it is asked to end. */
+/** Handles operating system signals for a long-running process. */
 import { closeSync, openSync } from "node:fs";
 import { isatty } from "node:tty";
 
 /**
- * Signals that ask for an end. They come from people and service managers, from a failing power supply, and from limits and
- * timers, which would end the process without a clean stop.
+ * Signals that trigger a clean shutdown. Besides users and service managers, power failures, resource limits and timers
+ * send them, and would otherwise kill the process.
  */
 export const TERMINATION_SIGNALS = [
   "SIGTERM",
@@ -26,8 +26,8 @@ const IGNORED_SIGNALS = ["SIGUSR1", "SIGUSR2"] as const;
 const HANGUP_CHECK_DELAY_MS = 1_000;
 
 /**
- * Listens to signals. SIGHUP has two meanings. A terminal that closes sends it to end its programs. Anybody else asks with it
- * for the settings to be read again, also under `nohup`, where no stream is the terminal.
+ * Installs the signal handlers. SIGHUP ends the process if its terminal has closed. Otherwise, also under `nohup`, it
+ * reloads the settings.
  * @returns a function that stops listening
  */
 export function listenToSignals(end: (signal: string) => void, readAgain: () => void): () => void {
@@ -59,7 +59,10 @@ export function listenToSignals(end: (signal: string) => void, readAgain: () => 
   };
 }
 
-/** Whether the process has a terminal that can send it signals. The end of the terminal or of its first shell takes it away. */
+/**
+ * Whether the process has a controlling terminal. It loses it when the terminal closes or the session's first shell
+ * exits.
+ */
 function hasTerminal(): boolean {
   try {
     closeSync(openSync("/dev/tty", "r"));

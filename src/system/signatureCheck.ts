@@ -14,7 +14,10 @@ export function verifyWith(library: Ed25519Library, { key, digest, signature }: 
   return isUsableKey(key) && isUsableSignature(signature) && library.verify(key, digest, signature);
 }
 
-/** Packs key, digest and signature of each claim, each behind its length. Views would be copied with all memory around them. */
+/**
+ * Packs each claim's key, digest and signature with length prefixes. Posting views would copy their whole backing
+ * buffers.
+ */
 export function packClaims(claims: readonly SignatureClaim[]): ArrayBuffer {
   let size = 0;
   for (const { key, digest, signature } of claims)

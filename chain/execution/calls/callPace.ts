@@ -1,6 +1,6 @@
 /**
- * The pace at which a leader runs calls without priority [Q3]. Each node derives it from the blocks that it has executed, so it
- * outlasts a change of the leader. No block's validity depends on it.
+ * Rate-limits the scheduled calls without priority that a leader runs [Q3]. Each node derives the pacing state from the
+ * blocks that it has executed, so the state survives a leader change. Block validity does not depend on it.
  */
 import { STEPS_PER_MS } from "../isolation.ts";
 import type { Tier } from "./lanes.ts";
@@ -8,34 +8,43 @@ import { SCHEDULE_LIMITS } from "./limits.ts";
 
 export type PacedTier = Exclude<Tier, "priority">;
 
-/** Part of a node's time that the chain's own calls get while transactions are submitted. A quorum has ordered them. */
+/**
+ * Fraction of execution time for the chain's own calls while transactions are submitted. A quorum has approved these
+ * calls.
+ */
 const CHAIN_SHARE = 1 / 3;
-/** Part of a node's time that the calls of all parties get. It halves as the load grows to `HIGH_LOAD`. */
+/**
+ * Fraction of execution time for the calls of all parties together. It falls to half as the load rises to `HIGH_LOAD`.
+ */
 const PARTIES_SHARE = 1 / 8;
 const HIGH_LOAD = 1 / 5;
-/** Time over which the load is averaged, ms. It is longer than a turn that a BFT leader can waste. */
+/** Time over which the load is averaged, ms. Longer than one BFT leader's turn, which a faulty leader can waste. */
 const LOAD_MS = 4_000;
 /** Burst allowance: paced calls may use their share of this much past time at once, ms. */
 const BURST_MS = 1_000;
-/** Most time by which the calls can be ahead of their pace, ms. A faulty leader cannot suspend them for longer. */
+/**
+ * Maximum time that calls must wait after exceeding their share, ms. A faulty leader cannot suspend them for longer.
+ */
 const AHEAD_MAX_MS = 4_000;
 /** Time for which the chain counts as busy after a submitted transaction, ms. */
 const BUSY_MS = 1_000;
 /**
- * Minimum time between two blocks with paced calls, ms. Light calls that never end would otherwise fill the disks with
- * blocks.
+ * Minimum time between two blocks with paced calls, ms. Cheap, endlessly repeating calls would otherwise fill the
+ * disks.
  */
 const PACED_INTERVAL_MIN_MS = 20;
 
 /**
- * Steps of paced calls after which a leader begins no other in the block, so that no transaction waits long behind
- * them.
+ * Steps of paced calls after which a leader adds no more of them to a block. Bounds the delay of other transactions.
  */
 export const PACED_BLOCK_STEPS = 50 * STEPS_PER_MS;
 
 /** The pacing state of calls without priority. All times are block times, ms. */
 export interface CallPace {
-  /** The calls of each tier have used its share up to this time. */
+  /**
+   * For each tier, the time up to which its calls have consumed their share. While the chain is busy, they wait until
+   * then.
+   */
   readonly usedUntil: Readonly<Record<PacedTier, number>>;
   readonly busyUntil: number;
   /** Time at which an ordinary node has executed the last of the chain's own calls. */
@@ -45,8 +54,8 @@ export interface CallPace {
   /** Steps that other transactions must use before a second uncommitted block may have paced calls. */
   readonly owedSteps: number;
   /**
-   * The last block with paced calls: the tier of its first one, and the time at which an ordinary node has executed
-   * them.
+   * The last block with paced calls: its height, the tier of its first paced call, and the estimated end of their
+   * execution.
    */
   readonly last?: { readonly height: number; readonly tier: PacedTier; readonly doneAt: number } | undefined;
 }
@@ -102,8 +111,8 @@ export function advancePace(before: CallPace, work: BlockWork): CallPace {
 }
 
 /**
- * Measures how long an oversized background call in the parent block has stalled a busy chain, ms. That time earns no
- * share, or every block would have such a call.
+ * Measures how long an oversized background call in the parent block stalled a busy chain, ms. This time is excluded
+ * from the calls' share; otherwise every block could contain an oversized call.
  */
 function measureStall({ last, busyUntil }: CallPace, { height, time, parentTime }: BlockWork): number {
   if (last?.height !== height - 1 || busyUntil <= parentTime) return 0;

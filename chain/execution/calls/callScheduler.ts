@@ -14,9 +14,9 @@ import { ENVELOPE_BYTES, findPayloadBytesMax, SCHEDULE_LIMITS } from "./limits.t
 import { placeCall } from "./placement.ts";
 import { computeReservedSteps, releaseCapacity, reserveCapacity } from "./scheduleCapacity.ts";
 
-/** Operations on the state that each method takes from the budget of a transaction. */
+/** Number of state operations that each scheduler method charges to the transaction's budget. */
 const OPERATIONS_PER_METHOD = 15;
-/** The index in the nonces of a migration's calls. No transaction has it. */
+/** Transaction index used in the nonces of calls that a migration schedules. No real transaction has this index. */
 const MIGRATION_INDEX = 0xffff;
 
 export const NOT_ISOLATED_REFUSAL: ApplicationRefusal = {
@@ -28,7 +28,9 @@ export const NOT_ISOLATED_REFUSAL: ApplicationRefusal = {
 export interface SchedulerContext extends Omit<ScheduleChangeContext, "index"> {
   readonly state: StateAccess;
   readonly limits: ChainLimits;
-  /** False if producers could disagree on the result of a call. No call is scheduled then, and each due one fails [Q6]. */
+  /**
+   * False if producers could disagree on a call's result. Scheduling is then refused, and every due call fails [Q6].
+   */
   readonly runsCalls: boolean;
   /** Whether the rules are of version 7 or later. */
   readonly hasShares: boolean;
@@ -51,12 +53,18 @@ export class CallScheduler {
   #caller: Caller = { index: MIGRATION_INDEX };
   /** Number of calls that the caller has scheduled. */
   #ordinal = 0;
-  /** Whether the transaction has not changed the schedule yet, so that a rollback leaves the same capacity. */
+  /**
+   * Whether the transaction has not changed the schedule yet. Only its first change can be a repetition that survives a
+   * rollback.
+   */
   #isScheduleUnchanged = true;
   /** The next run of a repeating call, which stays scheduled even if the current run fails. */
   #repetition: WaitingCall | undefined;
 
-  /** The methods that an application gets. Before {@link begin}, they act for the chain itself. */
+  /**
+   * The scheduler API given to the application. Until {@link begin} is called, calls are scheduled on behalf of the
+   * chain.
+   */
   readonly methods: Scheduler = {
     schedule: (key, at, payload, terms = {}) => this.#schedule(key, at, payload, terms),
     cancel: (key) => this.#cancel(key),
@@ -74,15 +82,15 @@ export class CallScheduler {
     this.#repetition = undefined;
   }
 
-  /** @returns a function that sets the number of the caller's calls back to the present one */
+  /** @returns a function that restores the caller's count of scheduled calls to its current value */
   saveCallCount(): () => void {
     const ordinal = this.#ordinal;
     return () => void (this.#ordinal = ordinal);
   }
 
   /**
-   * Restores the successor of a repeating call whose changes were undone.
-   * @returns the call as its failure is kept; undefined if a call waits under that key
+   * Reschedules the next repetition of a failed call, which the rollback has removed.
+   * @returns the call to record as failed; undefined if a pending call already uses that record's key
    */
   onCallFailed(call: WaitingCall): WaitingCall | undefined {
     const { plannedAt } = toRunningCall(call);
@@ -118,7 +126,7 @@ export class CallScheduler {
       return makeInvalidRefusal(`its steps must be a whole number from ${stepsMin} to ${stepsMax}`);
     if (!isValidCallKey(key)) return makeInvalidRefusal(`its key must be text of 1 to ${keyBytes} bytes`);
     if (!(at <= SCHEDULED_TIME_MAX)) return makeInvalidRefusal("its time must be milliseconds since the epoch");
-    // A payload that is not a JSON object could be one of the chain's own, such as a change of the producers.
+    // Accept only JSON objects. Any other payload could be a system transaction, such as a producer change.
     if (!payload.startsWith("{")) return makeInvalidRefusal("it must be an operation");
     const [bytes, bytesMax] = [utf8(payload).length, findPayloadBytesMax(limits)];
     if (bytes > bytesMax) return makeInvalidRefusal(`it may have at most ${bytesMax} bytes`);
@@ -155,7 +163,8 @@ export class CallScheduler {
   #cancel(key: string): boolean {
     const { state, charge, hasShares } = this.#setting;
     charge(OPERATIONS_PER_METHOD, key.length);
-    // The key of a failed repetition can be longer than those that `schedule` takes.
+    // A failed repetition's key (`KEY@TIME`) can exceed the length limit of `schedule`, so rules version 7 skips that
+    // check.
     if (!(hasShares ? key.isWellFormed() : isValidCallKey(key))) return false;
     if (hasShares) removeFailedCall(state, key);
     const call = findCallByKey(state, key);
@@ -166,7 +175,10 @@ export class CallScheduler {
     return true;
   }
 
-  /** Schedules a failed call again. It skips the capacity check, so that a full share cannot prevent a repair. */
+  /**
+   * Schedules a failed call again. Skips the capacity check, so that a party that has used up its quota can still
+   * retry.
+   */
   #retry(key: string): boolean {
     const { state, time, charge, hasShares } = this.#setting;
     const { transactionCalls } = SCHEDULE_LIMITS;

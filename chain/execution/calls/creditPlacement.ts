@@ -1,4 +1,7 @@
-/** The priority, time and room that a new call gets under rules 6. The results of old blocks depend on all of it. */
+/**
+ * Assigns a new call its priority, due time and capacity under rules version 6. Must not change, because old blocks are
+ * replayed with it.
+ */
 import { err, ok, type Result } from "../../../base/result.ts";
 import { encodeScheduledNonce } from "../../block/scheduledCall.ts";
 import type { StateView } from "../application.ts";
@@ -7,13 +10,19 @@ import { SCHEDULE_LIMITS } from "./limits.ts";
 import type { CallRequest } from "./placement.ts";
 import { hasCapacity } from "./scheduleCapacity.ts";
 
-/** Credit of a call that a submitted transaction schedules. With its descendants, at most 128 calls have priority. */
+/**
+ * Priority credit of a call from a submitted transaction. Descendants get less, so at most 128 calls of its tree have
+ * priority.
+ */
 export const INITIAL_CREDIT = 8;
 
 const SECOND_FULL_MESSAGE = "the scheduler has used its share of that second; choose another second, or fewer steps";
 const QUEUE_FULL_MESSAGE = "the scheduler has used its share of the calls without priority";
 
-/** Assigns a new call its priority and due time under rules 6. @returns the call, or why the schedule has no room */
+/**
+ * Assigns a new call its priority and due time under rules version 6. @returns the call, or a message saying which
+ * capacity is exhausted
+ */
 export function placeByCredit(
   state: StateView,
   { call, at, origin, parent }: CallRequest,

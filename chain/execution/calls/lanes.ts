@@ -1,11 +1,11 @@
 /**
- * The order of flexible and background calls [Q7]. A *lane* has the calls of one party, kind and cap, which run strictly by their
- * nonces. Lanes take turns (weighted round robin), so that one party's backlog does not hold up the calls of another.
- *
- *     PREFIX l LANE NONCE          a call of the lane
- *     PREFIX t TIER NONCE LANE     the lane's next turn, whose nonce says when it begins
- *     PREFIX u LANE                that turn, and the steps that it has used
- *     PREFIX z LANE                the time until which it rests after an overlong call
+ * Orders flexible and background calls [Q7]. A *lane* is the queue of the calls with the same party, kind and cap,
+ * which run strictly in nonce order. Lanes take turns (weighted round robin), so that one party's backlog does not
+ * delay the calls of other parties. State keys:
+ * - `PREFIX l LANE NONCE`: a call in the lane
+ * - `PREFIX t TIER NONCE LANE`: the lane's next turn, whose nonce holds its start time
+ * - `PREFIX u LANE`: the same turn, and the steps used in it
+ * - `PREFIX z LANE`: the time until which the lane is suspended after a call that used too many steps
  */
 import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
 import { encodeScheduledNonce, readNonceTime } from "../../block/scheduledCall.ts";
@@ -23,7 +23,10 @@ import {
 import { SCHEDULE_LIMITS } from "./limits.ts";
 import { encodeKeyPart, findFirstSuffix, parseRecord, readCounter, writeRecord } from "./records.ts";
 
-/** The tiers of scheduled calls: with priority, paced on the chain's own share, or paced on the parties' share. */
+/**
+ * The tiers of scheduled calls: priority calls, the chain's own rate-limited calls, and the parties' rate-limited
+ * calls.
+ */
 export const TIERS = ["priority", "chain", "parties"] as const;
 export type Tier = (typeof TIERS)[number];
 
@@ -32,7 +35,7 @@ export interface ScheduleChangeContext {
   readonly time: number;
   readonly height: number;
   readonly index: number;
-  /** For each cap account, the time from the block's start until it has room again, ms. */
+  /** For each cap account, the time from the block's start until it is below its cap again, ms. */
   readonly capWaitsMs?: ReadonlyMap<number, number> | undefined;
 }
 
@@ -40,7 +43,10 @@ interface LaneTurn {
   readonly tier: Tier;
   /** Start of the lane's turn, as a call's nonce in a binary string. */
   readonly start: string;
-  /** Steps used in the turn. Calls count with their declared steps, because substitute code would measure others. */
+  /**
+   * Steps used in the turn. Counts the calls' declared limits, because measured steps would differ in a replay with
+   * substitute code.
+   */
   readonly steps: number;
 }
 
@@ -52,7 +58,10 @@ export function enqueueCall(state: StateAccess, call: WaitingCall, moment: Sched
   updateTurn(state, lane, moment, 0);
 }
 
-/** @param steps those that the call takes from its lane's turn; 0 if it does not run */
+/**
+ * Removes a call from the schedule and its lane. @param steps steps charged to the lane's turn; 0 if the call does not
+ * run
+ */
 export function dequeueCall(state: StateAccess, call: WaitingCall, moment: ScheduleChangeContext, steps = 0): void {
   removeCall(state, call);
   if (getCallQueue(call) !== 2) return;
@@ -62,8 +71,8 @@ export function dequeueCall(state: StateAccess, call: WaitingCall, moment: Sched
 }
 
 /**
- * Suspends a party's lane after a call that far exceeded its declared steps, as a job's heavy entry can. The units are
- * coarse, so that substitute code rarely gets another result.
+ * Suspends a party's lane after a background call that far exceeded its declared steps, as one expensive entry of a job
+ * can. The steps are rounded coarsely, so that a replay with substitute code rarely gets a different result.
  */
 export function suspendLane(state: StateAccess, call: WaitingCall, moment: ScheduleChangeContext, steps: number): void {
   const units = Math.floor(steps / SCHEDULE_LIMITS.blockSteps);
@@ -81,7 +90,7 @@ export function findFirstTurn(state: StateView, tier: Tier): { start: string; ca
   return call && { start: turn.slice(0, NONCE_BYTES), call };
 }
 
-/** Time before which the cap of an account pays for no call, ms; 0 if it has room [M3]. */
+/** Time until which an account's calls are delayed because its cap is used up, ms; 0 if it is below its cap [M3]. */
 export function computeCapRecoveryTime(
   { time, capWaitsMs }: ScheduleChangeContext,
   account: number | undefined,
@@ -130,7 +139,8 @@ function chooseTurn(
   if (heldUntil > Math.max(dueAt, moment.time)) return queueAt(heldUntil);
   const isDue = dueAt <= moment.time;
   const start = toBinaryString(first.nonce);
-  // A call that fell due behind a backlog has lost its priority, or those of many periods would claim it together.
+  // A call that fell due behind a backlog loses its priority. Otherwise overdue calls of many periods would all claim
+  // it at once.
   if (first.booked > 0 && (!isDue || current?.tier === "priority")) return { tier: "priority", start, steps: 0 };
   if (!isDue) return { tier, start, steps: 0 };
   const hasBegun = current?.tier === tier && readNonceTime(fromBinaryString(current.start)) <= moment.time;

@@ -1,4 +1,4 @@
-/** The calls that come next: the first one of each tier [Q2]. */
+/** Finds the scheduled calls that may run next: the first call of each tier [Q2]. */
 import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
 import { readNonceTime } from "../../block/scheduledCall.ts";
 import type { StateView } from "../application.ts";
@@ -15,7 +15,7 @@ export interface NextCall extends WaitingCall {
 /** For each tier, the queue of its calls that belong to no lane. */
 const LANELESS_QUEUES = { priority: 0, chain: undefined, parties: 1 } as const;
 
-/** Lists the first call of each tier. A state without calls costs one read, and no range. */
+/** Lists the first call of each tier. An empty schedule costs one state read and no range scan. */
 export function listNextCalls(state: StateView): NextCall[] {
   const counts = countCalls(state);
   return TIERS.flatMap((tier) => {

@@ -12,7 +12,7 @@ import { SCHEDULE_LIMITS } from "./limits.ts";
 import { hasCapacity } from "./scheduleCapacity.ts";
 
 export interface CallRequest {
-  /** The call as the application wants it, with the steps that it would book for priority. */
+  /** The call as the application requested it, with the steps that it would reserve if it gets priority. */
   readonly call: Omit<WaitingCall, "nonce">;
   readonly at: number;
   readonly origin: ScheduleChangeContext & { readonly ordinal: number };
@@ -25,7 +25,7 @@ const PERIOD_FULL_MESSAGE =
 const CAP_EXHAUSTED_MESSAGE = "the scheduler's member has used its cap until after that deadline; choose a later time";
 const NO_SLOT_MESSAGE = "the scheduler has used its share of the waiting calls; cancel some, or let them run first";
 
-/** Assigns a new call its kind and due time. @returns the call, or why the schedule has no room */
+/** Assigns a new call its kind and due time. @returns the call, or a message saying which capacity is exhausted */
 export function placeCall(state: StateView, request: CallRequest): Result<WaitingCall, string> {
   const { call: wanted, origin, parent } = request;
   const dueAt = Math.max(Math.ceil(request.at), origin.time + 1);
@@ -42,7 +42,8 @@ export function placeCall(state: StateView, request: CallRequest): Result<Waitin
   const hasLostPriority = wanted.kind === undefined && parent !== undefined && !hasPriority(parent);
   if (isPaid && !hasLostPriority && hasCapacity(state, call)) return ok({ ...call, places });
   if (wanted.kind === "deadline") return err(isPaid ? PERIOD_FULL_MESSAGE : CAP_EXHAUSTED_MESSAGE);
-  // The pause keeps a polling call from making an idle chain busy. Code that names no kind expects it for every call.
+  // Delay a call that reschedules itself, so that polling cannot keep an idle chain busy. Calls without a `kind` are
+  // always delayed.
   const pauseMs = wanted.kind === undefined || call.key === parent?.key ? SCHEDULE_LIMITS.pauseMs : 0;
   const nonce = encodeScheduledNonce(Math.max(dueAt, origin.time + pauseMs), origin);
   return ok({ ...call, kind: "flexible", nonce, places, booked: 0 });
@@ -53,7 +54,8 @@ function countRequiredSlots(state: StateView, call: WaitingCall, { parent, origi
   const places = Math.ceil(utf8(call.key + call.payload).length / SCHEDULE_LIMITS.placeBytes);
   if (hasCapacity(state, { ...call, booked: 0, places })) return places;
   if (parent === undefined) return undefined;
-  // A call's successor inherits its slots. Otherwise a debtor could stop recurring payments by filling its own share.
+  // A call's successor inherits its slots. Otherwise a party could stop its own recurring payments by exhausting its
+  // quota.
   const isSuccessor = parent.kind === "background" ? call.key === parent.key : origin.ordinal === 0;
   return isSuccessor ? (parent.places ?? 0) : undefined;
 }

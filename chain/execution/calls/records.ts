@@ -1,4 +1,4 @@
-/** The values under the keys of the schedule. All are JSON, like those of collections. */
+/** Reads and writes the schedule's records in the state. All values are JSON, like those of collections. */
 import { fromUtf8, toBinaryString, utf8 } from "../../../base/bytes.ts";
 import type { StateAccess, StateView } from "../application.ts";
 
@@ -8,7 +8,10 @@ export const SCHEDULE_PREFIX = "\0cairn/schedule/";
 /** The party of the calls that a migration schedules, and of their descendants. */
 export const CHAIN_PARTY = "(chain)";
 
-/** Key of the entry that exists while a call with this key waits. Packed code reads it, and the failed calls. */
+/**
+ * Returns the state key that exists while a call with this key is waiting. Packed applications read this entry
+ * directly.
+ */
 export function toCallIndexKey(key: string): string {
   return `${SCHEDULE_PREFIX}k${encodeKeyPart(key)}`;
 }

@@ -1,12 +1,11 @@
 /**
- * The room that scheduled calls take, and its division among those who schedule them [Q5]. A party may hold at most as much of
- * a room as it leaves free. So one party takes at most half, and no list of the parties is needed.
- *
- *     PREFIX r SECOND         steps of the deadlines in the period that ends with this second
- *     PREFIX r SECOND f       steps of the flexible calls that have priority in it
- *     PREFIX p, PREFIX c      places of the waiting calls: those of the parties, and those of the chain itself
- *     PREFIX w                number of the calls of rules 6 without priority
- *     ROOM / PARTY            the part that one party has of a room
+ * Tracks the capacity pools of scheduled calls, and divides them among the parties [Q5]. A party may hold at most as
+ * much of a pool as remains free. So one party gets at most half, and no list of the parties is needed. State keys:
+ * - `PREFIX r SECOND`: steps of the deadlines in the period that ends with this second
+ * - `PREFIX r SECOND f`: steps of the flexible calls with priority in that period
+ * - `PREFIX p`, `PREFIX c`: storage slots used by the waiting calls of the parties, and of the chain itself
+ * - `PREFIX w`: number of calls without priority under rules version 6
+ * - `POOL / PARTY`: one party's usage of a pool
  */
 import { readNonceTime } from "../../block/scheduledCall.ts";
 import type { ChainLimits } from "../../genesis.ts";
@@ -20,19 +19,21 @@ const PERIOD_KEY_PREFIX = `${SCHEDULE_PREFIX}r`;
 const COUNTERS_PRUNED_PER_CALL = 4;
 
 /**
- * Steps that a call books. Small limits make it book more than it takes, so that the calls of a period fit into two blocks, and
- * into half of the duplicate window's rate. Otherwise calls could fall due faster than the chain runs them.
+ * Computes the steps that a call reserves in its period. With small chain limits this exceeds the call's step limit, so
+ * that the calls of a period fit into two blocks, and into half of the duplicate window's rate. Otherwise calls could
+ * fall due faster than the chain runs them.
  * @param bytes size of the call in a block
  */
 export function computeReservedSteps(steps: number, bytes: number, limits: ChainLimits): number {
   const { blockTransactions, blockBytes, duplicateWindowCount, expiryAheadMs } = limits;
   const perBlock = Math.min(blockTransactions, Math.floor(blockBytes / bytes));
   const perSecond = Math.min(2 * perBlock, Math.floor((500 * duplicateWindowCount) / expiryAheadMs));
-  // A larger booking would let one party keep all others out.
+  // Round up to at most a quarter of the period's capacity. A larger reservation would let one party lock out all
+  // others.
   return Math.max(steps, Math.floor(SCHEDULE_LIMITS.deadlineSteps / Math.max(4, perSecond)));
 }
 
-/** Key of the last second of the period that has this time. */
+/** Returns the state key of the period that contains `time`. The key holds the period's last second. */
 function toPeriodKey(time: number, period = 1): string {
   return PERIOD_KEY_PREFIX + String((Math.floor(time / (1_000 * period)) + 1) * period - 1).padStart(12, "0");
 }
@@ -66,7 +67,7 @@ export function reserveCapacity(state: StateAccess, call: WaitingCall): void {
     for (const key of [all, own]) addToCounter(state, key, amount);
 }
 
-/** Frees the room of a call that will not run. */
+/** Frees the capacity reserved by a call that will not run. */
 export function releaseCapacity(state: StateAccess, call: WaitingCall): void {
   for (const { all, own, amount } of listCapacityClaims(call))
     for (const key of [all, own]) addToCounter(state, key, -amount);

@@ -1,7 +1,7 @@
 /**
- * Leaves of the tree over the state (`stateTree.ts`): some neighbouring entries. The tree has only their hashes. The entries
- * of a leaf stay in memory while they are used. After that they are read from the state again when they are needed, and must
- * have the hash that the tree knows. So damage of the state database shows here.
+ * Caches the leaves of the state tree (`stateTree.ts`), each a run of adjacent entries. The tree stores only their
+ * hashes. An evicted leaf is read from the state again when needed, and checked against its hash, which detects damage
+ * to the state database.
  */
 import { NodeFault } from "../../nodeFault.ts";
 import { type BinaryBuffer, EMPTY_BYTES, makeBinaryBuffer } from "../../../base/bytes.ts";
@@ -13,8 +13,8 @@ import { HASH_PREFIX, TREE_WIDTH } from "./prunedTree.ts";
 /** Default memory limit of the leaf cache, which is enough for two million entries with short keys. */
 const BYTES_MAX = 128 * 1024 * 1024;
 /**
- * Memory for each entry of the state. It is three times what an entry with a short key needs, because a leaf that grows
- * leaves its old place empty. A small state may use some more.
+ * Cache memory allowed per state entry: three times what an entry with a short key needs, because a leaf that grows is
+ * moved and leaves unused space. A small state may use more.
  */
 const ENTRY_BYTES = 180;
 const SMALL_CACHE_BYTES = 16 * 1024 * 1024;
@@ -40,8 +40,8 @@ export function makeDamageError(): StateReadError {
 export type ReadRange = StateView["range"];
 
 /**
- * A leaf in a chunk: the number of its entries (1 byte), how many of them the branches above have counted (1), its hash, the
- * input of that hash (a prefix, then the hashes of the entries), and the keys, each after its length (4).
+ * Layout of a leaf in a chunk: entry count (1 byte), the count already included in its ancestors' sizes (1 byte), the
+ * leaf's hash, the hash input (a prefix, then the entries' hashes), and the keys, each after a 4-byte length.
  */
 const COUNTED_OFFSET = 1;
 const LEAF_HASH_OFFSET = 2;
@@ -92,10 +92,7 @@ export class LeafCache {
     return this.#bytes;
   }
 
-  /**
-   * Whether a handle still refers to the leaf whose hash is at offset `from` of `hashes`.
-   * @param hashes has its hash from here on
-   */
+  /** Whether a handle still refers to the leaf whose hash is at offset `from` of `hashes`. */
   has(place: number, hashes: string, from: number): boolean {
     if (place === UNLOADED_LEAF) return false;
     const chunk = this.#chunks[this.#getChunkIndex(place)];
@@ -115,8 +112,8 @@ export class LeafCache {
   }
 
   /**
-   * Whether a leaf lacks the key `start`, and all keys from there up to `end`.
-   * @param shared number of bytes with which both bounds and all keys of the leaf begin
+   * Whether a leaf has no key equal to `start` and, if `end` is given, none in `[start, end)`.
+   * @param shared length of the prefix that both bounds share with all keys of the leaf
    */
   lacks(place: number, start: string, end: string | undefined, shared: number): boolean {
     const { bytes, start: leaf } = this.#locateLeaf(place);
@@ -158,7 +155,10 @@ export class LeafCache {
     return place;
   }
 
-  /** Adds a leaf. {@link hash} has to follow. @param counted how many entries the branches above have counted */
+  /**
+   * Adds a leaf. The caller must then call {@link hash}. @param counted number of its entries already included in its
+   * ancestors' sizes
+   */
   add(keys: readonly string[], hashes: readonly string[], counted: number): number {
     let length = ENTRY_HASHES_OFFSET + HASH_BYTES * keys.length;
     for (const key of keys) length += LENGTH_BYTES + key.length;
@@ -242,7 +242,7 @@ export class LeafCache {
       chunk.end = end;
       return place;
     }
-    // Neighbouring keys often follow. Without spare room, each of them would leave another copy of the leaf behind.
+    // Reserve spare capacity, because adjacent keys often follow and each would otherwise copy the leaf again.
     const copy = this.#copy(place, more + (length >> 1));
     clearLeafHash(chunk.bytes, start);
     return copy;
@@ -318,8 +318,9 @@ export class LeafCache {
   }
 
   /**
-   * Evicts the oldest leaves beyond the memory limit. No leaf is evicted between two calls.
-   * @param entries number of entries of the state
+   * Evicts the oldest leaves beyond the memory limit. Handles stay valid between calls, because adding a leaf never
+   * evicts.
+   * @param entries number of entries in the state
    */
   trim(entries: number): void {
     this.#limitBytes = Math.min(this.#bytesMax, Math.max(SMALL_CACHE_BYTES, ENTRY_BYTES * entries));
@@ -345,10 +346,7 @@ function readKeyLength(bytes: BinaryBuffer, at: number): number {
   return (first << 24) | (second << 16) | ((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number);
 }
 
-/**
- * Returns the offset of a key's length field in a leaf. The index after the last key gives the leaf's end.
- * @param index that of the last one + 1: where the leaf ends
- */
+/** Returns the offset of a key's length field in a leaf. The index after the last key gives the leaf's end. */
 function findKeyOffset(bytes: BinaryBuffer, start: number, index: number): number {
   let at = start + ENTRY_HASHES_OFFSET + HASH_BYTES * (bytes[start] as number);
   for (let i = 0; i < index; i++) at += LENGTH_BYTES + readKeyLength(bytes, at);
@@ -381,7 +379,10 @@ function clearLeafHash(bytes: BinaryBuffer, start: number): void {
   for (let at = start + LEAF_HASH_OFFSET; at < start + HASH_INPUT_OFFSET; at++) bytes[at] = 0;
 }
 
-/** Reused input of the hash, with the prefix as first byte. A view costs as much as a third of the hash. */
+/**
+ * Reused hash input, with the prefix as its first byte. Its views are preallocated, because creating one costs a third
+ * of a hash.
+ */
 const nodeInput = makeBinaryBuffer(1 + TREE_WIDTH * HASH_BYTES);
 const nodeInputs = Array.from({ length: TREE_WIDTH + 1 }, (_, count) => nodeInput.subarray(0, 1 + count * HASH_BYTES));
 nodeInput[0] = HASH_PREFIX.node;
@@ -399,9 +400,14 @@ const KEY_INPUT_BYTES = 1_024;
 const entryInput = makeBinaryBuffer(ENTRY_HEADER_BYTES + KEY_INPUT_BYTES);
 const entryInputs: BinaryBuffer[] = [];
 
-/** Longest value whose hash is kept. Entries of lists and indexes have the same few short values, such as `true`. */
+/**
+ * Maximum length of a value whose hash is cached. Entries of lists and indexes repeat a few short values, such as
+ * `true`.
+ */
 const SHORT_VALUE_BYTES = 4;
-/** The last short value as a number with a leading 1, and its hash. */
+/**
+ * Cache of the last short value's hash. The value is stored as a number, with a leading 1 that preserves its length.
+ */
 let shortValueHashCache = { number: -1, hash: "" };
 
 function hashValue(value: Uint8Array): string {

@@ -22,7 +22,8 @@ export function unpackBranches(bytes: BinaryBuffer, leaves: LeafCache): Branch {
     const { above, digit } = left.pop() as (typeof left)[number];
     const view = new DataView(bytes.buffer, bytes.byteOffset + at, BRANCH_HEADER_BYTES);
     const depth = view.getUint32(2);
-    // The key may end where the branch divides. Its length may not fit into two bytes.
+    // The key has one of two lengths, as it may end at the branch's depth. The 16-bit length field can overflow, so it
+    // only selects between them.
     const length = (depth >> 2) + 1;
     const hashesAt = at + BRANCH_HEADER_BYTES + length - (view.getUint16(0) === (length & 0xffff) ? 0 : 1);
     const key = bytes.toString("latin1", at + BRANCH_HEADER_BYTES, hashesAt);

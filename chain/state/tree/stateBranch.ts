@@ -63,11 +63,11 @@ export class StoredBranch {
 export class Branch {
   /** Id of the branch's row in the state database. Copies inherit it. */
   readonly id: number;
-  /** Whether this copy was given to the state database. */
+  /** Whether this copy has been passed to the state database for writing. */
   isSaved = false;
   /** A present or former key of the branch, which gives its common prefix. */
   readonly key: string;
-  /** Depth up to which all keys are the same. */
+  /** Length of the prefix that all keys of the branch share, in radix digits. */
   readonly depth: number;
   /** Number of entries. */
   size: number;
@@ -181,7 +181,10 @@ export class Branch {
     return place;
   }
 
-  /** Whether a leaf is in memory and lacks a key, or all keys of a range. They must belong to this leaf. */
+  /**
+   * Whether a leaf is in memory and lacks a key, or all keys of a range. The key or range must lie within the leaf's
+   * range.
+   */
   leafLacks(digit: number, leaves: LeafCache, start: string, end: string | undefined): boolean {
     const place = this.loadChild(digit) as number;
     if (!leaves.has(place, this.hashes, HASH_BYTES * this.#indexOf(digit))) return false;
@@ -198,7 +201,7 @@ export class Branch {
   }
 }
 
-/** Creates the root branch for a tree with this hash and number of entries. @param hash of the tree */
+/** Creates the root branch for a tree with this hash and number of entries. */
 export function createRootBranch(hash: string, size: number): Branch {
   const root = new Branch(ROOT_ID, "", ROOT_DEPTH, size);
   root.add(0, UNLOADED_LEAF, hash);

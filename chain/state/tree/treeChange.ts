@@ -1,9 +1,8 @@
 /**
- * How a tree over the state (`stateTree.ts`) is changed: branches on the way to a changed entry are copied, and at the end
- * they are hashed from the leaves up.
+ * Updates the state tree (`stateTree.ts`): copies the branches on the path to each changed entry, and finally hashes
+ * them from the leaves up.
  *
- * Nothing here calls itself: a branch has at most four others above it for each byte of its keys, so somebody could choose
- * long keys for which the stack would not suffice.
+ * Uses no recursion: the tree has up to four levels per key byte, so maliciously long keys could overflow the stack.
  */
 import { HASH_BYTES } from "../../../base/hash.ts";
 import { TREE_WIDTH } from "./prunedTree.ts";
@@ -17,7 +16,7 @@ export class TreeChange {
   readonly #leaves: LeafCache;
   readonly #range: ReadRange;
   readonly #root: Branch;
-  /** Keys whose entries change, and for each the branch above its leaf. */
+  /** The changed keys, and for each the parent branch of its leaf. */
   readonly #keys: string[] = [];
   readonly #branches: Branch[] = [];
   /** The leaf cache's eviction count when the update began. If it changes, leaves must be loaded again. */
@@ -44,9 +43,9 @@ export class TreeChange {
   }
 
   /**
-   * Copies the branches on the way to a key.
-   * @param from a branch to which the key belongs
-   * @returns the last one
+   * Copies the branches on the path to a key.
+   * @param from a branch whose range contains the key
+   * @returns the parent branch of the key's leaf
    */
   #copyPath(key: string, from: Branch): Branch {
     for (let branch = from; ;) {
@@ -77,14 +76,17 @@ export class TreeChange {
    * @param hashOf returns an entry's new hash, or null to delete the entry
    */
   end(hashOf: (key: string) => string | null): Branch {
-    // Leaves are loaded before any changes. Loading can copy a leaf, and the original stays with its earlier hash.
+    // Reload evicted leaves before changing any. Loading can copy a leaf, and the original would retain its old hash.
     if (this.#leaves.drops !== this.#evictionsAtStart)
       this.#keys.forEach((key, index) => this.#loadLeaf(key, this.#branches[index] as Branch));
     this.#keys.forEach((key, index) => this.#set(key, hashOf(key), this.#branches[index] as Branch));
     return this.#finish();
   }
 
-  /** @param above a branch that had the entry's leaf, which other changes may have divided */
+  /**
+   * Puts or deletes an entry in its leaf. @param above the leaf's former parent; other changes may have split the leaf
+   * since
+   */
   #set(key: string, hash: string | null, above: Branch): void {
     const branch = this.#copyPath(key, above);
     const digit = getKeyDigit(key, branch.depth);
@@ -121,7 +123,7 @@ export class TreeChange {
   /** Hashes all that has changed, from the leaves up. @returns the root */
   #finish(): Branch {
     const above: Branch[] = [];
-    /** Numbers of entries that the branches had before. */
+    /** Sizes of the branches on the current path before the update, to compute their growth. */
     const sizes: number[] = [];
     for (let branch = this.#root; ;) {
       if (branch.changed === 0) {

@@ -20,7 +20,10 @@ import { TreeBuilder } from "./treeBuilder.ts";
  * entry.
  */
 const ENTRIES_MIN = 1_000;
-/** From this depth on, the key has a row of its own under the negative id, which is written only once. */
+/**
+ * Depth from which a branch's key is stored in a separate row, under the negated id, so that a long key is written only
+ * once.
+ */
 const LONG_KEY_DEPTH = 4 * 256;
 const REBUILD_ENTRIES = 64;
 const ROW_NUMBERS = 5 + DIGIT_MAX;
@@ -32,7 +35,10 @@ export interface TreeRow {
 }
 
 export interface TreeRows {
-  /** Returns undefined if the row is missing or fails its checksum. The hashes of the tree do not cover all of a row. */
+  /**
+   * Reads a row; undefined if it is missing or fails its checksum. The checksum is needed because the tree's hashes
+   * cover only part of a row.
+   */
   read(id: number): string | undefined;
   /** Replaces {@link ENTRIES_MIN}, so that the simulator can store small trees. */
   readonly entriesMin?: number;
@@ -142,8 +148,8 @@ export function listChangedRows(before: Branch | undefined, after: Branch, { las
 }
 
 /**
- * Walks two trees together while they have the same shape, which most changes keep.
- * @returns the changed branches on that way, and the tops of both trees where the shapes differ
+ * Compares two trees from the root down, as far as their shapes match.
+ * @returns the changed branches in the matching part, and the roots of the added and removed subtrees
  */
 function pairBranches(before: Branch | undefined, after: Branch): Record<"copies" | "added" | "removed", Branch[]> {
   const [originals, copies, added, removed]: [Branch[], Branch[], Branch[], Branch[]] = [[], [], [], []];
@@ -199,7 +205,7 @@ function truncateKeyToDepth({ key, depth }: Branch): string {
   return key.slice(0, (depth >> 2) + 1);
 }
 
-/** Lists loaded branches level by level, without those that fail a test and all below them. */
+/** Lists the loaded branches breadth first. Skips each branch for which `isTaken` is false, with its subtree. */
 function collectBranches(tops: readonly Branch[], isTaken: (branch: Branch) => boolean): Branch[] {
   const found = tops.filter(isTaken);
   for (const branch of found)

@@ -1,6 +1,6 @@
 /**
- * Decides what enters the ledger: live blocks, blocks that a certificate proves, and certificates. It also carries out
- * what the operator says against a block.
+ * Decides what enters the ledger: live blocks, blocks proven by a certificate, and certificates. Also applies the
+ * operator's rejection of a block.
  */
 import type { Block } from "../../../chain/block/block.ts";
 import type { Header } from "../../../chain/block/header.ts";
@@ -58,16 +58,17 @@ export class BlockAdmission {
   restore(): void {
     const { ledger, effects, finality, start, getEngineKit: kit, stepTime } = this.#core;
     for (const block of start.blocks) {
-      // Releases up to 0.4.0 store blocks of any time.
+      // Exclude blocks dated far in the future, which releases up to 0.4.0 may have stored.
       const outcome = ledger.add(block, isFarAhead);
       if (outcome.kind === "rejected")
         effects.log("error", "storage", LOG_MESSAGES.invalidStoredBlock, { ...outcome.reason });
     }
-    // A Byzantine leader's blocks can take hours. The rest is executed in steps, so that a later view can replace them.
+    // Under BFT, limit execution at startup, since a Byzantine leader's blocks can take hours. The rest runs in later
+    // steps, so a later view can replace them.
     const isLong = (): boolean => !kit().trustsProducers && stepTime.lastedMs >= HEAD_OVERDUE_MS;
     for (let more = true; more && !isLong();) more = ledger.executeBlocks(Number.POSITIVE_INFINITY, isLong).more;
-    // The disk may not know the newest irreversible block yet. Without it, former producers could certify another chain
-    // [P1].
+    // Apply the newest proof in the stored blocks, since the irreversible height on disk may lag. Otherwise former
+    // producers could certify another chain [P1].
     let proving: BlockNode | undefined = ledger.best;
     while (proving !== undefined && proving.block.proof === undefined) proving = proving.parent;
     if (proving !== undefined) this.haltOnError(finality.onBlockAdded(proving));
@@ -86,7 +87,7 @@ export class BlockAdmission {
     return outcome;
   }
 
-  /** Notes who has sent a block that was dropped. It may enter the ledger later. */
+  /** Records the sender of a dropped block, because the block may enter the ledger later. */
   onBlockDropped(from: PeerKey, { id }: Block): void {
     this.#senders.add(id, from);
   }
@@ -128,7 +129,7 @@ export class BlockAdmission {
     if (last !== undefined) this.haltOnError(ledger.commit(last));
   }
 
-  /** The first block of the next engine proves that the last one of this engine is irreversible [E2]. */
+  /** Applies the proof in the next engine's first block, which makes this engine's last block irreversible [E2]. */
   #endEngine(first: Block): void {
     const { getEngineKit: kit, start } = this.#core;
     const proof = kit().readBlockProof(first);
@@ -178,7 +179,7 @@ export class BlockAdmission {
   /** Whether a certificate is useful enough to verify its signatures. */
   isNewCertificate(certificate: Certificate): boolean {
     if (this.#core.finality.isNewCertificate(certificate.height, certificate.id)) return true;
-    // Under Raft and VSR nobody is Byzantine, so a certificate that contradicts the chain is not worth the checks.
+    // Raft and VSR assume no Byzantine producers, so they do not verify a certificate that contradicts the chain.
     return (
       !this.#core.getEngineKit().trustsProducers &&
       (this.contradictsChain(certificate) || this.#isNewFormerSetConflict(certificate))
@@ -204,7 +205,7 @@ export class BlockAdmission {
     );
   }
 
-  /** Id of the irreversible block at a height that is not above the root, if it is known here. */
+  /** Returns the id of the block at a height up to the committed one; undefined if it is not stored locally. */
   getIrreversibleId(height: number): string | undefined {
     const { ledger, start } = this.#core;
     return height < ledger.oldest.height
@@ -213,8 +214,8 @@ export class BlockAdmission {
   }
 
   /**
-   * True if producers that still vote have proven a block irreversible where this node has another one. A certificate
-   * by former producers against the chain proves nothing [P2].
+   * Whether current producers have certified a block as irreversible at a height where this node has a different block.
+   * Certificates of former producers do not count [P2].
    */
   contradictsChain(certificate: Certificate): boolean {
     return !this.#core.ledger.isFormerSet(certificate.header.configuration) && this.#isOfAnotherChain(certificate);
@@ -251,15 +252,15 @@ export class BlockAdmission {
 }
 
 /**
- * Remembers who sent blocks that could not enter the ledger at once, because they waited for their time or parent or
- * were surplus. When such a block enters after all, its senders have it and are not sent it [H3]. A sender is
- * forgotten with its link, so a block has at most as many senders as there are links.
+ * Remembers the senders of blocks that could not enter the ledger at once (too early, orphaned or over quota). If the
+ * block enters later, it is not sent back to them [H3]. A sender is forgotten when its link closes, which bounds the
+ * senders per block.
  */
 class BlockSenders {
   /** Senders by the id of the block; the oldest block comes first. */
   readonly #senders = new Map<string, PeerKey[]>();
 
-  /** Notes a sender. At the bound the oldest block is forgotten, and its senders may be sent that block in vain. */
+  /** Records a sender. At the limit the oldest block is forgotten, so its senders may receive that block needlessly. */
   add(id: string, from: PeerKey): void {
     const known = this.#senders.get(id);
     if (known !== undefined) {

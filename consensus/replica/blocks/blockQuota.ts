@@ -1,7 +1,7 @@
 /**
- * Limits the blocks that a Byzantine leader can make a node hold (docs/design/protocol.md, section 7, "Blocks that a node
- * keeps"). It makes no difference how a block comes, because its sender can cause a request for it. Only a quorum's
- * signatures exempt a block [B14].
+ * Limits the blocks that a Byzantine leader can make a node store (docs/design/protocol.md, section 7, "Blocks that a
+ * node keeps"). Requested blocks count too, because a sender can provoke a request. Only a quorum's signatures exempt a
+ * block [B14].
  */
 import { type Block, estimateBlockBytes } from "../../../chain/block/block.ts";
 import { TIME_MAX_MS } from "../../../chain/constants.ts";
@@ -34,7 +34,8 @@ function isQuotaUsed(core: Core, bft: BftEngine, { header }: Block, parent: Bloc
   const { ledger } = core;
   const uncommitted = ledger.blockCount - (ledger.committed.height - ledger.oldest.height + 1);
   if (uncommitted < UNCERTIFIED_BLOCKS_MAX && ledger.blockBytes < UNCERTIFIED_BYTES_MAX) return false;
-  // Orphans enter together, before the proofs in them have committed their ancestors.
+  // Count the ancestor that the parent declares irreversible as certified: orphans enter together, before their proofs
+  // are applied.
   const proven = findAncestorAt(parent, parent.block.header.irreversibleHeight);
   const certified = new Set<BlockNode>();
   for (const top of [ledger.committed, proven, ...listCertifiedIds(core, bft).map((id) => ledger.get(id))])
@@ -48,7 +49,7 @@ function isQuotaUsed(core: Core, bft: BftEngine, { header }: Block, parent: Bloc
   return count >= UNCERTIFIED_BLOCKS_MAX || bytes >= UNCERTIFIED_BYTES_MAX;
 }
 
-/** Ids of blocks that a quorum has prepared or committed. They may be missing here. */
+/** Lists the ids of blocks that a quorum has prepared or committed, including blocks not stored locally. */
 function listCertifiedIds({ finality }: Core, bft: BftEngine): string[] {
   const committed = finality.newest === undefined ? finality.waiting : [...finality.waiting, finality.newest];
   return [...bft.listPreparedIds(), ...committed.map(({ id }) => id)];

@@ -1,7 +1,7 @@
 /**
- * Checks what the engine attached to a block (certificates, say) if that was impossible when the block came. This is
- * rare: while the producer set changes, the blocks that tell who may sign can still wait for their own signatures or
- * for their time. The signatures are then checked when the ledger validates the block on top of its parent.
+ * Verifies a block's consensus data (such as certificates) that could not be verified on arrival. This happens during a
+ * producer change, while the blocks that define the signers are still pending. The signatures are then verified when
+ * the ledger validates the block on top of its parent.
  */
 import type { Block } from "../../../chain/block/block.ts";
 import type { HeaderRule } from "../../../chain/headerRules.ts";

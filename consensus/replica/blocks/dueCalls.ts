@@ -11,12 +11,15 @@ export function computeCallBlockDelayMs({ ledger, getCommonTime: time, start }: 
   if (head.height > committed.height) return Number.POSITIVE_INFINITY;
   const nextCallTime = ledger.findNextCallTime(chainRestMs);
   const { header, transactions } = head.block;
-  // An empty block had no room for the call that was due, and the next one may have none either.
+  // If the head is empty although a call was due, the call did not fit. Wait one heartbeat, since the next block may
+  // not fit it either.
   const hadNoRoom = transactions.count === 0 && header.time >= nextCallTime;
   return (hadNoRoom ? header.time + start.settings.heartbeatMs : nextCallTime) - time();
 }
 
-/** Whether a BFT leader owes a block for a call, even by a clock that is behind this one [Q4]. */
+/**
+ * Whether a scheduled call is overdue by more than the clock tolerance, so that a BFT leader must produce a block [Q4].
+ */
 export function isCallOverdue(core: Core): boolean {
   return computeCallBlockDelayMs(core) <= -core.ledger.nextLimits.clockToleranceMs;
 }

@@ -1,6 +1,6 @@
 /**
- * The last steps of a node that is to be stopped. A leader hands over to another producer, and transactions that were
- * submitted here get into a block or to the next leader. This takes a bounded time; then the node stops anyway.
+ * Prepares a node for shutdown: a leader hands over to another producer, and locally submitted transactions reach a
+ * block or the next leader. After a bounded time the node stops anyway.
  */
 import type { Engine } from "../../engine.ts";
 import type { CertificateBroadcast } from "./certificateBroadcast.ts";

@@ -1,4 +1,6 @@
-/** Empty blocks that show the time of an idle chain. They are ordinary blocks, which every release accepts. */
+/**
+ * Schedules empty blocks that advance the time of an idle chain. They are ordinary blocks, which every release accepts.
+ */
 import type { Core } from "../core.ts";
 
 /**

@@ -11,14 +11,22 @@ import { countSteps, screenEntry } from "../requests/screening.ts";
 import { chooseVoucher, switchVoucher } from "../requests/vouchers.ts";
 import type { TransactionPlace } from "../types.ts";
 
-/** Factor for the work of {@link ANONYMOUS_PAYER} on a private chain. Any member can use that account besides its own. */
+/**
+ * Cost multiplier for {@link ANONYMOUS_PAYER} on a private chain, because any member can use that account besides its
+ * own.
+ */
 const ANONYMOUS_WEIGHT = 3;
-/** Weight under BFT of work that the leader had to interrupt. A flooding member can waste its own turns as well. */
+/**
+ * Cost multiplier under BFT for work that the leader had to interrupt, because a flooding member can also waste its own
+ * turns.
+ */
 const INTERRUPTED_WEIGHT = 2;
 
 /**
- * - `passed`: the transaction is not in the block, and another may follow.
- * - `full`, `crowded`: nothing more goes into this block; the latter because its time has no room.
+ * Reason why no transaction was added:
+ * - `passed`: the transaction was skipped, and another may follow.
+ * - `full`: the block accepts no more transactions.
+ * - `crowded`: the duplicate window is full at this block's time.
  * - `aborted`: an exception has ended the block.
  */
 type SkipReason = "passed" | "full" | "crowded" | "aborted";
@@ -55,7 +63,7 @@ export function pushNextTransaction(core: Core, block: BlockBuilder): PoolEntry 
   const ended = stepTime.lastedMs;
   const kind = isSlow() ? "slow" : "quick";
   if (pushed?.ok === true) {
-    // Execution that outlasts a step holds up the votes of each other producer, too.
+    // Execution time beyond the step budget is charged twice, because it also delays every other producer's votes.
     charge(core, entry, ended - began + Math.max(0, ended - checked - STEP_BUDGET_MS), kind, block.parent.height + 1);
     return entry;
   }
@@ -84,11 +92,12 @@ function handleRefusal({ mempool, ledger, now }: Core, entry: PoolEntry, code: s
       else mempool.holdUnpaid(entry);
       return "passed";
     case "DUPLICATE":
-      // The transaction came in while its block was not on the executed branch for a moment.
+      // The transaction is already in the chain: it entered the pool while its block was briefly off the executed
+      // branch.
       mempool.markIncluded(entry, ledger.findTransaction(entry.idBytes) as TransactionPlace);
       return "passed";
     default:
-      // No block can hold the transaction any more. Its submitter is told when that is proven.
+      // No block can include the transaction any more. Its submitter is notified once the expiry is proven.
       mempool.markExpiring(entry);
       return code === undefined ? "aborted" : "passed";
   }
@@ -111,7 +120,8 @@ function charge(core: Core, entry: PoolEntry, ms: number, kind: TransactionWork[
 function computeWorkWeight(core: Core, payer: string, kind: TransactionWork["kind"]): number {
   const weight = isAnonymousOnPrivateChain(core, payer) ? ANONYMOUS_WEIGHT : 1;
   if (kind === "quick" || core.getEngineKit().trustsProducers) return weight;
-  // Under BFT a member's long work runs only in its own turns, so one leader grants the share of a whole round.
+  // Under BFT a member's long work runs only in its own turns, so discount it to grant the share of a whole round of
+  // leaders.
   if (payer === core.start.self) return 1 / core.ledger.head.setsAfter.members.length;
   return kind === "stopped" || kind === "tooLong" ? INTERRUPTED_WEIGHT * weight : weight;
 }

@@ -1,6 +1,6 @@
 /**
- * Decides which irreversible blocks a node deletes when its operator wants to keep only the newest ones. All needs for old
- * blocks meet in {@link computeRetainHeight}.
+ * Decides which irreversible blocks a node deletes when its operator wants to retain only the newest ones.
+ * {@link computeRetainHeight} combines all reasons to retain old blocks.
  */
 import { type HeightAndTime, type Retention, shouldRetainBlock } from "../../../chain/history/retention.ts";
 import { findWindowExtensionAt } from "../../../chain/producers/producerSets.ts";
@@ -11,16 +11,16 @@ export interface RetentionNeeds {
   /** Lowest height that sync and the engine may still read (`Replica.lowestAsked`). */
   readonly asked: number;
   /**
-   * First block that this node's proven snapshot needs; undefined without one. A peer that was away resumes from such a
-   * snapshot, or else needs all blocks [T5].
+   * First block needed by this node's quorum-signed snapshot; undefined without one. Retained because a lagging peer
+   * resumes from that snapshot, or else needs all blocks [T5].
    */
   readonly proven: number | undefined;
 }
 
 /**
  * Returns the lowest height that must not be pruned.
- * @param wanted the lowest height that the operator wants. A restart replays the blocks above the stored state, so it
- * is not above that.
+ * @param wanted the lowest height that the operator wants to retain; never above the stored state, because a restart
+ * replays the blocks above it
  */
 export function computeRetainHeight(wanted: number, { expired, asked, proven = 0 }: RetentionNeeds): number {
   return Math.min(wanted, expired, asked, proven);
@@ -40,7 +40,7 @@ export function findNewestExpired(
   return findLast(low, high, (height) => (timeAt(height) ?? time) + longerMs(height) < time);
 }
 
-/** Bisects for the last height up to `high` that is old; `low` when no later one is. */
+/** Binary-searches for the last height up to `high` that satisfies `isOld`; `low` if no later height does. */
 function findLast(low: number, high: number, isOld: (height: number) => boolean): number {
   let [from, to] = [low, high];
   while (from < to) {
@@ -54,7 +54,7 @@ function findLast(low: number, high: number, isOld: (height: number) => boolean)
 export interface PruningHost extends Retention {
   readonly expiryAheadMs: number;
   readonly timeAt: BlockTimeLookup;
-  /** The stored history of the producer sets, whose limits say how long each block is needed. */
+  /** Reads the stored history of producer sets, whose limits determine how long each block is needed. */
   readonly readProducerSets: () => Parameters<typeof findWindowExtensionAt>[0];
   /** Returns the height of the oldest stored block. */
   readonly getFirstHeight: () => number;
@@ -72,7 +72,7 @@ export class Pruning {
   #deletedBelow: number | undefined;
   #newest: HeightAndTime | undefined;
 
-  /** @param stepBlocks blocks that one write deletes at most */
+  /** @param stepBlocks maximum number of blocks that one write deletes */
   constructor(host: PruningHost, stepBlocks: number) {
     this.#host = host;
     this.#stepBlocks = stepBlocks;
@@ -103,7 +103,8 @@ export class Pruning {
     );
     this.#newest = { height: applied, time: newest };
     const isOld = (height: number): boolean => !this.shouldRetain({ height, time: timeAt(height) ?? newest });
-    // The newest block that is too old stays. Its time shows the backfill that no wanted block is missing.
+    // With `keepDays`, retain the newest too-old block. Its timestamp shows the backfill that no wanted block is
+    // missing.
     const wanted = findLast(this.#first - 1, applied, isOld) + (this.#host.keepDays === undefined ? 1 : 0);
     this.#target = computeRetainHeight(wanted, {
       expired,
@@ -118,7 +119,7 @@ export class Pruning {
     return (this.#deletedBelow = this.#first = Math.min(this.#target, this.#first + this.#stepBlocks));
   }
 
-  /** Whether the retention settings cover a block. Nothing else needs the blocks in the archive. */
+  /** Whether the operator's retention settings cover a block. They alone decide which archived blocks stay. */
   shouldRetain(block: HeightAndTime): boolean {
     return this.#newest === undefined || shouldRetainBlock(this.#host, block, this.#newest);
   }

@@ -1,7 +1,7 @@
 /**
- * Fetches the blocks and receipts below a snapshot from neighbours, the newest first (docs/design/protocol.md, section 8,
- * "History"). The lowest stored block names its parent, so each page is proven by the one above it, and nothing is executed.
- * The shell says which block it wants next, and stores the pages.
+ * Fetches the blocks and receipts below a snapshot from neighbours, newest first (docs/design/protocol.md, section 8,
+ * "History"). Each page is verified against the parent hash in the lowest stored block; nothing is executed. The shell
+ * selects the next block to fetch, and stores the pages.
  */
 import { Backoff } from "../../../base/backoff.ts";
 import { concatBytes } from "../../../base/bytes.ts";
@@ -92,7 +92,7 @@ export class Backfill {
     this.#requests.tick();
   }
 
-  /** A new link ranks last, so that nobody gains a turn by connecting again. */
+  /** Adds a neighbour as a source. It ranks last, so that reconnecting gains it no priority. */
   onPeerUp(peer: PeerKey, _scope: unknown, _outbound: boolean, features: readonly string[]): void {
     if (!features.includes(HISTORY_FEATURE)) return;
     const usedMs = Math.max(0, ...Array.from(this.#sources.values(), (source) => source.usedMs));
@@ -136,15 +136,15 @@ export class Backfill {
   }
 
   /**
-   * Asks for the next page, or checks some blocks of it.
-   * @param isBusy true while the node catches up, which comes first
+   * Requests the next page, or verifies some of its blocks.
+   * @param isBusy true while the node catches up, which has priority
    * @returns whether there is more to do at once
    */
   step(isBusy: boolean): boolean {
     if (this.#check?.next().done === false) return true;
     const wasChecking = this.#check !== undefined;
     this.#check = undefined;
-    // The shell must receive the verified page before it can name the next wanted block.
+    // End the step first: the shell must receive the verified page before it can select the next missing block.
     if (wasChecking) return true;
     const wanted = this.#core.start.history?.findNewestMissing();
     for (const [key, { subject }] of this.#requests.open) {
@@ -173,7 +173,8 @@ export class Backfill {
   *#checkPage(peer: PeerKey, wanted: TrustedRef, bytes: Uint8Array): Generator<void, void, undefined> {
     const { start, effects } = this.#core;
     const refuse = (why: string): void => {
-      // The neighbour may be honest: stored blocks can have wrong signatures, and state.db has no checksums.
+      // Report only a refused message, since the neighbour may be honest: stored blocks can have wrong signatures, and
+      // state.db has no checksums.
       this.#peerScore.reportFault(peer, "refusedMessage", `history up to block ${wanted.height}: ${why}`);
       const source = this.#sources.get(peer);
       if (source !== undefined) source.shunnedUntil = this.#core.now() + INVALID_DATA_PENALTY_MS;

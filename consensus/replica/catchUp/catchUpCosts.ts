@@ -36,7 +36,10 @@ export function estimateBackfillMs(kept: RetainedHistory, snapshot: HeightAndTim
   );
 }
 
-/** A longer pause between two samples is a migration or a stopped process, and says nothing about other blocks. */
+/**
+ * Maximum time counted between two samples, ms. A longer gap is a migration or a suspended process, and would skew the
+ * estimate.
+ */
 const SAMPLE_MAX_MS = 500;
 /** Replay time after which the measured speed is trusted, ms. Beyond ten times as much, older samples decay. */
 const MEASURED_MIN_MS = 2_000;

@@ -18,7 +18,7 @@ import { getHighestStoredHeight } from "../start.ts";
 /** Blocks that are checked in one step, which takes about 2 ms, and time between two such steps, ms. */
 const CHECK_BATCH_BLOCKS = 32;
 const CHECK_INTERVAL_MS = 10;
-/** Number of good blocks after which the disk records the progress. A restart checks at most so many again. */
+/** Number of verified blocks after which the progress is written to disk. A restart rechecks at most this many. */
 export const PROGRESS_INTERVAL_BLOCKS = 1_024;
 /** Maximum number of ranges of wrongly signed blocks that wait for repair. At the bound, the check pauses. */
 export const BAD_RANGES_MAX = 1_024;
@@ -34,9 +34,9 @@ export class SignatureRepair {
   /** Fetches valid copies for the first range of wrongly signed blocks. */
   readonly pull: RangePull;
   readonly #runs: BadBlockRange[] = [];
-  /** Blocks above this height were checked when they came. */
+  /** Highest height to check. Later blocks were verified on arrival. */
   readonly #checkUpToHeight: number;
-  /** Heights up to which the blocks are checked, and up to which the disk has them recorded as good. */
+  /** Height up to which blocks are checked, and height up to which the disk records them as valid. */
   #checked: number;
   #recorded: number;
   #checksAt = 0;
@@ -71,7 +71,7 @@ export class SignatureRepair {
     effects.persistSignedUpTo(good);
   }
 
-  /** Height of the last block to check. Blocks above the irreversible one have their turn when they are irreversible. */
+  /** Height of the last block that can be checked now. Reversible blocks are checked once they become irreversible. */
   get #last(): number {
     return Math.min(this.#checkUpToHeight, this.#core.ledger.oldest.height);
   }
@@ -85,7 +85,7 @@ export class SignatureRepair {
     const last = Math.min(this.#last, this.#checked + CHECK_BATCH_BLOCKS);
     const found: BadBlockRange[] = [];
     for (let bytes = 0; this.#checked < last && bytes < syncLimits.rangeBytes;) {
-      // A block that is missing was pruned, or is damaged and has been reported.
+      // Skip a missing block: it was pruned, or is damaged and already reported.
       const block = start.blockLog.getBlockAt(++this.#checked);
       if (block === undefined) continue;
       bytes += estimateBlockBytes(block);

@@ -1,14 +1,14 @@
 /**
- * Chooses the periods that begin with a snapshot (docs/design/protocol.md, section 8). Periods form spans of 1, 2, 4 and
- * more, aligned like the marks of a ruler; a span of level L has 2^L periods. A snapshot is due after a span whose replay
- * costs more than installing one. A longer span has the work of its halves, so nodes that judge one span differently
- * agree at the end of a longer one.
+ * Chooses the periods that begin with a snapshot (docs/design/protocol.md, section 8). Periods are grouped into aligned
+ * spans; a span of level L has 2^L periods. A snapshot is due after a span that costs more to replay than a snapshot
+ * costs to install. A span includes the work of both halves, so nodes that disagree on one span agree at the end of a
+ * longer one.
  */
 import { PART_COST_MS } from "./catchUpCosts.ts";
 
 /** A snapshot with at most this many parts is made in every period. */
 const SMALL_SNAPSHOT_PARTS = 16;
-/** The longest span always ends with a snapshot, so that pruning goes on. */
+/** Highest span level. The longest span always ends with a snapshot, so that pruning can continue. */
 const LEVEL_MAX = 7;
 const SPAN_MAX_MS = 86_400_000;
 
@@ -22,12 +22,12 @@ export class SnapshotSchedule {
   #time: number;
   /** Lowest level whose current span began before this node started, so that its replay time is unknown. */
   #unknownLevel = 0;
-  /** Lowest level whose span ends with another attempt if no quorum has signed the last snapshot. */
+  /** Lowest span level at whose end a snapshot is retried if no quorum has signed the last one. */
   #retryLevel = 0;
-  /** Time of the first due snapshot since the last proven one, and height of the last due one. */
+  /** Time of the first due snapshot since the last quorum-signed one, and height of the latest due snapshot. */
   #awaitedProof: { readonly since: number; readonly height: number } | undefined;
 
-  /** @param time of the newest irreversible block */
+  /** @param time timestamp of the newest irreversible block, ms */
   constructor(everyMs: number, time: number) {
     this.#everyMs = everyMs;
     this.#time = time;
@@ -35,7 +35,7 @@ export class SnapshotSchedule {
     this.#workMs = Array.from({ length: top + 1 }, () => 0);
   }
 
-  /** Chain time for which a due snapshot has been without a proof. */
+  /** Chain time for which a due snapshot has lacked a quorum's signatures, ms. */
   get overdueMs(): number {
     return this.#time - (this.#awaitedProof?.since ?? this.#time);
   }
@@ -59,7 +59,7 @@ export class SnapshotSchedule {
     return due;
   }
 
-  /** Notes that all nodes make a snapshot of the newest block. */
+  /** Records that a snapshot is due on all nodes at this height, so that a quorum's signatures are awaited. */
   onDue(height: number): void {
     this.#awaitedProof = { since: this.#awaitedProof?.since ?? this.#time, height };
     this.#retryLevel = 0;

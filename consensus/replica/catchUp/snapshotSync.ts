@@ -1,7 +1,7 @@
 /**
- * Joins a chain by a snapshot (docs/design/protocol.md, section 8) when that is quicker than a replay. The blocks that go with the
- * snapshot come first, in ranges that its block proves, because neighbours may delete them soon. Then the parts of the
- * snapshot come. The shell stores both. In the end it replaces this node's databases, and starts a new replica on them.
+ * Joins a chain from a snapshot (docs/design/protocol.md, section 8) when that is faster than replay. First fetches the
+ * blocks that the snapshot needs, because neighbours may prune them soon, and then the snapshot's parts. The shell
+ * stores both, replaces this node's databases, and starts a new replica on them.
  */
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import type { Block } from "../../../chain/block/block.ts";
@@ -51,11 +51,11 @@ export class SnapshotSync {
   /** The phase `snapshot` occurs twice: to choose an offer, and, after `blocks`, to download its parts. */
   #phase: "idle" | "snapshot" | "blocks" | "installing" = "idle";
   #triedAt = Number.NEGATIVE_INFINITY;
-  /** Height above which neighbours say that they have no blocks, and time since which they say so, ms. */
+  /** Height above which neighbours report having no blocks, and the time of the first such report, ms. */
   #blocksUnavailable = { height: -1, since: 0 };
   /** Whether any snapshot is accepted, because no peer has the next blocks any more. */
   #acceptsAnySnapshot = false;
-  /** Whether costs do not count, because this node has no block and no neighbour has the first one. */
+  /** Whether the cost comparison is skipped, because this node has no blocks and no neighbour has block 1. */
   #cannotReplay = false;
   /** Time that an offered snapshot must save, ms. */
   #minGainMs = 0;
@@ -66,9 +66,12 @@ export class SnapshotSync {
   #bestAttempt = { held: 0, fetchesSince: 0 };
   /** One byte for each snapshot part: 1 if the disk has it from an earlier attempt. */
   #storedParts: Uint8Array = EMPTY_BYTES;
-  /** Roots of snapshots that proved invalid. Their signers may still be the newest known producers. */
+  /**
+   * Roots of snapshots found invalid, which are not fetched again. Needed because their signers may still be the newest
+   * known producers.
+   */
   readonly #invalidRoots = new Set<string>();
-  /** True while the disk writes blocks. The next ones wait in the pull. */
+  /** True while fetched blocks are being written to disk. Further blocks wait in the range pull. */
   #isWritingBlocks = false;
 
   constructor(core: Core, peerScore: PeerScore, transport: Transport, sync: Sync, chains: SyncTarget) {
@@ -107,14 +110,16 @@ export class SnapshotSync {
     return this.#phase === "installing";
   }
   /**
-   * True if the operator wants this node to replay all blocks. A producer still takes a snapshot when nothing else is
-   * left, because the chain may need it.
+   * True if the operator wants this node to replay all blocks. False for a producer, which accepts a snapshot as a last
+   * resort because the chain may need its votes.
    */
   get mustReplay(): boolean {
     const { start, ledger } = this.#core;
     return start.snapshots?.everyMs === Number.POSITIVE_INFINITY && !ledger.isProducer(start.self);
   }
-  /** True if neighbours have given nothing for longer than a slow link needs, or make this node begin again and again. */
+  /**
+   * True if neighbours have sent nothing for longer than a slow link needs, or keep forcing the download to restart.
+   */
   get isStuck(): boolean {
     if (this.#bestAttempt.fetchesSince > FUTILE_FETCHES_MAX) return this.#isWaiting;
     // The list of part hashes is small, so it gets a shorter timeout than ranges and parts.
@@ -128,7 +133,7 @@ export class SnapshotSync {
       this.#isWaiting ? this.#lastProgressAt + this.#stallTimeoutMs : Number.POSITIVE_INFINITY,
     );
   }
-  /** Parts that were asked for or wait for the disk. */
+  /** Number of snapshot parts that are requested or waiting to be written. */
   get parts(): number {
     return this.#snapshot.underWay;
   }
@@ -137,9 +142,9 @@ export class SnapshotSync {
   }
 
   /**
-   * Asks for offers if a snapshot may be the cheaper way to this height, unless an attempt has just failed.
-   * @param isDenied a neighbour says that it does not have the next blocks, and nobody has given them
-   * @param isStarved no neighbour is left to ask for them
+   * Requests snapshot offers if a snapshot may reach this height faster than replay, unless an attempt has just failed.
+   * @param isDenied a neighbour reports that it lacks the next blocks, and no other has sent them
+   * @param isStarved no neighbour is left to request them from
    */
   startIfCheaper(height: number, isDenied: boolean, isStarved = false): void {
     const { snapshots } = this.#core.start;
@@ -238,7 +243,7 @@ export class SnapshotSync {
     this.#blocks.onResponse(from, range);
   }
 
-  /** @param held for each part 1 if the disk has it from an earlier attempt */
+  /** @param held one byte per part: 1 if an earlier attempt has stored the part on disk */
   onStoreReady(held: Uint8Array): void {
     this.#phase = "blocks";
     this.#lastProgressAt = this.#core.now();
@@ -277,7 +282,7 @@ export class SnapshotSync {
   step(): void {
     if (this.#phase === "blocks") this.#pullBlocks(this.#anchor as Anchor);
     if (this.#phase !== "snapshot") return;
-    // Offers cannot be judged before a long proof has ended, so the search begins again then.
+    // Offers cannot be judged until a long chain proof has finished, so abort now and allow an immediate retry.
     if (this.progress === undefined && this.#chains.isProving) {
       this.#triedAt = Number.NEGATIVE_INFINITY;
       return this.#abort();
@@ -315,7 +320,7 @@ export class SnapshotSync {
     return header.time - committed.block.header.time >= parts * SKIP_PER_PART_MIN_MS;
   }
 
-  /** Whether snapshot sync waits for neighbours, and not for the disk. */
+  /** Whether snapshot sync is waiting for neighbours rather than for the disk. */
   get #isWaiting(): boolean {
     if (this.#isWritingBlocks) return false;
     return this.#phase === "blocks" || (this.#phase === "snapshot" && this.#snapshot.isWaiting);
@@ -336,7 +341,7 @@ export class SnapshotSync {
     if (!this.#blocks.isPulling) {
       const isThere = this.#chains.containsBlock(anchor);
       if (isThere === undefined) return;
-      // The right chain may have become known after the offer.
+      // Recheck the offer: the chosen chain may since have shown that its signers were replaced.
       if (!this.#acceptsAnySnapshot && this.#chains.hasReplacedProducers(chain)) return this.#abort();
       if (!isThere) return this.#tryAnotherSnapshot(() => this.#snapshot.rejectOffer("it is of another chain"));
       this.#lastProgressAt = this.#core.now();
@@ -360,13 +365,14 @@ export class SnapshotSync {
   }
 
   /**
-   * Whether a block belongs to those that a snapshot needs. They begin with the newest block outside the duplicate
-   * window, or with block 1. The offer's first height is unsigned, so it is checked against the blocks' times.
+   * Whether a block is consistent with the offer's unsigned first height. A snapshot's blocks must begin with the
+   * newest block outside the duplicate window, or with block 1.
    */
   #isNeeded(block: Header): boolean {
     const { firstHeight, header, chain } = this.#snapshot.chosen as SnapshotOffer;
     const { ledger, start } = this.#core;
-    // The offer proves only the changes above this node's chain, and the blocks may begin below its end.
+    // Try the local chain first: the offer proves only later producer changes, and the needed blocks may begin before
+    // them.
     const longerMs =
       ledger.findWindowExtensionMs(block) ?? findExtraRetentionMs(chain, ledger.irreversible.setsAfter, block);
     const time = block.time + longerMs;
@@ -392,8 +398,8 @@ export class SnapshotSync {
     const { ledger, finality, effects } = this.#core;
     // A replay that went on beside the download may have been quicker.
     if (ledger.committed.height >= height) return this.#abort();
-    // Blocks that this node has acknowledged must not be lost. Below a committed block they are in its chain, or will
-    // never be in any [T4].
+    // Installing discards local blocks, which may be acknowledged. That is safe only if a committed block outranks them
+    // all: they are then its ancestors, or can never be committed [T4].
     const greatest = [...ledger.listNodes()].reduce((a, b) => (isRankGreater(b, a) ? b : a));
     const committed = this.#chains.anchor ?? finality.newest ?? header;
     if (!isRankGreater(header, greatest) && !isRankGreater(committed, greatest)) return this.#abort();

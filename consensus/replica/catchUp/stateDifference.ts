@@ -1,6 +1,6 @@
 /**
- * Finds the first part in which this node's snapshot differs from that of a quorum, before the node halts: people who look
- * for the cause begin there. A neighbour that has the other snapshot tells the hashes of its parts.
+ * Finds the first part in which this node's snapshot differs from a quorum's, to aid diagnosis, and then halts the
+ * node. A neighbour with the quorum's snapshot supplies the hashes of its parts.
  */
 import { matchesSnapshotRoot, type SnapshotRoot } from "../../../chain/snapshot.ts";
 import { PIECE_INDEX, type SnapshotPiece } from "../../sync/bulk/snapshotMessages.ts";
@@ -18,7 +18,7 @@ interface Difference {
   readonly theirs: SnapshotRoot;
 }
 
-/** Only the first difference is examined. */
+/** Key of the single request, since only the first mismatch is examined. */
 const REQUEST_KEY = "hashes";
 
 export class StateDifference {

@@ -107,21 +107,24 @@ export class SyncTarget {
   #chosen: ProvenChain | undefined;
   /** Height at which the current producer set took over. Neighbours prove their chains from there. */
   #producersSince: number;
-  /** Time since which there are neighbours, and time since which one of them is far ahead, ms. */
+  /** Time of the first link to a neighbour, and time since which a neighbour has been far ahead, ms. */
   #linkedAt = Number.POSITIVE_INFINITY;
   #aheadAt = Number.POSITIVE_INFINITY;
   #ahead: readonly PeerKey[] = [];
-  /** Height of the newest irreversible block that was here when the first neighbour was linked. */
+  /** This node's committed height when it got its first link. */
   #linkedHeight = -1;
-  /** Whether a neighbour has shown a certificate by unknown producers since the first link. */
+  /** Whether a neighbour has sent a certificate of unknown producers since this node got its first link. */
   #hasUnknownProducers = false;
-  /** Whether every peer that could know of other producers has answered since the first link [J4]. */
+  /**
+   * Whether every peer that might know of a producer change has reported its chain. Reset when the node gets a link
+   * after having none [J4].
+   */
   #haveAllResponded = false;
   /** Whether a neighbour has proven a chain since chains were last compared. */
   #hasNewProof = false;
   /**
-   * Two chains disagree about the end of a producer set since this time, ms. Proof pages below `height` may show that
-   * the set served twice.
+   * Set while two chains disagree on where a producer set ended; `since` in ms. Proof pages below `height` may resolve
+   * this by showing that the set served twice.
    */
   #dispute: { readonly since: number; readonly height: number } | undefined;
   /** Time until which the choice of a chain waits for further proof pages, ms. */
@@ -145,10 +148,14 @@ export class SyncTarget {
     this.#chosen = shown && this.#trimPassedChanges(shown);
   }
 
-  /** Notes that a neighbour is asked for a snapshot's offer. @returns height above which it must prove the changes */
+  /**
+   * Records that a snapshot offer is requested from a neighbour. @returns height above which it must prove the producer
+   * changes
+   */
   expectOffer(peer: PeerKey): number {
     const neighbour = this.#neighbours.get(peer);
-    // The chosen proof may omit changes, and then its checkpoints are too far apart for an honest offer.
+    // Prefer the neighbour's own proof. The chosen proof may omit changes, leaving its checkpoints too far apart for an
+    // honest offer.
     const own = neighbour === undefined || hasNextPage(neighbour) ? undefined : neighbour.chain;
     const { ends = [], checkpoints: [, from] = [] } = own ?? this.#chosen ?? {};
     const isAhead = from !== undefined && from.height > this.#core.ledger.committed.height;
@@ -161,7 +168,10 @@ export class SyncTarget {
     return this.#neighbours.get(peer)?.offerBase;
   }
 
-  /** Whether no chain is chosen yet, and a proof has more pages to come, or more changes than an offer may have. */
+  /**
+   * Whether no chain is chosen yet, and a proof has more pages to come, or more producer changes than fit in a snapshot
+   * offer.
+   */
   get isProving(): boolean {
     if (this.#chosen !== undefined) return false;
     const isLong = (peer: PeerKey): boolean => this.getPeerChain(peer)?.checkpoints?.[1] !== undefined;
@@ -192,7 +202,7 @@ export class SyncTarget {
   }
   get deadline(): number {
     if (this.#ahead.length === 0) return Number.POSITIVE_INFINITY;
-    // A time that has passed needs no timer, because each step looks at what is due.
+    // Past times need no timer, because every step handles whatever is due.
     const now = this.#core.now();
     const times = [
       this.#choosesAt,
@@ -229,7 +239,8 @@ export class SyncTarget {
   onProducersChanged({ height: since, setsAfter }: BlockNode): void {
     this.#producersSince = since;
     for (const neighbour of this.#neighbours.values()) {
-      // In a chain that lacks this change, a later end of a former set would be mistaken for the end of the new set.
+      // Drop a chain that lacks this change: a later end of a former set in it would be mistaken for the end of the new
+      // set.
       const passed = neighbour.chain?.ends.findLast(({ height }) => height <= since);
       const hasChange = passed?.next.hash === setsAfter.current.hash;
       neighbour.chain = hasChange ? this.#trimPassedChanges(neighbour.chain as ProvenChain) : undefined;
@@ -238,9 +249,9 @@ export class SyncTarget {
   }
 
   /**
-   * Leaves out the changes of the producers that this node has passed. A neighbour may have been asked for its chain
-   * before them, and chains are compared from one producer set on.
-   * @returns undefined if the chain has another change there
+   * Removes the producer changes that this node has already passed, so that all chains are compared from the same
+   * producer set.
+   * @returns undefined if a passed change conflicts with the local chain
    */
   #trimPassedChanges<T extends ChainSummary>(chain: T): T | undefined {
     const passed = chain.ends.slice(0, countBelow(chain.ends, this.#producersSince + 1));
@@ -263,8 +274,8 @@ export class SyncTarget {
     const neighbour = this.#neighbours.get(peer);
     if (neighbour === undefined) return;
     neighbour.asks = 0;
-    // A new proof starts from the producers after the committed block, but the stored proofs do so only once that block
-    // is executed. Until then the proof is dropped and requested again.
+    // Drop the proof until a committed producer change is irreversible locally, because new and stored proofs start
+    // from different sets until then. It is requested again.
     const { committed, irreversible } = this.#core.ledger;
     if (committed.setsAfter !== irreversible.setsAfter) return;
     neighbour.chain = this.#trimPassedChanges(chain);
@@ -284,10 +295,10 @@ export class SyncTarget {
   }
 
   /**
-   * Asks neighbours to prove their chains, and chooses one.
+   * Requests chain proofs from neighbours, and chooses a chain.
    * @param ahead neighbours that are far ahead, with the heights that they claim to have
-   * @param planned height up to which blocks are on their way
-   * @param isCompared whether hellos have compared a neighbour's chain with the own one
+   * @param planned height up to which blocks are already requested
+   * @param isCompared whether hellos have compared a neighbour's chain with the local one
    */
   refresh(ahead: ReadonlyMap<PeerKey, number>, planned: number, isCompared: (peer: PeerKey) => boolean): void {
     this.#ahead = [...ahead.keys()];
@@ -323,7 +334,7 @@ export class SyncTarget {
     const shown = chain.newest.height;
     if (hasNextPage(neighbour)) return shown;
     const isUsedUp = shown <= planned && claimed > planned + this.#core.syncLimits.farBehindBlocks;
-    // A chain that ends below the trusted block is never chosen.
+    // Request a new proof if the last one ends below the trusted block, because such a chain is never chosen.
     const isShort = shown < (this.#core.start.trusted?.height ?? 0) && claimed > shown;
     return isUsedUp || isShort ? this.#producersSince : undefined;
   }
@@ -361,8 +372,8 @@ export class SyncTarget {
   }
 
   /**
-   * True if the last producers of this chain are former ones on the chosen chain. Their keys may be in anybody's hands, and no
-   * block tells which state is right.
+   * Whether the chosen chain has replaced this chain's last producers. Their keys may be compromised, so a snapshot
+   * signed by them is not trusted.
    */
   hasReplacedProducers(chain: ChainSummary): boolean {
     const ends = this.#trimPassedChanges(chain)?.ends ?? [];
@@ -371,20 +382,24 @@ export class SyncTarget {
 
   /**
    * Time until which this node may wait for neighbours before it chooses a chain, ms. A producer suspects no leader
-   * meanwhile. The time counts from the first link, so no neighbour can put it off.
+   * meanwhile. Counted from the first link, so that no neighbour can extend it.
    */
   get waitsUntil(): number {
     return this.#ahead.length === 0 ? Number.NEGATIVE_INFINITY : this.#linkedAt + 2 * CHAIN_PROOF_WAIT_MS;
   }
 
   /**
-   * Whether no block was committed here since the first link. The producers may have changed while this node was away.
+   * Whether this node has committed no block since its first link. If so, it may have missed a producer change while
+   * offline.
    */
   get isFresh(): boolean {
     return this.#core.ledger.committed.height === this.#linkedHeight;
   }
 
-  /** Whether this node has just connected and has committed no block since. The time limit matters on an idle chain. */
+  /**
+   * Whether this node has just connected and has committed no block since. The time limit ends this state on an idle
+   * chain.
+   */
   get isArriving(): boolean {
     return this.isFresh && this.isJustLinked;
   }
@@ -405,7 +420,9 @@ export class SyncTarget {
     return this.#hasUnknownProducers && this.isArriving;
   }
 
-  /** Whether neighbours still have time to say hello and to prove their chains. It counts from the first link. */
+  /**
+   * Whether the grace period after the first link is still running, in which neighbours send hellos and chain proofs.
+   */
   get isJustLinked(): boolean {
     return this.#core.now() < this.#linkedAt + 2 * CHAIN_PROOF_WAIT_MS;
   }
@@ -464,8 +481,8 @@ export class SyncTarget {
   }
 
   /**
-   * Whether there is nobody left to wait for: every producer, every configured address and every other neighbour has shown its
-   * chain, and none has other producers. The producers alone are not enough, because their keys may all be former ones [J4].
+   * Whether every producer, configured peer and neighbour has reported its chain, and none has a producer change. The
+   * known producers alone are not enough, because they may all have been replaced [J4].
    */
   #hasAllResponses(isCompared: (peer: PeerKey) => boolean): boolean {
     const { start, ledger } = this.#core;
@@ -492,7 +509,7 @@ export class SyncTarget {
     const best = this.#compareChains() ? this.#findBest(planned) : undefined;
     if (best === undefined) return;
     this.#chosen = best;
-    // A busy chain has grown meanwhile, so neighbours that have answered may be asked again at once.
+    // The chain may have grown meanwhile, so allow an immediate new proof request to neighbours that have answered.
     for (const neighbour of this.#neighbours.values())
       if (neighbour.chain !== undefined && neighbour.asks === 0) neighbour.askAt = this.#core.now();
   }
@@ -528,7 +545,10 @@ export class SyncTarget {
     return true;
   }
 
-  /** Finds the chain to go on with; undefined if the chosen one has blocks left, or pages may still refute the best one. */
+  /**
+   * Finds the next chain to sync to; undefined if the chosen chain has blocks left, or pending proof pages may refute
+   * the best one.
+   */
   #findBest(planned: number): ProvenChain | undefined {
     if (this.#chosen !== undefined && this.#chosen.newest.height > planned) return undefined;
     const doubts = new Map([...this.#neighbours].map(([peer, { chain }]) => [chain, this.#countFailures(peer)]));
@@ -586,7 +606,7 @@ export class SyncTarget {
   #dropRefutedChain(wrong: ProvenChain, end: ProducerSetEnd): void {
     if (this.#chosen === wrong) this.#chosen = undefined;
     for (const neighbour of this.#neighbours.values()) {
-      // An unfinished proof stays, because former producers can forge a handover below any page. The next page exposes
+      // Retain an unfinished proof, because former producers can forge a handover below any page. Its next page exposes
       // the conflict.
       if (neighbour.chain !== wrong || isPageAwaited(neighbour)) continue;
       neighbour.chain = undefined;
@@ -611,7 +631,7 @@ export class SyncTarget {
    * genuine.
    */
   #haltOnConflict({ first, second }: Extract<Conflict, { kind: "changes" }>, ...chains: readonly ChainSummary[]): void {
-    // While a trusted block is awaited, only chains that have it count.
+    // While a trusted block is awaited, only a conflict between chains that contain it halts the node.
     if (this.#trusted.isAwaited && chains.some(({ newest }) => this.#trusted.isInChain(newest) !== true)) return;
     this.#core.effects.halt(
       { code: "TWO_CHAINS", first, second },
@@ -619,7 +639,10 @@ export class SyncTarget {
     );
   }
 
-  /** Halts the node if the producers in force here ended long ago, by a block that is not on this node's chain. */
+  /**
+   * Halts the node if a proof shows that its current producers were replaced at a committed height, by a block that is
+   * not on the local chain.
+   */
   #compareWithOwn({ ends, newest }: ProvenChain): void {
     const [end] = ends;
     const own =
@@ -648,12 +671,18 @@ function getProvenHeight({ chain }: Neighbour): number {
   return chain?.newest.height ?? 0;
 }
 
-/** Whether a neighbour's proof stops at a change of the producers that this node lacks, below the blocks that it claims. */
+/**
+ * Whether a neighbour's proof has another page: it stops at a producer change that this node lacks, below the
+ * neighbour's claimed height.
+ */
 function hasNextPage({ chain, claimed }: Neighbour): boolean {
   return chain?.continuation !== undefined && chain.ends.length > 0 && claimed > chain.newest.height;
 }
 
-/** Whether the next page may still come. After one request without an answer, a chain counts as far as it is proven. */
+/**
+ * Whether the next proof page is still expected. After one unanswered request, the chain counts only as far as it is
+ * proven.
+ */
 function isPageAwaited(neighbour: Neighbour): boolean {
   return hasNextPage(neighbour) && neighbour.asks <= 1;
 }

@@ -1,6 +1,6 @@
 /**
- * Joins the protocol of private documents to the replica (docs/design/network.md, "Documents"). It works on its own inputs and
- * its timer only. A node that neither agrees to hold documents nor has ever held any has no timer, and only relays.
+ * Connects the private document protocol to the replica (docs/design/network.md, "Documents"). It runs only on its own
+ * inputs and timer. A node that is not configured to hold documents, and never held any, has no timer and only relays.
  */
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import type { Core } from "../core.ts";
@@ -20,7 +20,10 @@ export class Documents {
   readonly #holder: DocumentHolder | undefined;
   readonly #fetcher: DocumentFetcher | undefined;
   readonly #copies: CopyFinder | undefined;
-  /** Time from which a block causes a tick, ms; Infinity while this node follows no feed. */
+  /**
+   * Earliest time at which a new irreversible block triggers a tick, ms; Infinity while this node follows no change
+   * feed.
+   */
   #blockTickAt = Number.POSITIVE_INFINITY;
 
   constructor(core: Core, parts: ExchangeDependencies & HolderDependencies) {

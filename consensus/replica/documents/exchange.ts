@@ -1,7 +1,7 @@
 /**
- * Carries requests for documents to their holders, and answers back along the same links. The frames follow the transport's
- * routes without its envelope, because a relay that lacks the feature would penalize an unknown payload. A relay keeps no
- * bytes of a file.
+ * Routes document requests to their holders, and answers back along the same links. Frames follow the transport's
+ * routes without its envelope, because a relay that lacks the feature would penalize an unknown payload. A relay stores
+ * no file data.
  */
 import { EMPTY_BYTES, toHex } from "../../../base/bytes.ts";
 import type { PeerKey } from "../../../base/key.ts";
@@ -29,15 +29,18 @@ export const SLOW_ANSWER_MS = 2_000;
 /** Maximum difference between a request's timestamp and the common time, ms. */
 const REQUEST_AGE_MAX_MS = 60_000;
 /**
- * Limits of open requests for each pair of incoming link and next hop. A relay can replay a request in its asker's
- * name, so requests for a silent node must not use up the slots for other hops.
+ * Limits on open requests per pair of incoming link and next hop. They are per hop because a relay can replay another
+ * node's request, and requests for a silent node must not exhaust the slots of other hops.
  */
 export const OPEN_REQUEST_LIMITS = { perLink: 64, perMember: 16 } as const;
 /** Number of holders whose paths and delays are remembered. */
 export const TRACKED_HOLDERS_MAX = 1_024;
 /** Number of path ids. The id seeds every choice of a hop, so a path that has worked can be reused. */
 const PATH_ID_COUNT = 2 ** 30;
-/** Fee in steps for reading and hashing a byte of a served piece. The shell does that work, so no step measures it. */
+/**
+ * Fee per byte for reading and hashing a served piece, in execution steps. The shell does that work, so it is not
+ * metered otherwise.
+ */
 const READ_BYTE_FEE = 0.15;
 
 export interface ExchangeDependencies {
@@ -52,10 +55,13 @@ export type Reply = (data: Uint8Array, signature?: Uint8Array) => void;
 /** An outgoing request, with the callbacks for its answer. */
 export interface OutgoingRequest {
   readonly query: Pick<DocumentQuery, "holder" | "organisation" | "id" | "file" | "piece" | "isProbe">;
-  /** True to try a random path, which may pass a relay that drops frames. */
+  /** True to try a random path, which may bypass a relay that drops frames. */
   readonly isDetour: boolean;
   isValid(answer: DocumentAnswer): boolean;
-  /** Gets undefined after a refusal, a wrong answer or a lost link. It is never called from within `sendRequest`. */
+  /**
+   * Receives the data, or undefined after a refusal, an invalid answer or a lost link. Never called from within
+   * `sendRequest`.
+   */
   onAnswer(data: Uint8Array | undefined): void;
 }
 
@@ -66,7 +72,7 @@ interface PendingRequest {
   readonly askedAt: number;
 }
 
-/** A request of another node, which this node serves or has passed on to `to`. */
+/** Another node's request, which this node serves or has forwarded to `to`. */
 interface IncomingRequest {
   readonly from: PeerKey;
   readonly to: PeerKey;
@@ -110,7 +116,7 @@ export class DocumentExchange {
     return this.#peers.has(peer);
   }
 
-  /** Whether an answer is one that this node waits for, and so costs its sender nothing. */
+  /** Whether this node is waiting for the answer, in which case its sender is not charged for it. */
   awaitsAnswer(from: PeerKey, { request }: DocumentAnswer): boolean {
     return this.#asked.get(request)?.to === from;
   }
@@ -197,14 +203,20 @@ export class DocumentExchange {
     question.onAnswer(isValid ? data : undefined);
   }
 
-  /** A slow path replaces only one that has failed, so a relay cannot keep the requests by answering late. */
+  /**
+   * Remembers the path of a valid answer. A slow path replaces only a failed one, so a relay cannot capture requests by
+   * answering late.
+   */
   #recordPath({ question: { query, isDetour }, to, path, askedAt }: PendingRequest): void {
     const isSlow = this.#core.now() > askedAt + SLOW_ANSWER_MS;
     if (isSlow && !isDetour && path !== (this.#paths.get(query.holder)?.path ?? 0)) return;
     this.#paths.set(query.holder, { path: to === query.holder ? 0 : path, isSlow });
   }
 
-  /** Drops expired requests. @returns the member to whom the request counts; undefined if it has no free slot */
+  /**
+   * Drops expired requests and looks for a free slot. @returns the member charged for the request; undefined if no slot
+   * is free
+   */
   #findFreeSlot(from: PeerKey, to: PeerKey, asker: PeerKey): string | undefined {
     const now = this.#core.now();
     const taken: string[] = [];

@@ -1,6 +1,6 @@
 /**
- * Fetches the files that the index lacks from the other holders. Payers take turns, so a sender that delivers nothing delays
- * only its own documents. In a *round*, one holder after the other is asked for a piece.
+ * Fetches missing document files from other holders. Payers take turns, so a sender that delivers nothing delays only
+ * its own documents. A *round* requests a piece from each holder in turn.
  */
 import { computeBackoffMs } from "../../../base/backoff.ts";
 import type { PeerKey } from "../../../base/key.ts";
@@ -23,20 +23,20 @@ const DUE_FILES_SCAN_MAX = 16;
 const PIECE_ROUNDS = { atFirst: 3, whenBegun: 20, pauseMs: 1_000 } as const;
 /** The delay of a deferred file doubles with each try. All files together are tried again at a limited rate. */
 const RETRY_POLICY = { firstMs: 250, longestMs: 3_600_000, untilMissing: 5, perSecond: 20 } as const;
-/** A holder that takes longer than `afterMs` goes last for a while, and the first tries of a file do not wait for it. */
+/** A holder slower than `afterMs` ranks last for `forMs`, and is skipped in a file's first `skippedTries` tries. */
 const SLOW_HOLDER_POLICY = { afterMs: SLOW_ANSWER_MS, forMs: 60_000, skippedTries: 2 } as const;
 
 interface Transfer {
   readonly file: StoredFile;
   readonly tries: number;
   readonly begunAt: number;
-  /** The recipient in whose name this node asks, and the index of the file in the record. */
+  /** The recipient organisation on whose behalf this node requests the file, and the file's index in the record. */
   readonly organisation: string;
   readonly index: number;
   readonly pieces: Set<Piece>;
   nextPiece: number;
   list?: Uint8Array;
-  /** The holder that has given the last piece. */
+  /** The holder that sent the last piece. */
   source?: PeerKey;
 }
 
@@ -61,7 +61,7 @@ export class DocumentFetcher {
   readonly #slowUntil = new RecentMap<PeerKey, number>(TRACKED_HOLDERS_MAX);
   #lastPayer = "";
   #pausedUntil = 0;
-  /** Time up to which the rate of retries is used up, ms. */
+  /** State of the retry rate limiter: the time up to which the budget is spent, ms. */
   #retriedUntil = 0;
 
   constructor(self: PeerKey, now: () => number, holder: DocumentHolder, exchange: DocumentExchange) {
@@ -109,7 +109,10 @@ export class DocumentFetcher {
     }
   }
 
-  /** Only one of a payer's transfers has several parts, so that its small files do not wait for large ones. */
+  /**
+   * Finds a payer's next due file. A payer gets only one multi-part transfer at a time, so that its small files do not
+   * wait for large ones.
+   */
   #findDue(payer: string): (StoredFile & { readonly tries: number }) | undefined {
     const running = this.#listRunning();
     const own = running.filter((file) => file.payer === payer);
@@ -151,7 +154,10 @@ export class DocumentFetcher {
     return index.countBytes(file.payer) + countBytes(files.filter(({ payer }) => payer === file.payer)) <= quotaBytes;
   }
 
-  /** The first piece is requested alone, because it finds the source and verifies the others. */
+  /**
+   * Requests the next pieces. The first is requested alone, because it finds the source and is needed to verify the
+   * others.
+   */
   #requestPieces(transfer: Transfer): void {
     const { file, pieces, source } = transfer;
     const limit = source === undefined ? 1 : TRANSFER_LIMITS.pieces;
@@ -182,10 +188,10 @@ export class DocumentFetcher {
     const rank = (node: PeerKey): number => (isSlow(node) ? 2 : 0) + (node === source ? 0 : 1);
     const nodes = [...new Set(listed)].sort((a, b) => rank(a) - rank(b));
     if (source !== undefined) return nodes;
-    // An early try gives up quickly: a holder that refused may have the file by now, and a recipient can name many
-    // silent nodes.
+    // An early try gives up quickly: a holder that refused may have the file by now, and a recipient can list many
+    // unresponsive nodes.
     if (tries < SLOW_HOLDER_POLICY.skippedTries && this.#now() > begunAt + SLOW_HOLDER_POLICY.afterMs) return [];
-    // The further rounds of a file that has not begun only try other paths.
+    // Until the first piece arrives, later rounds only try other paths, so they skip direct neighbours.
     return nodes.filter(
       (node) =>
         (round === 0 || !this.#exchange.isNeighbour(node)) &&
@@ -197,7 +203,7 @@ export class DocumentFetcher {
     const { transfer, number, key, round } = piece;
     const { file, organisation, index } = transfer;
     const askedAt = this.#now();
-    // The exchange matches the answers, so the table need not remember whom it has asked.
+    // Clear the request table's record of this peer, because the exchange matches the answers itself.
     this.#requests.onPeerDown(source);
     piece.cancel?.();
     piece.cancel = this.#exchange.sendRequest({

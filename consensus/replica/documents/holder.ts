@@ -1,6 +1,7 @@
 /**
- * Decides from the irreversible state which documents this node holds, erases and gives to whom. It follows a feed of changes
- * in the state, and no blocks, so snapshots, pruning and restores need no special case. Only a tombstone deletes a file.
+ * Decides from the irreversible state which documents this node stores, erases and serves, and to whom. It follows a
+ * change feed in the state rather than blocks, so snapshots, pruning and restores need no special case. Only a
+ * tombstone deletes a file.
  */
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import { countParts } from "../../../chain/documents/pieces.ts";
@@ -80,19 +81,25 @@ export class DocumentHolder implements DocumentsView {
     return this.start.readState(ledger.getStateAfter(ledger.irreversible.height));
   }
 
-  /** Lists the organisations whose feeds this node follows. Erasures go on after it has stopped holding for one. */
+  /**
+   * Lists the organisations whose change feeds this node follows. Includes those it no longer holds documents for, so
+   * that their erasures still apply.
+   */
   listFollowedFeeds(): string[] {
     return [...new Set([...this.holdsFor, ...this.start.index.readCursors().keys()])];
   }
 
-  /** Finds a document that is not erased, with a recipient in whose name this node may ask for it. */
+  /** Finds a non-erased document, and a recipient organisation on whose behalf this node may request it. */
   findEntitlement(id: string): { readonly record: DocumentRecord; readonly organisation: string } | undefined {
     const record = this.#findLive(id);
     const recipient = record?.recipients.find(({ organisation }) => this.holdsFor.includes(organisation));
     return record && recipient && { record, organisation: recipient.organisation };
   }
 
-  /** Returns a byte for each recipient: 1 if this node holds for it, and has the body and its key file. */
+  /**
+   * Returns one byte per recipient: 1 if this node holds documents for that recipient, and stores the body and its key
+   * file.
+   */
   buildCopyFlags(id: string, { recipients, files }: DocumentRecord): Uint8Array {
     const isHeld = (file: number): boolean => this.start.index.findState(id, files[file]?.root ?? "") === "held";
     return Uint8Array.from(recipients, ({ organisation, file }) =>

@@ -41,7 +41,7 @@ export type DocumentAnswer = Decoded<typeof documentAnswerMessage>;
 export type DocumentMessage =
   ({ readonly kind: "documentRequest" } & DocumentRequest) | ({ readonly kind: "documentAnswer" } & DocumentAnswer);
 
-/** Computes the digest that the asker signs, and by which the answer names the request. */
+/** Computes the digest that the requester signs. The answer references the request by this digest. */
 export function hashQuery(chainId: string, query: DocumentQuery): Uint8Array {
   return computeSigningDigest("documentRequest", chainId, documentQueryMessage.encode(query));
 }

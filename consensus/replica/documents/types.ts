@@ -24,7 +24,7 @@ export type FileState = "held" | "fetching" | "missing" | "overQuota";
 
 /** Synchronous reads of the file index. They reflect every task that has been answered. */
 export interface DocumentIndex {
-  /** Reads the last applied change of every organisation for which this node has ever held documents. */
+  /** Reads the change feed cursor of every organisation for which this node has ever held documents. */
   readCursors(): ReadonlyMap<string, number>;
   /** A file is "held" once it is synced to the disk. */
   findState(id: string, root: string): FileState | undefined;
@@ -79,11 +79,11 @@ export type DocumentInput =
 
 /** The state of the document protocol, as the shell reads it. */
 export interface DocumentsView {
-  /** Whether the state has all erasures from before the node's start, and from before it last fell behind. */
+  /** Whether the local state includes all erasures committed before the node started or last fell behind. */
   readonly isCurrent: boolean;
   /** Whether all irreversible changes are applied to the disk. */
   readonly isDrained: boolean;
-  /** The organisations that name this node, and to which its operator agrees. */
+  /** The organisations that list this node as a holder, and whose documents its operator agrees to hold. */
   readonly holdsFor: readonly string[];
   /** Reads the irreversible state. The result is valid until the next step. */
   readState(): DocumentState;

@@ -14,9 +14,9 @@ import { encodeProposalText } from "./signedProposal.ts";
 
 /** Lifetime of the transaction that submits a proposal, ms. A withdrawal cannot stop it, so it is short. */
 const SUBMISSION_TTL_MS = 10_000;
-/** Nonce by which all nodes know a change that a node has submitted. The expiry makes each attempt another transaction. */
+/** Fixed nonce that marks a change as submitted by a node. Retries still differ, because each has its own expiry. */
 const NODE_NONCE = new Uint8Array(NONCE_BYTES);
-/** Refusals that say only that another transaction came first, or that this one came late. */
+/** Refusal codes that allow a retry: they mean only that another transaction came first, or that this one was late. */
 const TRANSIENT_REFUSALS: ReadonlySet<string> = new Set([
   "BASE_REPLACED",
   "CHANGE_UNDER_WAY",
@@ -45,7 +45,7 @@ export class ChangeSubmitter {
   }
 
   /**
-   * Submits a change. The node signs the transaction only where the chain asks for that.
+   * Submits a change. The node signs the transaction only if the chain requires signatures.
    * @param latest the latest expiry of the transaction, ms since the epoch
    */
   submit(payload: Uint8Array, latest: number, refuse: RefusalCallback): void {
@@ -57,7 +57,8 @@ export class ChangeSubmitter {
     const content = { payload, nonce: NODE_NONCE, expiresAt };
     const { digest, encode } = prepareForSigning(chainId, content, start.self);
     const bytes = limits.signaturesRequired ? encode(start.sign(digest)) : encodeTransaction(content);
-    // Approvals may come from the disk, and nothing checks a node's own transaction before it enters a block.
+    // Verify the approvals now: they may come from a damaged disk, and a node's own transaction is not checked before
+    // it enters a block.
     if (!listTransactionClaims(chainId, bytes).every(start.verify)) return refuse("a stored approval is damaged");
     const answer = this.#submissions.submitOwn(bytes);
     this.#lastSubmission = { id: answer.id, until: now() + 2 * SUBMISSION_TTL_MS, refuse };
@@ -79,7 +80,7 @@ export class ChangeSubmitter {
   }
 }
 
-/** Changes of the producers that these executed blocks have accepted. */
+/** Lists the producer changes that these executed blocks have accepted. */
 export function acceptedBy(nodes: readonly BlockNode[]): AcceptedChange[] {
   return nodes.flatMap((node) =>
     listAcceptedChanges(node.block.transactions, listReceipts(node)).map(({ proposal, approvals, id, nonce }) => ({

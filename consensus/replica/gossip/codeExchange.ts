@@ -1,6 +1,7 @@
 /**
- * Packed applications travel between linked nodes (docs/design/network.md, "Code"). A node asks one neighbour after the other for
- * a file whose hash the chain or an open proposal names. The file is stored as data, and nothing here evaluates it.
+ * Exchanges packed applications between linked nodes (docs/design/network.md, "Code"). A node asks one neighbour at a
+ * time for a file whose hash the chain or an open proposal references. The file is only stored; this module never runs
+ * it.
  */
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
@@ -9,24 +10,24 @@ import { RequestTable } from "../../sync/requests.ts";
 import type { GossipHost } from "./host.ts";
 import { encodeGossip, type GossipMessageByKind } from "./messages.ts";
 
-/** Most files that are fetched at a time, and most received files that stay when nothing names them any more. */
+/** Maximum number of files fetched per round, and of received files retained after nothing references them. */
 export const CODE_FILES_MAX = 16;
 /** Time after which another neighbour is asked if one does not answer, ms. */
 const ANSWER_TIMEOUT_MS = 15_000;
 
 /** Packed applications on a node's disk, by their hashes. */
 export interface CodeStore {
-  /** Whether a file need not be fetched: it is here, or proved not to be a packed application. */
+  /** Whether a file need not be fetched: it is stored locally, or was found not to be a packed application. */
   has(code: string): boolean;
   read(code: string): Uint8Array | undefined;
-  /** Whether the genesis or an irreversible configuration names a file. */
+  /** Whether the genesis or an irreversible configuration references a file by its hash. */
   isReferenced(code: string): boolean;
-  /** Hashes of the files of earlier blocks that the node wants, too, the newest first. */
+  /** Lists the hashes of code files of earlier blocks that the node also wants, newest first. */
   listEarlierCodes?(): readonly string[];
 }
 
 export interface CodeHost extends GossipHost {
-  /** Undefined for a built-in application: the node fetches and gives no files. */
+  /** Undefined for a built-in application, in which case the node neither fetches nor serves files. */
   readonly store: CodeStore | undefined;
   /** Hashes of the code that is in force, committed or proposed, the most urgent first. */
   listReferencedCodes(): readonly string[];

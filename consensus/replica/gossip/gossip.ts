@@ -1,6 +1,7 @@
 /**
- * Joins the gossip protocols to the replica: reports, open proposals and code (docs/design/network.md, "Gossip"). None of them
- * affects a vote, so they go on in a halted replica, which thus says that it has halted and fetches the code that it lacks.
+ * Connects the gossip protocols to the replica: health reports, open proposals and code (docs/design/network.md,
+ * "Gossip"). They affect no vote, so they keep running in a halted replica, which can thus report its halt and fetch
+ * missing code.
  */
 import type { PeerKey } from "../../../base/key.ts";
 import { getCodeHash } from "../../../chain/execution/codeSelection.ts";
@@ -39,7 +40,7 @@ interface GossipDependencies {
   readonly isSynced: () => boolean;
 }
 
-/** A gossip protocol. It is told only about neighbours that support its feature. */
+/** A gossip protocol. It is notified only of neighbours that support its feature. */
 interface GossipProtocol {
   onPeerUp(peer: PeerKey): void;
   onPeerDown(peer: PeerKey): void;
@@ -66,7 +67,7 @@ export class Gossip {
     const { self, verify } = start;
     const host: GossipHost = {
       now,
-      // These frames promise nothing, so they do not wait for the step's write.
+      // Gossip frames contain no votes, so they are sent without waiting for the step's disk write.
       send: (to, { lane, frame }) => effects.add({ kind: "send", to, lane, parts: [frame] }),
       reportFault: (peer, what, detail) => around.peerScore.reportFault(peer, what, detail),
     };
@@ -127,7 +128,10 @@ export class Gossip {
     this.#features.delete(peer);
   }
 
-  /** Hashes of the code that more than a third of the producers say they run. One of them is honest, so the chain names it. */
+  /**
+   * Hashes of the code that more than a third of the producers report running. At least one of them is honest, so the
+   * chain references that code.
+   */
   get reportedCode(): string[] {
     const { members } = this.#core.ledger.head.setsAfter;
     const codes = this.reports.current.flatMap(

@@ -1,6 +1,6 @@
 /**
- * Reports that nodes give each other of themselves (docs/design/network.md, "Reports"): release, height, whether they vote, snapshot,
- * disk and clock. They are for people: no vote depends on them.
+ * Health reports that nodes gossip about themselves (docs/design/network.md, "Reports"): release, height, voting
+ * status, snapshot, disk and clock. They inform operators; no vote depends on them.
  */
 import { utf8 } from "../../../base/bytes.ts";
 import type { PeerKey } from "../../../base/key.ts";
@@ -33,7 +33,9 @@ export interface KnownReport {
   readonly report: NodeReport;
   /** Time since the report arrived, ms. */
   readonly ageMs: number;
-  /** Blocks that the node lacked when it reported; undefined if the report came too late to tell. */
+  /**
+   * Number of blocks by which the node lagged when it reported; undefined if the report arrived too late to compare.
+   */
   readonly lag: number | undefined;
 }
 
@@ -61,7 +63,10 @@ export class HealthReports {
   readonly #host: ReportsHost;
   readonly #held = new Map<PeerKey, StoredReport>();
   readonly #peers = new Set<PeerKey>();
-  /** Neighbours that sent a wrong report. Nothing more is read on their links, so each costs one check. */
+  /**
+   * Neighbours that sent an invalid report. Their further reports on this link are ignored, so each costs at most one
+   * check.
+   */
   readonly #muted = new Set<PeerKey>();
   #sentAt = Number.NEGATIVE_INFINITY;
   #lastAt = 0;
@@ -82,7 +87,10 @@ export class HealthReports {
     return this.#held.size;
   }
 
-  /** Gives a new neighbour the newest reports of this node and of the producers, so that it need not wait for the next. */
+  /**
+   * Sends a new neighbour the newest reports of this node and of the producers, so that it need not wait for the next
+   * ones.
+   */
   onPeerUp(peer: PeerKey): void {
     const { now, isProducer, send } = this.#host;
     this.#peers.add(peer);
@@ -97,8 +105,8 @@ export class HealthReports {
   }
 
   /**
-   * Sends a report when it is time, or when the node's vote, problems or code have changed, or its chain has begun or ceased
-   * to grow, or its use has grown. To be called every second.
+   * Sends a report when the interval has passed, or earlier if the voting status, problems or code changed, the chain
+   * started or stopped growing, or the reported usage grew. Call every second.
    */
   onOwnStatus(mine: OwnReport): void {
     const { now, getCommonTime: time, chainId, self, sign } = this.#host;
@@ -112,7 +120,8 @@ export class HealthReports {
     this.#saidSteps = steps;
     this.#sentAt = now();
     this.#lastSentFingerprint = state;
-    // Peers drop a report that is dated far ahead, so the next report need not be later than that one.
+    // Timestamps normally increase. If the last one was far in the future, peers dropped that report, so restart from
+    // the current time.
     const isBelieved = this.#lastAt <= time() + CLOCK_SKEW_MAX_MS;
     this.#lastAt = isBelieved ? Math.max(this.#lastAt + REPORT_INTERVAL_MIN_MS, time()) : time();
     const content = utf8(JSON.stringify({ ...mine, at: this.#lastAt }));
@@ -126,7 +135,8 @@ export class HealthReports {
   onReport(from: PeerKey, message: GossipMessageByKind<"report">): void {
     const { chainId, self, now, getCommonTime: time, verify, isProducer } = this.#host;
     const { signer, content, signature } = message;
-    // The neighbour may have another set of producers for a moment.
+    // Ignore a non-producer's relayed report without a fault, since the neighbour may briefly have a different producer
+    // set.
     if (this.#muted.has(from) || signer === self || (signer !== from && !isProducer(signer))) return;
     const report = readJson(reportShape, content);
     // An unreadable report is a minor fault, because a correct node may exceed the length limit of a text.
@@ -159,7 +169,7 @@ export class HealthReports {
     );
   }
 
-  /** Why producers do not vote, as they say themselves. */
+  /** Self-reported reasons why producers do not vote, by producer. */
   get notVoting(): ReadonlyMap<PeerKey, string> {
     const reasons = new Map<PeerKey, string>();
     const now = this.#host.now();
@@ -182,7 +192,7 @@ export class HealthReports {
     return [...this.#held].filter(([key]) => !this.#host.isProducer(key));
   }
 
-  /** Forgets the nodes that were silent for longest, if there are too many. */
+  /** Evicts the oldest follower reports when there are too many. */
   #evictOldest(): void {
     if (this.#held.size <= FOLLOWER_REPORTS_MAX) return;
     for (const [key] of this.#listFollowerReports().slice(0, -FOLLOWER_REPORTS_MAX)) this.#held.delete(key);

@@ -2,9 +2,9 @@
 import { fromUtf8 } from "../../../base/bytes.ts";
 
 export interface Shape<T> {
-  /** Returns the value without members that the shape lacks; undefined if the value has another shape. */
+  /** Returns the value without fields that the shape lacks; undefined if the value does not match the shape. */
   read(value: unknown): T | undefined;
-  /** Shapes of the members of an object, or of the objects in a list. A test compares them with `proto/`. */
+  /** Shapes of an object's fields, or of the fields of the objects in a list. A test compares them with `proto/`. */
   readonly members?: ShapeFields | undefined;
   readonly isOptional?: true;
   readonly bounds:
@@ -52,7 +52,7 @@ export function optional<T>(shape: Shape<T>): Shape<T> & { readonly isOptional: 
 
 /**
  * Describes a JSON object.
- * @param others whether unknown members are refused or ignored
+ * @param others whether unknown fields are refused or ignored
  */
 export function object<M extends ShapeFields>(others: "refused" | "ignored", members: M): Shape<ObjectValue<M>> {
   const read = (value: unknown): ObjectValue<M> | undefined => {

@@ -1,6 +1,7 @@
 /**
- * Gossip messages: first byte, lane, feature, encoder and decoder of each (`proto/gossip.proto`). They go to neighbours
- * that list the feature, without an envelope. No envelope is long enough to begin with one of these bytes.
+ * Gossip messages: first byte, lane, feature, encoder and decoder of each (`proto/gossip.proto`). They are sent without
+ * an envelope to neighbours that list the feature. Their first bytes are unambiguous, because no envelope is long
+ * enough to begin with one.
  */
 import { concatBytes, EMPTY_BYTES, fromTrustedHex, toHex, utf8 } from "../../../base/bytes.ts";
 import { HASH_BYTES } from "../../../base/hash.ts";
@@ -23,7 +24,10 @@ export type GossipMessage =
   | { readonly kind: "proposal"; readonly signed: SignedProposal };
 export type GossipMessageByKind<Kind extends GossipMessage["kind"]> = Extract<GossipMessage, { kind: Kind }>;
 
-/** The protocols, by the feature that a node lists in its Init if it speaks one. `decode` reads what follows the first byte. */
+/**
+ * The gossip protocols, by the feature name that a node lists in its Init message. `decode` reads what follows the
+ * first byte.
+ */
 export const PROTOCOLS = {
   "reports/1": { firstByte: 0xff, lane: "urgent", decode: decodeReport },
   "code/1": { firstByte: 0xfc, lane: "bulk", decode: decodeCode },
@@ -41,7 +45,7 @@ const BY_FIRST_BYTE = new Map<number | undefined, Feature>(
 const REPORT_MAX_BYTES = 4 * 1024;
 /** Maximum number of payers in a report, and the length of their abbreviated keys. More might not fit the frame. */
 export const REPORTED_PAYER_LIMITS = { count: 16, digits: 16 } as const;
-/** Maximum size of a frame with a position. */
+/** Maximum size of a frame with a governance position (producer set hash and number of changes). */
 const POSITION_MAX_BYTES = 256;
 /** Longest encoded proposal in base64url. A proposal of 200 producers with the longest names and addresses fits. */
 export const PROPOSAL_MAX_CHARACTERS = 100_000;
@@ -54,7 +58,7 @@ const signatureShape = text(86, (each) => /^[\w-]{86}$/.test(each));
 const signaturesShape = list(object("refused", { producer: hashShape, signature: signatureShape }), PRODUCERS_MAX);
 const payerShape = object("ignored", { payer: text(REPORTED_PAYER_LIMITS.digits), steps: countShape });
 
-/** The schema of a node's health report, which `proto/gossip.proto` describes. Later releases may add members. */
+/** The schema of a node's health report, which `proto/gossip.proto` describes. Later releases may add fields. */
 export const reportShape = object("ignored", {
   at: countShape,
   name: text(64, isPrintable),
@@ -82,7 +86,7 @@ const signedProposalShape = object("refused", {
 });
 export type SignedProposal = ShapeValue<typeof signedProposalShape>;
 
-/** A frame has exactly one of these members. */
+/** Schema of a proposals frame, which has exactly one of these fields. */
 export const proposalsShape = object("refused", {
   position: optional(text(100)),
   signed: optional(signedProposalShape),

@@ -1,7 +1,7 @@
 /**
- * Open proposals of producers on one node: takes them from operators and neighbours, keeps them, and submits a proposal that
- * has enough approvals (docs/design/network.md, "Proposals"). They are outside consensus. The chain judges a submitted change by its
- * approvals alone, so a fault here can delay a change, but cannot make one that too few producers have signed.
+ * Manages a node's open producer proposals: accepts them from operators and neighbours, stores them, and submits those
+ * with enough approvals (docs/design/network.md, "Proposals"). This is outside consensus. The chain checks a change's
+ * approvals itself, so a fault here can delay a change but cannot cause an unapproved one.
  */
 import type { PeerKey } from "../../../base/key.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
@@ -153,7 +153,7 @@ export class OpenProposals {
         return took.value.held;
       }
       if (took.error.isForged !== true) return undefined;
-      // The fault is not grave, because nodes pass on what their files hold without checking it again.
+      // Report only a minor fault, because honest nodes relay their stored proposals without verifying them again.
       this.#host.reportFault(from, "refusedMessage", `a proposal: ${took.error.why}`);
       return "forged";
     });
@@ -161,8 +161,8 @@ export class OpenProposals {
   }
 
   /**
-   * Ends the proposals that the chain has accepted or left behind, and stores that at once: a restarted node could not
-   * name the transaction.
+   * Closes the proposals that the chain has accepted or superseded. Saves at once, because a restarted node could no
+   * longer find the accepting transaction.
    * @param accepted finds the changes in the blocks that have just become irreversible
    */
   settleProposals(accepted: () => readonly AcceptedChange[]): void {
@@ -180,7 +180,7 @@ export class OpenProposals {
   /** Stores and gossips changed proposals, and submits an approved one in this node's turn. */
   tick(): void {
     this.#logLinesLeft = Math.min(LOG_LINES_MAX, this.#logLinesLeft + 1);
-    // A node that has just started may hold proposals that its chain has left behind.
+    // A node that has just started may hold proposals that its chain has already superseded.
     this.settleProposals(() => []);
     this.save();
     this.#exchange.tick();

@@ -1,7 +1,7 @@
 /**
- * The proposals that a node holds, and pure functions over them. Signatures are only ever added, and each producer has a
- * fixed number of places, for its newest proposals. So nodes come to hold the same in whatever order they hear it, and an old
- * message cannot bring back a proposal that has ended.
+ * A node's stored proposals, and pure functions over them. Signatures are only ever added, and each producer has a
+ * fixed number of slots for its newest proposals. Nodes thus converge regardless of message order, and an old message
+ * cannot revive an ended proposal.
  */
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
@@ -32,9 +32,9 @@ import {
   withApprovals,
 } from "./signedProposal.ts";
 
-/** Number of proposals that are held of one producer for the set in force, including withdrawn and expired proposals. */
+/** Maximum number of proposals stored per producer for the current set, including withdrawn and expired ones. */
 export const PROPOSALS_PER_PRODUCER = 8;
-/** Number of proposals for earlier sets that are kept, so that people can see what became of them. */
+/** Number of proposals for earlier producer sets that are retained, so that operators can see their outcome. */
 export const PAST_PROPOSALS_MAX = 20;
 
 interface NamedKey {
@@ -63,7 +63,9 @@ export interface StoredProposal {
   readonly signed: SignedProposal;
   /** Hash of the producer set for which the proposal was made, and the number of changes before it. */
   readonly position: string;
-  /** Irreversible height at which the node took the proposal. After a crash, its chain may be lower for a moment. */
+  /**
+   * Irreversible height at which the node accepted the proposal. After a crash, the node's chain may briefly be lower.
+   */
   readonly height: number;
   /** Hash of the proposed configuration. */
   readonly next: string;
@@ -77,7 +79,7 @@ export interface StoredProposal {
 }
 export type ProposalBoard = readonly StoredProposal[];
 
-/** A proposal with its state at some time. `src/api/proposals.ts` describes the members. */
+/** A proposal with its state at a given time. `src/api/proposals.ts` describes the fields. */
 export interface ProposalSnapshot
   extends Omit<ProposalOutcome, "state">, Pick<StoredProposal, "id" | "needed" | "difference" | "signed"> {
   readonly state: "open" | "approved" | ProposalOutcome["state"];
@@ -95,7 +97,7 @@ export interface GovernanceState {
   readonly height: number;
   readonly base: Omit<ChangeValidationState, "time">;
   readonly governed: GovernedSettings;
-  /** Hash of the configuration that the last accepted change brings. */
+  /** Hash of the configuration that results from the last accepted change. */
   readonly newest: string;
 }
 
@@ -105,7 +107,10 @@ export interface Refusal {
   readonly isForged?: boolean;
 }
 
-/** Names the moment of a chain for which a proposal is made: the set in force, and the number of changes so far. */
+/**
+ * Returns the governance position that a proposal is made for: the current producer set's hash and the number of
+ * changes so far.
+ */
 export function getGovernancePosition({ base }: Pick<GovernanceState, "base">): string {
   return `${base.configuration.hash}/${base.changes}`;
 }
@@ -214,7 +219,8 @@ export function closeSettledProposals(
   const ended = (held: StoredProposal): StoredProposal => {
     const change = changes.find(({ proposal }) => proposal === held.signed.proposal);
     if (change === undefined) return { ...held, end: held.end ?? inferOutcome(held, chain, time), isPast: true };
-    // The block may have come sooner than the last approval, and it counts approvals that were taken back.
+    // Use the block's approvals and clear the withdrawals: the block may have arrived before the last approval, and the
+    // chain ignores withdrawals.
     const signed = { ...withApprovals(held.signed, change.approvals), withdrawals: [] };
     return { ...held, signed, end: { state: "accepted", transaction: change.transaction }, isPast: true };
   };
@@ -279,8 +285,8 @@ export function findEvictedProposal(
 }
 
 /**
- * Orders proposals so that proposers take turns, each with its newest proposal first. Where only the first few are
- * served, a producer with many proposals then cannot crowd out those of others.
+ * Orders proposals round-robin by proposer, each proposer's newest first. If only the first few are served, one
+ * producer cannot crowd out the others.
  */
 export function interleaveByProposer<T extends Pick<StoredProposal, "signed">>(oldestFirst: readonly T[]): T[] {
   const counts = new Map<string, number>();

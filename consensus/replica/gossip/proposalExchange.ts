@@ -1,6 +1,6 @@
 /**
- * Gossips proposals between neighbours (docs/design/network.md, "Proposals"). A node announces its position, which is
- * its producer set and number of changes, and gets all proposals for it. So a node that was away needs no other repair.
+ * Gossips proposals between neighbours (docs/design/network.md, "Proposals"). A node announces its position (producer
+ * set and number of changes), and receives all proposals for it. This also resynchronizes a node that was offline.
  */
 import { computeBackoffMs } from "../../../base/backoff.ts";
 import type { PeerKey } from "../../../base/key.ts";
@@ -9,8 +9,8 @@ import { encodeGossip, type SignedProposal } from "./messages.ts";
 import type { ProposalBoard, StoredProposal } from "./proposalBoard.ts";
 
 /**
- * Bytes after which a neighbour gets no more proposals until the next tick. Votes use the same lane, and this node's account
- * at the neighbour pays for the proposals of all producers.
+ * Maximum bytes of proposals sent to a neighbour per tick. Votes share the lane, and the neighbour charges this node
+ * for the proposals of all producers.
  */
 const BYTES_PER_TICK = 64 * 1024;
 /** Time from a change until everything is sent again, because a full lane drops frames, ms. It doubles up to the maximum. */
@@ -24,14 +24,14 @@ interface Neighbour {
   position?: string;
   /** Number of signatures that the neighbour has of each proposal, by id. */
   readonly has: Map<string, number>;
-  /** Proposers whose proposals were sent on this link, the one that has waited longest first. */
+  /** Proposers whose proposals were sent on this link, least recently served first. */
   readonly served: Set<PeerKey>;
   /** Ids of the proposals that were sent on this link, least recent first. */
   readonly sent: Set<string>;
   sentBytes: number;
   repeatAt: number;
   repeats: number;
-  /** True after a forged proposal. Nothing more is read on this link, so a forger costs one check. */
+  /** True after a forged proposal. Further proposals on this link are ignored, so a forger costs only one check. */
   isMuted?: boolean;
 }
 
@@ -91,8 +91,8 @@ export class ProposalExchange {
   }
 
   /**
-   * Proposers take turns, and so do the proposals of each, the newest first. Otherwise a Byzantine producer could use up the bytes of every
-   * tick with large proposals, and no other proposal would cross the link.
+   * Sends the proposals that a neighbour lacks, round-robin by proposer and by proposal, newest first. Otherwise a
+   * Byzantine producer's large proposals could use up every tick's byte budget.
    */
   #sendMissing(key: PeerKey, neighbour: Neighbour, current: ProposalBoard): void {
     const { has, served, sent } = neighbour;
@@ -136,7 +136,7 @@ export class ProposalExchange {
     const held = take();
     if (held === "forged") neighbour.isMuted = true;
     else if (held !== undefined) {
-      // The neighbour may have sent the frame before it got a later one of this node.
+      // Never lower the count: the neighbour may have sent this frame before it received a newer one from this node.
       neighbour.has.set(held.id, Math.max(countSignatures(signed), neighbour.has.get(held.id) ?? 0));
     }
   }

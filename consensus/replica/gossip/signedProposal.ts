@@ -1,6 +1,6 @@
 /**
- * A proposal as it travels between nodes (docs/design/network.md, "Proposals"). Its proposer signs when it was opened and when it
- * expires, which chains with earlier rules cannot express. Approvals are the signatures that the chain checks.
+ * The wire form of a proposal (docs/design/network.md, "Proposals"). The proposer signs its opening and expiry times
+ * separately, because earlier chain rules cannot express them. Approvals are the signatures that the chain verifies.
  */
 import { fromBase64Url, toBase64Url } from "../../../base/base64url.ts";
 import { fromTrustedHex, toHex, utf8 } from "../../../base/bytes.ts";
@@ -55,19 +55,21 @@ export function createSignedProposal(
   return { ...opening, signature, approvals: [], withdrawals: [] };
 }
 
-/** Sets the approvals that are published. A node adds them to those that it has. */
+/**
+ * Returns the proposal with these approvals, for publishing. A receiving node merges them with the approvals it has.
+ */
 export function withApprovals(signed: SignedProposal, approvals: readonly Approval[]): SignedProposal {
   const encoded = approvals.map(({ producer, signature }) => ({ producer, signature: toBase64Url(signature) }));
   return { ...signed, approvals: encoded };
 }
 
-/** Sets the withdrawal that is published. */
+/** Returns the proposal with this key's signed withdrawal, for publishing. */
 export function withWithdrawal(chainId: string, signed: SignedProposal, key: Signer): SignedProposal {
   const signature = toBase64Url(key.sign(hashWithdrawal(chainId, computeProposalId(chainId, signed))));
   return { ...signed, withdrawals: [{ producer: key.publicKey, signature }] };
 }
 
-/** Approvals that their producers have not taken back. */
+/** Lists the approvals that their producers have not withdrawn. */
 export function listActiveApprovals({ approvals, withdrawals }: SignedProposal): Approval[] {
   return approvals
     .filter(({ producer }) => !withdrawals.some((each) => each.producer === producer))

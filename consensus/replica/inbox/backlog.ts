@@ -1,6 +1,6 @@
 /**
- * Frames wait here, unread and in order, while their flow cannot pay for them. Meanwhile the link grants the sender no more room
- * on that lane. The link goes on for relayed frames, because their sender may be honest.
+ * Queues frames, undecoded and in order, while their flow's work account is empty. Meanwhile the lane is paused, which
+ * applies backpressure to the sender. Relayed frames do not pause it, because the relaying neighbour may be honest.
  */
 import type { PeerKey } from "../../../base/key.ts";
 import { UNVERIFIED_PATH_TTL } from "../../../net/transport/constants.ts";
@@ -12,7 +12,7 @@ import { findFrameFeature } from "../gossip/messages.ts";
 import type { ReplicaParts } from "../parts.ts";
 import { type Flow, FLOWS, isWaiting } from "../peers/workAccounts.ts";
 
-/** Memory of a waiting frame beside its bytes. */
+/** Memory overhead of a queued frame, in addition to its bytes. */
 const FRAME_OVERHEAD_BYTES = 256;
 
 /** A queue of two stacks, because `shift` takes linear time on a long array. */
@@ -40,7 +40,7 @@ export function classifyFrame(
   const { source = from, ttl = 0 } = decodeEnvelope(frame)?.envelope ?? {};
   if (ttl <= UNVERIFIED_PATH_TTL || source === start.self || sync.getConnections().has(source))
     return accounts.findFlow(from, kind);
-  // A producer and its followers are two origins, so that a follower does not delay the votes.
+  // A producer and its followers get separate flows, so that a follower's traffic cannot delay the producer's votes.
   const origin = ledger.isVoter(source) ? source : `followers of ${start.findAdmitters?.(source).join() ?? ""}`;
   return accounts.findFlow(from, kind, origin);
 }
@@ -65,7 +65,7 @@ export class Backlog {
     return this.#queues.has(flow);
   }
 
-  /** @returns false if the flow has no room for the frame */
+  /** @returns false if the flow's or the link's backlog has no capacity for the frame */
   push(flow: Flow, frame: Uint8Array): boolean {
     const queue = this.#queues.get(flow) ?? { incoming: [], outgoing: [], bytes: 0 };
     const bytes = frame.length + FRAME_OVERHEAD_BYTES;

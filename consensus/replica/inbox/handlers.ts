@@ -1,6 +1,6 @@
 /**
- * One handler for each kind of message in an envelope. It says whether the message is worth taking, which signatures have to
- * be checked first, and what happens then.
+ * One handler for each kind of enveloped message. A handler decides whether to accept the message, which signatures to
+ * verify first, and how to deliver it.
  */
 import { toVoucherClaim } from "../../../chain/block/bill.ts";
 import { CAP_RULES } from "../../../chain/versions.ts";
@@ -39,7 +39,7 @@ export interface ValidatedFrame {
   readonly isAwaited?: () => boolean;
   /** Ids of the forwarded transactions whose signatures are in `claims`. */
   readonly signedIds?: ReadonlySet<string> | undefined;
-  /** Set if the signatures come again in certificates. */
+  /** True if the signatures will reappear in certificates, so that their verification is cached. */
   readonly isCertified?: boolean;
   /** The message, if it came on the chain lane. */
   readonly sync?: SyncMessage;
@@ -47,11 +47,11 @@ export interface ValidatedFrame {
   readonly onward?: Delivery;
   /** The node that sent the message first; undefined if that is the neighbour. */
   readonly source?: PeerKey;
-  /** A block that came before its producer or signers were known. It is validated again before it passes. */
+  /** A block that arrived before its producer or signers were known. It is validated again before delivery. */
   readonly earlyBlock?: Block;
   /**
-   * Set if the rules that judge a block are not known yet, and may ask for fewer signatures than `claims` has. Then an
-   * invalid one is not a fault of the sender.
+   * True if the block's rules version is not known yet, and may require fewer signatures than `claims` lists. An
+   * invalid signature then does not prove that the sender is faulty.
    */
   readonly mayAskTooMuch?: boolean;
 }
@@ -85,8 +85,8 @@ interface SharedChecks {
 }
 
 /**
- * Messages that count unchecked if they come over their signer's own link [S14]. Only acks are ever shown to others, and are
- * checked before that.
+ * Message kinds accepted without a signature check if they arrive over their signer's own link [S14]. Only acks are
+ * ever passed to other nodes, and are verified before that.
  */
 const PROVEN_BY_LINK: ReadonlySet<MessageKind> = new Set(["ack", "heartbeat", "heartbeatReply", "commitNotice"]);
 
@@ -95,15 +95,17 @@ export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handler
   const { chainId } = start.genesis;
   /** A producer's message must have its signer as the envelope's source. Any neighbour may bring it. */
   const refuseIfNotSigner = (source: PeerKey, signer: PeerKey, kind: MessageKind): RefusedFrame | undefined => {
-    // This node may have been a producer on a part of the chain that it does not have yet.
+    // Accept this node's own messages too: it may have been a producer on a part of the chain that it does not have
+    // yet.
     if (signer === source) return signer === parts.start.self || ledger.isProducer(signer) ? undefined : "drop";
     return { fault: "refusedMessage", detail: `${kind} in another's name` };
   };
   const isKnown = (id: Uint8Array): boolean =>
     parts.mempool.get(toHex(id)) !== undefined || ledger.findTransaction(id) !== undefined;
   /**
-   * Treats a checked certificate as if it had come by itself, and tells it to all neighbours. A node that is shown a change of the
-   * producers waits for its blocks [J3]. Nobody would serve them if a Byzantine leader had shown the certificate to no other node.
+   * Applies a verified certificate as if it had arrived separately, and relays it to all neighbours. This node waits
+   * for the blocks of a proven producer change [J3], which no peer would serve if a Byzantine leader had sent the
+   * certificate only here.
    */
   const publish = (from: PeerKey, certificate: Uint8Array): void => {
     const validated = checks.validateCertificate(from, certificate);
@@ -136,7 +138,8 @@ export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handler
         digest: checks.digests.get(vote),
         signature: vote.signature,
       }));
-      // The engine may forget a quorum while the message waits, and an unchecked vote must not count then.
+      // Filter again at delivery: the engine may have dropped the quorum meanwhile, and an unverified vote must not
+      // count then.
       const take = (): void =>
         parts.engine.bft?.onVotes({ signer, votes: votes.filter((vote) => checked.has(vote) || isSurplus(vote)) });
       return { claims: checks.filterUnverified(claims), isCertified: true, take };
@@ -149,7 +152,8 @@ export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handler
       return { claims: evidence.value.claims, take: (source) => parts.evidence.onEvidence(evidence.value, source) };
     },
     transactionForward({ transactions, vouchers = [] }, { from }) {
-      // A node of earlier rules would blame this one for relaying vouchers.
+      // Drop vouchers until the rules support usage caps, because a node of earlier rules would penalize this one for
+      // relaying them.
       if (vouchers.length > 0 && parts.ledger.nextVersions.rules < CAP_RULES) return "drop";
       const findClaims = () => listForwardClaims(chainId, transactions, isKnown, checks.transactions);
       const take = (source: PeerKey): void => parts.submissions.onForward(source, transactions, from, vouchers);
@@ -158,7 +162,7 @@ export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handler
       return { ...found, isStillKnown: () => findClaims().claims.length === 0, take };
     },
     readIndex: ({ number }) => ({ claims: [], take: (source) => reads.onReadIndexRequest(source, number) }),
-    // A leader signs its answer and names the node that it is for, so the answer may come by any way.
+    // The reply is signed and identifies its recipient, so it may arrive by any route.
     readIndexReply({ kind, answer: { reader, number, height }, claim }, { source }) {
       const take = reader === start.self ? () => reads.onReadIndexReply(source, number, height) : undefined;
       return refuseIfNotSigner(source, claim.key, kind) ?? { claims: [claim], take };
@@ -170,7 +174,7 @@ export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handler
       if (!opened.ok) return toRefusal("a proof", opened.error);
       const { chain, certificates } = opened.value;
       const take = (): void => {
-        // Many answers to one request may have waited for their signatures together.
+        // Check again: several responses to one request may have been queued for verification together.
         if (!catchUp.awaitsProof(source)) return;
         for (const certificate of certificates) parts.returned.onCertificate(certificate);
         if (chain.ends.length > 0 && !kit().trustsProducers) publish(source, chain.newest.bytes);
@@ -184,7 +188,7 @@ export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handler
       };
     },
     rangeRequest: (request) => ({ claims: [], take: (source) => catchUp.onBulkRequest(source, request) }),
-    // Ranges that this node did not ask for are refused, because anybody could cause checks by the hundred.
+    // Unrequested ranges are refused, because any peer could otherwise cause hundreds of signature checks.
     rangeResponse({ response }, { source }) {
       const { proof } = response;
       if (!catchUp.awaitsRange(source, proof)) return { fault: "unrequested", detail: `a range from ${proof.from}` };
@@ -192,7 +196,8 @@ export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handler
         claims: listRangeClaims(chainId, response),
         isAwaited: () => catchUp.awaitsRange(source, proof),
         take: () => catchUp.onRangeResponse(source, response),
-        // The neighbour may be honest: releases up to 0.3.0 store and serve blocks with wrong signatures.
+        // Do not penalize the neighbour, which may be honest: releases up to 0.3.0 store and serve blocks with wrong
+        // signatures.
         onForged: () => catchUp.onRangeResponse(source, { ...response, hasSpoiled: true }),
       };
     },
@@ -249,7 +254,8 @@ function deliverToEngine(parts: ReplicaParts, message: ConsensusMessage, from: P
 }
 
 function ignoresView({ catchUp, effects, engine }: ReplicaParts, view: number): boolean {
-  // Each new view needs a write, and elections that wait for a full disk go on without end.
+  // Ignore higher views while the disk is behind. Each new view needs a write, and elections that wait for a full disk
+  // would repeat forever.
   return catchUp.isViewTooHigh(view) || (effects.isDiskBehind && view > engine.state.view);
 }
 
@@ -268,7 +274,10 @@ function isSignerAllowed({ kind, signer, content }: ConsensusMessage, { ledger, 
   return isLeader ? content.view <= view + 1 : content.view <= view && kind !== "timeoutNow";
 }
 
-/** A proof by producers whom this node does not know (yet) is ignored, because its sender may be right. */
+/**
+ * Converts a decoding error to a refusal. A proof by unknown producers is dropped without a fault, because it may be
+ * valid.
+ */
 export function toRefusal(what: string, { code, detail }: CertificateError | EvidenceError): RefusedFrame {
   return code === "PRODUCERS_UNKNOWN" ? "drop" : { fault: "invalidCertificate", detail: `${what}: ${detail}` };
 }

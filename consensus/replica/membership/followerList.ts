@@ -1,6 +1,6 @@
 /**
- * The decisions of one producer about its followers. Each decision is signed by itself, and the newest decision about
- * a key counts. So nodes can merge lists in any order, and a producer that has forgotten some decisions undoes none.
+ * One producer's decisions to admit or revoke followers. Each decision is signed separately, and the newest one for a
+ * key wins. Lists can thus be merged in any order, and a producer that has forgotten decisions undoes none.
  */
 import { bool, type Decoded, fixedBytes, hash, message, nested, repeated, text, uint } from "../../../base/codec.ts";
 import type { PeerKey } from "../../../base/key.ts";
@@ -10,12 +10,14 @@ import { SIGNATURE_BYTES } from "../../../chain/constants.ts";
 /** Maximum number of followers that one producer admits. */
 export const FOLLOWERS_MAX = 64;
 /**
- * Maximum number of decisions in a list, revocations included. The oldest decisions make room. An admission is older
- * than its revocation, so it finds no room either when the revocation has gone.
+ * Maximum number of decisions in a list, revocations included. The oldest are evicted. An admission is older than its
+ * revocation, so it cannot return after the revocation is evicted.
  */
 export const DECISIONS_MAX = 96;
 export const FOLLOWER_NAME_BYTES = 64;
-/** The time with which the next key of a rotation admits the present key. Only the final revocation is later. */
+/**
+ * Timestamp of the decision by which a rotation's next key admits the current key. Only the final revocation is later.
+ */
 export const ROTATED_KEY_AT = Number.MAX_SAFE_INTEGER - 1;
 
 export interface FollowerDecision {
@@ -50,7 +52,10 @@ export function hashDecision(chainId: string, { key, name, at, admitted }: Follo
   return computeSigningDigest("followerDecision", chainId, content);
 }
 
-/** Merges decisions, the newest first. Where two decisions are equal, the result has the object of `held`. */
+/**
+ * Merges decisions, retaining the newest per key, newest first. For equal decisions, the result has the object from
+ * `held`.
+ */
 export function mergeDecisions<T extends FollowerDecision>(held: readonly T[], others: readonly T[]): T[] {
   const newest = new Map<PeerKey, T>();
   for (const decision of [...held, ...others].sort(compareNewestFirst))

@@ -5,11 +5,14 @@
 import type { PeerKey } from "../../../base/key.ts";
 import { type FollowerDecision, DECISIONS_MAX, mergeDecisions } from "./followerList.ts";
 
-/** Number of former producers whose last lists a node keeps. */
+/** Number of former producers whose last follower lists a node retains. */
 const FORMER_LISTS_MAX = 16;
-/** Size up to which a list takes inherited revocations. A rotation needs the rest for its decisions about keys. */
+/**
+ * Size up to which a list accepts inherited revocations. The remaining slots are reserved for a key rotation's
+ * decisions.
+ */
 const INHERITED_LIST_MAX = DECISIONS_MAX - 2;
-/** Distance by which the clock of a former key's machine may be ahead, ms. */
+/** Maximum time by which the clock of a former key's machine may be ahead, ms. */
 export const CLOCK_AHEAD_MS = 86_400_000;
 
 /** The keys of each producer set of a chain, oldest first. */
@@ -37,8 +40,8 @@ export function listPredecessors(history: SetHistory, key: PeerKey): PeerKey[] {
 }
 
 /**
- * Adds the revocations of earlier keys to a key's own decisions. A thief of such a key cannot use this to shut a follower out
- * for good: a date in the future does not count, and no own decision has to make room.
+ * Adds the revocations of earlier keys to a key's own decisions. Future-dated revocations are ignored and no own
+ * decision is evicted, so a thief of an earlier key cannot lock a follower out permanently.
  * @param earlier the lists of the earlier keys
  * @param time ms since the epoch
  */

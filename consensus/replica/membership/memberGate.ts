@@ -1,8 +1,8 @@
 /**
- * The gate of a node: it lets only admitted nodes have links, and tells them who else is admitted (docs/design/network.md,
- * "Private chains"). A node that admits its peer shows all its proofs and lists, and then says so. A peer that did not
- * know the node judges it by these. So both nodes know the same members before the first block crosses their link.
- * Many proofs come in pages, for which the peer asks.
+ * Admission control for links: only admitted nodes may connect, and they are sent the membership
+ * (docs/design/network.md, "Private chains"). A node that admits its peer sends its producer change proofs and follower
+ * lists, and then a confirmation. The peer uses them to decide on an unknown node, so both agree on the members before
+ * any block is sent. Long proofs are paged on request.
  */
 import { bool, type Decoded, message, nested, optional, uint } from "../../../base/codec.ts";
 import type { PeerKey } from "../../../base/key.ts";
@@ -13,13 +13,13 @@ import { type FollowerDecision, type FollowerList, followerListMessage } from ".
 import { producersStepMessage, collectPage } from "./producerChangeTree.ts";
 import { Members, type MembersHost, RECENT_STEPS_BYTES } from "./members.ts";
 
-/** Maximum number of bytes from a peer before its link is up. Pages may take half of them, and lists the rest. */
+/** Maximum number of bytes from a peer before its link is up. Proof pages may use half, and follower lists the rest. */
 const HANDSHAKE_MAX_BYTES = 8 * 1024 * 1024;
 /** Size at which a page of proofs ends. A change of four producers takes less than 1 KB. */
 const PAGE_BYTES = 64 * 1024;
 /** Maximum size of the stored proofs. A restarted node gets later ones from its peers. */
 const STORED_PROOFS_MAX_BYTES = 4 * 1024 * 1024;
-/** Number of peers whose unfinished proofs can go on in their next connection. */
+/** Maximum number of peers whose unfinished proofs can resume on their next connection. */
 const CURSORS_MAX = 256;
 /** Minimum size with which a frame counts towards {@link HANDSHAKE_MAX_BYTES}. */
 const FRAME_MIN_BYTES = 256;
@@ -36,11 +36,11 @@ export const gateFrameMessage = message("GateFrame", {
   list: optional(nested(2, followerListMessage)),
   /** Present only in the last frame of a batch. True if the sender admits the receiver. */
   admits: optional(bool(3)),
-  /** True if the sender wants all lists again, because it has learned of other producers. */
+  /** True if the sender requests all follower lists again, because it has learned of a producer change. */
   asks: bool(4),
-  /** The list of a former producer, on the disk. Links carry it as `list`, which release 0.3.0 decodes. */
+  /** A former producer's follower list; used only on disk. Links carry it as `list`, which release 0.3.0 can decode. */
   formerList: optional(nested(5, followerListMessage)),
-  /** True if the sender has more proofs, and waits for `above`. */
+  /** True if the sender has more proofs, which the receiver must request with `above`. */
   hasMore: optional(bool(6)),
   /** Asks for the page of proofs above this height. */
   above: optional(uint(7)),
@@ -67,12 +67,12 @@ interface Connection {
   readonly told: Map<PeerKey, FollowerList>;
   /** Height up to which the peer was sent this node's stored changes of the producers. */
   toldHeight: number;
-  /** Height above which the next page begins, while the peer has to ask for it. */
+  /** Height above which the next proof page begins; undefined unless the peer still has to request that page. */
   nextPage: number | undefined;
   /** Hash of the producers for which this node has received the peer's follower lists. */
   producersHash: string;
   hasAsked: boolean;
-  /** The peer's newest lists of producers whose lists have changed too often since the last tick. */
+  /** The peer's newest follower lists that exceeded the rate limit, by producer. They are applied at the next tick. */
   readonly deferred: Map<PeerKey, FollowerList>;
 }
 
@@ -91,7 +91,8 @@ export class MemberGate implements Gate {
   constructor(host: MemberGateHost) {
     this.#host = host;
     this.members = new Members(host);
-    // A node that has rotated its key signs the revocation of the old key at once, and the disk lacks it.
+    // After a key rotation, `Members` has already signed the old key's revocation, which the disk lacks and must be
+    // saved.
     const hasSigned = this.members.keptVersion > 0;
     for (const bytes of host.kept) {
       const frame = gateFrameMessage.decode(bytes);
@@ -210,9 +211,10 @@ export class MemberGate implements Gate {
   }
 
   #requestPage({ link, isAdmitted, hasPassed, handshakeBytes }: Connection): void {
-    // At the size limit the handshake times out, and the next connection resumes from the cursor.
+    // Request no more pages after half of the handshake's byte limit. The handshake then times out, and the next
+    // connection resumes from the saved height.
     if (!hasPassed && handshakeBytes > HANDSHAKE_MAX_BYTES / 2) return;
-    // A stranger is not told the height of this node.
+    // Do not reveal this node's height to a peer that is not admitted.
     const own = isAdmitted ? this.#host.replica.ledger.irreversible.height : 0;
     link.send(encodeFrame({ above: Math.max(own, this.#cursors.get(link.peer) ?? 0) }));
   }
@@ -264,8 +266,8 @@ export class MemberGate implements Gate {
   }
 
   /**
-   * Sends an admitted peer the proofs and lists that it was not told yet.
-   * @param isAwaited true if the peer waits for the last frame, even if there is nothing to tell
+   * Sends an admitted peer the proofs and follower lists that it has not been sent yet.
+   * @param isAwaited true if the peer waits for the last frame, even if there is nothing new
    */
   #sendUpdates(connection: Connection, isAwaited = false): void {
     const { members } = this;

@@ -1,6 +1,6 @@
 /**
- * Who is admitted to a chain, as far as one node knows: from its own chain, from proofs of later producers, and from
- * the producers' lists of followers (docs/design/network.md, "Private chains").
+ * Computes which nodes are admitted to a chain, from the local chain, proofs of later producer changes, and the
+ * producers' follower lists (docs/design/network.md, "Private chains").
  */
 import type { PeerKey } from "../../../base/key.ts";
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
@@ -27,7 +27,10 @@ import {
 import { ProducerChangeTree, measureStep, type ProducersStep } from "./producerChangeTree.ts";
 import { listFormerProducers, listPredecessors, type SetHistory, withRevocations } from "./inheritedRevocations.ts";
 
-/** Size of the newest proofs that stay in memory. A peer of a release up to 0.4.0 gets only these, and holds no more. */
+/**
+ * Total size of the newest proofs cached in memory. Peers of releases up to 0.4.0 are sent only these, and cannot hold
+ * more.
+ */
 export const RECENT_STEPS_BYTES = 2.5 * 1024 * 1024;
 
 export interface MembersHost {
@@ -43,7 +46,7 @@ export interface MembersHost {
     readonly ledger: Pick<Ledger, "oldest" | "irreversible" | "head" | "isProducer" | "read">;
     readonly newestCertificate: KnownCertificate | undefined;
   };
-  /** Finds the first change of the producers on the disk whose end proves a block above a height. */
+  /** Finds the first stored proof of a producer change that certifies a block above a height. */
   readonly findChangeProof: (height: number) => StoredProof | undefined;
 }
 
@@ -54,7 +57,7 @@ export class Members {
   readonly #lists = new Map<PeerKey, FollowerList>();
   /** Decisions of this node's operator. They are signed while this node is a producer. */
   #ownDecisions: readonly FollowerDecision[] = [];
-  /** The list of this node's next key, while that key is not a producer here. */
+  /** The follower list signed by this node's next key, until that key is known locally as a producer. */
   #nextList: FollowerList | undefined;
   /** The newest proofs that the disk has, their size, and the height of the last proof before them. */
   readonly #recentProofs = { steps: [] as ProducersStep[], bytes: 0, above: 0 };
@@ -68,12 +71,12 @@ export class Members {
   /** The newest known producers. Only their follower lists admit nodes. */
   #producers: ReadonlySet<PeerKey> = new Set();
   #producersHash = "";
-  /** Nodes that the producers have barred, whoever admits them. */
+  /** Nodes that the producers have barred. No follower list can admit them. */
   #barred: ReadonlySet<PeerKey> = new Set();
   /** Former producers whose follower lists are retained for their successors, and the history of producer sets. */
   #formerProducers: readonly PeerKey[] = [];
   #history: SetHistory = [];
-  /** Producers of a change that waits, or whose first block is not irreversible yet. */
+  /** New producers of a waiting change, or of a change whose first block is not irreversible yet. */
   #newcomers: readonly PeerKey[] = [];
   /** Cache of the producers that admit each follower, with the membership version for which it is valid. */
   #admitters = { version: 0, byFollower: new Map<PeerKey, PeerKey[]>() };
@@ -129,7 +132,7 @@ export class Members {
     return this.#later.steps;
   }
 
-  /** Whether a node gets links while the chain is private. */
+  /** Whether a node may connect while the chain is private. */
   isAdmitted(key: PeerKey): boolean {
     if (this.#producers.has(key) || this.#newcomers.includes(key)) return true;
     return this.findAdmitters(key).length > 0;
@@ -147,7 +150,7 @@ export class Members {
     return this.#admitters.byFollower.get(follower) ?? [];
   }
 
-  /** Says why a node gets no link, in words for both operators; undefined if it may have a link. */
+  /** Explains why a node may not connect, in a text for both operators; undefined if it may connect. */
   describeRefusal(key: PeerKey): string | undefined {
     if (!this.#isPrivate || this.isAdmitted(key)) return undefined;
     if (this.#barred.has(key)) return `the chain is private, and its producers have barred node ${key.slice(0, 12)}`;
@@ -174,14 +177,19 @@ export class Members {
     this.#signOwnDecisions();
   }
 
-  /** Takes a proof of a change, for {@link applySteps}. @returns false if a signature is wrong */
+  /**
+   * Adds a proof of a producer change, which takes effect with {@link applySteps}. @returns false if a signature is
+   * wrong
+   */
   addStep(step: ProducersStep): boolean {
     const outcome = this.#later.add(step, this.#host.verify);
     this.#hasNewSteps ||= outcome === "new";
     return outcome !== "forged";
   }
 
-  /** Admits nodes by the proofs that were added. This reads all changes, so it is done once for many proofs. */
+  /**
+   * Recomputes the membership from the added proofs. This reads all changes, so it is called once per batch of proofs.
+   */
   applySteps(): void {
     if (!this.#hasNewSteps) return;
     this.#hasNewSteps = false;
@@ -232,7 +240,7 @@ export class Members {
     return { above: recent.above, height: steps.at(-1)?.height ?? 0 };
   }
 
-  /** Proves the changes of the producers above a height, as far as this node knows them, lowest first. */
+  /** Yields the known proofs of producer changes above a height, lowest first. */
   *proveAbove(above: number): Generator<ProducersStep, void, undefined> {
     const recent = this.readStored();
     for (let height = above; height < recent.above;) {
@@ -249,7 +257,7 @@ export class Members {
     const { ledger, newestCertificate: newest } = this.#host.replica;
     const { oldest, irreversible } = ledger;
     const steps: ProducersStep[] = [];
-    // The disk may still lack the last block of a change.
+    // Take proofs from the blocks in memory, because the disk may still lack the last block of a change.
     for (const { sets, block } of listBranch(oldest, irreversible)) {
       const { irreversibleHeight: height } = block.header;
       if (block.proof !== undefined && endsChange(sets, height))
@@ -279,8 +287,9 @@ export class Members {
   }
 
   /**
-   * Signs the operator's decisions, and the revocations of its earlier keys. A node that rotates its key learns by its links that the new key has taken over. So
-   * the new key admits the old key until the node has switched, and then revokes it for good.
+   * Signs the operator's decisions, and the revocations inherited from earlier keys. During a rotation the new key
+   * admits the old key, because the node needs its links to learn that the new key has taken over. After the switch it
+   * revokes the old key permanently.
    */
   #signOwnDecisions(): void {
     const { self, sign, getSecondKey: otherKey, getTime: time } = this.#host;
@@ -324,7 +333,7 @@ export class Members {
     this.#isAhead = isAhead;
     const hash = newest.map((sets) => sets.map((set) => set.hash).join("+")).join();
     const stage = this.#isAhead ? hash : `${hash} ${certified}`;
-    // The own chain's pending producers are obsolete once a later change is proven.
+    // The local chain's pending producers are obsolete once a later change is proven.
     const newcomers = this.#isAhead ? [] : this.#readNewcomers();
     if (stage === this.#stage && newcomers.join() === this.#newcomers.join()) return;
     this.#stage = stage;

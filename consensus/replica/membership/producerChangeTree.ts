@@ -1,12 +1,12 @@
 /**
- * Changes of the producers above a node's own chain, which other nodes have proven. By them a node that was away knows
- * today's producers before it has their blocks.
+ * Tracks producer changes above the local chain, from other nodes' proofs. A node that was offline thus learns the
+ * current producers before it has their blocks.
  *
- * A certificate by the old set, or by both sets, proves that a change has begun. Only a certificate by the new set alone
- * proves that the old set is not needed any more.
+ * A certificate by the old set, or by both sets, proves that a change has begun. Only a certificate by the new set
+ * alone proves that the old set is not needed any more.
  *
- * Stolen keys of former producers can prove other changes than the true ones. So the changes form a tree, and the newest
- * producers of every branch count. The replica then hears both chains, and halts or goes by its trusted block [J1].
+ * Stolen keys of former producers can forge changes. So the changes form a tree, and the newest producers of every
+ * branch are admitted. The replica then receives both chains, and halts or follows its trusted block [J1].
  */
 import { bytes, type Decoded, message, nested, optional, uint } from "../../../base/codec.ts";
 import { HASH_BYTES } from "../../../base/hash.ts";
@@ -24,8 +24,8 @@ import {
 } from "../../proofs/nextSigners.ts";
 
 /**
- * Size at which the tree of producer changes accepts no more proofs, since former producers can sign any number. A
- * branch may still grow to its share of this size, so that a false one cannot shut out the true one.
+ * Size at which the tree of producer changes accepts no more proofs, since former producers can sign any number. Each
+ * branch may still grow to its share of this size, so that a forged branch cannot shut out the genuine one.
  */
 const TREE_MAX_BYTES = 64 * 1024 * 1024;
 /** Memory overhead of one node in the tree of producer changes, without its proofs. */
@@ -91,7 +91,9 @@ export class ProducerChangeTree {
     return this.#tips.map(({ sets, end }) => (end === undefined ? sets : sets.slice(-1)));
   }
 
-  /** Follows the node's own chain, and forgets the proofs that this chain has passed or refuted. */
+  /**
+   * Moves the root to the local chain's irreversible block, and drops the proofs that this chain has passed or refuted.
+   */
   advanceRoot(height: number, sets: ProducerSets): void {
     const [{ end }, first] = this.#nodes;
     const isPassed = [end, first].some((each) => each !== undefined && each.height <= height);
@@ -113,7 +115,7 @@ export class ProducerChangeTree {
   #moveRoot(root: ChangeNode): boolean {
     const stages = this.#nodes;
     const isReached = (at: number): boolean => stages[at]?.sets.at(-1)?.hash === root.sets.at(-1)?.hash;
-    // The proof of a change that has begun here may be of a later block.
+    // A change that has begun on the local chain may have its proof at a later height, so try the next node too.
     const passed = countBelow(stages, root.height + 1);
     const at = isReached(passed - 1) ? passed - 1 : passed;
     if (this.#tips.length > 1 || !isReached(at) || at === stages.length - 1) return false;
@@ -124,8 +126,8 @@ export class ProducerChangeTree {
   }
 
   /**
-   * Adds a proof of a change of the producers. Its signatures are verified only if it is new.
-   * @returns "useless" also for a proof by unknown producers, which may be true
+   * Adds a proof of a producer change. Its signatures are verified only if it is new.
+   * @returns "useless" also for a proof by unknown producers, which may be genuine
    */
   add(step: ProducersStep, verify: (claim: SignatureClaim) => boolean): "new" | "useless" | "forged" {
     if (step.height <= this.#nodes[0].height) return "useless";
@@ -178,7 +180,10 @@ export class ProducerChangeTree {
     return undefined;
   }
 
-  /** Whether a change to `next` after this stage is unknown, and the tree has room for it. */
+  /**
+   * Whether a change to `next` after this tree node is new, and the tree has capacity for another branch if it needs
+   * one.
+   */
   #canBranch({ children }: ChangeNode, next: Configuration): boolean {
     if (children.some(({ sets }) => sets.at(-1)?.hash === next.hash)) return false;
     return children.length === 0 || this.#tips.length < BRANCHES_MAX;
@@ -195,7 +200,10 @@ export function measureStep({ certificate, producers }: ProducersStep): number {
   return certificate.length + HASH_BYTES * (producers?.producers.length ?? 0) + (producers?.clauses?.length ?? 0);
 }
 
-/** Takes proofs until they reach a size or a number. Those of one height stay together, because a height names the next page. */
+/**
+ * Collects proofs up to a size or a count. Proofs of one height stay together, because the next page is requested by
+ * height.
+ */
 export function collectPage(
   steps: Iterable<ProducersStep>,
   maxBytes: number,

@@ -1,7 +1,7 @@
 /**
- * How a node that knows one address finds the others (docs/design/network.md, "Discovery"). Each node signs its own
- * addresses and sends them to its neighbours, which pass on some of the addresses that they know. `net/transport` decides
- * which addresses are believed, kept and dialed. This file decides when they are sent, and how many are checked.
+ * Peer discovery (docs/design/network.md, "Discovery"). Each node signs its own addresses and sends them to its
+ * neighbours, which relay some of the addresses that they know. `net/transport` decides which addresses are trusted,
+ * stored and dialed. This module decides when they are sent, and how many are verified.
  */
 import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import type { PeerKey } from "../../../base/key.ts";
@@ -65,7 +65,7 @@ export class Discovery {
     this.#transport = transport;
     const { start, now, getCommonTime: time, effects } = core;
     const { self, outboundPeers = OUTBOUND_PEERS, maxPeers = Number.POSITIVE_INFINITY } = start;
-    // The engine draws from the same seed, so take another sequence.
+    // Derive a different seed, because the engine uses `start.seed` itself.
     const random = createSeededRandom(start.seed ^ 0x0add4e55);
     this.#random = random;
     const isProducer = (node: PeerKey): boolean => this.#producers.includes(node);
@@ -99,7 +99,7 @@ export class Discovery {
         effects.add({ kind: "disconnect", peer, reason: "tooManyPeers", detail });
       },
     });
-    // Configured addresses are dialed first. Once they are linked, little of the book is left to choose from.
+    // Delay dialing from the address book, so that configured addresses connect first and few further links are needed.
     this.#choosesAt = now() + DIAL_INTERVAL_MS;
     this.#tellsAt = now() + ADDRESS_GOSSIP_INTERVAL_MS;
   }
@@ -118,7 +118,10 @@ export class Discovery {
     return this.#core.ledger.head.setsAfter.members;
   }
 
-  /** Time of the next tick, ms; Infinity while this node has and knows no addresses, and avoids no producer. */
+  /**
+   * Time of the next tick, ms; Infinity while this node has no address, knows none, and has suspended dialing to no
+   * producer.
+   */
   get deadline(): number {
     const isIdle = this.#own === undefined && this.#book.size === 0 && this.#outbound.spared === 0;
     if (isIdle) return Number.POSITIVE_INFINITY;
@@ -126,7 +129,7 @@ export class Discovery {
     return Math.min(this.#choosesAt, this.#tellsAt, keepsAt);
   }
 
-  /** Signs the addresses at which this node can be reached, and tells its neighbours. */
+  /** Signs the addresses at which this node can be reached, and sends them to its neighbours. */
   onListening(addresses: readonly string[]): void {
     const told = addresses.filter((address) => getAddressScope(address) !== undefined).slice(0, ADDRESSES_MAX);
     if (told.length === 0) return;
@@ -144,7 +147,7 @@ export class Discovery {
     this.#shareAddresses(peer, scope, this.#sampleRecords(peer, scope, RECORDS_MAX - 1));
   }
 
-  /** @param hasEnough the peer ended the link because it has enough of them */
+  /** @param hasEnough true if the peer closed the link because it has too many peers */
   onPeerDown(peer: PeerKey, hasEnough: boolean): void {
     this.#neighbours.delete(peer);
     this.#outbound.onPeerDown(peer);
@@ -240,7 +243,7 @@ export class Discovery {
     return sequence > time - ADDRESS_RENEW_INTERVAL_MS && sequence <= time + ADDRESS_CLOCK_SKEW_MS;
   }
 
-  /** Signs the addresses of this node with a sequence number above `above`, and tells all neighbours. */
+  /** Signs this node's addresses with a sequence number above `above`, and sends them to all neighbours. */
   #announce(addresses: readonly string[], above: number): void {
     const { start } = this.#core;
     // Peers drop a record that is dated far ahead, so the next record need not exceed its sequence number.

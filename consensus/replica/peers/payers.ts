@@ -1,4 +1,7 @@
-/** Who pays for the work that a node causes. A payer is a member, named by its producer's key, or {@link ANONYMOUS_PAYER}. */
+/**
+ * Determines who pays for the work that a node causes. A payer is a member, identified by its producer's key, or
+ * {@link ANONYMOUS_PAYER}.
+ */
 import type { PeerKey } from "../../../base/key.ts";
 import { ANONYMOUS_PAYER } from "../../mempool/fairScheduler.ts";
 import type { Core } from "../core.ts";
@@ -23,7 +26,10 @@ export function findPayer(
 /** Source of a relayed message for whose origin the relay cannot vouch. No node has this key. */
 export const NO_SOURCE: PeerKey = "0".repeat(64);
 
-/** Lists who may pay for a message. Under BFT, a neighbour's word about the source counts only within its own member. */
+/**
+ * Lists the members that may pay for a message. Under BFT, a neighbour's claim about the source is trusted only within
+ * its own member.
+ */
 export function listSourcePayers(
   core: Pick<Core, "ledger" | "start" | "getEngineKit">,
   source: PeerKey,
@@ -34,7 +40,10 @@ export function listSourcePayers(
   return [first, ...others];
 }
 
-/** Chooses the source under which this node relays transactions, so that its own member pays only for what comes from within. */
+/**
+ * Chooses the source under which this node relays transactions. Under BFT it hides a source of its own member that an
+ * outside neighbour claims, so that the member is not charged.
+ */
 export function chooseRelaySource(
   core: Pick<Core, "ledger" | "start" | "getEngineKit">,
   source: PeerKey,

@@ -1,8 +1,7 @@
 /**
- * Tells which producers are faulty (docs/design/network.md, "Silent producers"). Each producer announces its presence every
- * three seconds. One from which no signed message comes for ten seconds is faulty until one comes; one that announced
- * its stop is stopped, not faulty. A node without links cannot tell, and the time in which it was suspended does not
- * count.
+ * Detects faulty producers (docs/design/network.md, "Silent producers"). Each producer announces its presence every
+ * three seconds, and counts as faulty after ten seconds without a signed message, until the next arrives. A producer
+ * that announced its stop is stopped, not faulty. Time in which this node had no links or was suspended does not count.
  */
 import { encodeNotice } from "../../messages.ts";
 import type { Notice, NoticeKind } from "../../notice.ts";
@@ -60,7 +59,7 @@ export class ProducerMonitor {
     const { self } = start;
     const now = this.#core.now();
     const producers = new Set(ledger.head.setsAfter.members);
-    // This node has just become a producer, and says so at once.
+    // If this node has just become a producer, it announces its presence at once.
     if (producers.has(self) && !this.#announces && now > this.#startedAt) this.#presenceAt = now;
     this.#announces = producers.has(self);
     producers.delete(self);
@@ -116,7 +115,7 @@ export class ProducerMonitor {
   /** Notes a signed message that came over its signer's own link. */
   onSignedMessage(signer: PeerKey): void {
     const watched = this.#watched.get(signer);
-    // A producer that announced its stop may still have messages on the way.
+    // Messages still in flight must not reactivate a producer that announced its stop.
     if (watched === undefined || watched.state === "stopped") return;
     watched.heardAt = this.#core.now();
     this.#markActive(signer, watched);
@@ -131,7 +130,7 @@ export class ProducerMonitor {
     if (this.#core.commonTime.agreed === undefined) return at > announcedAt;
     const time = this.#core.commonTime.now;
     if (Math.abs(at - time) > NOTICE_SKEW_MAX_MS) return false;
-    // A notice that was taken before the common time was known may have a time far ahead.
+    // Also accept it if the last notice is dated far ahead, which can happen before the common time is known.
     return at > announcedAt || announcedAt > time + NOTICE_SKEW_MAX_MS;
   }
 

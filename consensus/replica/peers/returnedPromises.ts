@@ -1,9 +1,10 @@
 /**
- * This producer's own promises, as others show them: returned over a new link, or in a certificate. One that the vote
- * record lacks proves that the record is an old backup (docs/design/protocol.md, section 4, "Lost and old records").
+ * Checks this producer's own votes and acks when peers return them over a new link or in a certificate. One that the
+ * vote record lacks proves that the record is an old backup (docs/design/protocol.md, section 4, "Lost and old
+ * records").
  *
- * Neighbours return promises once per link. A node that catches up may run an earlier engine then, or be no producer
- * yet, and cannot judge them. So they are kept, and judged again when the producers or their engine change.
+ * Neighbours return them only once per link, when a catching-up node may still run an earlier engine or not be a
+ * producer yet. So they are retained, and checked again when the producers or the engine change.
  */
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import type { Certificate } from "../../certificate.ts";
@@ -30,7 +31,7 @@ export class ReturnedPromises {
     this.#engine().onMessage(message);
   }
 
-  /** Takes this producer's signature in the certificate of an irreversible block, as its ack of that block. */
+  /** Treats this producer's signature in an irreversible block's certificate as its returned ack of that block. */
   onCertificate({ height, id, header: { view }, claims }: Certificate): void {
     const signature = claims.find(({ key }) => key === this.#self)?.signature;
     if (signature === undefined) return;

@@ -1,6 +1,7 @@
 /**
- * One account for each payer, which pays for the work outside blocks that its nodes cause here (docs/design/network.md, "Work
- * accounts"). Accounts are token buckets in steps. While one is empty its flows wait, and then go on by fair queueing.
+ * One account per payer, charged for the work outside blocks that its nodes cause on this node (docs/design/network.md,
+ * "Work accounts"). Accounts are token buckets in execution steps. While an account is empty its flows wait, and then
+ * resume by fair queueing.
  */
 import type { PeerKey } from "../../../base/key.ts";
 import { VOUCHER_IDS_MAX } from "../../../chain/block/bill.ts";
@@ -27,7 +28,10 @@ const RESERVE_CAPACITY_MS = 100;
 const DOCUMENT_BURST_MS = 5;
 /** Time for which a chain counts as busy after a block with transactions, ms. */
 const BUSY_WINDOW_MS = 5_000;
-/** Steps for each byte of a block that pay for forwarding its transactions, for a second copy, or for serving it. */
+/**
+ * Steps credited per byte of an applied block, to pay for forwarding its transactions, for a second copy, or for
+ * serving it.
+ */
 const BLOCK_BYTE_INCOME = 2;
 /** Steps for reading, checking and counting a vote. */
 const VOTE_STEPS = 1.25 * FEES.signature;
@@ -40,10 +44,13 @@ const MEASURED_BYTES_PER_MS = 1_024;
 /** Number of signature checks over which this node's speed is averaged, and the maximum slowdown that is assumed. */
 const SPEED_SAMPLE_CHECKS = 500;
 const SLOWDOWN_MAX = 10;
-/** Weight of a slowed peer's work in the fair queue. */
+/** Weight of a throttled peer's work in the fair queue. */
 const THROTTLED_WEIGHT = 16;
 
-/** The flows of a link. Others decide how much an honest peer relays, so relayed frames have flows of their own. */
+/**
+ * The flow kinds of a link. Relayed frames have separate flows, because an honest peer does not control how much it
+ * relays.
+ */
 export const FLOWS = {
   urgent: { lane: "urgent", isRelayed: false },
   chain: { lane: "chain", isRelayed: false },
@@ -107,7 +114,7 @@ export class WorkAccounts {
   readonly #accounts = new Map<string, Account>();
   readonly #flows = new Map<PeerKey, Map<string, Flow>>();
   readonly #income = { account: { steps: 0 }, reserve: { steps: 0 }, votes: { steps: 0 }, relayed: { steps: 0 } };
-  /** A large document empties any account, so all documents share one on which nothing else depends. */
+  /** Separate account shared by all document transfers, because a large document would empty any member's account. */
   readonly #documentAccount = this.#makeAccount(DOCUMENT_BURST_MS);
   #incomeAt: number;
   #busyUntil = Number.NEGATIVE_INFINITY;
@@ -138,8 +145,8 @@ export class WorkAccounts {
   }
 
   /**
-   * Finds a flow of a peer, and decides who pays for it from here on.
-   * @param origin the member from which relayed frames come; empty if that is in doubt
+   * Finds a peer's flow, and assigns the account that pays for it from now on.
+   * @param origin the member from which relayed frames come; empty if that is uncertain
    */
   findFlow(peer: PeerKey, kind: FlowKind, origin = ""): Flow {
     const flows = this.#flows.get(peer) ?? new Map<string, Flow>();
@@ -212,7 +219,7 @@ export class WorkAccounts {
     this.#addIncome();
     const { account, reserve } = flow;
     account.steps += steps;
-    // A reserve is overdrawn instead of spilling into the account, which its flow could otherwise keep empty for all
+    // Overdraw the reserve rather than spill into the account, which this flow could otherwise keep empty for all
     // others.
     if (reserve !== undefined && reserve.balance > 0) return reserve.charge(steps);
     account.bucket.charge(steps);
@@ -233,7 +240,7 @@ export class WorkAccounts {
   }
 
   /**
-   * Does some work, and passes on its cost in steps: its time, and the fees of the frames that it sends.
+   * Runs `work`, and passes its cost in steps to `pay`: its time, plus the fees of the frames that it sends.
    * @param bytes size of the work's input
    */
   measure<T>(bytes: number, work: () => T, pay: (steps: number) => void): T {
@@ -266,14 +273,17 @@ export class WorkAccounts {
     return this.measure(bytes, work, (steps) => this.charge(flow, steps));
   }
 
-  /** Adds the income that pays for the honest messages around a block, however fast the chain is. */
+  /**
+   * Credits all accounts for the honest messages that a block causes, so that budgets scale with the chain's
+   * throughput.
+   */
   onBlockApplied(block: Block): void {
     this.#addIncome();
     const { count } = block.transactions;
     if (count > 0) this.#busyUntil = this.#core.now() + BUSY_WINDOW_MS;
     this.#income.account.steps += FEES.transaction * count + BLOCK_BYTE_INCOME * estimateBlockBytes(block);
     if (hasCaps(this.#core)) this.#income.account.steps += (count * FEES.signature) / VOUCHER_IDS_MAX;
-    // Each producer votes twice, and a certificate has a vote of each.
+    // Credit two votes per producer, plus a certificate with a vote of every producer.
     this.#income.votes.steps += (2 + this.#producers) * VOTE_STEPS;
     this.#income.relayed.steps += 2 * VOTE_STEPS;
   }
@@ -317,8 +327,8 @@ export class WorkAccounts {
   }
 
   /**
-   * A producer has a reserve for each flow of its own, and a member a small one for each origin that its nodes relay. All other
-   * urgent frames of its nodes share one, and so do their documents.
+   * Finds the reserve bucket of a flow. A producer has one per flow of its own, and a member a small one per origin
+   * that its nodes relay. Their other urgent frames share one reserve, and their documents another.
    */
   #findReserve({ reserves }: Account, kind: FlowKind, origin: string, isProducer: boolean): TokenBucket | undefined {
     const isShared = kind !== "documents" && origin === "" && (!isProducer || FLOWS[kind].isRelayed);

@@ -1,6 +1,7 @@
 /**
- * Keeps transactions whose payer has exhausted its cap from counting as work, so that they cause neither empty blocks
- * nor view changes. Submitted ones are refused or held. Forwarded ones are dropped, and their node sends them again.
+ * Excludes transactions whose payer has exhausted its usage cap from pending work, so that they cause neither empty
+ * blocks nor view changes. Locally submitted ones are refused or held. Forwarded ones are dropped, and their sender
+ * resends them.
  */
 import { RecentMap } from "../../../base/recentMap.ts";
 import type { Voucher } from "../../../chain/block/bill.ts";
@@ -17,8 +18,8 @@ import type { SubmitAnswer } from "../types.ts";
 import { hasCaps, listSponsors, switchVoucher } from "./vouchers.ts";
 
 /**
- * Time for which an exhausted cap recovers before held transactions are retried, ms. Otherwise all would be sent for
- * each one that fits.
+ * Time for which an exhausted cap recovers before held transactions are retried, ms. Otherwise all of them would be
+ * resent whenever a single one fits.
  */
 const RECOVERY_MS = 250;
 
@@ -67,8 +68,8 @@ export class CapGate {
   }
 
   /**
-   * Refuses a submission for which the cap of this node's member has no room; undefined if it has.
-   * @param waiting estimated cost of the submissions under way
+   * Returns a refusal if a submission exceeds the usage cap of this node's member; otherwise undefined.
+   * @param waiting estimated cost of the pending submissions
    */
   findRefusal(id: string, { author = "", payload, expiresAt }: Transaction, waiting: Cost): SubmitAnswer | undefined {
     const time = this.#core.getCommonTime();
@@ -91,7 +92,7 @@ export class CapGate {
       : { status: "invalid", id, code: "CAP_REACHED", detail };
   }
 
-  /** Notes a transaction that this node submits. A producer holds it if its cap is exhausted. */
+  /** Records an accepted local transaction, and holds it back if this producer's cap is exhausted. */
   onAccepted(entry: PoolEntry, { author = "" }: Transaction): void {
     if (!hasCaps(this.#core)) return;
     const { mempool, start, now, getCommonTime: time } = this.#core;
@@ -100,7 +101,7 @@ export class CapGate {
       mempool.holdUnpaid(entry);
   }
 
-  /** Whether this node pays for a follower's transaction: it admits the follower, and its cap has room. */
+  /** Whether this node pays for a follower's transaction: it admits the follower, and its cap is not exhausted. */
   canSponsor(follower: string, transaction: Transaction): boolean {
     const isOwn = listSponsors(this.#core, follower).includes(this.#core.start.self);
     return isOwn && this.findRefusal("", transaction, NO_COST) === undefined;
@@ -115,7 +116,10 @@ export class CapGate {
     return hasCredit(this.#findAccount(voucher.signer, time()));
   }
 
-  /** Gives a forwarded transaction its voucher. A capped member must not hold up another's by vouching for it, too. */
+  /**
+   * Attaches a voucher to a forwarded transaction, and retains earlier ones as spares, so that a capped member cannot
+   * delay another member's transaction by also vouching for it.
+   */
   attachVoucher(entry: PoolEntry, voucher: Voucher | undefined): void {
     if (voucher === undefined || entry.source === undefined || !this.isPayable(voucher)) return;
     const caps = findCaps(this.#core.ledger.head.setsAfter);
@@ -127,8 +131,9 @@ export class CapGate {
   }
 
   /**
-   * Sets aside the transactions of the members whose caps a block leaves exhausted, and the forwarded ones after a change.
-   * @returns whether other nodes have dropped this node's transactions for that change
+   * Holds or drops the transactions that no member can pay for after a block has exhausted a cap or changed the
+   * producers.
+   * @returns whether the producers changed, so that other nodes may have dropped this node's transactions
    */
   onBlockApplied({ block, sets, setsAfter }: BlockNode): boolean {
     const { mempool } = this.#core;
@@ -159,7 +164,10 @@ export class CapGate {
     return false;
   }
 
-  /** Makes held transactions pending once their cap has recovered, or their expiry needs its proof. @returns them */
+  /**
+   * Makes held transactions pending once their cap has recovered, or once they have expired and need a block to prove
+   * it. @returns the released transactions
+   */
   releaseHeld(): PoolEntry[] {
     const { mempool, now, getCommonTime: time } = this.#core;
     let released: PoolEntry[] = [];

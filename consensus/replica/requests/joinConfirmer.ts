@@ -1,6 +1,7 @@
 /**
- * Confirms a change of the producers that waits for this node, once the node has caught up and can vote [N1]. Nobody else
- * can know that, and the chain depends on the node from then on. A producer that rotates its key confirms with the next key.
+ * Confirms a producer change that waits for this node, once the node has caught up and can vote [N1]. Only the node
+ * itself knows when it is ready, and the chain depends on it afterwards. A producer that rotates its key confirms with
+ * the next key.
  */
 import { EMPTY_BYTES, equalBytes } from "../../../base/bytes.ts";
 import { prepareForSigning } from "../../../chain/block/transaction.ts";
@@ -25,7 +26,10 @@ import { findMissingVotingCode } from "../../../chain/execution/codeSelection.ts
 
 /** Interval at which a proposed producer checks whether to submit its confirmation, ms. */
 const CHECK_INTERVAL_MS = 500;
-/** Lifetime of a confirmation, ms. It is short, so that the node was able to vote not long before the change begins. */
+/**
+ * Lifetime of a confirmation, ms. It is short, so that a confirmation shows that the node could vote shortly before the
+ * change begins.
+ */
 const LIFETIME_MS = 10_000;
 
 interface Confirmation {
@@ -69,7 +73,7 @@ export class JoinConfirmer {
     }
     if (this.#neededConfirmation === undefined || now() < this.#lookAt) return;
     this.#lookAt = now() + CHECK_INTERVAL_MS;
-    // One confirmation is under way at a time, unless a wrong clock has dated it too far ahead.
+    // Submit only one confirmation at a time, unless a wrong clock has dated the pending one too far ahead.
     if ((mempool.get(this.#submittedId)?.state ?? "early") !== "early") return;
     if (!this.#engine().knowsPromises || effects.isDiskBehind || !isSynced()) return; // [N1]
     if (this.#isAhead) return;
@@ -77,8 +81,8 @@ export class JoinConfirmer {
   }
 
   /**
-   * Whether a Byzantine producer has put this node in a view that BFT may never reach. It could not vote before that
-   * view [E3].
+   * Whether a Byzantine producer has pushed this node to a view that BFT may never reach. The node cannot vote below
+   * that view [E3].
    */
   get #isAhead(): boolean {
     const { bft, state } = this.#engine();

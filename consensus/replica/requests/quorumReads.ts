@@ -1,8 +1,8 @@
 /**
- * Linearizable reads under BFT [B10]. No single producer can be believed, so the node asks all of them for the height of
- * their highest prepared block. A read may look at the state when a quorum has named heights that are irreversible here.
- * A height that is too high is never reached, and the quorum forms without it. One that is too low hides nothing, because
- * each quorum has an honest producer that knows the newest irreversible block.
+ * Linearizable reads under BFT [B10]. No single producer is trusted, so the node asks all of them for the height of
+ * their highest prepared block. A read is served once a quorum has reported heights that are irreversible locally. A
+ * falsely high report is left out of the quorum. A falsely low one is harmless, because each quorum has an honest
+ * producer that knows the newest irreversible block.
  */
 import type { PeerKey } from "../../../base/key.ts";
 import type { Transport } from "../../../net/transport/types.ts";
@@ -39,7 +39,7 @@ export class QuorumReads {
   #requestedAt = Number.NEGATIVE_INFINITY;
   #againAt = Number.POSITIVE_INFINITY;
 
-  /** @param drawNumber draws a number below {@link QUORUM_READ_ID_BASE} that nobody can foretell */
+  /** @param drawNumber returns an unpredictable number below {@link QUORUM_READ_ID_BASE} */
   constructor(core: Core, transport: Transport, engine: () => Engine, drawNumber: () => number) {
     this.#core = core;
     this.#transport = transport;
@@ -118,7 +118,10 @@ export class QuorumReads {
     return (heights.get(producer) ?? Number.POSITIVE_INFINITY) <= this.#core.ledger.irreversible.height;
   }
 
-  /** Asks the producers whose answer is missing or too high. A prepared block may be given up for a lower one. */
+  /**
+   * Sends the request to the producers whose reply is missing or too high. A high reply can drop, because a prepared
+   * block may be abandoned.
+   */
   #send(question: QuorumReadRequest): void {
     const { ledger, now } = this.#core;
     this.#againAt = now() + READ_RETRY_MS;

@@ -1,7 +1,7 @@
 /**
- * Keeps the transactions that an application refuses out of this node's blocks, whichever way they came
- * (docs/design/protocol.md, section 4, "Transactions"). A refusal depends on the state, so the node that has forwarded such a
- * transaction may be honest, and is not blamed.
+ * Excludes transactions that the application rejects from this node's blocks, whether submitted or forwarded
+ * (docs/design/protocol.md, section 4, "Transactions"). A rejection depends on the state, so the forwarding node may be
+ * honest and is not penalized.
  */
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import { STEPS_PER_MS } from "../../../chain/execution/isolation.ts";
@@ -12,7 +12,7 @@ import { checkTransactionPayload } from "./transactionCheck.ts";
 
 /** Time after which the first waiting transaction is checked again, ms. Most are in a block by then. */
 const RECHECK_DELAY_MS = 100;
-/** Most waiting transactions that are set aside in one step. */
+/** Maximum number of waiting transactions that a recheck rejects in one step. */
 const REFUSALS_PER_STEP_MAX = 250;
 /**
  * Share of its time that a node spends on rechecking waiting transactions, and the window in ms for which it may spend
@@ -21,7 +21,7 @@ const REFUSALS_PER_STEP_MAX = 250;
 const RECHECK_TIME_SHARE = 1 / 50;
 const RECHECK_RESERVE_MS = 1_000;
 
-/** Steps that the application has taken so far. */
+/** Returns the execution steps that the application has used so far. */
 export function countSteps({ start }: Pick<Core, "start">): number {
   return start.application.usedSteps?.() ?? 0;
 }
@@ -50,9 +50,12 @@ export class Screening {
   readonly #core: Core;
   /** The next transaction, and the time of its next check in ms. */
   #nextCheck: { readonly entry: PoolEntry; readonly checkAt: number } | undefined;
-  /** Whether the last check has refused a transaction. Its cause often holds for those behind it, too. */
+  /**
+   * Whether the last check rejected a transaction. If so, the next one is checked at once, because the cause often
+   * applies to it too.
+   */
   #hasRefused = false;
-  /** Time at which the checks so far are within {@link RECHECK_TIME_SHARE}, ms. */
+  /** Time at which the cost of past checks is paid off at the rate {@link RECHECK_TIME_SHARE}, ms. */
   #budgetRestoredAt = 0;
 
   constructor(core: Core) {
@@ -93,7 +96,8 @@ export class Screening {
     const isRefused = screenEntry(core, entry, core.getCommonTime(), SLOW_STEPS) === "refused";
     this.#hasRefused = isRefused;
     this.#nextCheck = isRefused ? undefined : { entry, checkAt: now + RECHECK_DELAY_MS };
-    // A submitted transaction is refused only once, so this work is bounded by what the node has accepted.
+    // Do not charge the budget for a rejected local transaction. Each is rejected only once, so this work is bounded by
+    // what the node has accepted.
     if (isRefused && entry.source === undefined) return true;
     const ms = Math.max((countSteps(core) - stepsBefore) / STEPS_PER_MS, core.stepTime.lastedMs - began);
     this.#budgetRestoredAt = Math.max(this.#budgetRestoredAt, now) + ms / RECHECK_TIME_SHARE;

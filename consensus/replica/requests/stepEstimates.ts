@@ -7,7 +7,7 @@ import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
  * the usual cost, so that a burst of heavy operations still ends in time.
  */
 const DEFAULT_ESTIMATE = { steps: 250_000, stepsAByte: 1_500 };
-/** Operations that are remembered, and the weight of the last run in their averages. */
+/** Maximum number of tracked operations, and the weight of the newest sample in their moving averages. */
 const OPERATIONS_MAX = 1_024;
 const NEW_SAMPLE_WEIGHT = 1 / 8;
 const NAME_BYTES = 64;

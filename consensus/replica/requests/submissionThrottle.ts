@@ -1,6 +1,7 @@
 /**
- * Decides how much a node accepts from its own submitters: what the chain can finish well before it expires, by the rate that the
- * node measures. Only their own transactions count, so that another member's flood cannot lock them out. Costs are in steps.
+ * Limits local submissions to what the chain can commit well before they expire, at the rate that this node measures.
+ * Only local transactions count, so that another member's flood cannot lock submitters out. Costs are in execution
+ * steps.
  */
 import { addCount } from "../../../base/counts.ts";
 import type { Transaction } from "../../../chain/block/transaction.ts";
@@ -22,11 +23,11 @@ export const BATCH_STEPS_MAX = BLOCK_STEPS_MAX;
  * get busy.
  */
 const WAIT_SHARE_MAX = 1 / 8;
-/** Part of a node's speed that isolated code is expected to get, until the chain has shown more. */
+/** Share of a node's speed that sandboxed code is assumed to get, until a higher throughput is measured. */
 const ISOLATED_SPEED_SHARE = 1 / 6;
 /** Backlog in steps that is accepted however slow the chain is: some dozens of ordinary operations. */
 const BACKLOG_MIN_STEPS = 4_000_000;
-/** Time in which a measurement fades to 1/e, ms. */
+/** Time in which a measurement decays to 1/e, ms. */
 const DECAY_MS = 10_000;
 /** Weight of the nominal speed beside the measured one, and time that any block takes without its transactions, ms. */
 const NOMINAL_WEIGHT_MS = 20;
@@ -46,7 +47,7 @@ export class SubmissionThrottle {
   readonly #waiting = new Map<PoolEntry, PendingCost>();
   /** Estimated cost of each author's waiting transactions. */
   readonly #costByAuthor = new Map<string, number>();
-  /** Waiting transactions whose operation had not run when they came. */
+  /** Waiting transactions whose operation had never run when they arrived, so that its cost is unknown. */
   readonly #untried = new Set<PoolEntry>();
   #waitingCost = 0;
   #waitingBytes = 0;
@@ -55,7 +56,9 @@ export class SubmissionThrottle {
   /** This node's execution speed: the cost of checks and blocks over the time that they took. */
   readonly #speed = new DecayingRate(DECAY_MS);
   readonly #recentSpeed = new DecayingRate(DECAY_MS / 20);
-  /** Cost of the submitters' finished transactions over the time in which some were under way. */
+  /**
+   * Throughput for local submitters: the cost of their finished transactions over the time in which any were pending.
+   */
   readonly #completionRate = new DecayingRate(DECAY_MS);
   #countedAt = 0;
   #executedMs = 0;
@@ -79,7 +82,7 @@ export class SubmissionThrottle {
       rate * Math.min(INCLUSION_MAX_MS, WAIT_SHARE_MAX * (expiresAt - this.#core.getCommonTime())),
     );
     if (this.#waitingCost < room) return 0;
-    // Leaders let an author with little waiting pass the others.
+    // Accept an author with a small backlog anyway, because leaders schedule it ahead of the others.
     const known = this.#costByAuthor.get(author);
     const own = known ?? fee + (this.#stepEstimates?.estimate(payload) ?? 0);
     if (2 * own * this.#costByAuthor.size < room || (known === undefined && this.#costByAuthor.size === 1)) return 0;
@@ -87,20 +90,20 @@ export class SubmissionThrottle {
   }
 
   /**
-   * Estimates what the waiting transactions take of a cap. Receipts and state get about as many bytes as they have. An untried
-   * operation counts as slow, because a cap leaves no spare rate that would make up for a wrong guess.
+   * Estimates how much of a usage cap the waiting transactions will use. Bytes count twice, to cover receipts and
+   * state. An operation that has never run counts as slow, because a cap leaves no slack for an underestimate.
    */
   get waiting(): Cost {
     return { steps: this.#waitingCost + SLOW_STEPS * this.#untried.size, bytes: 2 * this.#waitingBytes };
   }
 
-  /** Cost that the chain finishes for this node's submitters in a millisecond. */
+  /** Estimated throughput for this node's submitters, in steps per ms. */
   get #rate(): number {
     const finished = this.#completionRate.cost / Math.max(NOMINAL_WEIGHT_MS, this.#completionRate.ms);
     if (this.#isCongested) return finished;
     const speed = this.#speed.blendWith(STEPS_PER_MS);
     if (this.#stepEstimates === undefined) return Math.max(finished, speed);
-    // A machine can lose most of its CPU at once, and both averages would take too long to show that.
+    // Scale by the recent speed, because a machine can lose most of its CPU faster than the long-term averages react.
     return (
       Math.max(finished, ISOLATED_SPEED_SHARE * speed) * Math.min(1, (1.5 * this.#recentSpeed.blendWith(speed)) / speed)
     );
@@ -121,8 +124,8 @@ export class SubmissionThrottle {
   }
 
   /**
-   * Stops counting a transaction. @returns whether it was counted
-   * @param steps those of its execution, which correct the estimates
+   * Stops counting a transaction as waiting. @returns whether it was counted
+   * @param steps the steps that its execution used, which update the estimates
    */
   remove(entry: PoolEntry, steps?: number): boolean {
     const waiting = this.#waiting.get(entry);
@@ -146,7 +149,7 @@ export class SubmissionThrottle {
     for (const speed of [this.#speed, this.#recentSpeed]) speed.add(cost, ms, this.#core.now());
   }
 
-  /** Counts time that went into the next block. */
+  /** Adds execution time spent on the next block, for the speed estimate. */
   onExecuting(ms: number): void {
     this.#executedMs += ms;
   }

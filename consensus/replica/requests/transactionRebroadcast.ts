@@ -1,10 +1,11 @@
 /**
- * Under BFT a leader may be dead or may censor, and only producers that know of work replace it. So a node whose transactions
- * wait tells all producers: soon if no block comes, and every view timeout otherwise (docs/design/protocol.md, section 4,
- * "Transactions").
+ * Under BFT a leader may be dead or censoring, and only producers that know of pending work replace it. So a node with
+ * waiting transactions rebroadcasts them to all producers: soon if no block arrives, and otherwise every view timeout
+ * (docs/design/protocol.md, section 4, "Transactions").
  *
  * One transaction is enough for that, and a batch after each block would fill a slow link. Only a follower's overdue
- * transactions go as a batch, and also to the followers next to it, because its routes may lead through a Byzantine node.
+ * transactions are sent as a batch, and also to its neighbouring followers, because its routes may lead through a
+ * Byzantine node.
  */
 import { listBlockAndChildVoters } from "../../../chain/producers/producerSets.ts";
 import { HOPS_MAX } from "../../../net/transport/constants.ts";
@@ -54,7 +55,8 @@ export class TransactionRebroadcast {
     const { ledger, mempool } = this.#core;
     const { head } = ledger;
     const networkMs = this.#engine().bft?.networkMs;
-    // A node that is far behind cannot tell whether its transactions wait, and its requests for blocks would wait behind them.
+    // Do not rebroadcast while far behind: the transactions may already be committed, and would delay this node's block
+    // requests.
     if (networkMs === undefined || this.#catchUp.pullsOldBlocks || !mempool.hasWork(head.block.header.time)) {
       this.#silentSince = undefined;
       this.#wasLarge = false;
@@ -111,11 +113,16 @@ export class TransactionRebroadcast {
 
 interface Batch {
   readonly payload: Uint8Array;
-  /** The node in whose name the transactions go, so that this node's member does not pay for others; undefined: this node. */
+  /**
+   * The source under which the batch is sent, so that this node's member does not pay for others; undefined for this
+   * node itself.
+   */
   readonly source: string | undefined;
 }
 
-/** The first entries that had arrived by a certain time: as many as fit `maxBytes`, and at least one. */
+/**
+ * Builds a batch from the first entries that arrived by `arrivedBy`: as many as fit in `maxBytes`, and at least one.
+ */
 function buildBatch(core: Core, entries: Iterable<PoolEntry>, arrivedBy: number, maxBytes: number): Batch | undefined {
   const batch: PoolEntry[] = [];
   let bytes = 0;
@@ -127,7 +134,8 @@ function buildBatch(core: Core, entries: Iterable<PoolEntry>, arrivedBy: number,
   }
   const [first] = batch;
   if (first === undefined) return undefined;
-  // Another member can admit this member's follower, too, and send transactions in its name.
+  // Keep the source only if it is authenticated: another member can also admit this member's follower, and send
+  // transactions in its name.
   const isProven = batch.every(
     ({ source = "", payer }) =>
       source === first.source && payer !== ANONYMOUS_PAYER && chooseRelaySource(core, source, payer) === source,

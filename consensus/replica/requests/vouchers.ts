@@ -1,6 +1,6 @@
 /**
- * While a cap is in force, a transaction travels with the voucher of the producer that pays for it [M1]. A follower's voucher
- * counts only at a producer that admits it, which then submits the transaction itself.
+ * While a usage cap is in force, a forwarded transaction carries a voucher signed by the producer that pays for it
+ * [M1]. A follower's voucher counts only at a producer that admits it, which then submits the transaction itself.
  */
 import { NO_VOUCHER, type Voucher, VOUCHER_IDS_MAX, computeVoucherDigest } from "../../../chain/block/bill.ts";
 import { encodeList } from "../../../chain/block/byteList.ts";
@@ -20,20 +20,25 @@ export function listSponsors({ ledger, start }: Core, node: string): readonly st
   return isMember(sets, node) ? [node] : (start.findAdmitters?.(node) ?? []).filter((key) => isMember(sets, key));
 }
 
-/** The signer of a voucher, unless that is a producer or no cap is in force. */
+/** Returns the follower that signed a voucher; undefined if the signer is a producer or no cap is in force. */
 export function findFollower(core: Core, voucher: Voucher | undefined): string | undefined {
   if (voucher === undefined || !hasCaps(core)) return undefined;
   return isMember(core.ledger.head.setsAfter, voucher.signer) ? undefined : voucher.signer;
 }
 
-/** The nodes to which this one forwards its transactions. */
+/**
+ * Lists the nodes to which this node forwards its transactions: its reachable sponsors under caps, otherwise the
+ * leader.
+ */
 export function listReceivers(core: Core, leader: string, reaches: (node: string) => boolean): string[] {
   const { self } = core.start;
   const sponsors = hasCaps(core) ? listSponsors(core, self).filter((key) => key !== self && reaches(key)) : [];
   return sponsors.length > 0 ? sponsors : [leader];
 }
 
-/** Encodes transactions for another node. Each one that was submitted here is signed for once. */
+/**
+ * Encodes transactions for forwarding. Under caps, signs a voucher for the locally submitted ones that have none yet.
+ */
 export function encodeForward(core: Core, entries: readonly PoolEntry[]): Uint8Array {
   const list = encodeList(entries.map(({ bytes }) => bytes));
   if (!hasCaps(core)) return encodeTransactionForward(list);
@@ -52,7 +57,10 @@ export function encodeForward(core: Core, entries: readonly PoolEntry[]): Uint8A
   return encodeTransactionForward(list, [...new Set(entries.flatMap(({ voucher }) => voucher ?? []))]);
 }
 
-/** Indexes the vouchers of a frame by their ids. They are copied, because a view would keep the whole frame in memory. */
+/**
+ * Indexes a frame's vouchers by transaction id. They are copied, because a subarray would keep the whole frame in
+ * memory.
+ */
 export function indexVouchers(vouchers: readonly Voucher[]): Map<string, Voucher> {
   const copies = vouchers.map((voucher) => ({ ...voucher, signature: Uint8Array.from(voucher.signature) }));
   return new Map(copies.flatMap((voucher) => voucher.ids.map((id) => [id, voucher])));

@@ -1,6 +1,6 @@
 /**
- * Peers as sources of ranges and snapshots: which requests each has not answered, how long an answer may take, and who
- * was late or sent false data just now.
+ * Tracks the peers that serve ranges and snapshots: pending requests, timeouts, and penalties for late or invalid
+ * responses.
  */
 import { Backoff } from "../../../base/backoff.ts";
 import type { PeerKey } from "../../../base/key.ts";
@@ -16,7 +16,7 @@ interface Source {
   transferMs: number;
   /** Estimated duration of a full-size response at the peer's last speed, ms; Infinity before its first data. */
   largestMs: number;
-  /** Time until which the peer is asked only if there is no other, ms. */
+  /** End of the peer's penalty, ms. Until then it is asked only if no other peer is available. */
   shunnedUntil: number;
 }
 
@@ -55,9 +55,9 @@ export class DownloadSources {
   }
 
   /**
-   * Time until which to wait for the answer to an earlier request of this name, ms; undefined if none is on its way. To ask
-   * again would fill a slow link with copies, and make all further answers late, too. But a peer that throttles this node
-   * drops requests, so the wait is as short as that peer's answers allow.
+   * Returns the time until which to wait for an in-flight request with this key, ms; undefined if there is none.
+   * Repeating the request would congest a slow link. The wait is limited by the peer's response times, because a
+   * throttling peer drops requests.
    */
   getResponseDeadline(peer: PeerKey, name: string): number | undefined {
     const now = this.#now();
@@ -78,7 +78,7 @@ export class DownloadSources {
     return !this.isPenalized(peer) && requests.every((request) => this.#now() >= this.#computeLostTime(peer, request));
   }
 
-  /** Whether this peer has not been late since its last answer, which came in time. */
+  /** Whether the peer's timeout and its last transfer time are both within the minimum timeout. */
   isFast(peer: PeerKey): boolean {
     const { timeout, transferMs } = this.#getSource(peer);
     return Math.max(timeout.delayMs, transferMs) <= this.#minTimeoutMs;
@@ -89,7 +89,7 @@ export class DownloadSources {
     const requests = this.#unanswered.get(peer) ?? [];
     const request = requests.find((each) => each.name === name);
     if (request === undefined) return false;
-    // The answer may be to a repeated request, and a loss must not make the link seem slow.
+    // Measure from the latest retry of the request, so that a lost request does not make the link seem slow.
     const repeated = requests.findLast((each) => each.name === name) as Request;
     const place = requests.indexOf(request);
     requests.splice(place, 1);
@@ -103,9 +103,9 @@ export class DownloadSources {
   }
 
   /**
-   * Chooses the least busy peer, then the one that was late least often, and then the fastest: a peer that sends a little
-   * just in time must not get the rest, too. One that is shunned is chosen only if there is no other.
-   * @param busyOf number of requests that a peer is working on; it may have `busyMax`
+   * Chooses the least busy peer, then the one with the fewest timeouts, then the fastest, so that a peer that trickles
+   * data is not preferred. A penalized peer is the last resort.
+   * @param busyOf returns the number of a peer's in-flight requests, which is limited to `busyMax`
    */
   pickPeer(peers: Iterable<PeerKey>, busyOf: (peer: PeerKey) => number, busyMax: number): PeerKey | undefined {
     const ranked = Array.from(peers, (peer) => ({
@@ -142,13 +142,13 @@ export class DownloadSources {
     source.timeout.reset();
   }
 
-  /** Reports that a peer has not answered in time. It gets more time from now on. */
+  /** Penalizes a peer that has not responded in time, and increases its timeout. */
   onTimeout(peer: PeerKey): void {
     this.#getSource(peer).timeout.advance();
     this.penalize(peer, LATE_PENALTY_MS);
   }
 
-  /** Reports that a peer has sent false data. */
+  /** Penalizes a peer that has sent invalid data. */
   onInvalidData(peer: PeerKey): void {
     this.penalize(peer, INVALID_DATA_PENALTY_MS);
   }
@@ -181,7 +181,7 @@ export class DownloadSources {
     if (known !== undefined) return known;
     const source = {
       timeout: new Backoff(this.#minTimeoutMs, this.#maxTimeoutMs),
-      // A new peer ranks behind those that have proven fast, because there may be any number of silent ones.
+      // A new peer ranks behind peers measured as fast, because any number of new peers may be unresponsive.
       tookMs: this.#minTimeoutMs / 4,
       slowestMs: 0,
       transferMs: 0,

@@ -4,13 +4,13 @@ import { bytes, type Decoded, message, uint } from "../../../base/codec.ts";
 /** The feature that a node lists in its Init if it serves history pages. */
 export const HISTORY_FEATURE = "history/1";
 
-/** Maximum size of a piece. Only a page of one large block needs more than one. */
+/** Maximum size of one piece of a history page. Only a page with a single large block needs several pieces. */
 export const HISTORY_PIECE_BYTES = 4 * 1024 * 1024;
 
 /** Requests a piece of the page that ends with block `to`. */
 export const historyRequestMessage = message("HistoryRequest", {
   to: uint(1),
-  /** Place of the piece in the encoded page. */
+  /** Byte offset of the piece in the encoded page. */
   offset: uint(2),
 });
 export type HistoryRequest = Decoded<typeof historyRequestMessage>;

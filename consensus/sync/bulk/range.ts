@@ -44,11 +44,11 @@ export interface RangeResponse {
   /** Encoded blocks in ascending order; empty if the peer does not have them. */
   readonly blocks: ByteList;
   readonly proof: RangeProof;
-  /** Set by the receiver if the signature of some block's producer is wrong. */
+  /** Set by the receiver if any block in the range has an invalid producer signature. */
   readonly hasSpoiled?: boolean;
 }
 
-/** An irreversible block with a checked certificate. It proves ranges below it. */
+/** An irreversible block with a verified certificate. Ranges below it are verified against its history root. */
 export interface Anchor {
   readonly height: number;
   readonly id: string;

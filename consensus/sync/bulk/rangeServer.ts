@@ -46,7 +46,7 @@ export class RangeServer {
     return this.#sendRange(peer, request);
   }
 
-  /** Whether the anchor of a request will soon be irreversible here, too. */
+  /** Whether the request's anchor block is slightly above the local irreversible height, so the request can wait. */
   #isEarly({ anchorHeight }: RangeRequest): boolean {
     const { irreversibleHeight } = this.#host.chain;
     return anchorHeight > irreversibleHeight && anchorHeight <= irreversibleHeight + this.#host.limits.farBehindBlocks;

@@ -1,8 +1,8 @@
 /**
- * Fetches a snapshot (docs/design/protocol.md, section 8). It asks all neighbours for offers, and chooses the newest one that
- * is proven. Then it fetches the hashes of the parts from one neighbour, and the parts from all that have the snapshot.
- * Neighbours that are late or send false data are asked last. If nobody has the snapshot any more, the search starts
- * again; equal parts of a newer snapshot are not fetched twice.
+ * Fetches a snapshot (docs/design/protocol.md, section 8). Asks all neighbours for offers, and chooses the newest
+ * quorum-signed one. Then fetches the part hashes from one neighbour, and the parts from all that have the snapshot.
+ * Neighbours that time out or send invalid data are asked last. If no neighbour has the snapshot any more, the search
+ * restarts, and identical parts are reused.
  */
 import { invariant } from "../../../base/invariant.ts";
 import type { PeerKey } from "../../../base/key.ts";
@@ -23,11 +23,13 @@ import { DownloadSources } from "./downloadSources.ts";
 export interface SnapshotPullHost {
   now(): number;
   listNeighbours(): Iterable<PeerKey>;
-  /** Notes that a neighbour is asked for an offer. @returns height above which it must prove the changes of the producers */
+  /**
+   * Records that a neighbour is asked for an offer. @returns height above which the offer must prove producer changes
+   */
   expectOffer(peer: PeerKey): number;
-  /** Whether an offered snapshot belongs to the right chain, and is more useful than the blocks that are here. */
+  /** Whether an offered snapshot belongs to the canonical chain, and is more useful than the locally stored blocks. */
   isWorthFetching(offer: SnapshotOffer): boolean;
-  /** Whether the right chain is known, so that offers can be compared with it. */
+  /** Whether the canonical chain has been determined, so that offers can be checked against it. */
   isChainKnown(): boolean;
   request(peer: PeerKey, request: SnapshotRequest): void;
   reportFault(peer: PeerKey, what: "invalidSnapshot" | "unrequested", detail: string): void;
@@ -66,7 +68,7 @@ type PullState =
       readonly asked: Map<number, PendingRequest>;
       /** Parts that are being written to the disk. */
       readonly keeping: Set<number>;
-      /** Index below which all parts are here or on their way. */
+      /** Index below which all parts are stored or in flight. */
       next: number;
       held: number;
     }
@@ -75,9 +77,7 @@ type PullState =
 export class SnapshotPull {
   readonly #host: SnapshotPullHost;
   readonly #sources: DownloadSources;
-  /**
-   * The snapshot that is being fetched, or the best offer; the neighbour that offered it first; and those that have it.
-   */
+  /** The offer of the snapshot being fetched, or the best offer so far; its first sender; the peers that have it. */
   #offer: SnapshotOffer | undefined;
   #teller: PeerKey | undefined;
   readonly #holders = new Set<PeerKey>();
@@ -91,7 +91,7 @@ export class SnapshotPull {
   get isIdle(): boolean {
     return this.#state.kind === "idle";
   }
-  /** The chosen snapshot, once its hashes are here. */
+  /** The chosen snapshot, once its part hashes have been received. */
   get chosen(): SnapshotOffer | undefined {
     const { kind } = this.#state;
     return kind === "opening" || kind === "parts" || kind === "done" ? this.#offer : undefined;
@@ -100,7 +100,7 @@ export class SnapshotPull {
   get offeringPeer(): PeerKey | undefined {
     return this.#teller;
   }
-  /** The chosen snapshot, once all its parts are here. */
+  /** The chosen snapshot, once all its parts are stored. */
   get done(): SnapshotOffer | undefined {
     return this.#state.kind === "done" ? this.#offer : undefined;
   }
@@ -132,7 +132,7 @@ export class SnapshotPull {
     return Math.min(...[...state.asked.values()].map(({ deadline }) => deadline));
   }
 
-  /** Stops fetching, because the snapshot is useless now. */
+  /** Stops fetching a snapshot that is not needed any more. */
   abort(): void {
     this.#state = { kind: "idle" };
     this.#offer = undefined;
@@ -145,7 +145,7 @@ export class SnapshotPull {
     this.begin();
   }
 
-  /** Searches for another snapshot, because the offer of this one was false. */
+  /** Penalizes the sender of the chosen offer, which has turned out invalid, and searches for another snapshot. */
   rejectOffer(detail: string): void {
     this.#onInvalidPiece(this.#teller as PeerKey, detail);
     this.begin();
@@ -288,8 +288,7 @@ export class SnapshotPull {
   }
 
   /**
-   * Keeps the newer one of two offers. Offers of a neighbour that was late or sent false data count only if there are
-   * no others.
+   * Selects this offer if it is newer than the best one so far. An offer from a penalized peer ranks below all others.
    */
   #updateBestOffer(peer: PeerKey, offer: SnapshotOffer): void {
     const isSame = this.#offer?.signed.root.root === offer.signed.root.root;
@@ -309,8 +308,8 @@ export class SnapshotPull {
   }
 
   /**
-   * Whether an offer can be chosen now, because all neighbours have answered. Without a good offer the node waits
-   * longer: right after a start it may have only one neighbour.
+   * Whether the wait for offers is over: it has timed out, or all neighbours have responded and one offer is usable.
+   * Without a usable offer the node keeps waiting, because just after startup it may have only one neighbour.
    */
   #canChooseOffer({ until, asked, offers }: Extract<PullState, { kind: "asking" }>): boolean {
     if (this.#host.now() >= until) return true;
@@ -324,7 +323,7 @@ export class SnapshotPull {
     this.scheduleRequests();
   }
 
-  /** Asks the other neighbours, because they may have the snapshot by now. */
+  /** Requests offers from neighbours not known to have the snapshot, since they may have obtained it meanwhile. */
   #requestOtherOffers(): void {
     for (const peer of this.#host.listNeighbours())
       if (!this.#holders.has(peer)) this.#requestPiece(peer, this.#height, PIECE_INDEX.offer);
@@ -340,7 +339,7 @@ export class SnapshotPull {
 
   #onPart(state: Extract<PullState, { kind: "parts" }>, peer: PeerKey, index: number, part: Uint8Array): void {
     if (state.parts[index] === PART_STORED || state.keeping.has(index) || index >= state.parts.length) return;
-    // Neighbours may send anything. The hashes below the signed root prove the part [T3].
+    // Verify the untrusted part against its hash, which the signed snapshot root covers [T3].
     if (!matchesPartHash(state.hashes, index, part)) return this.#onInvalidPiece(peer, `part ${index} is another one`);
     this.#sources.onDelivered(peer);
     state.asked.delete(index);
@@ -364,10 +363,7 @@ export class SnapshotPull {
     return { peer, deadline: this.#sources.recordRequest(peer, name) };
   }
 
-  /**
-   * Notes that a neighbour has deleted the snapshot. It may offer a newer one, or the same one again, for which this
-   * node then waits.
-   */
+  /** Drops a neighbour that has deleted the snapshot, with a backoff in case it offers the same snapshot again. */
   #onSnapshotDeleted(peer: PeerKey): void {
     this.#sources.penalize(peer, UNAVAILABLE_BACKOFF_MS);
     this.#dropSource(peer);
@@ -379,7 +375,7 @@ export class SnapshotPull {
     this.#host.reportFault(peer, "invalidSnapshot", detail);
   }
 
-  /** Notes that this neighbour sends no more parts of the snapshot. */
+  /** Stops fetching the snapshot from this peer, and requeues the peer's pending requests. */
   #dropSource(peer: PeerKey): void {
     this.#holders.delete(peer);
     const state = this.#state;

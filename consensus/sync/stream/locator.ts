@@ -6,7 +6,10 @@ export interface LocatorEntry {
   readonly id: string;
 }
 
-/** Maximum number of entries in a narrowed locator. Each round divides the interval by one less. */
+/**
+ * Maximum number of entries in a narrowed locator. Each round splits the search interval into one fewer parts than
+ * this.
+ */
 const NARROWED_ENTRIES_MAX = 32;
 
 type BlockIdLookup = (height: number) => string | undefined;
@@ -22,7 +25,10 @@ export function makeLocator(headHeight: number, irreversibleHeight: number, idAt
   return buildEntries(heights, idAt);
 }
 
-/** Blocks at equal distances from `low`, which both chains have, to `high`, which is not common or above the head. */
+/**
+ * Builds a locator of evenly spaced blocks in the search interval, from the common block `low` up to `high` or the
+ * head.
+ */
 export function narrowLocator({ low, high }: Interval, headHeight: number, idAt: BlockIdLookup): LocatorEntry[] {
   const top = Math.min(high, headHeight);
   const step = Math.max(1, Math.ceil((top - low) / (NARROWED_ENTRIES_MAX - 1)));

@@ -23,10 +23,10 @@ export class PeerKnowledge {
     return this.#tips;
   }
 
-  /** Notes that the peer has a block. A block that is missing here is ignored. */
+  /** Records that the peer has a block. A block that is not stored locally is ignored. */
   addBlock(block: BlockRef): void {
     if (this.#chain.isReversible(block)) return this.#addTip(block);
-    // Other blocks are searched in the block log, which is slow. That is done only if it can give new information.
+    // Search the block log, which is slow, only if the result can raise the shared height.
     if (block.height <= (this.#sharedHeight ?? -1) || block.height > this.#chain.irreversibleHeight) return;
     const height = this.#chain.findCommonHeight(block.id);
     if (height !== undefined) this.#raiseSharedHeight(height);
@@ -53,8 +53,8 @@ export class PeerKnowledge {
   }
 
   /**
-   * Called before `node` becomes the oldest block in memory. Other branches are dropped then, so what they show about
-   * the peer is remembered as a height.
+   * Called before `node` becomes the oldest block in memory. Converts the peer's tips on branches that are about to be
+   * pruned into a shared height.
    */
   onBeforeRelease(node: BlockRef): void {
     const known = this.getKnownHeight();

@@ -59,12 +59,12 @@ export interface ConnectionState {
   readonly progressAt: number;
 }
 
-/** What a connection sends, and what it asks of the node. */
+/** The callbacks by which a sync connection sends messages and queries the node. */
 export interface ConnectionOutput {
   sendHello(hello: Hello): void;
   /**
-   * @returns number of bytes sent; undefined if the block's signature is damaged on this disk, so that no peer would
-   * accept it
+   * @returns number of bytes sent; undefined if the stored block's signature is corrupt, so that no peer would accept
+   * it
    */
   sendBlock(block: RawBlock, requested: boolean): number | undefined;
   announce(block: BlockRef): void;
@@ -95,17 +95,19 @@ export class SyncConnection {
   #peerVotedBlock: BlockRef | undefined;
   readonly #awaited: AnnouncedBlocks;
   readonly #known: PeerKnowledge;
-  /** Ids of blocks that the peer has requested, and that wait for the budget. */
+  /** Ids of blocks that the peer has requested, queued until the send budget allows. */
   readonly #pendingRequests = new Set<string>();
   #budgetBytes = SEND_BUDGET_BYTES;
   #hasMore = false;
   /** Whether the peer is so far behind that it pulls ranges, so that nothing is streamed to it. */
   #isPeerPulling = false;
-  /** Whether this node's last hello was far behind the peer, which then streams nothing until a newer hello. */
+  /**
+   * Whether this node's last Hello showed it far behind the peer. The peer then streams nothing until a newer Hello.
+   */
   #isPulling = false;
   /**
-   * Whether this node withholds the echo of the peer's newest hello, so that the peer starts no stream that would be
-   * dropped.
+   * Whether this node delays acknowledging (echoing) the peer's newest Hello, to keep the peer from streaming blocks
+   * that would be dropped.
    */
   #withholdsEcho = false;
   #progressAt: number;
@@ -148,11 +150,14 @@ export class SyncConnection {
   get peerHead(): BlockRef | undefined {
     return [this.#getPeerHead(), this.#lastSent, this.#peerVotedBlock].reduce(getGreaterRef, undefined);
   }
-  /** Highest view of a head that the peer's hellos have named. Blocks that were sent to it may not have arrived. */
+  /**
+   * Highest view of any head in the peer's Hello messages. Blocks sent to the peer are ignored, as they may not have
+   * arrived.
+   */
   get peerView(): number {
     return this.#peerView;
   }
-  /** The last block of the peer's stream, whether it was taken or dropped. */
+  /** The last block that the peer streamed, whether it was accepted or dropped. */
   get lastReceived(): BlockRef | undefined {
     return this.#lastReceived;
   }
@@ -160,7 +165,7 @@ export class SyncConnection {
   get peerCertified(): BlockRef | undefined {
     return this.#theirs?.certified;
   }
-  /** Height up to which the peer's last hello shows its chain to be irreversible. */
+  /** The peer's irreversible height according to its last Hello. */
   get peerIrreversible(): number {
     return this.#theirs === undefined ? 0 : this.#chain.getPeerIrreversible(this.#theirs);
   }
@@ -191,7 +196,7 @@ export class SyncConnection {
     if (now < this.#getStallDeadline()) return undefined;
     this.#progressAt = now;
     this.#sendHello();
-    // No block is requested while the echo is withheld. This node would drop it, and it would delay the ranges on that
+    // Request no block while the peer's stream is refused: it would be dropped, and would delay the ranges on that
     // link.
     return this.#phase === "initLow" && !this.isFarAhead && !this.#withholdsEcho ? this.#getPeerHead() : undefined;
   }
@@ -209,7 +214,7 @@ export class SyncConnection {
     return dropped;
   }
 
-  /** Sends the echo that was withheld, as soon as this node takes streamed blocks. */
+  /** Acknowledges the peer's Hello once this node accepts streamed blocks again, so that the peer starts streaming. */
   openStream(now: number): void {
     if (!this.#withholdsEcho || this.#out.refusesStream?.() === true) return;
     this.#withholdsEcho = false;
@@ -229,7 +234,7 @@ export class SyncConnection {
     this.#peerView = Math.max(this.#peerView, hello.head.view);
     this.#progressAt = now;
     if (before === undefined || hello.seq > before.seq) {
-      // Only `openStream` releases a withheld echo, because this step may still start a range sync.
+      // Only `openStream` may send a withheld Hello echo, because this step may still start a range sync.
       const wantsNoStream = this.#withholdsEcho || this.#out.refusesStream?.() === true;
       this.#withholdsEcho = this.#chain.hasMoreIrreversible(hello) && wantsNoStream;
       this.#answerHello(hello, before);
@@ -266,7 +271,7 @@ export class SyncConnection {
     this.#peerVotedBlock = toBlockRef(block);
   }
 
-  /** The announced block that is overdue here, so that some peer must be asked for it. */
+  /** Returns the announced block that has not arrived in time and must be requested, if any. */
   findOverdue(now: number): BlockRef | undefined {
     return this.isFarAhead ? undefined : this.#awaited.findOverdue(now);
   }
@@ -283,7 +288,8 @@ export class SyncConnection {
   /** Reports that this node's head has moved. */
   onHeadMoved(now: number): void {
     this.#awaited.updateMissing(now);
-    // While this node searches or waits, progress with other peers does not count as progress with this one.
+    // While the connection is not idle or streaming, a head change caused by other peers must not reset its stall
+    // timer.
     if (this.#isSteady()) this.#progressAt = now;
     if (this.#mine === undefined) return;
     if (!this.#chain.extendsBlock(this.#mine.head)) this.#sendHello();
@@ -293,15 +299,15 @@ export class SyncConnection {
   }
 
   /**
-   * Called before `node` becomes the oldest block in memory. Other branches are dropped then, so what they show about
-   * the peer is remembered now.
+   * Called before `node` becomes the oldest block in memory. Records which blocks the peer has before other branches
+   * are pruned.
    */
   onBeforeRelease(node: BlockRef): void {
     this.#refreshPeerKnowledge();
     this.#known.onBeforeRelease(node);
   }
 
-  /** Answers a request for a block as soon as the budget allows, unless too many are waiting for that. */
+  /** Queues a block request and serves it when the send budget allows. Drops the request if the queue is full. */
   onBlockRequest(id: string): void {
     if (this.#pendingRequests.size < ANNOUNCED_BLOCKS_MAX) this.#pendingRequests.add(id);
     this.#answerRequests();
@@ -309,7 +315,7 @@ export class SyncConnection {
 
   #answerRequests(): void {
     for (const id of this.#pendingRequests) {
-      // The budget is checked first. A peer that does not read must not cause reads from the disk.
+      // Check the send budget first, so that a peer that stops reading cannot cause disk reads.
       if (this.#budgetBytes <= 0) return;
       this.#pendingRequests.delete(id);
       const block = this.#chain.getById(id);
@@ -368,8 +374,8 @@ export class SyncConnection {
   }
 
   /**
-   * Whether this node lacks a block. A comparison with the head would not show that, because the peer's certified block
-   * may be higher.
+   * Whether this node lacks a block above its irreversible height. Comparing with the head is not enough, because the
+   * peer's certified block may be higher.
    */
   #lacksBlock(block: BlockRef): boolean {
     return block.height > this.#chain.irreversibleHeight && !this.#out.isKnown(block.id);
@@ -389,7 +395,9 @@ export class SyncConnection {
     return true;
   }
 
-  /** Updates the blocks that the peer is known to have. Blocks that it named earlier may have arrived since. */
+  /**
+   * Updates the blocks that the peer is known to have. Blocks that the peer referenced earlier may have arrived since.
+   */
   #refreshPeerKnowledge(): void {
     const toldOf = [this.#lastReceived, this.#theirs?.head, this.#awaited.newest, this.#peerVotedBlock];
     for (const block of toldOf) if (block !== undefined) this.#known.addBlock(block);
@@ -401,12 +409,13 @@ export class SyncConnection {
     return this.#known.getKnownHeight();
   }
 
-  /** Answers a new hello. The last hello is repeated, unless it no longer shows whose chain is better. */
+  /** Answers a new Hello by repeating this node's last one, or with a fresh Hello if the last one is stale. */
   #answerHello(theirs: Hello, before: Hello | undefined): void {
     const mine = this.#mine;
     if (mine === undefined) return this.#sendHello();
     const current = { head: this.#chain.head, certified: this.#chain.certified };
-    // With equal heads, only a hello can bring the peer a certificate that it lacks.
+    // If the heads are equal, no block is streamed, so only a new Hello can deliver the certificate that the peer
+    // lacks.
     const lackCertificate = theirs.head.id === current.head.id && compareChains(current, theirs) > 0;
     const stale =
       !this.#chain.extendsBlock(mine.head) ||
@@ -414,7 +423,8 @@ export class SyncConnection {
       (Math.sign(compareChains(current, theirs)) !== Math.sign(compareChains(mine, theirs)) &&
         !this.#hasStreamPassed(theirs.head));
     if (stale) return this.#sendHello();
-    // The phase may be outdated. If both sides answered with a new hello, no pair would ever match.
+    // Send a narrowed locator only if the two Hellos confirm the phase. If both sides always sent new Hellos, no pair
+    // would match.
     if (this.#phase === "initLow" && before?.head.id === theirs.head.id && compareChains(mine, theirs) < 0) {
       const interval = this.#locateAncestor(theirs);
       if (interval !== undefined) return this.#sendHello(this.#buildNarrowedLocator(interval));
@@ -423,7 +433,8 @@ export class SyncConnection {
   }
 
   /**
-   * Whether the peer's stream has passed the head in its hello. A new hello would then always be outdated on arrival.
+   * Whether the peer has streamed blocks at or beyond the head in its Hello. A new Hello would then always arrive
+   * stale.
    */
   #hasStreamPassed(theirHead: BlockRef): boolean {
     const received = this.#lastReceived;
@@ -467,7 +478,7 @@ export class SyncConnection {
     const known = Math.max(told, this.#getKnownHeight() ?? told);
     this.#phase = "syncing";
     this.#isPeerPulling = this.#chain.isFarBehind(known);
-    // The peer needs a new hello if the last one did not show it that it is far behind.
+    // Send a new Hello if the last one did not show the peer that it is far behind.
     if (this.#isPeerPulling && !this.#knowsItIsFarBehind(mine, known)) this.#sendHello();
   }
 
@@ -479,10 +490,11 @@ export class SyncConnection {
   #endWaitIfCaughtUp(): void {
     const head = this.#getPeerHead();
     const certified = this.#theirs?.certified;
-    // While the echo is withheld, the peer's hello is stale, and this node would stream the peer its own blocks.
+    // While this node withholds its Hello echo, the peer's Hello is stale. Acting on it would send the peer its own
+    // blocks.
     if (head === undefined || certified === undefined || this.#withholdsEcho) return;
-    // The highest block from the peer may be on a branch that it has left, so the head in its hello must be present,
-    // too. Descendants of this node's head only wait for execution.
+    // The peer's highest block may be on a branch that it has left, so also require the head from its Hello. A
+    // descendant of the local head counts as arrived, since it only awaits execution.
     const leadsOn = this.#chain.isAncestor(this.#chain.head, head);
     if ((leadsOn || this.#chain.extendsBlock(head)) && this.#chain.extendsBlock(this.#theirs!.head)) {
       this.#phase = "idle";
@@ -496,8 +508,8 @@ export class SyncConnection {
   }
 
   /**
-   * Whether a leader may be waiting for a hello with this node's head, which is in a new view after many uncommitted
-   * ones.
+   * Whether the head has entered a new view after many uncommitted views. The leader may then be waiting for a Hello
+   * with this head.
    */
   get #isHeadAwaited(): boolean {
     const { head, certified } = this.#chain;
@@ -505,7 +517,7 @@ export class SyncConnection {
   }
 
   /**
-   * Returns the peer's own head. Blocks that this node has sent do not count, because they may not be on its best
+   * Returns the peer's head from its own messages. Blocks sent to the peer are ignored, as they may not be on its best
    * chain.
    */
   #getPeerHead(): BlockRef | undefined {
@@ -539,7 +551,7 @@ export class SyncConnection {
     this.#out.sendHello(this.#mine);
   }
 
-  /** Sends the last hello again, with the echo of the peer's newest one. */
+  /** Resends the last Hello, echoing the sequence number of the peer's newest Hello. */
   #repeatHello(): void {
     if (this.#mine === undefined || this.#withholdsEcho) return;
     this.#mine = { ...this.#mine, echo: this.#theirs?.seq ?? 0 };

@@ -1,9 +1,9 @@
 /**
- * Blocks that other BFT producers have announced, and that this one lacks. A leader may have kept them from it, and no stream
- * brings a block that the others are still executing (docs/design/protocol.md, "Hidden blocks").
+ * Requests blocks that other BFT producers have announced and this node lacks. A Byzantine leader may have withheld
+ * them, and peers do not stream a block while they execute it (docs/design/protocol.md, "Hidden blocks").
  *
- * Each announcement leads to at most one request, at a time that is fixed when it arrives. So nothing that a Byzantine
- * producer sends or withholds afterwards puts off the request to an honest one.
+ * Each announcement schedules at most one request, at a fixed time. A Byzantine producer therefore cannot postpone the
+ * request to an honest one.
  */
 import type { PeerKey } from "../../../base/key.ts";
 import type { BlockRef } from "../../../chain/block/header.ts";
@@ -32,8 +32,8 @@ export class WithheldBlocks {
   }
 
   /**
-   * Plans the request for a block. The first two announcers get the same time, since one of them is honest if f is 1. Each
-   * further one waits twice as long, so that a slow network is not burdened with a copy from everybody.
+   * Schedules the request for an announced block. The first two announcers get the same delay, since one is honest if f
+   * is 1. The delay doubles for each further announcer, to limit duplicates on a slow network.
    */
   onAnnouncement(peer: PeerKey, block: BlockRef, now: number): void {
     const own = this.#announced.get(peer) ?? new Map<string, Announcement>();

@@ -1,4 +1,6 @@
-/** Attaches, shares and erases documents in the state. Nodes read these collections by their names. */
+/**
+ * Attaches, shares and erases documents in the state. Nodes access these collections by name, so the names are fixed.
+ */
 import {
   type DocumentGrant,
   type DocumentRecord,
@@ -50,8 +52,8 @@ function failOperation(code: DocumentFailure, message: string): never {
 }
 
 /**
- * Records an uploaded document, so that its recipients' nodes fetch it. Fails unless it was made under these terms.
- * @param terms `by` is usually the caller's organisation. The document may have further recipients than `to`
+ * Records an uploaded document, so that its recipients' nodes fetch it. Fails unless the reference matches `terms`.
+ * @param terms `by` is usually the caller's organisation. The document may have more recipients than `to`
  */
 export function attachDocument(
   state: State,
@@ -78,7 +80,7 @@ export function attachDocument(
 }
 
 /**
- * Adds recipients to the document that a grant names. Your operation decides who may share which document.
+ * Adds a grant's recipients to the document that it references. Your operation decides who may share which document.
  * @param terms `by` must be a recipient, and the grant must add exactly the organisations of `to`
  */
 export function shareDocument(
@@ -118,7 +120,7 @@ export function eraseDocument(state: State, id: string, terms: { readonly by: st
   if (!record.erased) writeRecord(state, id, { ...record, files: [], erased: true }, "erased");
 }
 
-/** Counts the key files of an organisation that have added no recipient. */
+/** Counts an organisation's key renewals for a document: its key files that added no recipient. */
 function countRenewals({ files, recipients }: DocumentRecord, name: string): number {
   return files.filter(({ by }, at) => at > 0 && by === name && !recipients.some(({ file }) => file === at)).length;
 }

@@ -72,22 +72,28 @@ import { addUpgradeReview } from "./upgrades.ts";
 
 export interface AccountsOptions<Role extends string, Inbox extends boolean = boolean> {
   /**
-   * Set it in every new application. Thousands of requests can wait, equal calls meet in one, inboxes leave out those that
-   * cannot succeed, every execution names its approvers, and values for replaced encryption keys are refused. It adds
-   * `approveEach` and `previewRequest`. Later versions inherit it. Default: false.
+   * Recommended for every new application. Allows thousands of pending requests, merges identical calls into one
+   * request, hides requests that cannot succeed, records the approvers of every execution, and rejects values sealed
+   * for replaced encryption keys. Adds `approveEach` and `previewRequest`. Later versions inherit it. Default: false.
    */
   readonly inbox?: Inbox;
   /** Roles besides `admin`. */
   readonly roles?: readonly Role[];
-  /** Roles that, like `admin`, one administrator alone can neither give nor take. */
+  /** Roles that, like `admin`, need `adminApprovals` approvals to be granted or revoked. */
   readonly protectedRoles?: readonly NoInfer<Role>[];
-  /** Number of administrators who approve a change of keys or of protected roles. An organisation keeps as many. Default: 2. */
+  /**
+   * Number of administrators who must approve a change of keys or protected roles. Each organisation must retain this
+   * many. Default: 2.
+   */
   readonly adminApprovals?: number;
   /** True: one approval for an administrator's new key may come from another organisation. Default: false. */
   readonly outsideWitness?: boolean;
   /** The first organisations, by name, if accounts are added in a later version. Default: `organisations` of `initialState`. */
   readonly organisations?: Readonly<Record<string, Founding>>;
-  /** Organisations that the upgrade to this version removes. It is for a chain on which too few are left to vote. */
+  /**
+   * Organisations that the upgrade to this version removes. Use it when too few active organisations remain to vote
+   * them out.
+   */
   readonly removedOrganisations?: readonly string[];
 }
 
@@ -116,7 +122,10 @@ export type AccountQueries<Role extends string> = {
   readonly requestStatus: Call<{ request: string }, RequestView | null>;
 };
 
-/** Codes of an application that names none. In a union with `string` itself, the codes of accounts would vanish. */
+/**
+ * Failure code type of an application that declares no codes. Plain `string` would absorb the accounts' codes in a
+ * union.
+ */
 type AnyCode = string & { readonly anyCode?: never };
 
 /** Adds accounts to an application. */
@@ -208,7 +217,7 @@ export function accounts<const Role extends string = never, const Inbox extends 
 
   const majority = (state: View, { organisation: own }: Caller): RequiredApprovals => {
     const all = [own, ...[...state.organisations.keys()].filter((each) => each !== own)];
-    // With a second organisation of their own, one administrator could approve for two organisations.
+    // A sole organisation needs several approvals, or one administrator could found a second one and approve for both.
     if (all.length === 1) return { parties: [{ role: ADMIN, count: adminApprovals }], namesAll: true };
     const parties = all.map((organisation) => ({ organisation, role: ADMIN }));
     return { parties, atLeast: Math.floor(all.length / 2) + 1, namesAll: true };
@@ -228,7 +237,8 @@ export function accounts<const Role extends string = never, const Inbox extends 
       .failures(...FAILURES)
       .setUp((state, initialState) => {
         requireNoEarlierGuards(application.guardedBy(VERSION_1));
-        // The removal counts from the start of this version, so requests that the upgrade does not keep expire first.
+        // Date the removal to the start of this version, so that requests that the upgrade ends count as expired rather
+        // than void.
         for (const each of options.removedOrganisations ?? [])
           if (state.organisations.has(each)) removeOrganisation(state, each, { time: 0, version: application.version });
         setUpOrganisations(state, options.organisations ?? readFounders(initialState), adminApprovals);
@@ -280,7 +290,7 @@ export function accounts<const Role extends string = never, const Inbox extends 
       })
       .operation("removeKey", object({ key: keyShape }), allow(), (input, state, context) => {
         const { caller, author } = context;
-        // The signature shows that a key which works is left.
+        // Forbid removing the signing key, so that the account always retains a working key.
         if (input.key === author)
           failOperation("KEY_IN_USE", "a key cannot remove itself; sign with another key of the account");
         const { keys } = getAccount(state, caller.name);
@@ -374,7 +384,10 @@ function requireOtherAccount(changed: string, requester: Caller): void {
     failOperation("OWN_ACCOUNT", `another administrator than ${changed} has to ask for this change`);
 }
 
-/** A guard of version 1 would admit the accounts of a removed organisation, and make requests that nobody can approve. */
+/**
+ * Throws if any operation uses a guard of accounts v1, which would admit accounts of removed organisations and create
+ * requests that nobody can approve.
+ */
 function requireNoEarlierGuards(operations: readonly string[]): void {
   if (operations.length === 0) return;
   const remedy = "Define them again with allow or approvedBy of cairn-ledger/accounts/v2";
@@ -385,7 +398,10 @@ function readFounders(initialState: unknown): unknown {
   return (initialState as Pick<AccountsOptions<never>, "organisations"> | null | undefined)?.organisations;
 }
 
-/** Founds the first organisations. If an earlier version has done so, checks that they can meet the options of this one. */
+/**
+ * Creates the initial organisations. If an earlier version has created them, checks that each has enough
+ * administrators.
+ */
 function setUpOrganisations(state: State, given: unknown, adminsNeeded: number): void {
   const existing = [...state.organisations.keys()];
   for (const organisation of existing) requireAdmins(state, organisation, adminsNeeded);

@@ -1,4 +1,7 @@
-/** The guard with which an organisation's administrators change its settings. Documents take it from accounts. */
+/**
+ * Shares the guard for an organisation's settings, which requires its administrators' approval, with the documents
+ * extension.
+ */
 import type { DefinedApplication } from "../../application/index.ts";
 import type { createApprovalGuard } from "./guards.ts";
 
@@ -13,7 +16,10 @@ export function findAdminGuard(application: object | undefined): AdminGuard | un
   );
 }
 
-/** Sets the guard of a version, also for the operation of documents that it inherits. */
+/**
+ * Sets the administrators' guard of an application version, and applies it to an inherited `setDocumentNodes`
+ * operation.
+ */
 export function setAdminGuard(application: DefinedApplication<{}, {}, {}>, guard: AdminGuard): void {
   const inherited = application.findOperation("setDocumentNodes");
   if (inherited?.guard !== undefined && Object.is(inherited.guard, findAdminGuard(application)))

@@ -1,18 +1,20 @@
 /**
- * Checks of age's public keys. They use no library, because results of blocks depend on them.
+ * Checks public keys of the age encryption format, without a library, because block execution depends on the results.
  *
- * An age file does not show the keys that it is for. So `seal` begins its header with a stanza that has a tag of each key, in
- * the order of `to`. Every reader of age skips a stanza of an unknown type.
+ * An age file does not reveal its recipients' keys, so `seal` begins the header with a stanza that lists a tag for each
+ * key, in the order of `to`. Readers of age skip stanzas of unknown types.
  */
 export const KEYS_STANZA = "cairn-keys";
 
 const HEADER_START = `age-encryption.org/v1\n-> ${KEYS_STANZA} `;
-/** Characters of armor that hold the tags of a hundred recipients. */
+/**
+ * Number of leading characters of an ASCII-armored age file to scan. Enough for the key tags of a hundred recipients.
+ */
 const ARMOR_PREFIX_LENGTH = 2_000;
 const BASE64 = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 const BECH32 = "qpzry9x8gf2tvdw0s3jn54khce6mua7l";
 const BECH32_GENERATOR = [0x3b6a57b2, 0x26508e6d, 0x1ea119fa, 0x3d4233dd, 0x2a1462b3];
-/** The prefix `age`, as the checksum covers it. */
+/** The prefix `age`, expanded as input to the Bech32 checksum. */
 const BECH32_PREFIX = [3, 3, 3, 0, 1, 7, 5];
 
 /** Returns the last characters of an encryption key, which include its checksum. */

@@ -1,4 +1,4 @@
-/** Counts the waiting requests that an upgrade would end, and those that would outlast it. */
+/** Counts the pending approval requests that an upgrade would end, and those that it would preserve. */
 
 export const FORECAST_QUERY = "cairn.requests";
 
@@ -10,21 +10,21 @@ export interface ForecastRequest {
 
 export interface ForecastPage {
   readonly requests: readonly { readonly operation: string; readonly outlasts: boolean }[];
-  /** False if the state still has the earlier form, which the new policies cannot read. */
+  /** False if the requests' parties were not checked, because the new policies cannot read the unmigrated state. */
   readonly arePartiesChecked: boolean;
   readonly next: readonly [requester: string, id: string] | undefined;
 }
 
-/** Numbers of requests by their operations. */
+/** Numbers of pending requests that an upgrade ends or preserves, by operation name. */
 export interface RequestCounts extends Pick<ForecastPage, "arePartiesChecked"> {
   readonly ending: Readonly<Record<string, number>>;
   readonly outlasting: Readonly<Record<string, number>>;
 }
 
 /**
- * Counts the waiting requests that an upgrade ends, and those that it keeps.
- * @param ask asks the new code, on the state after the migration's first step and before any call
- * @returns undefined if that code has no accounts that can tell
+ * Counts the pending requests that an upgrade ends, and those that it preserves.
+ * @param ask queries the new code, on the state after the migration's first step and before any call
+ * @returns undefined if the new code does not support the query
  */
 export function countRequests(
   ask: (name: string, input: ForecastRequest) => { readonly ok: boolean; readonly value?: unknown } | undefined,

@@ -69,7 +69,9 @@ export type Approval = {
   readonly missing: number;
 } & ({ readonly status: "waiting" } | { readonly status: "executed"; readonly result?: unknown });
 
-/** Result of `approve` if the policy has ceased to name the parties of the request. The request has ended, and nothing has run. */
+/**
+ * Result of `approve` if the policy now requires different parties than the request. The request ends without running.
+ */
 export interface Voided {
   readonly status: "void";
   readonly request: string;
@@ -87,20 +89,24 @@ export interface Approved<Role extends string = string> {
 type Some<T> = T | readonly T[];
 
 export interface AllowOptions<P, Input> {
-  /** Returns the organisation whose matter the input is. The caller has to be of it. */
+  /** Returns the organisation that owns the input's subject. The caller must belong to that organisation. */
   readonly organisation?: (input: Input, state: ViewOf<P>) => string;
 }
 
-/** The parties of an operation, or a function that names them. The first party makes the request. */
+/** The parties that must approve an operation, or a function that returns them. The first party makes the request. */
 export type Policy<P, Input> =
   Some<Party<RoleOf<P>>> | ((input: Input, state: ViewOf<P>, requester: Caller<RoleOf<P>>) => Some<Party<RoleOf<P>>>);
 
-/** The accounts behind an operation. The outermost guard finds them, and the guards of nested calls take them from there. */
+/**
+ * The accounts that authorize an operation. The outermost guard resolves them, and guards of nested calls reuse them.
+ */
 class Identity implements Principal {
   /** The operation runs for the first of these signers. */
   declare readonly signers: readonly Signer[];
   declare readonly author: string;
-  /** An organisation can make any number of accounts and keys, so its scheduled calls count together. */
+  /**
+   * The organisation, against which scheduled calls are counted, because it can create any number of accounts and keys.
+   */
   declare readonly party: string;
   declare readonly [CONSENT]?: Consent;
   constructor(signers: readonly Signer[], consent?: Consent) {
@@ -198,7 +204,7 @@ export function approvedBy<P, Input>(
 export interface RequiredApprovals {
   readonly parties: readonly Party[];
   readonly atLeast?: ApprovalOptions["atLeast"] | undefined;
-  /** New keys that the operation gives out. */
+  /** New public keys that the operation assigns to accounts. */
   readonly keys?: readonly string[];
   /** The account that the operation changes. */
   readonly subject?: string;
@@ -207,7 +213,7 @@ export interface RequiredApprovals {
 }
 
 interface ApprovalRule<Input> {
-  /** Roles without which nodes refuse a request before it enters a block. */
+  /** Roles of which the requester needs one. Nodes reject other requests before they enter a block. */
   readonly roles: readonly string[] | undefined;
   readonly withinMs?: number;
   readonly isAdministration?: boolean;
@@ -223,7 +229,7 @@ interface RequestWithId {
   readonly request: OpenRequest;
 }
 
-/** Note by which `approve` hands a request, with the new approval, to the guard of its operation. */
+/** Passes a request with its new approval from `approve` to the guard of the requested operation. */
 class ApprovalHandoff implements RequestWithId {
   readonly id: string;
   readonly request: OpenRequest;
@@ -260,7 +266,7 @@ export function createApprovalGuard<Input>(
         registerRequest(id, request, state);
       }
       if (missing === 0 && hasInbox(state)) {
-        // The event `requestEnded` names all approvers. Without `approvalGiven`, a hundred executions fit into a
+        // Omit `approvalGiven`, since `requestEnded` lists all approvers. This lets a hundred executions fit into a
         // receipt.
         if (approving === undefined) state.requestInputs.set(id, { input: call.sent });
         endRequest(id, request, "executed", state, context);
@@ -289,7 +295,7 @@ function joinEqualRequest(
   if (isApprovalNeeded(signer, parties, approvals))
     return runWithApprovals(id, request, [...approvals, signer], state, context);
   const missing = request.needed - countApprovals(parties, approvals);
-  // Clients learn from this event that the operation has not run. It names nobody, because nobody has approved.
+  // This event signals to clients that the operation has not run. `account` is empty because no approval was added.
   state.approvalGiven({ request: id, operation: request.operation, account: "", missing });
   return { status: "waiting", request: id, approvedBy: approvals.map(({ name }) => name), missing };
 }
@@ -302,7 +308,7 @@ function requireFirstParty(caller: Caller, { parties }: Terms): void {
   failOperation(code, `${first.account ?? describeParty(first)} has to ask for this, and not ${caller.name}`);
 }
 
-/** Returns a failure code if the policy has ceased to name a request's parties, and otherwise undefined. */
+/** Returns a failure code if the policy now requires different parties than the request, and otherwise undefined. */
 function findTermsChange<Input>(
   request: Terms,
   rule: ApprovalRule<Input>,
@@ -319,7 +325,8 @@ function findTermsChange<Input>(
   } catch (error) {
     const { name, code } = Object(error) as { readonly name?: string; readonly code: string };
     if (name === "TransactionFailed") return code;
-    // A lookup that finds nothing leads to a TypeError. Other errors may be faults of the node.
+    // Treat a TypeError as changed parties, since a failed lookup in the policy throws one. Rethrow other errors, which
+    // may be node faults.
     if (name !== "TypeError") throw error;
   } finally {
     currentCall.state = outer;
@@ -328,7 +335,8 @@ function findTermsChange<Input>(
 }
 
 /**
- * Finds the code with which a new version refuses a request that its upgrade has kept; undefined if it accepts it.
+ * Returns the failure code with which a new version rejects a request preserved by its upgrade; undefined if it is
+ * accepted.
  * @param operation the request's operation in that version
  */
 export function findRefusal(
@@ -343,7 +351,7 @@ export function findRefusal(
   const sent = state.requestInputs.get(id)?.input;
   try {
     const read = validate(operation.schema, sent);
-    // The parties have consented to every field, so the operation must still see each.
+    // Reject the input if the new schema drops any field, because the parties approved all of them.
     if ("problem" in read || dropUnknownFields(operation.schema, sent, read.value).length > 0) return "INVALID_INPUT";
     if (!checksParties) return undefined;
     return findTermsChange(request, rule, read.value, toCaller(request.approvals[0] as Signer), state);
@@ -354,7 +362,7 @@ export function findRefusal(
   }
 }
 
-/** Finds the code that says why no approvals can make a waiting request run at present; undefined if they can. */
+/** Returns a failure code if a pending request cannot currently run even with all approvals; otherwise undefined. */
 export function findObstacle(
   id: string,
   request: OpenRequest,
@@ -369,7 +377,7 @@ export function findObstacle(
   )
     return "NO_ACCOUNT";
   if (request.version < now.version || operation === undefined) return findRefusal(id, request, operation, state);
-  // A guard of the application may wrap that of approvals, and so hide the policy.
+  // The rule is missing if an application's own guard wraps the approval guard. The parties are not checked then.
   const rule = (operation.guard as Partial<WithApprovalRule<unknown>> | undefined)?.rule;
   try {
     const read = validate(operation.schema, state.requestInputs.get(id)?.input);
@@ -380,7 +388,7 @@ export function findObstacle(
   }
 }
 
-/** Finds the waiting request with a digest. One that cannot succeed ends, so that a new one takes its place. */
+/** Finds the pending request with this digest. Ends it if it cannot succeed, so that a new request can replace it. */
 function findEqualRequest(digest: string, state: State, context: CallContext): RequestWithId | undefined {
   const id = hasInbox(state) ? state.requestDigests.get(digest) : undefined;
   if (id === undefined) return undefined;
@@ -482,7 +490,8 @@ export function runWithApprovals(
 ): Approval | Voided {
   const approving = new ApprovalHandoff(id, { ...request, version: context.version, approvals });
   const result = context.call(request.operation, state.requestInputs.get(id)?.input, approving) as Approval | Voided;
-  // New code of the same version may have another guard. The operation has then run for the approver, so this must fail.
+  // Fail if no approval guard received the request, as after a code change within a version. The operation has then run
+  // as the approver.
   if (!approving.isReceived)
     failOperation(
       "PARTIES_CHANGED",
@@ -497,7 +506,8 @@ function endAsVoid(
   state: State,
   context: CallContext & { readonly isAlone: boolean },
 ): Voided {
-  // The other operations of the transaction, such as a payment, would go on as if the approved one had run.
+  // Fail a transaction with other operations, such as a payment. They would proceed as if the approved operation had
+  // run.
   if (!context.isAlone)
     failOperation(
       "PARTIES_CHANGED",

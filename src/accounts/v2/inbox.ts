@@ -35,8 +35,8 @@ import {
 } from "./state.ts";
 
 /**
- * The outcome of one request in `approveEach`. A `failed` approval has changed nothing. A `skipped` one has found no room in
- * the transaction, so send it again.
+ * The outcome of one request in `approveEach`. `failed` has changed nothing. `skipped` exceeded the transaction's
+ * capacity, so send it again.
  */
 export type ApprovalOutcome =
   | { readonly request: string; readonly status: "executed"; readonly result?: unknown }
@@ -97,13 +97,14 @@ function approveEach(
   context: CallContext & { readonly isAlone: boolean },
 ): ApprovalOutcome[] {
   const run = (request: string): ApprovalOutcome => {
-    // An earlier request of the list may have taken the approver's role or key.
+    // Look up the signer each time, because an earlier request in the list may have revoked the approver's role or key.
     const approval = approveRequest(request, requireSigner(state, context.author), state, context);
     if (approval.status === "void") return approval;
     if (approval.status === "waiting") return { request, status: "waiting", missing: approval.missing };
     return { request, status: "executed", ...(approval.result !== undefined && { result: approval.result }) };
   };
-  // Other operations of the transaction may rely on the approvals, so one failure fails it.
+  // If the transaction has other operations, they may rely on the approvals, so any failure fails the whole
+  // transaction.
   if (!context.isAlone) return ids.map(run);
   return runEach<string, ApprovalOutcome>(ids, context, {
     run,
@@ -127,7 +128,7 @@ function previewRequest(id: string, state: State, context: CallContext): Approva
   const author = requireSigner(state, context.author);
   if (isApprovalNeeded(author, parties, approvals)) approvals.push(author);
   for (const party of parties) {
-    // Trying `needed` accounts of a party finds enough that do not already count for another party.
+    // Try at most `needed` accounts per party. That suffices even if some already count for another party.
     const tried = new Set<string>();
     for (const signer of listSigners(party, state)) {
       if (isComplete() || tried.add(signer.name).size > request.needed) break;

@@ -1,4 +1,4 @@
-/** Organisations, accounts and keys. Every name and every key stays with its first owner for ever. */
+/** Manages organisations, accounts and keys. Names and keys are never reassigned, even after a removal. */
 import {
   type Account,
   ADMIN,
@@ -16,12 +16,12 @@ export const ORGANISATIONS_MAX = 100;
 /** Most keys that an account has at a time. */
 export const KEYS_MAX = 8;
 
-/** An organisation as it begins. */
+/** The initial settings and administrators of a new organisation. */
 export interface Founding {
   readonly title: string;
   /** Public keys of the first administrators, by their names. */
   readonly admins: Readonly<Record<string, string>>;
-  /** The age recipient, `age1...`, for which others seal values. */
+  /** The public key in age format, `age1...`, with which others encrypt sealed values for this organisation. */
   readonly encryptionKey?: string | undefined;
 }
 

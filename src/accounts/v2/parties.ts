@@ -1,8 +1,8 @@
-/** The parties that a policy names, and the count of the approvals that they have given. */
+/** Resolves the parties of an approval policy, and counts their approvals. */
 import { getOrganisation, findRemoval } from "./members.ts";
 import { type Caller, type NamedParty, failOperation, type Terms, type View } from "./state.ts";
 
-/** Most approvals that a policy can name. */
+/** Maximum number of approvals that a policy can require. */
 export const APPROVALS_MAX = 100;
 
 /** Accounts whose approval an operation needs, such as `{ organisation: "bank", role: "treasurer", count: 2 }`. */
@@ -26,8 +26,8 @@ export type Party<Role extends string = string> =
 
 export interface ApprovalOptions {
   /**
-   * Number of approvals that are enough, with that of the requester. A function gets the number that all parties have to give,
-   * which is the default.
+   * Number of approvals that suffice, including the requester's. A function receives the total of all parties' counts,
+   * which is also the default.
    */
   readonly atLeast?: number | ((all: number) => number);
   /** Time after which a request expires, ms. Default: a week. */
@@ -66,7 +66,8 @@ const PARTY_FIELDS = ["organisation", "role", "count", "account"];
 function resolveParty(party: Party, requester: Caller, state: View): NamedParty {
   if (typeof party !== "object" || Array.isArray(party))
     throw new TypeError('approvedBy: a party is an object, such as { role: "admin" }');
-  // Neither a misspelt field nor a lookup that finds nothing may leave the default, which is any account of the requester.
+  // Reject unknown and undefined fields. Otherwise a typo or a failed lookup would default to any account of the
+  // requester's organisation.
   for (const [field, value] of Object.entries<unknown>(party)) {
     if (!PARTY_FIELDS.includes(field))
       throw new TypeError(`approvedBy: a party has no field ${field}, only ${PARTY_FIELDS.join(", ")}`);
@@ -76,7 +77,8 @@ function resolveParty(party: Party, requester: Caller, state: View): NamedParty 
   requireCount("approvedBy: the count of a party", count, APPROVALS_MAX);
   const organisations = account === undefined ? toArray(organisation) : [getAccountOrganisation(account, state)];
   if (organisations.length === 0) throw new TypeError("approvedBy: a party has no organisation");
-  // A party that was removed stays in the terms, because the other parties may be enough.
+  // Fail only for an organisation that never existed. A removed one stays a party, because the other parties may
+  // suffice.
   for (const name of organisations)
     if (!state.organisations.has(name) && findRemoval(state, name) === undefined) getOrganisation(state, name);
   return {
@@ -103,7 +105,7 @@ export function belongsTo(party: NamedParty, caller: Caller): boolean {
   return organisations.includes(caller.organisation) && account === caller.name && hasRole(caller, roles);
 }
 
-/** Makes a function that finds the parties of an account, without a look at those of other organisations and accounts. */
+/** Returns a function that finds an account's parties through an index by organisation and account name. */
 export function indexParties(parties: readonly NamedParty[]): (caller: Caller) => NamedParty[] {
   const byName = new Map<string, NamedParty[]>();
   for (const party of parties)
@@ -123,9 +125,9 @@ export function countPossibleApprovals(parties: readonly NamedParty[]): number {
 }
 
 /**
- * Number of approvals that count. An account that belongs to several parties counts for one of them, and the order of the
- * approvals must not matter. So this is a maximum matching of accounts and seats, by augmenting paths.
- * @param signers different accounts. The first is the requester, who keeps a seat of the first party
+ * Counts the effective approvals. An account in several parties counts for only one, and order must not matter, so this
+ * is a maximum bipartite matching of accounts to parties, by augmenting paths.
+ * @param signers distinct accounts. The first is the requester, who always counts for the first party
  */
 export function countApprovals(parties: readonly NamedParty[], signers: readonly Caller[]): number {
   if (signers.length <= 1) return 1;

@@ -1,8 +1,8 @@
 /**
- * The lifecycle of an approval request, which waits and then ends exactly once.
+ * The lifecycle of an approval request, which is pending and then ends exactly once.
  *
- * Some ends are not written when they happen: no transaction marks an expiry, and an organisation can have too many requests
- * for the transaction that removes it. These ends follow from facts that never change back, so they are final, too.
+ * Some endings are derived rather than written at once: no transaction marks an expiry, and a removed organisation can
+ * have too many requests for one transaction. These endings follow from irreversible facts, so they are final, too.
  */
 import { sha256 } from "../../application/index.ts";
 import { getAccount, findRemoval, listRetainedRoles } from "./members.ts";
@@ -28,19 +28,24 @@ import {
   type View,
 } from "./state.ts";
 
-/** Most requests of one account that wait, without the option `inbox`. */
+/** Maximum number of pending requests per account, without the option `inbox`. */
 const REQUESTS_MAX = 20;
 /** With the option `inbox`, the most requests that a change of an account checks at once. A job checks the rest. */
 const SETTLE_BATCH_SIZE = 5;
 /** Number of expired requests that each new request of an account cleans up. Above 1, a backlog shrinks. */
 const SWEEP_BATCH_SIZE = 2;
-/** Most organisations and roles in the parties of a request. The removal of its requester has to read them all. */
+/**
+ * Maximum number of organisations and roles in a request's parties. Bounds the reads needed to remove its requester.
+ */
 const NAMES_MAX = 500;
 /** Most entries in the answer of a query. */
 export const PAGE_SIZE = 100;
-/** Characters of requests and inputs after which a page ends. Other organisations choose them, and so the steps of the query. */
+/**
+ * Number of characters of requests and inputs after which a page ends. Bounds the query's cost, since other
+ * organisations control these sizes.
+ */
 const PAGE_CHARACTERS = 32_768;
-/** With the option `inbox`, a page has room for a hundred ordinary requests. */
+/** The page size limit with the option `inbox`, enough for a hundred ordinary requests. */
 const INBOX_PAGE_CHARACTERS = 81_920;
 
 export interface Block extends Moment {
@@ -58,7 +63,10 @@ export interface WaitingRequest extends Pick<
   readonly approvedBy: readonly string[];
   readonly declinedBy: readonly string[];
   readonly missing: number;
-  /** With the option `inbox`, the code that says why it cannot succeed at present, such as that of its policy. No inbox has it then. */
+  /**
+   * With the option `inbox`, the failure code if the request cannot currently succeed. `pendingApprovals` then omits
+   * it.
+   */
   readonly blockedBy?: string;
 }
 
@@ -66,7 +74,7 @@ export interface WaitingRequest extends Pick<
 export type RequestView =
   WaitingRequest | (Omit<EndedRequest, "endHeight"> & { readonly request: string; readonly endHeight?: number });
 
-/** Whether a moment is before the expiry of a request, and before the first upgrade that has not kept it. */
+/** Whether a request is unexpired at a moment: before its `expiresAt`, and preserved by every upgrade up to then. */
 export function isBeforeExpiry(request: OpenRequest, moment: Moment | undefined, state: View): boolean {
   if (moment === undefined || moment.time >= request.expiresAt) return false;
   for (let { version } = moment; version > request.version;) {
@@ -122,8 +130,9 @@ export function requireWaitingRequest(id: string, state: View, now: Moment): Ope
 }
 
 /**
- * An approval with the roles that it has left; undefined if it has lost its key, or a role that its party names. Other roles
- * do not matter: one administrator can give and take those, and could so block the request for their own removal.
+ * Returns an approval with the signer's remaining roles; undefined if the signer has lost its key, or a role that its
+ * party requires. Other roles are ignored: a single administrator can revoke those, and could thus block their own
+ * removal.
  */
 function revalidateApproval(signer: Signer, parties: readonly NamedParty[], state: View): Signer | undefined {
   const roles = listRetainedRoles(state, signer);
@@ -132,7 +141,9 @@ function revalidateApproval(signer: Signer, parties: readonly NamedParty[], stat
   return signer.roles.every((role) => roles.includes(role) || !named.includes(role)) ? { ...signer, roles } : undefined;
 }
 
-/** The approvals that count at present. */
+/**
+ * Lists the approvals that are still valid: their signers belong to a remaining party, and retain their keys and roles.
+ */
 export function listValidApprovals(request: OpenRequest, parties: readonly NamedParty[], state: View): Signer[] {
   const [findLeft, findNamed] = [indexParties(parties), indexParties(request.parties)];
   const ofParties = request.approvals.filter((signer) => findLeft(signer).length > 0);
@@ -170,14 +181,14 @@ export function listSignerNames({ approvals, declines }: OpenRequest): Record<"a
 }
 
 /**
- * Computes the digest by which equal calls find one request. An operation runs for its requester, so calls of different
- * organisations are never equal.
+ * Computes the digest that matches identical calls to one request. Includes the caller's organisation, because an
+ * operation runs on behalf of its requester.
  */
 export function hashCall(operation: string, input: unknown, { organisation }: Caller, terms: Terms): string {
   return sha256(JSON.stringify([operation, organisation, terms.parties, terms.needed]) + stringifySorted(input));
 }
 
-/** Counts a request that has a digest, and lets equal calls find it. */
+/** Indexes a request by its digest, so that identical calls find it, and adds it to the quota counts. */
 export function registerRequest(id: string, request: OpenRequest, state: State): void {
   if (request.digest === undefined || !hasInbox(state)) return;
   state.requestDigests.set(request.digest, id);
@@ -208,7 +219,7 @@ export function voidInBackground(name: string, state: State): void {
     state.$voidRequests.cancel(name);
     state.$voidRequests.start(name, { name });
   } catch (error) {
-    // Neither a chain without jobs nor a full schedule may prevent a removal.
+    // Ignore a failure to start the job: a chain without jobs or a full schedule must not prevent a removal.
     if ((error as Error).name !== "TransactionFailed") throw error;
   }
 }
@@ -263,7 +274,7 @@ function enforceQuotas(request: OpenRequest, state: State & InboxState, block: B
   }
 }
 
-/** Changes an account. Its requests become void if it loses a role that they name, or the key that signed them. */
+/** Changes an account. Its requests become void if it loses a role that they require, or the key that signed them. */
 export function changeAccount(
   name: string,
   what: "removed" | "roles" | "keys",
@@ -287,8 +298,8 @@ export function changeAccount(
 }
 
 /**
- * Fails if a waiting request of another account gives out one of these keys. Everybody can read a request, so the thief of
- * a key could otherwise take each key that is meant to replace it.
+ * Fails if another account's pending request assigns one of these keys. Requests are public, so the thief of a key
+ * could otherwise register each replacement key first.
  */
 export function requireUnreserved(keys: readonly string[], { name }: Caller, state: View, now: Moment): void {
   for (const key of keys)
@@ -297,7 +308,7 @@ export function requireUnreserved(keys: readonly string[], { name }: Caller, sta
         failOperation("KEY_TAKEN", `a request of ${request.requester} waits to give out this key; make a new key`);
 }
 
-/** Takes back the approval of an account. Without its requester, the whole request ends. */
+/** Withdraws an account's approval. If the account is the requester, ends the whole request. */
 export function withdrawApproval(id: string, { name }: Caller, state: State, block: Block): void {
   const request = requireWaitingRequest(id, state, block);
   if (request.requester === name) return endRequest(id, request, "withdrawn", state, block);
@@ -317,7 +328,7 @@ export function declineRequest(
   const before = requireWaitingRequest(id, state, block);
   if (!listRemainingParties(before, state).some((party) => belongsTo(party, signer)))
     failOperation("NOT_A_PARTY", `${signer.name} is no party of this request, or its party has declined already`);
-  // The thief of a key could otherwise decline every request to replace it.
+  // An account cannot decline a change to itself, or the thief of its key could block every replacement.
   if (signer.name === before.subject)
     failOperation("OWN_ACCOUNT", `${signer.name} cannot decline a change of its own account`);
   const request = { ...before, declines: [...before.declines, signer] };
@@ -327,7 +338,7 @@ export function declineRequest(
   return { status };
 }
 
-/** Finds the code that says why a waiting request cannot succeed at present. */
+/** Returns a failure code if a pending request cannot currently succeed. */
 export type FindObstacle = (id: string, request: OpenRequest, state: View, now: Moment) => string | undefined;
 
 export function toRequestView(
@@ -375,7 +386,7 @@ export interface PendingFilter {
 export interface PendingPage {
   /** The waiting requests, in the order in which they expire. */
   readonly requests: readonly WaitingRequest[];
-  /** The value for `after`, if the list may go on. That can also follow a short or empty page. */
+  /** The value of `after` for the next page, if there may be more. Even a short or empty page can have one. */
   readonly next?: string;
 }
 

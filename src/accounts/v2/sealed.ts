@@ -7,7 +7,9 @@ import { hasInbox, failOperation, type View } from "./state.ts";
 export interface SealedTerms {
   /** The organisation that must have sealed the value, usually that of the caller. */
   readonly by: string;
-  /** The purpose that the sealed value must name. Use a text that no other deal has, so that a value cannot be used twice. */
+  /**
+   * The purpose that the sealed value must state. Use a unique text for each use, so that a value cannot be replayed.
+   */
   readonly about: string;
   /** Organisations that must be named as recipients. */
   readonly to?: readonly string[];

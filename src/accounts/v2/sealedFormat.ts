@@ -8,7 +8,9 @@ export interface Sealed<T = unknown> {
   readonly by: string;
   /** The purpose of the value, such as `bid/17`. */
   readonly about: string;
-  /** The organisations for which it was sealed, as the sealer says. Only each of them can tell whether that is true. */
+  /**
+   * The recipient organisations, as claimed by the sealer. Only a recipient can verify that it can decrypt the value.
+   */
   readonly to: readonly string[];
   /** Salted hash of `by`, `about` and the value. */
   readonly hash: string;
@@ -18,7 +20,7 @@ export interface Sealed<T = unknown> {
   readonly type?: T;
 }
 
-/** The content of a sealed value, as a recipient finds it. Whoever has it can check it against the hash. */
+/** The decrypted content of a sealed value. Anybody who has it can verify it against the hash. */
 export interface Disclosure<T = unknown> {
   readonly value: T;
   readonly salt: string;
@@ -56,7 +58,7 @@ export function hashDisclosure({ by, about }: Subject, { value, salt }: Disclosu
 
 /** Whether a disclosure matches the hash of a sealed value. */
 export function isDisclosureOf(sealed: Subject & Pick<Sealed, "hash">, disclosure: Disclosure): boolean {
-  // A schema may have turned the value into an object such as a Date, and all such objects would hash alike.
+  // Reject non-JSON values: a schema may have produced an object such as a Date, and all of those would hash alike.
   if (findNonJson(disclosure.value) !== undefined) return false;
   return (
     matchesPattern(disclosure.salt, /^(?:[0-9a-f]{2}){16,32}$/) && hashDisclosure(sealed, disclosure) === sealed.hash

@@ -1,4 +1,7 @@
-/** The collections of accounts. Those of organisations, accounts and keys are the ones of version 1, so an upgrade keeps them. */
+/**
+ * The collections of accounts. Organisations, accounts and keys use the collections of accounts v1, so an upgrade
+ * preserves them.
+ */
 import {
   collection,
   type CollectionPart,
@@ -49,9 +52,9 @@ export function failOperation(code: AccountFailure, message: string): never {
 
 export interface Organisation {
   readonly title: string;
-  /** The age recipient, `age1...`, for which others seal values. */
+  /** The public key in age format, `age1...`, with which others encrypt sealed values for this organisation. */
   readonly encryptionKey?: string;
-  /** True once it has replaced an encryption key, with the option `inbox`. */
+  /** True once the organisation has replaced an encryption key. Set only with the option `inbox`. */
   readonly hasReplacedKey?: boolean;
 }
 
@@ -78,7 +81,7 @@ export interface NamedParty {
   readonly organisations: readonly string[];
   /** Roles of which an account needs one; absent if any account will do. */
   readonly roles?: readonly string[];
-  /** The only account that will do. */
+  /** If set, only this account can approve for the party. */
   readonly account?: string;
   readonly count: number;
 }
@@ -107,28 +110,33 @@ interface Requested {
   readonly height: number;
 }
 
-/** A request whose end is not recorded. It may have expired or become void since, which `statusOf` tells. */
+/** A request whose end is not recorded. It may have expired or become void since, which `computeStatus` determines. */
 export interface OpenRequest extends Requested, Terms {
   readonly status: "waiting";
-  /** The last version of the application that has accepted it. In another one the operation may mean something else. */
+  /**
+   * The last application version that accepted the request. In another version the operation may mean something else.
+   */
   readonly version: number;
   readonly expiresAt: number;
-  /** The requester is the first. */
+  /** The approvals so far, beginning with the requester's. */
   readonly approvals: readonly Signer[];
   readonly declines: readonly Signer[];
-  /** New keys that the operation gives out. They are reserved while the request waits. */
+  /** New public keys that the operation assigns to accounts. They are reserved while the request is pending. */
   readonly keys?: readonly string[];
   /** The account that the request changes, which cannot decline it. */
   readonly subject?: string;
-  /** Number of the next change of organisations, if that change makes the request void. */
+  /** Sequence number of the next addition or removal of an organisation, if that change voids the request. */
   readonly untilChange?: number;
   /** True if the request changes accounts or organisations. */
   readonly isAdministration?: boolean;
-  /** With the option `inbox`, the hash by which an equal call finds the request. Only such requests are counted. */
+  /**
+   * With the option `inbox`, the hash by which an identical call finds the request. Only requests with a digest are in
+   * `requestCounts`.
+   */
   readonly digest?: string;
 }
 
-/** The record that a request leaves for ever. */
+/** The permanent record of an ended request. */
 export interface EndedRequest extends Requested {
   readonly status: Ending;
   /** Height of the block that has recorded the end. */
@@ -138,7 +146,7 @@ export interface EndedRequest extends Requested {
   readonly declinedBy?: readonly string[];
 }
 
-/** The requests that the upgrade to a version has kept. */
+/** Records which pending requests the upgrade to a version preserves. */
 export interface KeptRequests {
   /** The application version before the upgrade. */
   readonly from: number;
@@ -169,15 +177,18 @@ export type AccountParts<Role extends string = string> = Pick<
     }
   >;
   /**
-   * The inputs of open requests. They are apart, or a requester could choose some whose parsing fails the removal of its account.
-   * Each is wrapped, because the fields of an entry become columns in SQL.
+   * The inputs of open requests. Stored separately, so that an input that is costly to parse cannot block the removal
+   * of its requester's account. Each is wrapped, because an entry's fields become SQL columns.
    */
   readonly requestInputs: CollectionPart<{ readonly input: unknown }, string>;
   readonly organisationChanged: EventPart<{
     readonly organisation: string;
     readonly what: OrganisationChange["what"] | "encryptionKey";
   }>;
-  /** An executed request has its input and its approvers here, so the receipt of the last approval proves what ran. */
+  /**
+   * For an executed request, the event includes the input and the approvers, so the last approval's receipt proves what
+   * ran.
+   */
   readonly requestEnded: EventPart<
     Requested & {
       readonly request: string;
@@ -189,10 +200,13 @@ export type AccountParts<Role extends string = string> = Pick<
   >;
 };
 
-/** The value under which the index `party` has every open request. */
+/** The wildcard value under which the index `party` lists every open request. */
 export const ANY_PARTY = "";
 
-/** A limit on the waiting requests of an organisation, which can make any number of accounts. */
+/**
+ * A limit on pending requests. It mostly applies per organisation, because an organisation can create any number of
+ * accounts.
+ */
 export interface Quota {
   /** Name of the group of requests that the quota covers, such as `of north to south`. */
   readonly name: string;
@@ -200,8 +214,8 @@ export interface Quota {
 }
 
 /**
- * The quotas that a request counts towards. Administration has its own, so that an account cannot block its own
- * removal.
+ * Lists the quotas that a request counts towards. Administrative requests have separate quotas, so that an account
+ * cannot block its own removal by filling one.
  */
 export function listQuotas({ approvals, parties, requester, isAdministration, digest }: OpenRequest): Quota[] {
   const own = (approvals[0] as Signer).organisation;
@@ -262,14 +276,14 @@ export const ACCOUNT_PARTS: AccountParts = {
 
 /** The collections that the option `inbox` adds. */
 export const INBOX_PARTS = {
-  /** The ids of open requests. */
+  /** The ids of open requests, by digest. */
   requestDigests: collection<string>({ key: "digest" }),
-  /** The numbers of open requests. */
+  /** The number of open requests, by quota name. */
   requestCounts: collection<number>({ key: "quota" }),
 };
 
 export type InboxState = StateOf<typeof INBOX_PARTS> & {
-  /** Records the ends of the requests of an account or an organisation, when it has lost rights. */
+  /** The job that records requests as ended after their account or organisation has lost rights. */
   readonly $voidRequests: Job<{ name: string }, undefined>;
 };
 

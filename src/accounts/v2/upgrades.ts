@@ -1,6 +1,6 @@
 /**
- * The waiting requests in an upgrade. They expire when the new version begins, unless it keeps them. A job then records
- * the ends, and checks the kept requests. An approval that comes before the job makes the same check.
+ * Handles pending requests in an upgrade. They expire when the new version begins, unless it uses `keepRequests`. A job
+ * records the expired ones and revalidates the preserved ones. An approval that precedes the job does the same check.
  */
 import { type CallContext, collection, type DefinedApplication, type Job } from "../../application/index.ts";
 import { findOperation } from "../../application/running/operations.ts";
@@ -24,7 +24,9 @@ const KEPT = { keptRequests: collection<KeptRequests, number>({ key: "version" }
 /** Number of requests per page of a forecast. Checking each can run a schema and a policy. */
 const FORECAST_PAGE_SIZE = 10;
 
-/** The decisions of {@link keepRequests}, for a forecast that is made before the state has them. */
+/**
+ * The settings of {@link keepRequests} by application, so that a forecast can read them before they are in the state.
+ */
 const keepDecisions = new WeakMap<object, KeptRequests>();
 
 /**
@@ -96,12 +98,15 @@ function reviewRequest(id: string, request: OpenRequest, state: State, context: 
   } else state.operationRequests.set(id, { ...request, version: context.version });
 }
 
-/** Whether a request is older than the option `inbox`. */
+/** Whether a request was made before the option `inbox` was enabled, and so still needs a digest. */
 function lacksDigest(request: OpenRequest, state: State): boolean {
   return request.digest === undefined && hasInbox(state);
 }
 
-/** Predicts for a page of requests whether each survives the upgrade. @param now has the version of the state */
+/**
+ * Predicts for a page of requests whether each survives the upgrade. @param now the time and application version of the
+ * state
+ */
 function forecastRequests(
   application: AnyDefinedApplication,
   { from, after }: ForecastRequest,

@@ -1,4 +1,6 @@
-/** Limits on the input of a waiting request. The list of another organisation shows it, so no input may make that query fail. */
+/**
+ * Limits on the input of a pending request. Other organisations list it by a query, which no input may cause to fail.
+ */
 import { failOperation, hasInbox, type View } from "./state.ts";
 
 /** Maximum size of a waiting input as JSON. The receipt of the last approval repeats the input. */
@@ -7,7 +9,10 @@ const BYTES_MAX = 16_384;
 const INBOX_BYTES_MAX = 32_768;
 /** Maximum nesting of a waiting input. A query result may have 100 levels, and needs some of them around the input. */
 const DEPTH_MAX = 64;
-/** Range of the numbers other than 0. The runtime takes tens of thousands of steps to read or write one such as 5e-324. */
+/**
+ * Allowed magnitude of non-zero numbers. The runtime takes tens of thousands of steps to parse or print one such as
+ * 5e-324.
+ */
 const [NUMBER_MIN, NUMBER_MAX] = [1e-40, 1e40];
 
 export function requireListable(input: unknown, state: View): void {
@@ -28,7 +33,9 @@ function failInputTooLarge(rule: string): never {
   return failOperation("INPUT_TOO_LARGE", `an input that waits for approvals ${rule}`);
 }
 
-/** `JSON.stringify` leaves no lone surrogate, so each surrogate is half of four bytes. */
+/**
+ * Counts the UTF-8 bytes of JSON text. `JSON.stringify` escapes lone surrogates, so each surrogate counts as two bytes.
+ */
 function countUtf8Bytes(json: string): number {
   const count = (pattern: RegExp): number => json.match(pattern)?.length ?? 0;
   return json.length + count(/[\u0080-\uffff]/g) + count(/[\u0800-\ud7ff\ue000-\uffff]/g);

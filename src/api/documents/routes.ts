@@ -72,7 +72,7 @@ const statusSchema = z.object({
     .describe("nodes that confirm a copy on their disk"),
 });
 
-/** What a node knows and holds of a document. */
+/** A document's record, and which of its files this node stores. */
 export type DocumentStatus = AnswerOf<typeof statusSchema>;
 
 const EXAMPLE_STATUS: DocumentStatus = {

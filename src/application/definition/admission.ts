@@ -54,7 +54,10 @@ export function checkTransaction(
   return checked.ok || migration ? checked : retryWithStoredVersion(definition, checked, payload, read, version);
 }
 
-/** Until the first block of a version, accepts the transactions of the earlier version if that may go on serving. */
+/**
+ * Rechecks a rejected transaction against the state's earlier version, before a new version's first block. Accepts it
+ * if the earlier version may stay active during a background migration.
+ */
 function retryWithStoredVersion(
   definition: VersionDefinition,
   refusal: Checked,
@@ -68,7 +71,7 @@ function retryWithStoredVersion(
   return earlier.ok && getMigrator(definition).mayBeginBuilding(read, version) ? earlier : refusal;
 }
 
-/** Whether any version checks more than its schemas. */
+/** Whether any version has admission checks beyond its schemas: strict mode, `admit`, or a guard's `admit`. */
 export function needsScreening(definition: VersionDefinition): boolean {
   const screens = (each: VersionDefinition): boolean =>
     each.isStrict ||
@@ -93,7 +96,8 @@ export function screenTransaction(
   const checked = transaction.ok ? checkHiddenData(definition, transaction.value) : transaction;
   if (!transaction.ok || !checked.ok)
     return migration ? checked : retryWithStoredVersion(definition, checked, payload, read, context.version);
-  // The checks cannot read a state that awaits its migration, and only a block brings the migration.
+  // Skip the admission checks while the state awaits its migration: they cannot read it, and only a new block starts
+  // the migration.
   if (isUnsettled && readStateVersion(read) < inForce.version) return checked;
   const { operations } = transaction.value;
   const state = inForce.states.getView(migration ? getMigrator(definition).state : read);
@@ -110,7 +114,7 @@ export function screenTransaction(
     return checked;
   } catch (error) {
     const { name, code = name, message } = Object(error) as Readonly<Record<string, string | undefined>>;
-    // A failure of the disk says nothing about the transaction.
+    // Rethrow a disk read error, since it does not mean that the transaction is invalid.
     if (name === "StateReadError") throw error;
     return err({ code: NOT_ADMITTED, message: `${code}: ${message}` });
   }
@@ -143,7 +147,8 @@ function parseTransaction(
   const json = parsed.ok ? parsed.value : undefined;
   const named = readOperations(json);
   if (!named.ok) return err({ code: "NOT_AN_OPERATION", message: named.error.message });
-  // Parsing has refused numbers that are not finite, and each level of nesting takes two characters.
+  // Only the nesting depth remains to be checked, and a short text cannot exceed it, as each level takes two
+  // characters.
   const lost = text.length > 2 * DEPTH_MAX ? findNonJson(json) : undefined;
   if (lost !== undefined) return err({ code: "NOT_AN_OPERATION", message: `the transaction's JSON${lost}` });
   const repeated = text === JSON.stringify(json) ? undefined : findRepeatedName(text)?.message;
@@ -177,7 +182,10 @@ function parseTransaction(
   return ok({ json, operations, unknown, repeated });
 }
 
-/** Refuses data that no operation sees if the application is strict, and warns of it otherwise. */
+/**
+ * Handles unknown fields and duplicate JSON keys: rejects them if the application is strict, and otherwise returns a
+ * warning.
+ */
 function checkHiddenData(definition: VersionDefinition, { unknown, repeated }: ParsedTransaction): Checked {
   const twice = repeated && `the transaction's JSON ${repeated}`;
   if (!definition.isStrict) {

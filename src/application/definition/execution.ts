@@ -1,4 +1,4 @@
-/** Executes a transaction with the version of the application that serves. */
+/** Executes a transaction with the active version of the application. */
 import type { ExecutionContext, StateAccess } from "../../../chain/execution/application.ts";
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import { isJobOperation, runJobOperation } from "../jobs/runJob.ts";
@@ -37,7 +37,7 @@ function executeDuringMigration(
     return encodeReceipt(undefined, []);
   }
   const version = migrator.open(access, migration);
-  // A write can change the migration's record, of which the opened state has a copy.
+  // Reopen the state after a rollback, because it caches the migration's record, which a write can change.
   const reopen = () => migrator.open(access, access.get(MIGRATION_KEY) as Uint8Array);
   const serving = watchRollbacks(replaceVersion(context, version), reopen);
   return executeJson(definition.findInForce(version) as VersionDefinition, json, migrator.state, serving);
@@ -88,8 +88,8 @@ function beginTransaction(
 }
 
 /**
- * Does the work of transactions and queries that needs no payload, for the runtime's image.
- * @returns the function that executes one transaction, once `context` has its facts
+ * Precomputes the payload-independent setup of transactions and queries, so that it is in the runtime's memory image.
+ * @returns the function that executes one transaction, once `context` is filled in
  */
 export function prepareExecution(
   definition: VersionDefinition,

@@ -1,4 +1,4 @@
-/** Answers a query with the version of the application that serves. */
+/** Answers a query with the active version of the application. */
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { ApplicationRefusal, QueryContext, StateView } from "../../../chain/execution/application.ts";
 import { HISTORY_QUERY, VersionedCollection } from "../history/versionedCollection.ts";
@@ -42,7 +42,7 @@ function runQuery(
     const now = { time: context.now, version: readStateVersion(view) };
     return ok(hook.forecast(application as never, input as never, states.getView(view) as never, now));
   }
-  // The stored state still has the earlier version's form, which only that version can read.
+  // Delegate to the earlier version while the state is unmigrated, because only that version can read it.
   if (serving < definition.version && definition.previous?.ask !== undefined) {
     const answer = definition.earlier
       ? runQuery(definition.earlier, name, input, view, context, serving, isMigrating)

@@ -15,7 +15,7 @@ type State = Readonly<Record<string, unknown>>;
 
 interface Declarations {
   readonly parts: Parts;
-  /** The changes of form in the histories; undefined in the first version. */
+  /** The upgrades that change the value format of each versioned collection; undefined in the first version. */
   readonly forms: FormChangesByCollection | undefined;
 }
 
@@ -26,7 +26,7 @@ export class StateFactory {
   scope: JobScope | undefined;
   readonly recorder = new HistoryRecorder();
   readonly #declarations: Declarations;
-  /** The last result of {@link getState}, which serves many transactions. */
+  /** The last result of {@link getState}, reused across transactions. */
   #cachedState: { readonly access: StateAccess; readonly state: State } | undefined;
   #viewed: { readonly access: StateView; readonly view: State } | undefined;
   #migrating: { readonly access: StateAccess; readonly state: State; readonly view: State } | undefined;
@@ -35,7 +35,10 @@ export class StateFactory {
     this.#declarations = declarations;
   }
 
-  /** Only the runtime may cache a view, because there a call cannot leave anything in it for the next call. */
+  /**
+   * Caches the query view of a state. Safe only in the QuickJS runtime, where no call can leave data in it for the
+   * next.
+   */
   cacheView(access: StateView): void {
     this.#viewed = { access, view: this.getView(access) };
   }

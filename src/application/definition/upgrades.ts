@@ -84,7 +84,7 @@ function getPreviousVersion(definition: VersionDefinition, version: number): App
   );
 }
 
-/** Returns the state as this version sees it during a migration; undefined if an earlier version serves. */
+/** Returns the state as this version sees it during a migration; undefined if an earlier version is still active. */
 export function openServingState(definition: VersionDefinition, access: StateAccess): StateAccess | undefined {
   const migration = access.get(MIGRATION_KEY);
   if (migration === undefined) return access;

@@ -13,7 +13,10 @@ export interface Query {
   readonly run: (input: never, state: never, context: QueryContext) => unknown;
 }
 
-/** Lets an extension, such as accounts, act in the upgrade to its version and to all versions that inherit it. */
+/**
+ * Lets an extension, such as accounts, take part in the upgrade to its version and to all versions that inherit from
+ * it.
+ */
 export interface UpgradeHook {
   /** Runs when a version begins, if jobs can run on the chain. */
   onSwitch(application: never, state: never): void;
@@ -24,7 +27,7 @@ export interface UpgradeHook {
 }
 
 export class VersionDefinition {
-  /** The object that the author holds. */
+  /** The public application object that this definition belongs to. */
   readonly application: { readonly name: string; readonly upgradeHook: UpgradeHook | undefined };
   readonly states: StateFactory = new StateFactory(this);
   version = 1;
@@ -65,7 +68,7 @@ export class VersionDefinition {
     return versions.reverse() as [VersionDefinition, ...VersionDefinition[]];
   }
 
-  /** Finds the newest version that `application()` has not made. */
+  /** Finds the newest hand-written version: one that implements `Application` directly, without `application()`. */
   findHandWritten(): Application | undefined {
     return this.listVersions()[0].previous;
   }

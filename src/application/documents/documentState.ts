@@ -19,7 +19,7 @@ import { decodeKey, encodeKey, type Key } from "../key.ts";
 
 /** Maximum number of files in a record: the body, and a key file and its renewals for each recipient. */
 const FILES_MAX = 1 + RECIPIENTS_MAX * (1 + RENEWALS_MAX);
-/** Maximum number of listed organisations, which is above the limit of accounts. */
+/** Maximum number of organisations listed. It exceeds the number that the accounts extension allows. */
 const ORGANISATIONS_MAX = 256;
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -57,7 +57,10 @@ export function readDocumentState(view: StateView): DocumentState {
   };
 }
 
-/** A row without an id is listed with an empty one, so that a cursor gets past it. */
+/**
+ * Lists an organisation's document changes after a cursor. A row without a valid id gets an empty id, so that the
+ * cursor still advances.
+ */
 function listChanges(view: StateView, name: string, after: number, limit: number): { change: number; id: string }[] {
   const toKey = (change: number): string => toStateKey("documentChanges", [name, change]);
   return view.range(toKey(after + 1), toKey(Number.MAX_SAFE_INTEGER), limit).flatMap(({ key, value }) => {

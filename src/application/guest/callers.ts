@@ -1,4 +1,4 @@
-/** Finds out who has called a function of this library. */
+/** Finds the callers of a library function from the stack trace. */
 
 /** Lists the frames of the stack outside this library, the innermost first. */
 export function listCallers(): string[] {

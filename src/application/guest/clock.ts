@@ -1,4 +1,4 @@
 /** The time that isolated code gets from `Date`. */
 
-/** While modules load, there is no block, and the time is 0. `serve.ts` replaces the function afterwards. */
+/** Returns 0 while modules load, since there is no block yet. `serve.ts` replaces `read` afterwards. */
 export const clock = { read: (): number => 0 };

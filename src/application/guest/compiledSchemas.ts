@@ -1,6 +1,6 @@
 /**
- * Compiles schemas with the compiler of the application's own Zod, if it has one. A compiled schema only accepts input. The
- * schema itself decides about all other input, and words the refusal.
+ * Compiles schemas with the compiler of the application's own Zod, if it has one. A compiled schema is only a fast path
+ * for valid input. All other input goes to the original schema, which produces the error.
  */
 import type { Schema } from "../schema.ts";
 
@@ -43,7 +43,7 @@ export function compileSchema(schema: Schema, libraries: readonly Zod[], budget:
   const version = (schema as { readonly _zod?: { readonly version: object } })._zod?.version;
   const zod = libraries.find((each) => each.core?.INVALID === INVALID && each.core.version === version);
   if (zod?.core?.compileFn === undefined) return;
-  // The compiler would not see a function that the application has put in the place of Zod's.
+  // Skip a schema whose `validate` the application has replaced, because compiled code would bypass the replacement.
   if (String(schema["~standard"].validate) !== String(zod.string()["~standard"].validate)) return;
   try {
     if (isDeclarative(schema as never, [], budget)) parsers.set(schema, zod.core.compileFn(schema));
@@ -56,8 +56,8 @@ export function compileSchema(schema: Schema, libraries: readonly Zod[], budget:
 const DEPTH_MAX = 16;
 
 /**
- * Whether a schema only describes its input. A refinement or a transform would run twice for refused input, and could accept it
- * the second time. Compiled code also differs in intersections, and makes a lazy schema anew in each call.
+ * Whether a schema is purely declarative, and so safe to compile. A refinement or transform would run twice on rejected
+ * input, and could accept it the second time. Intersections and lazy schemas also behave differently when compiled.
  */
 function isDeclarative(schema: ZodSchema, outer: readonly ZodSchema[], budget: CompileBudget): boolean {
   if (--budget.left < 0 || outer.length === DEPTH_MAX || outer.includes(schema)) return false;
@@ -71,9 +71,11 @@ function isDeclarative(schema: ZodSchema, outer: readonly ZodSchema[], budget: C
 
 function isCustom(definition: object, type: string): boolean {
   const { check, fn, pattern } = definition as Readonly<Record<string, unknown>>;
-  // Zod's built-in `trim` and `toLowerCase` are checks of the kind "overwrite".
+  // An "overwrite" check on a string is taken to be Zod's built-in `trim` or `toLowerCase`. On other types it is custom
+  // code.
   if (check === "overwrite") return type !== "string";
-  // A format such as `hex` is a function around a pattern. A global or sticky pattern is stateful.
+  // A function counts as built-in only if it wraps a pattern, as `hex` does, and that pattern is stateless (not global
+  // or sticky).
   if (fn !== undefined) return !(pattern instanceof RegExp) || pattern.global || pattern.sticky;
   return check === "custom" || check === "property" || check === "properties";
 }

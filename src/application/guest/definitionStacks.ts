@@ -1,6 +1,6 @@
-/** Takes the place of `../callSites.ts` while an application is examined. */
+/** Replaces `../callSites.ts` in the runtime while the packer inspects an application. */
 
-/** Stacks of the calls that have last changed the definitions of applications. */
+/** The stack trace of the last change to each application's definition. */
 export const definitionStacks = new WeakMap<object, string>();
 
 export function noteDefinition<T extends object>(application: T): T {

@@ -14,7 +14,10 @@ import { defineGlobals, host } from "./host.ts";
 type Exports = Readonly<Record<string, unknown>>;
 type Loader = () => Promise<Exports>;
 
-/** Loads an application, and then lists the members of its CommonJS packages, to which it may have added some. */
+/**
+ * Loads an application for inspection, and lists the exports of its CommonJS packages afterwards, since loading may add
+ * some.
+ */
 export async function examine(loadApplication: Loader, loadPackages: readonly Loader[], time: number): Promise<void> {
   Error.stackTraceLimit = 50;
   guardGlobals();
@@ -78,7 +81,7 @@ function listAsyncSchemas(application: unknown): string[] {
 
 function isAsynchronous({ "~standard": standard }: Schema): boolean {
   try {
-    // Zod also answers with a promise if a function of the schema throws for these inputs.
+    // Exclude Zod, which also returns a promise if a function of the schema throws for these inputs.
     return standard.vendor !== "zod" && [null, {}].every((input) => isPromise(standard.validate(input)));
   } catch {
     return false;
@@ -94,7 +97,10 @@ function listApplications(exports: Exports): object[] {
   });
 }
 
-/** Probes inherited operations for removed fields. A stop cannot be caught, so the host says which probes to skip. */
+/**
+ * Probes inherited operations for uses of removed fields. A probe that aborts the runtime cannot be caught, so the host
+ * says which probes to skip.
+ */
 function probeInheritedHandlers(application: unknown): unknown {
   const { lineage } = application as { readonly lineage?: Lineage };
   if (lineage === undefined) return [];

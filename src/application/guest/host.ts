@@ -1,6 +1,6 @@
 /**
- * The functions of the node, as code in the runtime sees them (`../isolation/hostFunctions.ts`). This folder is packed with each isolated
- * application. It runs only in the runtime, where a value of the state is its JSON text.
+ * The host functions that the node exposes to code in the runtime (`../isolation/hostFunctions.ts`). This folder is
+ * packed with each isolated application. It runs only in the runtime, where state values are JSON text.
  */
 interface Host {
   readonly get: (key: string) => string | undefined;

@@ -1,4 +1,6 @@
-/** Failures that end a call even if the code catches them. Date packages would turn them into invalid dates. */
+/**
+ * Failures that end a call even if the code catches them, as date packages do when they return an invalid date instead.
+ */
 import { TransactionFailed } from "../../../chain/execution/application.ts";
 
 /** The first uncatchable failure. `serve.ts` checks it after loading and after each call. */

@@ -1,4 +1,7 @@
-/** Answers the calls of a node with an application. `../isolation/isolatedApplication.ts` is the other side. */
+/**
+ * Dispatches the node's calls to the application inside the runtime. `../isolation/isolatedApplication.ts` is the host
+ * side.
+ */
 import { err, type Result } from "../../../base/result.ts";
 import type {
   ExecutionContext,
@@ -70,7 +73,9 @@ class BlockContext implements ExecutionContext {
   time = 0;
   author: string | undefined;
   view = 0;
-  /** Collections are made before any block, and decode keys as the newest rules do. */
+  /**
+   * Defaults to the newest rules, because collections are created before any block and must decode keys by those rules.
+   */
   rules = Number.POSITIVE_INFINITY;
   isScheduled = false;
 
@@ -123,10 +128,12 @@ class BlockContext implements ExecutionContext {
 
 const KEYS_MAX = 200;
 
-/** One context serves all calls, because the node resets the memory after each. */
+/** All calls share one context object, which is safe because the node resets the runtime's memory after each call. */
 const blockContext = new BlockContext();
 
-/** Height and times are asked for only when a query reads them, because the node notes whether an answer depends on them. */
+/**
+ * Fetches height and times lazily from the host, so that the node can track whether a query's result depends on them.
+ */
 const queryContext = {
   get height() {
     return Number(host.fact("height"));
@@ -162,7 +169,7 @@ function createCallHandlers(
     warmUp: () => {
       const { operations, queries } = application.schemas;
       warmUp(operations, queries, zods);
-      // Stopping the call discards the warm-up, in which a package may have cached the failure.
+      // Abort the call after a fatal failure, to discard the warm-up: a package may have cached the failure.
       if (fatalRefusal.error) host.refuse("Math.random()");
       execute = application.prepareExecution(state, blockContext);
       return "";

@@ -1,6 +1,6 @@
 /**
- * Takes the place of `../shortcuts.ts` in the runtime. A function that begins with `try` gives the result of the library's
- * general code, or undefined. The runtime interprets each instruction, and iterators, closures and patterns take it many steps.
+ * Fast paths that replace `../shortcuts.ts` in the runtime, where iterators, closures and patterns cost many steps.
+ * Each `try` function returns the same result as the general code, or undefined to fall back to it.
  */
 import { textToBinary } from "./binaryText.ts";
 
@@ -15,7 +15,10 @@ const { fromCharCode } = String;
 const { isFinite } = Number;
 const escapeUri = encodeURI;
 
-/** Longer keys and deeper values go to the general code, which knows the limits. */
+/**
+ * Limits of the fast paths. Longer keys and deeper values fall back to the general code, which enforces the real
+ * limits.
+ */
 const FAST_KEY_LENGTH_MAX = 1_000;
 const FAST_DEPTH_MAX = 20;
 
@@ -44,7 +47,9 @@ export function tryEncodeKey(key: unknown, isPart?: true): string | undefined {
   }
 }
 
-/** Encodings of the first texts of a call that have needed escapes. A text is often a part of several keys. */
+/**
+ * Caches the encodings of the first strings in a call that need escaping, since a string often occurs in several keys.
+ */
 const encodingCache = Object.create(null) as Record<string, string>;
 let cacheSlotsLeft = 16;
 
@@ -66,7 +71,7 @@ function tryEncodeList(parts: readonly unknown[]): string | undefined {
 }
 
 const floatView = new Float64Array(1);
-/** WebAssembly is little-endian on every machine. */
+/** The bytes of `floatView`. Their order is fixed, because WebAssembly is little-endian on every machine. */
 const floatBytes = new Uint8Array(floatView.buffer) as unknown as Record<0 | 1 | 2 | 3 | 4 | 5 | 6 | 7, number>;
 
 function tryEncodeNumber(value: unknown): string | undefined {

@@ -1,6 +1,6 @@
 /**
- * Takes the place of the library's functions that handle bytes, or that need Node.js. In the runtime, UTF-8 bytes are their
- * text. `../packing/guestLibrary.ts` lists the modules that this one replaces.
+ * Replaces the library functions that handle bytes or need Node.js. In the runtime, UTF-8 data is represented as
+ * strings. `../packing/guestLibrary.ts` lists the replaced modules.
  */
 import { err, ok, type Result } from "../../../base/result.ts";
 import { bytesToBinary, textToBinary, binaryToText } from "./binaryText.ts";

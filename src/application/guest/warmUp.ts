@@ -1,6 +1,6 @@
 /**
- * Libraries and the runtime do much of their work at the first use of a schema or a built-in object. Whatever is not done before
- * the node takes the image of the memory is done again in every call.
+ * Triggers the lazy initialization of schemas and built-ins before the node snapshots the runtime's memory. Anything
+ * not initialized by then is initialized again in every call.
  */
 import { toJsonSchema, type Schema, validate } from "../schema.ts";
 import { compileSchema, type Zod } from "./compiledSchemas.ts";
@@ -9,8 +9,8 @@ import { compileSchema, type Zod } from "./compiledSchemas.ts";
 const VARIANTS_MAX = 8;
 const DEPTH_MAX = 8;
 /**
- * A warm-up that exceeds the steps of a call is lost as a whole, and code cannot read its steps. So the work is estimated by the
- * sizes of the schemas. A unit takes about 40,000 steps.
+ * Budget of the warm-up, in units of about 40,000 steps. A warm-up that exceeds a call's step limit is discarded, and
+ * code cannot read its step count, so the cost is estimated from the schemas' sizes.
  */
 const WORK_MAX = 1_800;
 

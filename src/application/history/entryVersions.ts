@@ -1,15 +1,15 @@
 /**
- * The history of a `versioned()` collection is an ordinary collection beside it. So proofs, snapshots, backups and SQL
- * copies cover it, and no block is needed to read it.
+ * The history of a `versioned()` collection is stored as an ordinary collection. So proofs, snapshots, backups and SQL
+ * copies cover it, and no block is needed to read it. State keys:
  *
- *     assets_history\0 KEY NUMBER                   a version; the numbers of an entry's versions count from 1
- *     assets_history#\0 KEY                         number of the entry's versions
- *     assets_history.transaction\0 ID KEY NUMBER    an index of the versions by their transactions
- *     assets_history#since\0                        the block from which on the history is complete
- *     assets_history#deferred\0                     the upgrade whose versions are still being written
- *     assets_history#spared\0 VERSION               the generator of this version has left the collection alone
+ * assets_history\0 KEY NUMBER: a version; an entry's versions count from 1
+ * assets_history#\0 KEY: number of the entry's versions
+ * assets_history.transaction\0 ID KEY NUMBER: index of the versions by transaction
+ * assets_history#since\0: the block from which the history is complete
+ * assets_history#deferred\0: the upgrade whose versions are still being written
+ * assets_history#spared\0 VERSION: this version's migration generator did not change the collection
  *
- * Versions are read one by one, never as a range: keys that are lists may begin with other keys.
+ * Versions are read one by one, never as a range, because an array key can be a prefix of another key.
  */
 import { fromUtf8 } from "../../../base/bytes.ts";
 import { type StateView, TransactionFailed } from "../../../chain/execution/application.ts";
@@ -29,7 +29,10 @@ export interface Version<V = unknown> {
   /** The last operation of the transaction that has changed the entry, and the author that it saw. */
   readonly operation?: string;
   readonly author?: string;
-  /** The request that has run the operation, and the accounts that have approved and declined it. See `inbox` of accounts. */
+  /**
+   * The approval request that ran the operation, and the accounts that approved and declined it. See `inbox` of
+   * accounts.
+   */
   readonly request?: string;
   readonly approvedBy?: readonly string[];
   readonly declinedBy?: readonly string[];
@@ -65,7 +68,7 @@ export interface History<V, K extends Key> {
   asOf(key: K, moment: Moment): V | undefined;
 }
 
-/** The block with which a history begins. Without a time it has every version that there ever was. */
+/** The block at which a history begins. Without `time`, the history is complete since the collection's creation. */
 export interface HistoryStart {
   readonly height: number;
   readonly time?: number;

@@ -8,7 +8,10 @@ import { type HistoryPrefixes, type HistoryStart, toHistoryStartKey, type Versio
 /** The block and transaction that write a history version. Migrations and the genesis have no transaction id. */
 export type VersionOrigin = HistoryStart & Pick<ExecutionContext, "version" | "author" | "transactionId">;
 
-/** The member of a principal that has its {@link Consent}. No guard of an application can set it by chance. */
+/**
+ * The key under which a principal holds its {@link Consent}. A symbol, so that an application's guard cannot set it by
+ * accident.
+ */
 export const CONSENT = Symbol("consent");
 
 export type Consent = Required<Pick<Version, "request" | "approvedBy" | "declinedBy">>;
@@ -62,7 +65,10 @@ export class HistoryRecorder {
     }
   }
 
-  /** @returns a function that forgets the versions which are added from here on, for a rollback of their writes */
+  /**
+   * Sets a savepoint. @returns a function that forgets the versions added since, to call when their writes are rolled
+   * back
+   */
   save(): () => void {
     const count = this.#writer?.numbers.size ?? 0;
     return () => {
@@ -112,7 +118,10 @@ export class HistoryRecorder {
     state.put(prefixes.versions + key + number, writeSlabs.encodeUtf8(version));
   }
 
-  /** Finds the last version's number, unless another request wrote it. It reads the state, which reflects rollbacks. */
+  /**
+   * Returns the last version's encoded number if it may be overwritten; undefined if another approval request wrote it.
+   * Reads the state, which reflects rollbacks.
+   */
   #findReplaceable(state: StateAccess, prefixes: HistoryPrefixes, key: string): string | undefined {
     const number = encodeKey(readStateNumber(state, prefixes.counts + key));
     const stored = state.get(prefixes.versions + key + number) as Uint8Array;

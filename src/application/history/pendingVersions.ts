@@ -1,6 +1,6 @@
 /**
- * A migration in the background writes its versions after the upgrade, but with the upgrade's height and time. Until then
- * they are pending: a reader derives the version from the entry, and a writer records it before its own.
+ * A background migration writes its history versions after the upgrade block, but with that block's height and time.
+ * Until then they are pending: readers derive them from the entry, and writers record them before their own version.
  */
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import type { StateAccess, StateView } from "../../../chain/execution/application.ts";

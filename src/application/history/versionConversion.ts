@@ -1,4 +1,7 @@
-/** Stored versions never change, so that their proofs hold. Readers get their values in the form of the present version. */
+/**
+ * Converts history versions to the current application version's format on read. Stored versions never change, so that
+ * their proofs stay valid.
+ */
 import type { StateView } from "../../../chain/execution/application.ts";
 import { toCountKey } from "../indexes.ts";
 import { findNonJson } from "../json.ts";
@@ -47,7 +50,10 @@ export interface Conversion {
   readonly unconverted?: string;
 }
 
-/** Passes a value through the converters of all later versions. Receipts can have the reasons, so their words are fixed. */
+/**
+ * Passes a value through the converters of all later versions. The failure texts can appear in receipts, so they must
+ * not change.
+ */
 export function convertVersion(
   state: StateView,
   versions: EntryVersions,
@@ -89,7 +95,7 @@ function tryConvert(convert: Converter, text: string, key: string): string | und
   }
 }
 
-/** Whether a value was still in force after the migration to a version, and so has the form of that version, too. */
+/** Whether a value remained current after the migration to a version, and so is valid in that version's format. */
 function survivedUpgrade(versions: EntryVersions, { number }: Version, upgrade: number): boolean {
   if (number === versions.count()) return true;
   const { applicationVersion = 1, transaction } = versions.get(number + 1);

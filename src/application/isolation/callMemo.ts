@@ -12,7 +12,7 @@ const CALL_MAX_BYTES = 1024 * 1024;
 /** Estimated memory of a recorded call or host call, besides its strings. */
 const OVERHEAD_BYTES = 200;
 
-/** The part of a machine that a host uses. */
+/** The step-metering methods of a {@link Machine} that host functions use. */
 export type Meter = Pick<Machine, "charge" | "stepsSoFar">;
 type CallArguments = Parameters<Machine["call"]>[0];
 type HostResult = ReturnType<Host>;
@@ -36,7 +36,7 @@ export class CallMemo {
   readonly #recordings = new Map<string, Recording>();
   #bytes = 0;
 
-  /** Does what {@link Machine.call} does on a machine that is reset. The host sees the same calls, each of them once. */
+  /** Memoized {@link Machine.call} for a freshly reset machine. The host receives the same calls, each exactly once. */
   call(machine: Machine, texts: CallArguments, steps: number, makeHost: (meter: Meter) => Host): string {
     const key = `${steps} ${texts[0]} ${texts[2]}\n${texts[1]}`;
     const ask = createMeteredHost(makeHost, steps);

@@ -1,4 +1,7 @@
-/** Prints the `console` of isolated code. Anybody who can query could otherwise have it fill the disk of the node's log. */
+/**
+ * Prints the `console` output of isolated code with a rate limit, so that queries cannot fill the disk through the
+ * node's log.
+ */
 
 export const LINES_PER_MINUTE = 600;
 const MINUTE_MS = 60_000;

@@ -1,6 +1,6 @@
 /**
- * Loads code whose modules nest more calls than V8's usual stack can hold, such as the compiler of a large schema. A process with
- * a larger stack loads it, and hands over the image.
+ * Loads code that needs more than V8's default stack while loading, such as the compiler of a large schema. A child
+ * process with a larger stack loads it, and returns the memory image.
  */
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";

@@ -1,6 +1,6 @@
 /**
- * The initial state is written without a time, but packages may read the clock without needing it. If one has, the call
- * runs again at another time, on the recorded answers of the state, and must read and write the same.
+ * Checks that the initial state does not depend on the clock, which packages may read without needing it. If the clock
+ * was read, the call is replayed at another time, and must read and write the same.
  */
 import { createHash } from "node:crypto";
 import type { StateAccess } from "../../../chain/execution/application.ts";

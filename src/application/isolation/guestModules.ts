@@ -1,4 +1,4 @@
-/** The modules of an isolated application, as its runtime finds them. No import leads out of the packed file. */
+/** Resolves the modules of an isolated application for its runtime. Imports cannot leave the packed file. */
 import { posix } from "node:path";
 import type { Modules } from "./machine.ts";
 import { createFault } from "./runtimeErrors.ts";

@@ -1,4 +1,4 @@
-/** The answers of an isolated application, which are checked like its calls. An answer is `+` and a result, or `-` and an error. */
+/** Parses and validates the untrusted responses of an isolated application: `+` and a result, or `-` and an error. */
 import { z } from "zod";
 import { TransactionFailed } from "../../../chain/execution/application.ts";
 import { PLAIN_SUCCESS, RECEIPT_MAX_BYTES, readNamedValue } from "../json.ts";
@@ -62,7 +62,7 @@ export function unwrapGuestResponse(answer: string): string {
   if (answer.startsWith("+")) return answer.slice(1);
   const { name, message, stack, code } = parseGuestResponse("error", answer.slice(1));
   const isFailure = name === "TransactionFailed" && code !== undefined;
-  // The error gets the stack of the application. Taking that of the host would only cost time.
+  // Skip capturing the host's stack trace, which is slow and is replaced by the application's.
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = 0;
   const error = isFailure ? new TransactionFailed(code, message) : Object.assign(new Error(message), { name, code });

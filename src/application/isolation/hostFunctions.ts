@@ -1,6 +1,6 @@
 /**
- * The functions that an isolated application can call. They are all that it can reach. The application may be hostile, and
- * need not use the library that was packed with it, so every argument is checked here.
+ * The host functions, which are an isolated application's only access to the outside. The application may be malicious
+ * and bypass its packed library, so every argument is validated here.
  */
 import { createHash, createHmac } from "node:crypto";
 import { fromBinaryString, fromHex, fromUtf8 } from "../../../base/bytes.ts";
@@ -40,10 +40,12 @@ const KEY_PREFIX_PATTERN = /^[A-Za-z]\w{0,63}([.#]\w{0,64})?\0/;
 /** Keys of ASCII texts and of numbers that are not negative. They are valid without being decoded. */
 // oxlint-disable-next-line no-control-regex -- keys are binary strings
 const SIMPLE_KEY_PATTERN = /^[A-Za-z]\w{0,63}(?:[.#]\w{0,64})?\0(?:\x02[\x01-\x7f]*\0|\x21[\x80-\xfe][\0-\xff]{7})+$/;
-/** The keys under which the library keeps the progress of jobs and migrations. */
+/** Matches the state keys under which the library stores the progress of jobs and migrations. */
 // oxlint-disable-next-line no-control-regex -- keys are binary strings
 const PROGRESS_KEY_PATTERN = /^\0(?:job\/|migration)/;
-/** Short whole numbers and `true`, which indexes and counts consist of. They are JSON without being parsed. */
+/**
+ * Matches short integers and `true`, the values of indexes and counters. They are valid JSON, so parsing is skipped.
+ */
 const SIMPLE_VALUE_PATTERN = /^(?:true|0|[1-9]\d{0,20})$/;
 /** Most lines that one call of an application prints, and their length. More is dropped. */
 const LOG_LINES_MAX = 20;
@@ -84,7 +86,7 @@ export function parseGuestJson(text: string): unknown {
 /**
  * Creates the host functions for one call of an application.
  * @param charge charges steps for work of the host
- * @param print takes the lines of `console`
+ * @param print receives the lines of `console`
  */
 export function createHost(
   reach: CallCapabilities,
@@ -183,7 +185,9 @@ function requireKey(value: unknown): string {
   throw createFault(`a key of the state is text of at most ${KEY_MAX_BYTES} bytes`);
 }
 
-/** Only keys that a collection can have are stored, because routes, clients and tools decode them. */
+/**
+ * Rejects keys that no collection can have, because routes, clients and tools must be able to decode every stored key.
+ */
 function requireStorableKey(value: string, hasPieces: boolean): string {
   if (value.length <= KEY_MAX_BYTES && SIMPLE_KEY_PATTERN.test(value)) return value;
   const key = requireKey(value);
@@ -214,7 +218,7 @@ function readRange(state: StateView, asked: unknown, charge: (steps: number) => 
   const rows = state.range(requireKey(start), end === null ? undefined : requireKey(end), limit, reverse === true);
   const bytes = rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
   charge(HOST_CALL_STEPS * rows.length + bytes);
-  // Trusted code may have stored values whose text V8 cannot hold.
+  // Check the size before decoding, because trusted code may have stored values beyond V8's maximum string length.
   if (bytes > MEMORY_BYTES) throw createMemoryLimitError();
   return JSON.stringify(rows.flatMap(({ key, value }) => [key, fromUtf8(value) ?? ""]));
 }

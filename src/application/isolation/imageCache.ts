@@ -1,6 +1,6 @@
 /**
- * Keeps the images and descriptions of applications in files, for other processes. An image decides results and steps. So a
- * file counts only if it is intact, was made for the same key, and no other user can have written it.
+ * Caches applications' memory images and descriptions on disk, for other processes. An image determines results and
+ * steps, so a file is used only if it is intact, matches the key, and no other user can have written it.
  */
 import { createHash, randomUUID } from "node:crypto";
 import {
@@ -35,7 +35,7 @@ export class ImageCache {
   readonly #build: string;
   readonly #maxBytes: number;
 
-  /** @param build names the runtime, and the program that loads code into it */
+  /** @param build identifies the runtime and the Cairn build, and is part of every cache key */
   constructor(folder: string, build: string, maxBytes = CACHE_MAX_BYTES) {
     this.#folder = folder;
     this.#build = build;

@@ -1,4 +1,7 @@
-/** Puts an application that runs in the runtime behind the chain's interface. `src/application/guest/serve.ts` is the other side. */
+/**
+ * Adapts an application in the QuickJS runtime to the chain's `Application` interface. `src/application/guest/serve.ts`
+ * is the guest side.
+ */
 import { fromUtf8KeepingBom, utf8 } from "../../../base/bytes.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import {
@@ -30,19 +33,19 @@ import { FOUNDER_RESOURCES } from "./meter.ts";
 const TRIM_STEPS_MAX = CALL_STEPS_MAX / 10;
 
 export interface IsolationOptions {
-  /** Takes the lines that the application writes to `console`. */
+  /** Receives the lines that the application writes to `console`. */
   readonly print?: (line: string) => void;
-  /** Whether the error of a stopped call gets the application's stack. That takes time which no step counts. */
+  /** Whether to attach the application's stack trace to the error of an aborted call. This takes unmetered time. */
   readonly tracesStops?: boolean;
   /** Is called with the error of a call before it is thrown. */
   readonly onError?: (error: Error) => void;
   /** Whether the application gets {@link FOUNDER_RESOURCES}. Blocks must never be executed with this option. */
   readonly isFounding?: boolean;
-  /** Answers repeated calls, in tests and in `cairn dev`. */
+  /** Memoizes repeated calls, in tests and in `cairn dev`. */
   readonly memo?: CallMemo | undefined;
 }
 
-/** A line of `console`, or the place at which the runtime has stopped a call. */
+/** Output of a call: a line of `console`, or the error with which the runtime aborted the call. */
 export type Output = string | Pick<Stopped, "code" | "message" | "stack">;
 
 /** Makes the options that collect the output of calls, for {@link Isolate.emit}. */
@@ -68,7 +71,7 @@ export interface Isolate {
     state: StateView,
     work: (state: StateView, output: readonly Output[]) => T,
   ): T | undefined;
-  /** Prints the recorded console lines of a call, and reports its stops. */
+  /** Prints the recorded console lines of a call, and passes its abort errors to `onError`. */
   emit(output: readonly Output[]): void;
 }
 
@@ -79,12 +82,13 @@ export function findIsolate(application: Application): Isolate | undefined {
   return (application as { readonly [ISOLATE]?: Isolate })[ISOLATE];
 }
 
-/** Ends the work of {@link Isolate.tryWithin} when it has read too much. */
+/** Thrown to abort {@link Isolate.tryWithin} when its reads exceed the budget. */
 const READ_LIMIT_EXCEEDED = new NodeFault("the call is too long for this thread");
 
 /**
- * Loads isolated code as an application. Code that cannot be loaded fails on every node alike. It is `unfit`, and fails
- * each transaction, so that the chain goes on and its producers can approve other code. Throws a NodeFault.
+ * Loads isolated code as an application. Code that cannot be loaded fails alike on every node: the result has `unfit`
+ * set and fails every transaction, so that the chain continues and its producers can approve other code. Throws a
+ * NodeFault.
  */
 export function loadIsolatedApplication(isolated: IsolatedCode, options: IsolationOptions = {}): Application {
   const { name, version, code } = isolated;

@@ -1,4 +1,4 @@
-/** Loads isolated code into a machine. */
+/** Loads isolated code into a {@link Machine}, an instance of the runtime, and caches the result. */
 import { join } from "node:path";
 import { CALL_STEPS_MAX, RUNTIME_HASH } from "../../../chain/execution/isolation.ts";
 import { VERSION } from "../../node/release.ts";
@@ -18,7 +18,7 @@ export interface IsolatedCode extends Program {
 
 /** Most machines that stay in memory. A node that replays many upgrades loads an earlier one again if it needs it. */
 const MACHINES_MAX = 4;
-/** Machines by the hashes of their code, the one that was used last at the end. */
+/** LRU cache of machines by code hash, the most recently used last. */
 const machines = new Map<string, Machine>();
 
 let cache = openCache();
@@ -31,7 +31,10 @@ function openCache(): ImageCache | undefined {
   return new ImageCache(join(folder, `images-${user}`), `${VERSION} ${RUNTIME_HASH}`);
 }
 
-/** Makes this thread load all code itself, so that a check of a node's results does not depend on that node's images. */
+/**
+ * Disables the image cache in this thread, so that verifying a node's results does not rely on that node's cached
+ * images.
+ */
 export function disableImageCache(): void {
   cache = undefined;
   machines.clear();
@@ -48,7 +51,10 @@ export function getMachine(isolated: IsolatedCode): Machine {
   return machine;
 }
 
-/** Brings a machine from the cache into memory, unless that would displace another. @returns whether loading is needless */
+/**
+ * Restores a machine from the image cache, unless that would evict another. @returns false if the image cache is
+ * enabled and lacks the code
+ */
 export function restoreMachine(code: string): boolean {
   if (cache === undefined || machines.has(code)) return true;
   const image = cache.read(code) as Image | undefined;
@@ -65,7 +71,7 @@ export function cacheImage(isolated: IsolatedCode): void {
   }
 }
 
-/** Gives the result of work that depends only on the code and a name, from the cache if possible. */
+/** Memoizes on disk a computation that depends only on the code and `name`. */
 export function cacheResult<T>({ code }: IsolatedCode, name: string, work: () => T): T {
   const key = `${code} ${name}`;
   const known = cache?.read(key) as T | undefined;

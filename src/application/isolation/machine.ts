@@ -1,7 +1,8 @@
 /**
- * An instance of the runtime with an application in it. Every call begins with the same memory, the image, so its result and its
- * steps depend only on its input and on the answers of the host. Only text crosses the border. The runtime's memory may be
- * corrupt, so each address from it is checked. Each call into the runtime counts as steps: their order is part of the rules.
+ * An instance of the QuickJS runtime with an application loaded. Every call starts from the same memory image, so its
+ * result and steps depend only on its input and the host's responses. Only strings pass between host and guest, and
+ * every guest address is bounds-checked. Each call into the runtime costs steps, so their order is part of the chain's
+ * rules.
  */
 import { isUtf8 } from "node:buffer";
 import { NodeFault } from "../../../chain/nodeFault.ts";
@@ -46,7 +47,7 @@ export interface Modules {
 
 /** Stack limit, in the meter's units. V8's own stack holds twice as much, under each of its compilers. */
 const STACK_MAX = 40_000;
-/** Steps for a call of the host, and for each byte that crosses the border. */
+/** Steps charged per host call, and per byte passed between host and guest. */
 export const HOST_CALL_STEPS = 500;
 const BYTE_STEPS = 2;
 /** Steps for each `,`, `[` or `{` in a text from the application: the host may parse it as JSON. */
@@ -124,7 +125,8 @@ export class Machine {
           return at;
         }),
     });
-    // The runtime seeds its hash tables when it starts, and packages may do the same.
+    // Provide a fixed clock and no entropy while loading, when the runtime and packages seed their hash tables. Later
+    // calls fail.
     Object.assign(imports["wasi_snapshot_preview1"] as object, {
       clock_time_get: (_: number, __: bigint, at: Address) => {
         if (this.#modules === undefined) throw createNondeterminismError("new Date()");
@@ -187,8 +189,8 @@ export class Machine {
   }
 
   /**
-   * Calls the application, and leaves the memory as the call has left it. Throws Stopped, what the host throws, or a NodeFault.
-   * After an exception only {@link reset} may follow.
+   * Calls the application, without resetting the memory afterwards. Throws Stopped, an error of the host, or a
+   * NodeFault. After an exception only {@link reset} may follow.
    */
   call(texts: readonly [kind: string, input: string, context: string], steps: number, host: Host): string {
     try {
@@ -230,17 +232,17 @@ export class Machine {
     return this.#runtime.qjs_is_string(value) ? this.#readGuestString(value).slice(0, TEXT_MAX) : "";
   }
 
-  /** Puts the memory back to the image. */
+  /** Restores the memory from the image. */
   reset(): void {
     const runtime = this.#runtime;
-    // Some CPUs write a part of a store that crosses the end of the memory, before they trap.
+    // Mark the last card as dirty, because some CPUs partly execute a store across the end of memory before they trap.
     runtime.mark(this.#memory.length - 1, 1);
     runtime.reset();
     runtime.pages.value = this.#imagePages;
     runtime.__stack_pointer.value = this.#imageStackPointer;
   }
 
-  /** Makes the present memory the image. Throws Stopped. */
+  /** Runs garbage collection, and saves the current memory as the image. Throws Stopped. */
   keep(): void {
     const runtime = this.#runtime;
     this.#runWithLimits(LOAD_STEPS_MAX, undefined, () => {
@@ -330,7 +332,7 @@ export class Machine {
     const { limit, __stack_pointer: stackPointer } = this.#runtime;
     if (limit.value === EXCEEDED_LIMIT.steps) return createStepLimitError(this.#stepsMax);
     if (limit.value === EXCEEDED_LIMIT.memory) return createMemoryLimitError(this.#memory.length);
-    // The stack of the runtime's C code ends at address 0.
+    // A negative stack pointer is also a stack overflow, because the runtime's C stack grows down to address 0.
     return limit.value === EXCEEDED_LIMIT.stack || stackPointer.value < 0
       ? createDepthLimitError()
       : createFault("the engine has crashed");

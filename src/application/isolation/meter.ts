@@ -1,7 +1,7 @@
 /**
- * Rewrites a WebAssembly module, so that it stops at the same instruction on every machine, and so that its memory can be
- * reset at the cost of what was written. docs/design/isolation.md has the design. The rules name the hash of the result, so
- * any change of the output needs new rules.
+ * Instruments a WebAssembly module, so that it hits its limits at the same instruction on every machine, and a memory
+ * reset copies only what was written (docs/design/isolation.md). The chain's rules pin the hash of the output, so any
+ * change to it needs new rules.
  */
 import { utf8 } from "../../../base/bytes.ts";
 import {
@@ -33,8 +33,8 @@ export interface ResourceLimits {
 /** The resources that the chain's rules give an application. */
 export const CHAIN_RESOURCES: ResourceLimits = { pages: 512, countsSteps: true };
 /**
- * The resources with which a founder makes `genesis.state`, 1.5 GiB. No node repeats that work, so the rules do not
- * bound it.
+ * The resources for building `genesis.state` when a chain is founded: 1.5 GiB. No node repeats that work, so the
+ * chain's rules do not limit it.
  */
 export const FOUNDER_RESOURCES: ResourceLimits = { pages: 24_576, countsSteps: false };
 
@@ -42,10 +42,13 @@ export const MEMORY_BYTES = CHAIN_RESOURCES.pages * PAGE_BYTES;
 /** Dirty memory is tracked in cards of 256 bytes. A store marks the card in which it begins. */
 const CARD_BITS = 8;
 const CARD_BYTES = 1 << CARD_BITS;
-/** Start of the image in the second memory, which the module's own code cannot address. Before it, each card has a byte. */
+/**
+ * Returns the offset of the image in the shadow memory, which the module's own code cannot address. The card table, one
+ * byte per card, precedes it.
+ */
 export const computeImageStart = ({ pages }: ResourceLimits): number => (pages * PAGE_BYTES) / CARD_BYTES;
 const VECTOR_BYTES = 16;
-/** Copying or filling 32 bytes is a step. */
+/** Bulk memory copies and fills cost one step per 32 bytes. */
 const BYTES_PER_STEP_BITS = 5;
 /** Size of a frame without its locals, in the units of the global `stack`. */
 const EMPTY_FRAME_SIZE = 8;
@@ -217,7 +220,7 @@ class MeteredFunction {
     const added = this.#added;
     const groups = [...this.#localGroups, ...SCRATCH_LOCAL_TYPES.map((type) => [1, type] as const)];
     const frame = emitI32Const(EMPTY_FRAME_SIZE + this.#localCount);
-    // A function that calls no other cannot recur, and its loops are counted.
+    // A leaf function is not charged on entry: it cannot recurse, and its loops are metered.
     const enter = this.#hasCalls
       ? [emitCharge("steps", emitI32Const(1), added), emitCharge("stack", frame, added)]
       : [];
@@ -371,7 +374,7 @@ function emitResetBody(imageAt: number): Code {
       emitLocalSet(at),
     ],
     Array.from({ length: CARD_BYTES / VECTOR_BYTES }, (_, index) => copyVector(index * VECTOR_BYTES)),
-    // A store can reach into the next card.
+    // Also restore the start of the next card, because a store can extend into it without marking it.
     [emitLocalGet(card), emitI32Const(imageAt - 1), OP.less, emitIf(copyVector(CARD_BYTES))],
   ];
   const restoreGroup = emitLoop(

@@ -1,4 +1,6 @@
-/** Corrects bugs of QuickJS that no JavaScript can work around. The rules name the hash of the result. */
+/**
+ * Patches bugs in the QuickJS binary that JavaScript cannot work around. The chain's rules pin the hash of the result.
+ */
 import { OP, SECTION, Sections, prefixWithSize } from "./wasmFormat.ts";
 
 /**

@@ -9,7 +9,7 @@ import { CHAIN_RESOURCES, addMetering, type MeterExports, type ResourceLimits } 
 import { applyPatches } from "./patches.ts";
 import { type Global, type Memory, Module } from "./webAssembly.ts";
 
-/** Address in the runtime's memory. A value of JavaScript is known by the address of its handle. */
+/** An address in the runtime's memory. JavaScript values are referenced by the address of their handle. */
 export type Address = number;
 
 export interface RuntimeExports extends MeterExports {
@@ -60,8 +60,8 @@ export function buildRuntime(room = CHAIN_RESOURCES): Uint8Array {
 }
 
 /**
- * Makes V8 optimize only those parts of the runtime that run for long. In a command that makes a few short calls, optimizing takes
- * more time than the calls. Modules that are loaded afterwards cannot use their compiled code.
+ * Makes V8 optimize only long-running parts of the runtime, because for a few short calls optimizing costs more than it
+ * saves. Modules loaded afterwards cannot use V8's compile cache.
  */
 export function tuneV8ForShortRuns(): void {
   setFlagsFromString("--wasm-tiering-budget=2000000000");
@@ -69,7 +69,7 @@ export function tuneV8ForShortRuns(): void {
 
 let compiledModule: object | undefined;
 
-/** Throws if the installed files give another runtime than the rules name. */
+/** Compiles the metered runtime. Throws if its hash differs from the one that the chain's rules pin. */
 export function compileRuntime(room: ResourceLimits = CHAIN_RESOURCES): object {
   const checked = loadVerifiedModule();
   return room === CHAIN_RESOURCES ? checked : new Module(buildRuntime(room));

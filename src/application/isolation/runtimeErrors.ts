@@ -34,7 +34,7 @@ export const createNondeterminismError = (what: keyof typeof REMEDIES): Stopped 
   new Stopped("NOT_DETERMINISTIC", `${what} differs among nodes; ${REMEDIES[what]}`);
 
 /**
- * Creates the stop for a crash of the runtime, or for a value that the interface does not allow. Receipts contain the
- * code and the message, so both keep the word "engine" for the runtime.
+ * Creates the error for a runtime crash or an invalid value from the application. Its code and messages say "engine"
+ * for the runtime, and cannot change because receipts contain them.
  */
 export const createFault = (what: string): Stopped => new Stopped("ENGINE_FAULT", what);

@@ -1,4 +1,4 @@
-/** A job as its application keeps it, without the author's types. */
+/** The internal, type-erased definition of a job. */
 import type { Key } from "../key.ts";
 import { findNonJson } from "../json.ts";
 import type { Parts } from "../parts.ts";
@@ -31,7 +31,7 @@ export function defineJob(
     throw new TypeError(`job ${name}: it needs the functions over and each`);
   const lost = findNonJson(total);
   if (lost !== undefined) throw new TypeError(`job ${name}: its total${lost}, which JSON cannot represent`);
-  // Only the search for uses of removed fields runs the job as one operation, on stubs.
+  // Runs the whole job as one operation. Used only by the search for uses of removed fields, on stubs.
   const run = (input: unknown, state: unknown, context: unknown): void => {
     for (const entry of over(input, state).entries()) each(entry, state, context as never);
     done?.(context, state, context as never);

@@ -1,7 +1,7 @@
 /**
- * An entry can move in an index from ahead of a job's cursor to behind it. So while jobs go through a whole index, writes list
- * the entries that lose a place there. Each job ends with that list, whose order no write changes. All jobs of an index share
- * one list, so their number adds nothing to the cost of a write.
+ * Tracks entries that move in an index while jobs iterate it, since an entry could move behind a job's cursor and be
+ * missed. Writes add moved entries to a list in a stable order, which each job processes last. All jobs of an index
+ * share the list, so more jobs do not make writes costlier.
  */
 import type { StateAccess, StateView } from "../../../chain/execution/application.ts";
 import { type IndexWatch, toWatchKey, writeSlabs } from "../indexes.ts";
@@ -36,7 +36,10 @@ export function beginWatch(state: StateAccess, record: JobRecord, index: string,
   record.watched = index;
 }
 
-/** Unregisters a job from an index. @returns the list, if it has entries and no other job needs it */
+/**
+ * Unregisters a job from an index. @returns the list of moved entries to delete, if it is not empty and no other job
+ * needs it
+ */
 export function endWatch(state: StateAccess, index: string): VisitedSetId | undefined {
   const watch = readWatch(state, index) as SharedWatch;
   adjustJobCount(state, index, watch, -1);

@@ -1,6 +1,7 @@
 /**
- * Work that goes on over many blocks, for jobs and migrations. Each piece is a background call, which schedules the next one.
- * The caller keeps its cursor in the state, and throws on a failure. `chain/execution/pieceSize.ts` is the other side.
+ * Splits jobs and migrations into pieces that run over many blocks. Each piece is a scheduled background call, which
+ * schedules the next. The caller stores its cursor in the state, and throws on a failure.
+ * `chain/execution/pieceSize.ts` is the chain's side.
  */
 import {
   type ExecutionContext,
@@ -36,7 +37,7 @@ export function schedulePiece(scheduler: Scheduler, { key, name, input, party }:
 
 /** One scheduled call of a job or migration, which admits entries until its budget is used. */
 export class Piece {
-  /** Whether the piece has refused an entry, so that the next piece has to go on. */
+  /** Whether this piece has run out of budget, so that the work continues in the next piece. */
   isFull = false;
   readonly #context: ExecutionContext;
   readonly #key: string;
@@ -71,7 +72,8 @@ export class Piece {
   }
 
   /**
-   * Yields rows with `start <= key < end` until the piece is full. They are read ahead, so do not change later ones.
+   * Yields rows with `start <= key < end` until the piece's budget is used. Rows are prefetched, so do not modify later
+   * rows.
    */
   *rows(state: StateView, start: string, end: string, label: (key: string) => string): Generator<Row, void, undefined> {
     for (let from = start; this.reserve();) {

@@ -1,9 +1,10 @@
 /**
- * The jobs that have not ended, as plain JSON in the state, which a node reads without the application's code:
+ * Stores unfinished jobs as plain JSON in the state, so that a node can read them without the application's code. State
+ * keys:
  *
- *     \0job/r NAME ID                the record of a job
- *     \0job/s NAME ID HEIGHT KEY     an entry that the job which began at this height has seen in an index
- *     \0job/w INDEX                  the number of jobs in a whole index, and where its moved entries are listed
+ * \0job/r NAME ID: the record of a job
+ * \0job/s NAME ID HEIGHT KEY: an index entry visited by the job that began at this height
+ * \0job/w INDEX: the number of jobs iterating a whole index, and where its moved entries are listed
  */
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import type { Application, ApplicationRefusal, StateView } from "../../../chain/execution/application.ts";
@@ -18,7 +19,7 @@ const RECORD_PREFIX = "\0job/r";
 /** The operations that work on a job's entries, and that delete its set of visited entries. */
 export const JOB_OPERATION = "cairn.job";
 export const SWEEP_OPERATION = "cairn.sweep";
-/** The refusal by which `check` says that a job's piece is valid, but may only be scheduled. */
+/** The rejection code by which `check` reports that a job's call is valid, but can only be scheduled, not submitted. */
 export const ONLY_SCHEDULED = "NOT_SCHEDULED";
 
 export interface JobName {
@@ -76,7 +77,7 @@ export function readStatus(state: StateView, job: JobName): Pick<JobProgress, "s
   return { status: "failed", ...(failed && { failure: { code: failed.code, message: failed.message } }) };
 }
 
-/** Most bytes of an id, so that the keys of the job's calls have room for it. */
+/** Maximum bytes of a job id, so that it fits into the keys of the job's scheduled calls. */
 export const ID_MAX_BYTES = 128;
 
 export function isJobName({ name, id }: Partial<JobName>): boolean {
@@ -102,7 +103,7 @@ export function listJobs(state: StateView, limit: number, after?: JobName): List
 /** An empty state is enough to check an operation: `check` looks only at its shape. */
 export const NO_STATE: StateView = { get: () => undefined, range: () => [] };
 
-/** Finds the reason for which a version cannot run a call that waits or has failed, such as the piece of a job. */
+/** Returns why an application version cannot run a waiting or failed scheduled call; undefined if it can. */
 export function checkWaitingCall(
   application: Application,
   state: StateView,

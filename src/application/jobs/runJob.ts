@@ -1,7 +1,7 @@
 /**
- * Runs a piece of a job. The cursor is stored with the piece's other changes, so a failure can neither skip nor repeat an
- * entry. In the order of an index an entry can move, or have several places. There the job notes which entries it has seen,
- * and ends with those that have moved.
+ * Runs one piece (scheduled batch) of a job. The cursor is stored atomically with the piece's changes, so a failure
+ * neither skips nor repeats an entry. In an index an entry can move or occur several times, so there the job records
+ * visited entries, and processes moved ones last.
  */
 import { type ApplicationRefusal, type StateAccess, TransactionFailed } from "../../../chain/execution/application.ts";
 import { type IndexedEntries, type Range, StoredEntries } from "../collection.ts";
@@ -52,7 +52,7 @@ export function refusePiece(parts: Parts, view: unknown, record: unknown): Appli
   try {
     openJob(parts, view, Object(record) as JobRecord);
   } catch (error) {
-    // Other exceptions come from an `over` that needs the state.
+    // Ignore other exceptions, which come from an `over` that needs the real state.
     if (error instanceof TransactionFailed && error.code === "JOB_CHANGED")
       return { code: "INVALID_INPUT", message: error.message };
   }
@@ -86,7 +86,8 @@ function runPiece({ scope, parts, access, events }: PieceEnvironment, record: Jo
   scope.recorder.runs(name, undefined);
   piece.reserve();
   const { job, input, entries, range, source, noted, collection } = openJob(parts, scope.state, record);
-  // Another version may have given the index another order. The visited set keeps the job from repeating an entry.
+  // Restart from the beginning, because a new version may order the index differently. The visited set prevents
+  // repeats.
   if (noted && (record.version !== version || record.source !== source)) record.movedCursor = record.cursor = undefined;
   if (noted && record.watched !== entries.begin) {
     unwatchIndex(access, scope, record);
@@ -131,7 +132,9 @@ interface ScannedEntry {
   readonly own?: string;
 }
 
-/** Reads the entries after the cursor, and moves it. The first comes alone, because a budget may have room for only one. */
+/**
+ * Yields the entries after the cursor, and advances it. The first is read alone, because the budget may allow only one.
+ */
 function* readRemainingEntries(
   entries: StoredEntries<unknown, Key>,
   range: Range<Key>,
@@ -186,7 +189,7 @@ function copyEvents(events: NamedValue[], from: number): number {
   return length;
 }
 
-/** Deletes one piece of the visited set of a job that has ended. */
+/** Deletes one batch of the visited set of a job that has ended. */
 function sweepVisitedSet({ scope, access }: PieceEnvironment, ended: JobRecord): void {
   const piece = new Piece(scope.context, toSweepCall(ended));
   const notes = toVisitedPrefix(ended);

@@ -116,7 +116,7 @@ export function writeRecord(state: StateAccess, record: JobRecord): void {
   state.put(toJobRecordKey(record), writeSlabs.encodeUtf8(JSON.stringify(record)));
 }
 
-/** Deletes a job, and has its visited set deleted in the background. */
+/** Deletes a job, and schedules the deletion of its visited set. */
 export function endJob(state: StateAccess, scope: JobScope, record: JobRecord): void {
   const scheduler = scope.context.scheduler as Scheduler;
   if (scope.job === record) scope.job = undefined;
@@ -126,7 +126,9 @@ export function endJob(state: StateAccess, scope: JobScope, record: JobRecord): 
   unwatchIndex(state, scope, record);
 }
 
-/** Ends a job's watch of its index, if it has one. */
+/**
+ * Stops tracking moved entries for a job's index, and schedules the deletion of their list if no other job needs it.
+ */
 export function unwatchIndex(state: StateAccess, scope: JobScope, { watched }: JobRecord): void {
   const list = watched && endWatch(state, watched);
   if (list) scheduleSweep(scope, list);

@@ -12,7 +12,9 @@ export interface JobProgress<Input = unknown, Total = unknown> {
   readonly entries: number;
   /** Time of the block that has started the job, ms. */
   readonly startedAt: number;
-  /** The message ends with the key of the entry. It is absent if later failures have displaced it from the state. */
+  /**
+   * The job's error, whose message ends with the entry's key. Absent if newer failures have evicted it from the state.
+   */
   readonly failure?: { readonly code: string; readonly message: string };
 }
 
@@ -24,11 +26,16 @@ export interface JobView<Input, Total> {
 
 /** A job in an operation. */
 export interface Job<Input, Total> extends JobView<Input, Total> {
-  /** Has the job begin in a later block. Fails with `JOB_EXISTS` if one with this id is running or has failed. */
+  /**
+   * Schedules the job to begin in a later block. Fails with `JOB_EXISTS` if a job with this id is running or has
+   * failed.
+   */
   start(id: string, input: Input): void;
-  /** Ends the job without its `done`. The entries that are done stay so. @returns whether there was one */
+  /**
+   * Ends the job without calling `done`. Changes to processed entries are not undone. @returns whether the job existed
+   */
   cancel(id: string): boolean;
-  /** Lets a failed job go on, from the entry at which it has failed. @returns whether it had failed */
+  /** Resumes a failed job from the entry at which it failed. @returns whether it had failed */
   retry(id: string): boolean;
 }
 
@@ -45,13 +52,19 @@ export interface JobContext<Input, Total> {
   readonly total: Total;
 }
 
-/** The entries that a job goes through, and its work. */
+/** Defines which entries a job iterates, and how it processes them. */
 export interface JobDefinition<State, Context, Input, Total, V, K extends Key, Bound> {
   /** Returns a collection, or the result of its `by`. */
   readonly over: (input: Input, state: State) => Entries<V, K, Bound>;
-  /** Default: all entries. The second type only makes the compiler read a list as a tuple. */
+  /**
+   * Returns the range of keys to iterate. Default: all entries. The union's second type only makes TypeScript infer
+   * tuples.
+   */
   readonly range?: (input: Input) => NoInfer<Range<K, Bound>> | Range<readonly [never]>;
-  /** First value of the total, which goes from entry to entry. It is JSON, and each piece stores it. */
+  /**
+   * Initial value of the accumulator that is passed from entry to entry. It must be JSON, because it is stored between
+   * blocks.
+   */
   readonly total?: Total;
   /** Works on an entry. It returns the new total, or nothing if it has changed the total in place or left it alone. */
   readonly each: (

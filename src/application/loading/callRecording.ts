@@ -5,7 +5,7 @@ import type { StateAccess, StateView } from "../../../chain/execution/applicatio
 export class CallRecording {
   /** Recorded results by their arguments, in order. The last is never removed, because the replay may repeat a read. */
   readonly #results = new Map<string, unknown[]>();
-  /** Whether the state has thrown, as it does beyond a budget. */
+  /** Whether a state access has thrown, for example because the budget was exceeded. */
   hasThrown = false;
   #recorded: string[] = [];
   #replayed: string[] = [];

@@ -53,7 +53,7 @@ export function loadIsolatedSource(
   return ok(isolated);
 }
 
-/** Whether the user has started this process for a debugger or for coverage. Nothing else lets isolated code run in Node.js. */
+/** Whether this process runs under a debugger or with coverage. Only then is isolated code also run in Node.js. */
 export function isDebuggedOrCovered(): boolean {
   return inspector.url() !== undefined || Boolean(process.env["NODE_V8_COVERAGE"]);
 }

@@ -58,7 +58,7 @@ export interface PackedContent {
 
 /** A packed file that was read, and not evaluated. */
 export interface Packed extends PackedContent {
-  /** SHA-256 of the bytes, hex. The chain names an application's code by it. */
+  /** SHA-256 of the packed file, hex. The chain references an application's code by this hash. */
   readonly code: string;
   readonly bytes: Uint8Array;
 }
@@ -156,7 +156,7 @@ export function readPackedHeader(file: string): PackedHeader | undefined {
 export function readPacked(file: string): Result<Packed, string> {
   try {
     const { size } = statSync(file);
-    // UTF-16 with CRLF takes up to four bytes for one.
+    // Allow four times the size limit, because converting to UTF-16 with CRLF can turn one byte into four.
     const packed =
       size > 4 * PACKED_CODE_MAX_BYTES
         ? err(describeOversize(size))
@@ -195,7 +195,7 @@ export function matchPackedHash(packed: Packed, code: string): Packed | undefine
 export function isPackedFile(file: string): boolean {
   try {
     if (!statSync(file).isFile()) return false;
-    // The length suffices for UTF-16. In UTF-8 the bytes may end within a character.
+    // Read enough bytes for UTF-16, and decode leniently, because the read may end within a UTF-8 character.
     const { raw, text = new TextDecoder().decode(raw) } = readFirstLine(file, 2 * FIRST_LINE.length + 2);
     return file.endsWith(PACKED_SUFFIX) || text.startsWith(FIRST_LINE);
   } catch {

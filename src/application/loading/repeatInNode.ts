@@ -1,6 +1,6 @@
 /**
- * The runtime has no debugger. So for a user who asks for one, each call runs in the runtime, which decides, and then in Node.js,
- * where breakpoints and coverage work.
+ * Runs each call in the QuickJS runtime, whose result counts, and repeats it in Node.js, where breakpoints and coverage
+ * work.
  */
 import inspector from "node:inspector";
 import { fromUtf8 } from "../../../base/bytes.ts";
@@ -77,7 +77,7 @@ class DualRunner {
     const isolated = this.#isolated;
     return {
       ...isolated,
-      // The debugger sees only this thread.
+      // Disable running calls in other threads, because the debugger sees only this one.
       [ISOLATE]: undefined,
       initialize: (initialState, state, version, rules) =>
         this.#runInBoth(state, (each, taped) => each.initialize(initialState, taped, version, rules)),
@@ -142,7 +142,7 @@ class DualRunner {
 
   #runAndCompare<T>(tape: CallRecording, inRuntime: () => T, inNode: () => T): T {
     const first = captureOutcome(inRuntime);
-    // A call that the runtime or a budget has stopped might run for ever in Node.js.
+    // Repeat an aborted call only under a debugger, because it might run forever in Node.js.
     const isStopped = tape.hasThrown || wasStopped(first);
     const second = isStopped && inspector.url() === undefined ? first : captureOutcome(inNode);
     const isSame = tape.finish() && formatOutcome(first) === formatOutcome(second);

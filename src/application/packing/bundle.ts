@@ -26,7 +26,10 @@ export interface Bundle {
   readonly paths: ReadonlyMap<string, string>;
   /** Names and versions of the packages. */
   readonly packages: readonly string[];
-  /** Files outside the project that its own files import by path. They are bundled like packages, so no sandbox holds them. */
+  /**
+   * Files outside the project that its own files import by path. They are bundled like packages, and so are not
+   * sandboxed.
+   */
   readonly outside: readonly string[];
 }
 
@@ -115,11 +118,11 @@ async function bundlePackages(
     input: Object.fromEntries([...entries].map(([file, name]) => [name, inputOf(file, name)])),
     cwd: folder,
     platform: "node",
-    // Imports lead to the files that Node would load, and these files stay as they are.
+    // Resolve imports to the files that Node.js would load, and leave those files unoptimized.
     resolve: { mainFields: ["main"] },
     treeshake: false,
     optimization: { inlineConst: false },
-    // Many packages look for a variable that turns on their checks for development.
+    // Define an empty `process.env`, because many packages read it to enable development checks.
     ...(isIsolated && { transform: { define: { "process.env": "({})" } } }),
     tsconfig: false,
     external: (specifier) => isBuiltin(specifier) || isCairnSpecifier(specifier),

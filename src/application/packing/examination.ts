@@ -11,7 +11,7 @@ import { buildExaminationProgram } from "./guestLibrary.ts";
 import { loadWithParsedPackages } from "./parsedPackages.ts";
 
 /**
- * Most probes in one search for removed fields, and most searches. Each search skips one more probe that was stopped.
+ * Maximum number of probes in one search for removed fields, and of searches. Each retry skips one more aborted probe.
  */
 const ATTEMPTS_MAX = 100_000;
 const SEARCHES_MAX = 25;
@@ -44,7 +44,7 @@ export interface Examination extends z.output<typeof exportsSchema> {
   readonly loadsDeeply: Program["loadsDeeply"];
   /** Lists the operations, queries and jobs whose schemas always answer with a promise. */
   readonly listAsynchronous: (exported: string) => readonly string[];
-  /** Gives the JSON of the reported variables, and of the descriptions of the applications, by their names. */
+  /** Returns, by name, the JSON of the top-level variables and of the applications' schemas. */
   readonly readValues: () => Readonly<Record<string, string>>;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Completes the modules of an isolated application. Steps depend on every byte of the code, so the file
- * brings this package's library and all stand-ins for Node.js with it, and a node adds nothing that a release could change.
+ * Adds this package's library and the Node.js polyfills to an isolated application's modules. Step counts depend on
+ * every byte of the code, so the packed file includes them all, and no node release can change them.
  */
 import { extname, posix } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -99,7 +99,10 @@ export function buildExaminationProgram(program: Program, packages: readonly str
   ]);
 }
 
-/** @param server the part that answers the host @param start lines of the main module that start that part */
+/**
+ * @param server the module that serves the host's calls
+ * @param start the lines of the main module that start it
+ */
 async function addLibrary(
   { entry, modules }: Program,
   server: LibraryModule,
@@ -126,7 +129,7 @@ function toJavaScript(module: PackedModule): PackedModule {
   const { path, text } = module;
   if (path.endsWith("ts")) return { ...module, text: memoizeResult(["script", text], () => stripTypes(text)) };
   if (!path.endsWith(".json")) return module;
-  // In an object literal, the key `__proto__` would set the prototype.
+  // Use `JSON.parse` if the text may contain the key `__proto__`, which in an object literal would set the prototype.
   return {
     ...module,
     text: `export default ${/__proto__|\\u00[5-7]/.test(text) ? `JSON.parse(${JSON.stringify(text)})` : text}`,

@@ -1,6 +1,7 @@
 /**
- * Finds values that an application has taken from the clock through a package while it loads, such as `dayjs().year()`. They
- * would be those of 1970 for ever. Many packages read the clock without using it, so only loading at two times can tell.
+ * Finds values that an application derives from the clock while it loads, such as `dayjs().year()`, which would be
+ * stuck in 1970. Many packages read the clock without using it, so the code is loaded at two different times and
+ * compared.
  */
 import { type AnyNode, parse } from "acorn";
 import { stripTypes } from "../../system/typeScript.ts";

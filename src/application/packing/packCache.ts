@@ -1,6 +1,6 @@
 /**
- * Lets one process pack an application again and again. Node.js remembers where imports lead, and this module remembers
- * bundles. Both hold only while the installed packages stay as they are, so the process is replaced when they change.
+ * Caches bundles, so that one process can pack an application repeatedly. This cache and Node.js's import resolution
+ * cache are valid only until the installed packages change, so the process is then replaced.
  */
 import { type Dirent, readdirSync, realpathSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -13,7 +13,9 @@ const RESULTS_MAX = 1_000;
 
 let results: Map<string, unknown> | undefined;
 
-/** Turns {@link memoizeResult} on. A process that packs more than once watches the {@link PackageChangeDetector}. */
+/**
+ * Enables {@link memoizeResult}. A process that packs more than once must also check a {@link PackageChangeDetector}.
+ */
 export function enableResultCache(): void {
   results = new Map();
 }

@@ -16,7 +16,10 @@ export interface PackRequest {
 }
 
 export interface PackFailure {
-  /** Code that is `notIsolated` may work as trusted code. So may code that is `notBundled`, if it stays unpacked. */
+  /**
+   * With `notIsolated`, the code may still work as trusted code. With `notBundled`, it may work as unpacked trusted
+   * code.
+   */
   readonly code: "invalid" | "notExported" | "notBundled" | "notIsolated";
   readonly message: string;
 }
@@ -25,7 +28,7 @@ export type PackResult = Result<PackedApplication & { readonly exported: string 
 
 export interface PackResponse {
   readonly result: PackResult;
-  /** Hashes of the files that were read or missed. */
+  /** Hashes of the files that were read; empty for files that were not found. */
   readonly hashes: ReadonlyMap<string, string>;
 }
 

@@ -29,7 +29,7 @@ import {
   drainRecordedFiles,
 } from "./sourceFiles.ts";
 
-/** Most times that an application is loaded to find the members of its packages. */
+/** Maximum number of times that an application is loaded to discover the exports of its CommonJS packages. */
 const ROUNDS_MAX = 3;
 
 const ASYNC_SCHEMA_MESSAGE =
@@ -60,7 +60,10 @@ async function pack({ file, wanted, findsOldForm }: PackRequest): Promise<PackRe
   return ok({ packed: packed.value, exported, packages, outside, oldForm });
 }
 
-/** Only running a CommonJS file shows its members. So the first bundle has those that the application imports by name. */
+/**
+ * Bundles and inspects an application. A CommonJS file's exports are known only by running it, so the first bundle uses
+ * the names that the application imports, and is then rebuilt.
+ */
 async function bundleAndExamine(
   entry: string,
 ): Promise<{ readonly bundle: Bundle; readonly examination: Examination }> {

@@ -1,4 +1,7 @@
-/** Packs an application after each edit. Its process stays, with the bundles of the packages and with what V8 has compiled. */
+/**
+ * Packs an application after each edit, in a long-lived child process that retains the package bundles and V8's
+ * compiled code.
+ */
 import { type ChildProcess, type Serializable, spawn } from "node:child_process";
 import { getPackProcessOptions, type PackResponse, type PackRequest } from "./packIsolated.ts";
 
@@ -16,7 +19,7 @@ export class Packer {
     const kept = this.#child;
     let child = kept ?? this.#spawnChild();
     let answer = await requestFromChild<PackResponse>(child, request);
-    // The process ends without an answer if the installed packages have changed.
+    // Retry with a new process, because the old one exits without a response if the installed packages have changed.
     if (answer === undefined && kept !== undefined && this.#child === kept)
       answer = await requestFromChild<PackResponse>((child = this.#spawnChild()), request);
     if (this.#child === child) this.#isBusy = false;

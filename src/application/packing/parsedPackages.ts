@@ -1,6 +1,6 @@
 /**
- * Parsing the packages takes most of an examination. So a process that packs again and again keeps an image in which they are
- * parsed, and have not run. No chain uses that image.
+ * Caches a memory image in which the packages are parsed but not evaluated, because parsing dominates the time of each
+ * repeated packing. The image is never used to execute blocks.
  */
 import { isDeepStrictEqual } from "node:util";
 import { createHost } from "../isolation/hostFunctions.ts";

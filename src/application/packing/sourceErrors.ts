@@ -15,7 +15,10 @@ export function refuseBuiltIn(file: string, specifier: string): void {
     );
 }
 
-/** Gives the reason to refuse syntax that runs asynchronously, or that shows the file's path. Old blocks depend on this list. */
+/**
+ * Returns why a syntax node is unsupported: it is asynchronous, or exposes the file's path. Old blocks depend on this
+ * list.
+ */
 export function findUnsupportedReason(node: AnyNode): string | undefined {
   if (("async" in node && node.async) || ("await" in node && node.await) || node.type === "AwaitExpression")
     return "async and await: an operation is done when it returns";

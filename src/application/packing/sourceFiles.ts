@@ -42,7 +42,7 @@ export function removeRecordedFiles(isForgotten: (file: string) => boolean): voi
 
 const recordedUrls = new Set<string>();
 
-/** Lists all files that {@link recordLoadedFile} has got since the last call, with those of installed packages. */
+/** Returns and clears the files passed to {@link recordLoadedFile}, including those of installed packages. */
 export function drainRecordedFiles(): string[] {
   const noted = [...recordedUrls].map((url) => fileURLToPath(url));
   recordedUrls.clear();

@@ -1,7 +1,7 @@
 /**
- * Functions of indexes and conversions run again for the same entry in later blocks, so their results must not depend on the
- * time. Their packages may still read the clock without needing it. So such a function runs at a fixed time, and if it has
- * read the clock, at a second one, with which it must give the same result.
+ * Index functions and converters rerun for the same entry in later blocks, so they must not depend on the time. Their
+ * packages may still read the clock needlessly. So they run at a fixed time and, if they read the clock, again at a
+ * second time, and both results must match.
  */
 import { TransactionFailed } from "../../../chain/execution/application.ts";
 

@@ -47,8 +47,8 @@ export function failTransaction(code: string, message: string): never {
 }
 
 /**
- * Allocates the objects for one call of an operation in advance, so that the runtime's image can hold them.
- * @returns the function that makes the call with the JSON of its input. It may be used once
+ * Preallocates the objects for one call of an operation, so that they can be part of the runtime's memory image.
+ * @returns a single-use function that makes the call with the JSON of its input
  */
 export function prepareCall(
   scope: TransactionScope,
@@ -63,7 +63,7 @@ export function prepareCall(
   const next = (added?: object, principal = outer): unknown => {
     scope.recorder.runs(name, principal);
     scope.principal = principal;
-    // A guard may run the operation several times.
+    // Use the preallocated context only once, because a guard may run the operation several times.
     const context = unused ?? new CallContextImpl(scope, outer);
     unused = undefined;
     setPrincipal(context, principal);
@@ -194,7 +194,7 @@ class CallContextImpl implements CallContext {
     return (key) =>
       context.rules >= PIECE_RULES && isApplicationKey(context, key) && context.scheduler?.retry(key) === true;
   }
-  // Guards that were written for earlier releases may add fields of these names.
+  // Setters that let guards written for earlier releases add their own fields with these names.
   set isScheduled(value) {
     addField(this, "isScheduled", value);
   }

@@ -11,7 +11,7 @@ export function encodeReceipt(result: unknown, events: readonly NamedValue[]): U
   if (result === undefined && events.length === 0) return PLAIN_RECEIPT;
   const text = tryStringifyReceipt(result, events) ?? stringifyReceipt(result, events);
   const bytes = writeSlabs.encodeUtf8(text);
-  // A unit of UTF-16 has at most three bytes.
+  // Skip counting the bytes of a short text, since a UTF-16 code unit takes at most three bytes in UTF-8.
   if (3 * text.length <= RECEIPT_MAX_BYTES || byteLength(bytes) <= RECEIPT_MAX_BYTES) return bytes;
   const message = `result and events have ${byteLength(bytes)} bytes, at most ${RECEIPT_MAX_BYTES}`;
   throw new TransactionFailed("RECEIPT_TOO_LARGE", message);

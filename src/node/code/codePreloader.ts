@@ -7,12 +7,15 @@ import { restoreMachine } from "../../application/isolation/loadMachine.ts";
 import type { Packed } from "../../application/loading/packedFile.ts";
 
 const WORKER = new URL(import.meta.url.endsWith(".ts") ? "./imageWorker.ts" : "./imageWorker.js", import.meta.url);
-/** Maximum number of remembered attempts. Each one takes the approvals of several producers. */
+/** Maximum number of remembered preload attempts. Each attempt requires approvals from several producers. */
 const ATTEMPTS_MAX = 256;
 const SYSTEM = { Worker, restoreMachine };
 
 export class CodePreloader {
-  /** Hashes of the code that has had its one attempt. They outlast proposals, which one producer can withdraw and reopen. */
+  /**
+   * Hashes of the code whose single preload attempt is used up. They outlast the proposal, because one producer can
+   * withdraw and reopen it.
+   */
   #attempted: string[] = [];
   #worker: Worker | undefined;
   readonly #system: typeof SYSTEM;
@@ -22,7 +25,7 @@ export class CodePreloader {
   }
 
   /**
-   * Begins to load the next expected file, unless one is loading.
+   * Starts preloading the next expected code file, unless a preload is running.
    * @param expected hashes of the proposed code that is likely to come into force
    */
   update(expected: readonly string[], findFile: (code: string) => Packed | undefined): void {

@@ -1,4 +1,6 @@
-/** Problems with the application's code: the chain names code that this node lacks, or producers run different code. */
+/**
+ * Detects application code problems: this node lacks code that the chain references, or producers run different code.
+ */
 import { formatInstallAdvice, formatSupplyAdvice } from "../../directory/codeFiles.ts";
 
 interface Code {
@@ -6,7 +8,10 @@ interface Code {
   readonly code: string;
 }
 
-/** Code that the chain names, and why it does not run: it is on its way, no peer has sent it, or it lacks the operator's consent. */
+/**
+ * Code that the chain references by hash but that cannot run: it is being fetched, no peer has sent it, or the operator
+ * has not installed it.
+ */
 export interface MissingCode {
   readonly code: string;
   readonly state: "fetching" | "notGiven" | "notInstalled";
@@ -18,11 +23,11 @@ export interface CodeFacts {
   readonly own: Code;
   /** Code of the other producers, as they report it. */
   readonly producers: readonly (Code & { readonly name: string })[];
-  /** Hash of the code that the chain names for the next block. */
+  /** Hash of the code that the chain specifies for the next block. */
   readonly inForce: string | undefined;
   /** The missing code because of which the node has halted. */
   readonly awaited: MissingCode | undefined;
-  /** Code that the producers have decided on, and that cannot run here. */
+  /** Code that the producers have approved but that this node cannot run. */
   readonly lacking: MissingCode | undefined;
 }
 
@@ -41,7 +46,8 @@ export const NO_ACTION = "No action is needed: the node continues when the file 
 
 /**
  * Finds the most urgent code problem.
- * @param isSynced false while the node executes old blocks, which later code can do
+ * @param isSynced false while the node catches up. Lacking code is then not reported, since newer code can execute old
+ * blocks.
  */
 export function findCodeProblem(facts: CodeFacts, isSynced: boolean): CodeProblem | undefined {
   const { dir, inForce, awaited, lacking } = facts;
@@ -61,7 +67,9 @@ export function findCodeProblem(facts: CodeFacts, isSynced: boolean): CodeProble
   return inForce === undefined ? findCodeMismatch(facts) : undefined;
 }
 
-/** Compares the code of the nodes where the chain names none. Files of one version must be the same. */
+/**
+ * Compares the nodes' code on a chain that specifies no code hash. Nodes with the same version must run the same code.
+ */
 function findCodeMismatch({ own, producers }: CodeFacts): CodeProblem | undefined {
   const all = [{ ...own, name: "this node" }, ...producers];
   const rivals = all.filter((one) => all.some((other) => other.version === one.version && other.code !== one.code));

@@ -1,6 +1,6 @@
 /**
- * The code of the genesis, for a node that lacks it. Block 0 depends on that code, so there is no replica yet: the node opens
- * its links only to fetch the file (docs/design/network.md, "Code").
+ * Fetches the genesis code for a node that lacks it. Block 0 depends on that code, so there is no replica yet: the node
+ * connects to peers only to fetch the file (docs/design/network.md, "Code").
  */
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
@@ -103,7 +103,7 @@ async function fetchCode(options: StartOptions, code: string, isHere: () => bool
       );
       gate.tick();
       exchange.tick();
-      // The producers may all have rotated their keys since the genesis.
+      // Redial and accept any key, because all producers may have rotated their keys since the genesis.
       for (const { reason, address } of layer.listRefusals()) if (reason === "otherKey") layer.dialWithAnyKey(address);
       const file = await Promise.race([arrived.promise, sleep(GOSSIP_TICK_MS)]);
       if (file === undefined) continue;

@@ -1,4 +1,6 @@
-/** The hashes of the code that the genesis and the irreversible chain have named. Each change is looked at once. */
+/**
+ * Tracks the code hashes that the genesis and the irreversible chain reference. Each producer set is scanned only once.
+ */
 import { getCodeHash } from "../../../chain/execution/codeSelection.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
 import { type SetsFrom, getSetVersions } from "../../../chain/producers/producerSets.ts";
@@ -23,7 +25,7 @@ export class NamedCode {
     return this.#update().has(code);
   }
 
-  /** Lists the code that may be isolated, the newest first. */
+  /** Lists the hashes that were in force under rules that allow isolated code, newest first. */
   listFetchable(): string[] {
     return [...this.#update()].flatMap(([code, mayBeIsolated]) => (mayBeIsolated ? code : [])).reverse();
   }

@@ -1,4 +1,7 @@
-/** The code of a running node: which application runs, which files it holds, and when it goes on after a halt. */
+/**
+ * Manages a running node's application code: selects the code to run, stores code files, and resumes after a halt for
+ * missing code.
+ */
 import type { Application } from "../../../chain/execution/application.ts";
 import { resolveApplication, getCodeHash } from "../../../chain/execution/codeSelection.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
@@ -27,16 +30,16 @@ import { CODE_FILES_MAX, type CodeStore } from "../../../consensus/replica/gossi
 /** Maximum number of hashes of installed files in a report. */
 export const REPORTED_CODES_MAX = 8;
 
-/** Time after which a node reports that no peer sends a code file, ms. One silent peer takes half of it. */
+/** Time after which a node reports that no peer has sent a code file, ms. One unresponsive peer uses up half of it. */
 const FETCH_WARNING_MS = 30_000;
 
 export interface CodeHost {
   /** Monotonic time, ms. */
   now(): number;
   isSynced(): boolean;
-  /** Hash of the code of a change that is under way or waits for its new producers. */
+  /** Returns the code hash of an approved change that is in progress or is waiting for its new producers. */
   getDecidedCode(): string | undefined;
-  /** Hashes of the code that open and approved proposals name. */
+  /** Lists the code hashes that open and approved proposals reference. */
   listProposedCodes(): readonly string[];
   /** Hashes of the proposed code that is likely to come into force. */
   listExpectedCodes(): readonly string[];
@@ -44,7 +47,7 @@ export interface CodeHost {
   getProducerSets(): ProducerSets;
   /** Producer sets of the irreversible chain. */
   getSetsHistory(): readonly SetsFrom[];
-  /** Hashes of the code that enough producers report running to include an honest one. */
+  /** Lists the code hashes that so many producers report running that at least one of them is honest. */
   listReportedCodes(): readonly string[];
   /** Restarts the node within the process. */
   restart(): void;
@@ -68,7 +71,7 @@ export class NodeCode implements CodeStore {
   readonly #preloader = new CodePreloader();
   /** Hash of the missing code because of which the node has halted. */
   #awaitedCode: string | undefined;
-  /** True while the node opens again. It shows its last status meanwhile, so the code still counts as awaited. */
+  /** True while the node restarts in-process. It serves its last status meanwhile, so `#awaitedCode` stays set. */
   #isResuming = false;
   /** True if the node has halted because no file at all could execute the next block. */
   #awaitsAnyFile = false;
@@ -77,7 +80,7 @@ export class NodeCode implements CodeStore {
   #logHalt: () => void = () => undefined;
   /** The file that the chain needs next, and since when this node has lacked it. */
   #neededCode: { readonly code: string; readonly since: number } | undefined;
-  /** The kinds of the received files, by hash. */
+  /** The kind of each code file received from peers, by hash. */
   readonly #received = new Map<string, "isolated" | "trusted" | "unusable">();
 
   /** @param installed undefined for a built-in application */
@@ -90,7 +93,7 @@ export class NodeCode implements CodeStore {
     this.#scanReceived();
   }
 
-  /** Lets the chain choose among the installed files. To be called when the host has producer sets. */
+  /** Makes the current producer sets select which installed code runs. Call it once the host has producer sets. */
   start(): void {
     const installed = this.#installed;
     if (installed === undefined) return;
@@ -102,12 +105,14 @@ export class NodeCode implements CodeStore {
     return this.#preloader.stop();
   }
 
-  /** Hash of the code that the chain names for the next block. */
+  /** Hash of the code that the chain specifies for the next block. */
   get inForce(): string | undefined {
     return getCodeHash(this.#host.getProducerSets(), this.#genesis);
   }
 
-  /** The code for lack of which the node has halted, and other code that the chain needs and that cannot run here. */
+  /**
+   * The missing code that has halted the node (`awaited`), or else required code that this node cannot run (`lacking`).
+   */
   get wanted(): Pick<CodeFacts, "awaited" | "lacking"> {
     const lacking = [this.#host.getDecidedCode(), this.inForce].find(
       (code) => code !== undefined && !this.canRun(code),
@@ -136,7 +141,7 @@ export class NodeCode implements CodeStore {
     return this.#installed?.has(code) === true;
   }
 
-  /** Whether a file is here, and is installed or isolated. */
+  /** Whether the code file is stored locally and may run, because it is installed or isolated. */
   canRun(code: string): boolean {
     return this.#installed?.canRun(code) === true;
   }
@@ -159,7 +164,7 @@ export class NodeCode implements CodeStore {
     }
   }
 
-  /** Scans the folder of received code, which also gets the files that are uninstalled. */
+  /** Records the kind of each new file in the "received" folder. Uninstalled files are moved there too. */
   #scanReceived(): void {
     for (const code of listCodesByAge(this.#options.dir, "received")) {
       const file = this.#received.has(code) ? undefined : this.findFile(code);
@@ -167,7 +172,7 @@ export class NodeCode implements CodeStore {
     }
   }
 
-  /** Installs the received isolated files that the irreversible chain names. */
+  /** Installs received isolated (sandboxed) code files once the irreversible chain references their hash. */
   #installNamedCode(): void {
     for (const [code, kind] of this.#received) {
       if (kind !== "isolated" || !this.isReferenced(code)) continue;
@@ -177,7 +182,7 @@ export class NodeCode implements CodeStore {
   }
 
   /**
-   * Uninstalls a file whose last proposal has ended without effect. A node that is behind cannot know that, so it
+   * Uninstalls code whose last proposal ended without taking effect. A node that is behind cannot know that, so it
    * waits.
    */
   #uninstallUnproposed(): void {
@@ -197,7 +202,8 @@ export class NodeCode implements CodeStore {
   }
 
   /**
-   * Records the installed files that the chain names, because only those may replace missing code.
+   * Saves the hashes of the installed files that the chain references or enough producers run. Only these files may run
+   * in place of a missing code file.
    * @returns whether the list changed
    */
   #recordNamedCode(): boolean {
@@ -213,7 +219,7 @@ export class NodeCode implements CodeStore {
     return true;
   }
 
-  /** Whether the chain's first blocks run with unpacked code here. */
+  /** Whether this node executes the chain's first blocks with unpacked code instead of an installed file. */
   get #beganUnpacked(): boolean {
     const { terms, versions } = this.#genesis;
     const first = this.#installed?.loadByHash(terms?.code, versions.application);
@@ -245,9 +251,9 @@ export class NodeCode implements CodeStore {
    */
   onHalt(reason: HaltReason, logHalt: () => void): boolean {
     const code = this.inForce;
-    // A later file that stands in may give another result for an old block.
+    // EXECUTION_DIFFERS can mean missing code too: a newer file used in its place may execute an old block differently.
     const isAwaited = reason.code === "CODE_MISSING" ? reason.hash === code : reason.code === "EXECUTION_DIFFERS";
-    // The file may have arrived since it was missed.
+    // Check `wasMissed`, not whether the file exists: it may have arrived since the failed lookup.
     if (!isAwaited || code === undefined || this.#installed?.wasMissed(code) !== true) return false;
     this.#awaitedCode = code;
     this.#logHalt = logHalt;
@@ -286,15 +292,17 @@ export class NodeCode implements CodeStore {
   }
 
   /**
-   * Lists past code that this node lacks because it began with a snapshot or a later file. Backups and new nodes need
-   * it.
+   * Lists earlier code that this node lacks because it started from a snapshot or with newer code. Backups and new
+   * nodes need that code.
    */
   listEarlierCodes(): string[] {
     const held = new Set(this.#installed?.codes);
     return this.#named.listFetchable().filter((code) => !held.has(code));
   }
 
-  /** Stores a received file, and deletes old ones that nothing names. */
+  /**
+   * Stores a received code file, and deletes the oldest received files that neither the chain nor `named` references.
+   */
   storeReceived(code: string, bytes: Uint8Array, named: readonly string[]): void {
     const { dir, log } = this.#options;
     const packed = decodePacked(bytes);

@@ -1,6 +1,6 @@
 /**
- * Completes the history of a running node in the background (docs/design/storage.md, "Backfill"). It copies what the node's
- * directory has, and tells the replica which block to fetch otherwise. One loop does all writes.
+ * Backfills missing old blocks in the background (docs/design/storage.md, "Backfill"). Copies them from local files if
+ * possible, and otherwise has the replica fetch them from peers. One loop does all writes.
  */
 import { statfs } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -153,7 +153,7 @@ export class NodeBackfill implements HistoryStore {
     await this.#local.removeCopied(newest().height);
     if (this.#missing === undefined) return this.#local.pages.removeFiles(newest().height);
     if (isCatchingUp()) this.#movedAt = performance.now();
-    // A full disk would stop the node's votes.
+    // Pause the backfill when the disk is nearly full, because a node with a full disk cannot vote.
     const { bavail, blocks, bsize } = await statfs(this.#disk.chain.reader.file);
     this.#hasRoom = !isNearlyFull({ freeBytes: bavail * bsize, totalBytes: blocks * bsize });
   }

@@ -1,4 +1,4 @@
-/** The first half of a start: opens what a node's directory holds, and restores the chain from it. */
+/** The first phase of node startup: opens the files in the node's directory, and restores the chain from them. */
 import type { Application } from "../../../chain/execution/application.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
 import { type ProducerSets, getSetsAt, getSetVersions } from "../../../chain/producers/producerSets.ts";
@@ -73,7 +73,7 @@ export async function openStorage(options: StartOptions, events: DiskEvents, was
   }
 }
 
-/** Whether the code of the next block is missing, and may be isolated. */
+/** Whether the next block's code is missing and the rules allow isolated code, which can be fetched from peers. */
 function canFetchCode(
   dir: string,
   genesis: Genesis,
@@ -85,7 +85,7 @@ function canFetchCode(
   return getSetVersions(next, genesis.versions).rules >= ISOLATION_RULES && !findCode(dir, code);
 }
 
-/** Drops the first vote record of a restored directory if the key is not the one for which the record was made [S12]. */
+/** Drops the vote record created when the directory was restored, if the node's key has changed since then [S12]. */
 async function dropForeignRecord(disk: NodeDisk, { dir, key, log }: StartOptions): Promise<void> {
   if (!hasForeignKey(dir, key.publicKey)) return;
   await disk.chain.dropVoteRecord();

@@ -16,8 +16,8 @@ import type { Logger } from "../../system/logging.ts";
 import { FIRST_STATE_FILE, checkFirstState } from "../../directory/firstStateFile.ts";
 
 /**
- * Makes the state.db that a node lacks, if executing its blocks is not enough: from the first state or, if that, old
- * blocks or their code are missing, from a snapshot of its own. Rejects with a StorageError.
+ * Creates a missing state.db if replaying blocks is not enough. Uses the initial state file, or a local snapshot if
+ * that file, old blocks or their code are missing. Rejects with a StorageError.
  */
 export async function rebuildState(
   dir: string,
@@ -34,7 +34,7 @@ export async function rebuildState(
   await buildStateFromSnapshot({ dir, chainId: genesis.chainId, file: getSnapshotPath(dir, height) });
 }
 
-/** Makes a state.db from the first state, if the genesis names a file with it. Rejects with a StorageError. */
+/** Creates state.db from the initial state file, if the genesis specifies one. Rejects with a StorageError. */
 export async function fillFirstState(
   dir: string,
   genesis: Genesis,
@@ -59,8 +59,9 @@ async function buildStateFromSnapshot(source: StateSource): Promise<void> {
 }
 
 /**
- * Height of the newest snapshot for which all later blocks are here; undefined: none is needed, or only the first state or
- * code is missing. Throws StorageError if blocks are missing and no snapshot replaces them.
+ * Returns the height of the newest snapshot whose later blocks are all stored locally. Returns undefined if no snapshot
+ * is needed, or if none is usable but no block is missing. Throws StorageError if blocks are missing and no snapshot
+ * covers them.
  */
 function findUsableSnapshot(dir: string, genesis: Genesis, hasFirstState: boolean): number | undefined {
   const chain = ChainReader.open(dir, genesis.chainId);

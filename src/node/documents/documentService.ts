@@ -1,4 +1,4 @@
-/** Answers clients' requests for private documents, and decides who may ask. Every method rejects with a DocumentRefusal. */
+/** Serves and authorises clients' requests for private documents. Every method rejects with a DocumentRefusal. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { utf8 } from "../../../base/bytes.ts";
 import { computeSigningDigest } from "../../../chain/block/signing.ts";
@@ -116,7 +116,7 @@ export class DocumentService {
     const key = this.#authenticate(header, id);
     await this.#catchUp();
     const upload = await this.#store.findUpload(id, root);
-    // Until an operation attaches a document, the sender's accounts may read its upload, so that they can approve it.
+    // Until an operation attaches the document, the sender's accounts may read the upload in order to approve it.
     const requireFile = (): DocumentFile => {
       const organisation = this.#requireOrganisation(key);
       if (parseSender(id) !== organisation || this.#requireCurrent().readState().findRecord(id) !== undefined)
@@ -194,7 +194,9 @@ export class DocumentService {
     return view;
   }
 
-  /** Finds the organisation of a key's account, for which this node must hold documents. */
+  /**
+   * Returns the organisation of a key's account. Throws unless this node is a document holder for that organisation.
+   */
   #requireOrganisation(key: string): string {
     const { self, organisations, getView: view } = this.#host;
     const state = view().readState();
@@ -221,7 +223,9 @@ export class DocumentService {
   }
 }
 
-/** @param requireFile runs after each part, so that an erasure or the loss of the account ends the download */
+/**
+ * @param requireFile rechecks access after each part, so that an erasure or the loss of the account aborts the download
+ */
 async function openDownload(
   requireFile: () => DocumentFile,
   from: number,

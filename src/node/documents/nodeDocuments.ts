@@ -1,4 +1,7 @@
-/** Connects the store of private documents with the replica, and reports on it. Only a holder loads this module. */
+/**
+ * Connects the private document store to the replica, and reports its status. Only nodes that store documents load this
+ * module.
+ */
 import { statfsSync } from "node:fs";
 import type {
   DocumentCopy,
@@ -37,7 +40,10 @@ export class NodeDocuments {
   #timer: NodeJS.Timeout | undefined;
   #isStopped = false;
 
-  /** @param isDev the node of `cairn dev` holds for every organisation, also without being named */
+  /**
+   * @param isDev true for `cairn dev`, whose node stores every organisation's documents without a `setDocumentNodes`
+   * call
+   */
   constructor(options: StartOptions, isDev: boolean, host: DocumentsHost) {
     const { dir, log, config } = options;
     const [chainId, self] = [options.genesis.chainId, options.key.publicKey];
@@ -118,7 +124,7 @@ export class NodeDocuments {
 
   readHealth(): HealthFacts["documents"] {
     const { holdsFor } = this.#host.getView();
-    // A folder that also has documents of a present organisation must stay, so it is no problem.
+    // Report leftover organisations only if none is served: otherwise the folder is in use and cannot be deleted.
     const former = holdsFor.length === 0 ? this.store.organisations : [];
     const names = new Set([...this.replicaStart.organisations, ...former]);
     const unserved = [...names].filter((name) => name !== "*" && !holdsFor.includes(name));
@@ -153,7 +159,7 @@ export class NodeDocuments {
   }
 }
 
-/** A full disk would stop the node's votes, so documents leave it a reserve. */
+/** Whether `bytes` can be written without making the disk nearly full. A node with a full disk cannot vote. */
 function hasDiskSpace(dir: string, bytes: number): boolean {
   try {
     const { bavail, blocks, bsize } = statfsSync(dir);

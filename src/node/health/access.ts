@@ -1,15 +1,15 @@
-/** Who can access a node's peer port and HTTP port, according to its settings and its chain. */
+/** Describes who can access a node's peer port and HTTP port, according to its settings and its chain. */
 import { type Config, hasToken } from "../../directory/config.ts";
 import { LOOPBACK } from "../../directory/settings.ts";
 
 export interface AccessFacts {
-  /** True if only admitted nodes get links. */
+  /** True if only admitted nodes may connect as peers. */
   readonly isPrivate: boolean;
   /** The uses of HTTP that need a token. */
   readonly tokenFor: "nothing" | "writing" | "everything";
   /** True if other machines can reach HTTP. */
   readonly isHttpPublic: boolean;
-  /** How `followers.json` differs from the decisions in force; undefined if it does not. */
+  /** Describes how `followers.json` differs from the admission decisions in force; undefined if they match. */
   readonly followersDiffer?: string | undefined;
 }
 

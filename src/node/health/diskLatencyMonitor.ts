@@ -1,11 +1,13 @@
 /**
- * Finds the time that the disk takes for a write. The replica's own figure serves its timeouts, and includes every wait for
- * the CPU. A starved process also stretches writes in ways that no thread can measure, so then only the fastest one counts.
+ * Measures disk write latency for health reports. The replica's own figure, used for timeouts, includes waits for the
+ * CPU. CPU starvation also inflates the writer thread's timings, so a starved sample counts as the fastest write seen.
  */
 
 /** Number of samples that are kept. */
 const SAMPLES_MAX = 30;
-/** The process is short of CPU if its event loop is busy for this share of a sample, or the sample comes so late, ms. */
+/**
+ * A sample counts as CPU-starved if event loop utilization exceeds `utilization`, or its timer is over `lateMs` late.
+ */
 const CPU_STARVED_SHARE = { utilization: 0.8, lateMs: 50 };
 
 interface Sample {
@@ -18,7 +20,7 @@ export class DiskLatencyMonitor {
   readonly #everyMs: number;
   #current = makeSample();
   #samples: Sample[] = [];
-  /** Number of samples in a row at which a write was under way and none had ended. */
+  /** Number of consecutive samples during which a write was pending and no write completed. */
   #stalledSamples = 0;
 
   /** @param everyMs interval of the samples */

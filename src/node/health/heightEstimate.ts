@@ -5,9 +5,11 @@
 import type { PeerKey } from "../../../base/key.ts";
 import { type KnownReport, computeReportedHeight } from "../../../consensus/replica/gossip/healthReports.ts";
 
-/** Problems of a neighbour because of which it may lack the newest blocks. `NO_NEWS` would keep itself alive in a cycle. */
+/**
+ * Problems that mean a peer may lack the newest blocks. Excludes `NO_NEWS`, which peers in a cycle would echo for ever.
+ */
 const LAGGING_PROBLEMS: ReadonlySet<string> = new Set(["HALTED", "DISK_FAULT", "STALLED", "BEHIND"]);
-/** Time in which a new neighbour sends its reports, ms. */
+/** Time within which a newly connected peer is expected to send its health reports, ms. */
 export const FIRST_REPORT_MS = 3_000;
 
 export interface Neighbour {

@@ -19,11 +19,14 @@ export interface BlockRates {
 }
 
 export class LagTracker {
-  /** The samples at which the known chain height rose. In between, that height is too low. */
+  /**
+   * The samples at which the known chain height rose. Other samples are dropped, because their chain height is
+   * outdated.
+   */
   #samples: Heights[] = [];
   #last: Heights | undefined;
 
-  /** @param heights undefined while the node is not behind, or joins by a snapshot */
+  /** @param heights undefined while the node is not behind, or is in snapshot sync */
   sample(heights: Heights | undefined): void {
     const last = this.#last;
     this.#last = heights;
@@ -33,8 +36,8 @@ export class LagTracker {
   }
 
   /**
-   * Both rates, if the distance to the chain has grown in both halves of the span. One leap does not count, because a node may
-   * only have learned how far the chain is.
+   * The node's and the chain's block rate, if the lag grew in both halves of the sampled period. A single jump is
+   * ignored, because the node may only have just learned the chain's height.
    */
   get ratesIfFallingBehind(): BlockRates | undefined {
     const news = this.#samples;

@@ -14,9 +14,9 @@ const MESSAGE_MAX = 500;
 
 export interface MigrationFacts {
   readonly status: MigrationStatus;
-  /** Whether this node itself executes a migration in one step. */
+  /** Whether this node itself is executing a blocking migration. */
   readonly runsHere?: boolean;
-  /** Whether the chain skips the version for ever, because its migration threw in one step. */
+  /** Whether the chain permanently skips the version, because its blocking migration threw an exception. */
   readonly isSkipped?: boolean;
 }
 
@@ -30,7 +30,7 @@ export class MigrationMonitor {
     this.#ledger = ledger;
   }
 
-  /** @param isReported whether another producer reports that it executes a migration in one step */
+  /** @param isReported whether another producer reports that it is executing a blocking migration */
   find(now: number, isReported: boolean): MigrationFacts | undefined {
     const ledger = this.#ledger;
     const [named, version] = [ledger.getVersionsAt("irreversible").application, ledger.nextVersions.application];
@@ -61,7 +61,7 @@ export class MigrationMonitor {
     const { version = 0 } = readProducerSetRecord(this.#ledger.read(PRODUCER_SET_KEY, "irreversible")).skipped ?? {};
     if (version <= serving) return undefined;
     const progress = this.#ledger.preparations?.progress;
-    // The state does not keep the exception, so a node knows it only until it restarts.
+    // The exception is not stored in the state, so the node can report it only until it restarts.
     const { yields = 0, error } = progress?.version === version ? progress : {};
     const failure = error !== undefined && { failure: formatErrorWithLocation(error).slice(0, MESSAGE_MAX) };
     return { status: { version, serving, phase: "failed", entries: yields, ...failure }, isSkipped: true };

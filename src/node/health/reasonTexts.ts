@@ -1,4 +1,4 @@
-/** The sentences for the reasons of `consensus/reasons.ts`: what has happened, and what the operator can do. */
+/** Operator-facing messages and advice for the reason codes of `consensus/reasons.ts`. */
 import { unreachable } from "../../../base/result.ts";
 import { describeMissingRequirement } from "../../../chain/execution/codeSelection.ts";
 import type { AbstentionReason, HaltReason, StallReason } from "../../../consensus/reasons.ts";
@@ -48,7 +48,7 @@ export function describeHalt(halt: HaltReason): string {
   }
 }
 
-/** Advice that follows the reason of a halt if a transaction had another result here; else empty. */
+/** Returns advice to append to the halt message if this node's execution result differed; otherwise an empty string. */
 export function getHaltAdvice({ code }: HaltReason): string {
   if (code !== "EXECUTION_DIFFERS") return "";
   const commands =

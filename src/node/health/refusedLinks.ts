@@ -1,4 +1,4 @@
-/** Says in words why links are refused, and what to do. The health of a node and `cairn doctor` both use these words. */
+/** Messages and advice for refused peer links, shared by the node's health report and `cairn doctor`. */
 import type { PeerKey } from "../../../base/key.ts";
 import type { Refusal } from "../../../net/link/types.ts";
 import type { RefusedLink } from "../../api/node.ts";
@@ -52,7 +52,7 @@ export const ADVICE_BY_REASON: Readonly<Record<Refusal["reason"], Advice>> = {
   proxyLogin: createPermanentAdvice(
     "Set p2p.proxy to http://USER:PASSWORD@HOST:PORT, for Basic authentication, and restart the node.",
   ),
-  // A proxy may allow only some of the producers, which then relay to the others.
+  // Not treated as permanent: a proxy may allow only some producers, which then relay messages to the others.
   proxyDenied: createTransientAdvice(
     "Have the proxy allow that host and port, or add a host of your own site to p2p.noProxy.",
   ),
@@ -64,7 +64,7 @@ export const ADVICE_BY_REASON: Readonly<Record<Refusal["reason"], Advice>> = {
   connectionLost: SLOW_LINK_ADVICE,
 };
 
-/** Name under which `cairn producers` dials a new producer, with a key that nobody should admit. */
+/** Node name that `cairn producers` uses to probe a new producer. The probe's key is not meant to be admitted. */
 export const PROBE_NAME = "cairn producers";
 const PROBE_ADVICE = createTransientAdvice("No action is needed: a command has checked that this node can be reached.");
 
@@ -110,7 +110,7 @@ function formatAdmitCommand({
   readonly key: PeerKey | undefined;
   readonly name: string;
 }): string {
-  // A name is left out if a shell would change it.
+  // Omit `--name` if the name contains characters that a shell could interpret.
   return `cairn followers admit DIR ${key}${/^\w[\w.-]{0,63}$/.test(name) ? ` --name ${name}` : ""}`;
 }
 

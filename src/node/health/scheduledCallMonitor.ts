@@ -16,9 +16,12 @@ import { MIGRATION_CALL } from "../../application/upgrading/progress.ts";
 import { toDisplayValue } from "../../application/displayJson.ts";
 import type { Logger } from "../../system/logging.ts";
 
-/** Time for which a failure is a problem, ms. An application may have no operation that dismisses it. */
+/**
+ * Time for which a failed call is reported as a problem, ms. It expires because an application may have no way to
+ * dismiss it.
+ */
 const FAILURE_REPORT_MS = 24 * 3_600_000;
-/** Failures that get a line of their own in the log between two samples. */
+/** Maximum number of failures that are logged individually between two samples. */
 const LOG_LINES_MAX = 5;
 const NAME_MAX = 200;
 const LISTED_JOBS_MAX = 5;
@@ -55,9 +58,9 @@ export class ScheduledCallMonitor {
     this.#height = ledger.irreversible.height;
   }
 
-  /** The newest failure of which operators have to know. */
+  /** The newest failure, if it is recent enough to be reported to operators. */
   get failure(): CallFailure | undefined {
-    // Earlier rules keep no failures in the state.
+    // Rules before PIECE_RULES store no failures in the state, so use the newest failure seen since startup.
     const newest = this.#ledger.nextVersions.rules >= PIECE_RULES ? this.#readState().newest : this.#newest;
     return newest && this.#isRecent(newest) ? newest : undefined;
   }
@@ -128,7 +131,7 @@ function describeCall(payload: Uint8Array): string {
 function readCalls(state: StateView): StoredCalls {
   const [waiting, failed] = [countCalls(state).reduce((sum, count) => sum + count), countFailedCalls(state)];
   if (!(waiting + failed > 0)) return {};
-  // A failed migration is a problem of its own.
+  // Skip the migration call, because a failed migration is reported as a separate problem.
   const call = listFailedCalls(state, 2).find(({ key }) => key !== MIGRATION_CALL.key);
   return {
     summary: { waiting, failed, jobs: listJobs(state, LISTED_JOBS_MAX).map(summarizeJob) },

@@ -38,7 +38,7 @@ export class NodeProposals {
     return proposals.length === 0 ? {} : { proposals };
   }
 
-  /** Counts the open proposals that this node's member has neither approved nor withdrawn from. */
+  /** Counts the open proposals on which this node's producer has not decided yet. */
   countAwaiting(): number {
     const self = this.#options.key.publicKey;
     return this.listViews().filter(

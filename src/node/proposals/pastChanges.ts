@@ -1,4 +1,4 @@
-/** The irreversible changes of a chain's producers, each with the difference that it made. */
+/** Computes what each irreversible producer change altered in the chain's settings. */
 import type { Configuration } from "../../../chain/producers/configuration.ts";
 import { listAcceptedChanges, getGovernedSettings } from "../../../chain/producers/governedSettings.ts";
 import type { ProducerEntry } from "../../../chain/producers/producerChange.ts";
@@ -24,10 +24,10 @@ export function governedBy(
 }
 
 /**
- * Differences that the newest changes have made, by the `from` of their joint sets. Names and addresses are those of the
- * proposal in the block that began a change. Without that proposal they are those from before the change.
- * @param known name and address of a producer that no such proposal has named yet
- * @param blockAt undefined for a block that is not kept
+ * Computes what the newest changes altered, keyed by the `from` height of their joint producer sets. Names and
+ * addresses come from the proposal in the block that began a change or, if it is unavailable, from before the change.
+ * @param known returns the name and address of a producer that appears in no proposal read so far
+ * @param blockAt returns undefined for a pruned block
  */
 export function computePastDifferences(
   history: readonly SetsFrom[],

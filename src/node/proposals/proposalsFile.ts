@@ -1,4 +1,4 @@
-/** The file in which a node keeps the proposals that it holds. */
+/** The file in which a node stores its proposals. */
 import { join } from "node:path";
 import { z } from "zod";
 import type { ProposalBoard } from "../../../consensus/replica/gossip/proposalBoard.ts";

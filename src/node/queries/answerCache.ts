@@ -1,6 +1,6 @@
 /**
- * Answers of queries, which are reused until a block changes what they have read. Each belongs to an irreversible state,
- * so no fork switch outdates it. It also serves for the head, if the blocks up to there change nothing that it has read.
+ * Caches query answers until a block changes a key that the query read. Each answer belongs to an irreversible state,
+ * so a fork switch cannot invalidate it. It is also reused for the head if the pending blocks change none of its keys.
  */
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
@@ -10,9 +10,9 @@ import type { ReaderOutcome } from "./readerCall.ts";
 
 /** Cache limits. Few changes are tracked, so that validating an answer takes less time than running its query. */
 const LIMITS = { answersBytes: ANSWER_CACHE_BYTES, changes: 256, changesBytes: 1024 * 1024 };
-/** Share of the memory that one answer may take. */
+/** Maximum share of the cache's memory for a single answer. */
 const ANSWER_SHARE = 1 / 8;
-/** Memory of an answer and of a changed key, besides their texts. */
+/** Memory overhead of a cached answer and of a changed key, in addition to their strings. */
 const ANSWER_OVERHEAD_BYTES = 384;
 const KEY_OVERHEAD_BYTES = 32;
 
@@ -43,7 +43,7 @@ export interface AnswerSlot {
 export class AnswerCache {
   readonly #ledger: Ledger;
   readonly #limits: typeof LIMITS;
-  /** When the recent answers fill half of the memory, they replace the older ones. */
+  /** Two generations of answers. When `#recent` fills half of the cache, it replaces `#older`. */
   #recent = new Map<string, CachedAnswer>();
   #older = new Map<string, CachedAnswer>();
   #recentBytes = 0;
@@ -51,10 +51,10 @@ export class AnswerCache {
   #changes: ChangedKeySet[] = [];
   #changesBytes = 0;
   #floor = 0;
-  /** The block at which the changes end; undefined while none are tracked. */
+  /** The newest block whose changed keys are in `#changes`; undefined while no changes are tracked. */
   #lastTrackedBlock: Pick<BlockNode, "height" | "sets"> | undefined;
   #askedHeight = 0;
-  /** The change from the irreversible block to a tip. */
+  /** Cached set of the keys changed between the irreversible block and the tip with this id. */
   #changeToTip: { readonly id: string; readonly change: ChangedKeySet | undefined } | undefined;
 
   constructor(ledger: Ledger, limits = LIMITS) {
@@ -80,7 +80,7 @@ export class AnswerCache {
     return {
       json: found !== undefined && holdsForBoth(found.reads) ? found.json : undefined,
       store: ({ json, now, reads: listed }) => {
-        // A failure may have a cause outside the state.
+        // Failures are not cached, because their cause may be outside the state.
         if (!json.ok || now !== undefined || listed === undefined) return;
         const reads = new ReadSet(listed);
         const bytes = ANSWER_OVERHEAD_BYTES + 2 * (key.length + (json.value?.length ?? 0)) + reads.finish();
@@ -89,7 +89,10 @@ export class AnswerCache {
     };
   }
 
-  /** Notes the changes of new irreversible blocks, for as long as some answer is recent enough to need them. */
+  /**
+   * Records the keys that new irreversible blocks changed, so that stale answers can be detected. Clears the cache once
+   * the last query is older than the retained records.
+   */
   onIrreversible(): void {
     const { irreversible } = this.#ledger;
     if (this.#lastTrackedBlock === undefined || this.#lastTrackedBlock.height === irreversible.height) return;

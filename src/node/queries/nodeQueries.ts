@@ -1,4 +1,7 @@
-/** Runs the queries and dry runs of a node on pinned states: short ones in line, and long ones of isolated code in threads. */
+/**
+ * Runs queries and dry runs on pinned states: short ones on the main thread, and long ones of isolated code in worker
+ * threads.
+ */
 import type { Application, QueryContext, StateView } from "../../../chain/execution/application.ts";
 import { resolveApplication } from "../../../chain/execution/codeSelection.ts";
 import { STEPS_PER_MS } from "../../../chain/execution/isolation.ts";
@@ -16,9 +19,12 @@ import { ReaderThreads } from "./readerThreads.ts";
 import type { ReaderReport } from "./readerWorker.ts";
 import { type PinnedBlock, ReadInterrupted, type StatePin, StatePins } from "./statePins.ts";
 
-/** Steps of isolated code after which a call leaves the consensus thread, and begins again in another. */
+/**
+ * Execution steps after which a call of isolated code is aborted on the consensus thread and restarted in a worker
+ * thread.
+ */
 const IN_LINE_STEPS = 10 * STEPS_PER_MS;
-/** Maximum number of long queries that are remembered, and the length of each. */
+/** Maximum number of remembered long-running queries, and the maximum length of each serialized query. */
 const LONG_QUERIES_MAX = 1_000;
 const LONG_QUERY_LENGTH = 1_000;
 
@@ -38,13 +44,13 @@ export class NodeQueries {
   readonly #host: QueryHost;
   readonly #threads: ReaderThreads;
   readonly #chain;
-  /** Queries whose last run was long. They go straight to a thread. */
+  /** Queries whose last run exceeded IN_LINE_STEPS. They are sent directly to a worker thread. */
   readonly #longQueries = new Set<string>();
   #isStopped = false;
 
   constructor({ dir, log, genesis }: StartOptions, host: QueryHost) {
     const { engine, limits, terms, continues } = genesis;
-    // A chain that continues another one has heights after those of that chain.
+    // After a recovery, the heights that the application sees continue from those of the predecessor chain.
     const applicationHeight = continues?.applicationHeight ?? 0;
     this.#chain = { engine, limits, terms, versions: getInitialVersions(genesis), applicationHeight };
     this.#host = host;
@@ -90,7 +96,7 @@ export class NodeQueries {
 
   #runInLine(call: ReaderCall, pin: StatePin): ReaderOutcome | undefined {
     const isolate = this.#findIsolate(call, pin);
-    // Trusted code may keep variables, so its answers are never reused.
+    // Trusted (unsandboxed) code may hold state in variables, so its answers are never cached.
     if (isolate === undefined) return this.#countQuery(call, this.#run(call, pin.node, pin.getView()));
     const query = describeQuery(call);
     const slot = this.#findSlot(call, query, isolate, pin);
@@ -105,10 +111,10 @@ export class NodeQueries {
 
   async #runInThread(call: ReaderCall, pin: StatePin): Promise<ReaderOutcome> {
     const isolate = this.#findIsolate(call, pin);
-    // Trusted code has come into force since the call was tried.
+    // An upgrade to trusted code took effect after the first attempt, so run the call on this thread.
     if (isolate === undefined) return this.#countQuery(call, this.#run(call, pin.node, pin.getView()));
     const query = describeQuery(call);
-    // An equal query may have ended while this one waited for a thread.
+    // Check the cache again: an identical query may have finished while this one waited for a thread.
     const slot = this.#findSlot(call, query, isolate, pin);
     if (slot?.json !== undefined) return this.#countQuery(call, { json: slot.json }, "reused");
     const placed = this.#attachContext(slot ? { ...call, listsReads: true } : call, pin.node, pin.getView());
@@ -126,7 +132,7 @@ export class NodeQueries {
     return this.answers.findSlot(isolate.code.code + query, pin.node);
   }
 
-  /** A query that prints is run each time, so that it prints each time. */
+  /** Caches and counts an outcome. A query that printed output is not cached, so that it prints on every run. */
   #finish(call: ReaderCall, { outcome, output }: Omit<ReaderReport, "steps">, slot?: AnswerSlot): ReaderOutcome {
     if (output.length === 0) slot?.store(outcome);
     return this.#countQuery(call, outcome);
@@ -142,7 +148,7 @@ export class NodeQueries {
     return operations.runUncounted(() => runCall(application, state, this.#attachContext(call, node, state)));
   }
 
-  /** A query runs the code in force, and a dry run that of its block. */
+  /** Returns the sandbox for a call: the current code's for a query, and the pinned block's code's for a dry run. */
   #findIsolate(call: ReaderCall, { node }: StatePin): Isolate | undefined {
     if ("name" in call) return findIsolate(this.#host.application);
     const found = resolveApplication(this.#host.application, node.sets, this.#chain);

@@ -8,13 +8,13 @@ import { type ReadSetData, ReadSet } from "../reads/readSet.ts";
 export interface QueryCall {
   readonly name: string;
   readonly input: unknown;
-  /** Whether the outcome says what the query has read. */
+  /** Whether the outcome includes the query's read set. */
   readonly listsReads?: boolean;
 }
 
 export type ReaderCall = QueryCall | DryRunRequest;
 
-/** A call with the facts about the block on whose state it runs. */
+/** A query or dry run together with the context of the block whose state it reads. */
 export type CallWithContext =
   | { readonly query: QueryCall; readonly context: QueryContext }
   | { readonly request: DryRunRequest; readonly setting: Omit<DryRunSetting, "application" | "state"> };

@@ -1,5 +1,6 @@
 /**
- * The thread pool for long queries and dry runs. A thread starts when all are busy, so the callers bound their number.
+ * The thread pool for long queries and dry runs. It starts a new thread whenever all are busy, so callers must limit
+ * concurrency.
  */
 import { MessageChannel, Worker } from "node:worker_threads";
 import type { Isolate } from "../../application/isolation/isolatedApplication.ts";
@@ -38,7 +39,9 @@ export class ReaderThreads {
     }
   }
 
-  /** Waits for the running calls, which their steps bound. A thread is not terminated, since it may be inside SQLite. */
+  /**
+   * Waits for the running calls, which have a step limit. Threads are not terminated, since they may be inside SQLite.
+   */
   async stop(): Promise<void> {
     for (const thread of this.#threads) thread.end();
     await Promise.all([...this.#threads].map(({ ended }) => ended));

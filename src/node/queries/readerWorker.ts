@@ -1,4 +1,4 @@
-/** A thread that runs readers' calls of isolated code, one at a time, on its own connection to state.db. */
+/** Worker thread that runs queries and dry runs of isolated code, one at a time, on its own connection to state.db. */
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from "node:worker_threads";
 import type { Application } from "../../../chain/execution/application.ts";
 import { loadIsolatedApplication, type Output, recordOutput } from "../../application/isolation/isolatedApplication.ts";
@@ -25,7 +25,7 @@ export interface ReaderReport {
 
 const port = parentPort as MessagePort;
 const dir = workerData as string;
-// The node has the file open, so it must not be read directly (see `fileCheck`).
+// Mark state.db as open, so that this thread does not read the file outside SQLite (see `fileCheck`).
 markOpen(getStateDbPath(dir));
 const database = StateReader.open(dir);
 const output: Output[] = [];

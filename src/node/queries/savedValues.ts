@@ -1,4 +1,4 @@
-/** The values by which a pinned state differs from state.db, in a form that another thread can be sent. */
+/** Serializes the values in which a pinned state differs from state.db, so that they can be sent to another thread. */
 import type { StateView } from "../../../chain/execution/application.ts";
 import { skipChainKey } from "../../../chain/ledger.ts";
 import { State, type StateChange } from "../../../chain/state/state.ts";
@@ -25,9 +25,9 @@ export function packValues(values: readonly StateChange[]): ArrayBuffer {
 }
 
 /**
- * Lays saved values over a database that goes on changing. A value is saved before the database changes it. So a read is
- * exact if no further values have arrived by its end, and is repeated otherwise.
- * @param receive gives the next packed values; undefined if there are none yet
+ * Overlays saved values on a database that keeps changing. Each value is saved before the database overwrites it, so a
+ * read is consistent if no new values arrived during it, and is retried otherwise.
+ * @param receive returns the next packed values; undefined if there are none yet
  */
 export function overlayValues(database: StateView, receive: () => ArrayBuffer | undefined): StateView {
   const state = new State(database, 0);

@@ -1,7 +1,8 @@
 /**
- * Keeps the state after one block readable while the chain goes on. A pin reads the ledger for as long as that has its
- * state. Otherwise it reads state.db, and saves each value that differs there: at first those that wait for a flush, then
- * those that a flush is about to replace. So no pin delays a flush, or holds a transaction that would let SQLite's log grow.
+ * Keeps the state after one block readable while the chain advances. A pin reads from the ledger while the ledger has
+ * that state. Afterwards it reads state.db, overlaid with saved values: first the unflushed ones, then those that each
+ * flush overwrites. So a pin never delays a flush, or holds a read transaction that would grow SQLite's write-ahead
+ * log.
  */
 import type { StateView } from "../../../chain/execution/application.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
@@ -10,10 +11,7 @@ import type { StateChange } from "../../../chain/state/state.ts";
 import { scaleToMemory } from "../../system/processLimits.ts";
 import { countPackedBytes, overlayValues, packValues } from "./savedValues.ts";
 
-/**
- * Maximum number of values that a pin saves at once, which blocks the consensus thread, and the memory of all that it
- * saves.
- */
+/** Limits of a pin: the keys saved at once (which blocks the consensus thread), and the total bytes saved. */
 const LIMITS = { keysAtOnce: 20_000, bytes: scaleToMemory(64 * 1024 * 1024) };
 /** Memory of a saved value besides its bytes. */
 const ENTRY_OVERHEAD_BYTES = 128;
@@ -40,7 +38,10 @@ export class StatePins {
     this.limits = limits;
   }
 
-  /** A pin of the head outlasts the next step only if {@link StatePin.subscribe} is called before. */
+  /**
+   * Pins a state. A pin of the head survives the replica's next step only if {@link StatePin.subscribe} is called
+   * first.
+   */
   pin(at: "irreversible" | "head"): StatePin {
     const pin = new StatePin(this, at === "head" ? this.ledger.tip : this.ledger.irreversible);
     this.open.add(pin);
@@ -67,7 +68,7 @@ export class StatePin {
   readonly node: PinnedBlock;
   readonly #pins: StatePins;
   readonly #isIrreversible: boolean;
-  /** Keys of the saved values; undefined while the ledger is read. */
+  /** Keys of the saved values; undefined while the pin still reads from the ledger. */
   #keys: Set<string> | undefined;
   readonly #saved: ArrayBuffer[] = [];
   #bytes = 0;
@@ -81,7 +82,7 @@ export class StatePin {
     this.#isIrreversible = node === pins.ledger.irreversible;
   }
 
-  /** The state, for use until the next step. Throws ReadInterrupted. */
+  /** Returns the pinned state, which is valid until the replica's next step. Throws ReadInterrupted. */
   getView(): StateView {
     this.assertHeld();
     if (this.#keys === undefined) return this.#pins.ledger.getStateAfter(this.node.height);
@@ -96,7 +97,7 @@ export class StatePin {
     this.#onSaved = onSaved;
   }
 
-  /** Throws ReadInterrupted unless all reads so far were of the pinned state. */
+  /** Throws ReadInterrupted if the pin is invalid, in which case earlier reads may have seen another state. */
   assertHeld(): void {
     if (this.#failure !== undefined) throw this.#failure;
     if (!this.#pins.open.has(this)) throw new ReadInterrupted("its state has been released");

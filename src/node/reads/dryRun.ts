@@ -1,4 +1,4 @@
-/** Runs a transaction as if it were alone in the next block, on a layer above the state that is thrown away. */
+/** Runs a transaction as if it were alone in the next block, on a temporary state overlay that is then discarded. */
 import { equalBytes } from "../../../base/bytes.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { NONCE_BYTES, SIGNATURE_BYTES } from "../../../chain/constants.ts";
@@ -43,19 +43,19 @@ export interface DryRunSetting extends Pick<
   "application" | "engine" | "limits" | "versions" | "terms" | "applicationHeight"
 > {
   readonly state: StateView;
-  /** The block that would come next, with the producers and versions of the block before: no migration runs. */
+  /** The simulated next block. It reuses the previous block's producers and versions, so that no migration runs. */
   readonly next: Pick<BlockExecutionContext, "height" | "time" | "view" | "sets">;
 }
 
 export interface DryRunRequest {
   readonly payload: Uint8Array;
-  /** Public key that would sign the transaction; undefined: nobody. */
+  /** Public key that would sign the transaction; undefined for an unsigned transaction. */
   readonly author: string | undefined;
   /** Whether the chain runs it as a scheduled call. */
   readonly isScheduled?: boolean | undefined;
   /** Time of the simulated block, ms since the epoch. The default is the present. */
   readonly time?: number | undefined;
-  /** Size of the largest transaction that the node takes. */
+  /** Size of the largest transaction that the node accepts. */
   readonly transactionBytes: number;
 }
 
@@ -72,7 +72,7 @@ export function dryRun(setting: DryRunSetting, request: DryRunRequest): Result<D
   try {
     const next = { ...setting.next, time: request.time ?? setting.next.time };
     const outcome = executeDryRun({ ...setting, next, application: application.value }, state, request);
-    // The application may have caught the error of a read. Every later read throws it again.
+    // This dummy read rethrows a read limit error that the application may have caught.
     state.get("");
     return ok(outcome);
   } catch (error) {
@@ -130,7 +130,7 @@ function executeDryRun(setting: DryRunSetting, bounded: StateView, request: DryR
   const warning = warnings.length === 0 ? {} : { warning: warnings.join("; ") };
   const failure = decodeFailure(receipt);
   if (failure !== undefined) {
-    // A receipt has only the name of an exception, because its message may differ among nodes.
+    // Use the exception's full message. A receipt stores only its name, because the message may differ among nodes.
     const words = thrown instanceof Error && { ...failure, message: `${thrown.name}: ${thrown.message}` };
     return { ...toFailedDryRun(failure), ...(words && { error: words }), steps, ...warning };
   }
@@ -144,7 +144,7 @@ function executeDryRun(setting: DryRunSetting, bounded: StateView, request: DryR
   return { ok: true, ...(result !== undefined && { result }), events, changes, scheduled: calls, steps, ...warning };
 }
 
-/** Makes a call that is due, and has the most steps that a call can name. */
+/** Creates a scheduled call that is due immediately and has the maximum step budget. */
 function makeCall(payload: Uint8Array, { height, time }: DryRunSetting["next"]): NextCall {
   return {
     key: "dry-run",

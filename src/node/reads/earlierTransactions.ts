@@ -20,7 +20,8 @@ import { getErrorMessage } from "../../system/systemError.ts";
 import { readAt, StoredSnapshot } from "../../storage/storedSnapshot.ts";
 
 /**
- * First bytes of the value. Otherwise the key has the chain's record of its producers, which begins with another byte.
+ * Prefix that identifies the value. Without it, the key holds the chain's producer record, which starts with another
+ * byte.
  */
 const VALUE_PREFIX = utf8("\0cairn/earlier/1");
 const LENGTH_BYTES = 4;
@@ -33,10 +34,10 @@ const RECEIPT_MAX_BYTES = 300;
 const CHAINS_MAX = 1_000;
 
 export const earlierTransactionsMessage = message("EarlierTransactions", {
-  /** Header time from which all transactions are included, ms; 0 if none is left out. */
+  /** Block time from which all transactions are recorded, ms; 0 if no transaction is omitted. */
   since: uint(1),
   records: uint(2),
-  /** Ids of the earlier chains: the one that ended last, then those before it. */
+  /** Ids of the predecessor chains, newest first. */
   chains: repeated(hash(3), CHAINS_MAX),
 });
 type Head = Decoded<typeof earlierTransactionsMessage>;
@@ -49,7 +50,7 @@ export interface EarlierTransaction {
   readonly receipt: Uint8Array | undefined;
 }
 
-/** Collects the outcomes, newest block first, as long as there is room. */
+/** Collects transaction outcomes, newest block first, until the size limit is reached. */
 export class EarlierCollector {
   readonly #chains: string[];
   readonly #records: Uint8Array[] = [];
@@ -83,7 +84,7 @@ export class EarlierCollector {
     return true;
   }
 
-  /** Adds the outcomes that this chain knew of the chains before it. @returns whether there was room for them */
+  /** Adds the outcomes that the ending chain inherited from its own predecessors. @returns whether they fit */
   addEarlier(earlier: EarlierTransactions): boolean {
     const { chains, count } = earlier;
     if (!this.#hasCapacity(count, earlier.receiptBytes) || this.#chains.length + chains.length > CHAINS_MAX)
@@ -154,7 +155,10 @@ function sortRecords(records: Buffer): Uint8Array {
   return sorted;
 }
 
-/** Looks up outcomes in a node's directory. They stay on the disk, because there may be many, and few are asked for. */
+/**
+ * Looks up a predecessor chain's transaction outcomes. They are read from disk on demand, because there may be many and
+ * lookups are rare.
+ */
 export class EarlierTransactions {
   readonly #file: string;
   readonly #head: Head;
@@ -171,15 +175,16 @@ export class EarlierTransactions {
   }
 
   /**
-   * Opens the outcomes; undefined: an earlier release made the chain, and kept none. Throws if the file is missing,
-   * damaged or another one.
+   * Opens the outcomes; undefined if an older release created the chain and stored none. Throws if the file is missing,
+   * is damaged or does not match the genesis.
    */
   static open(dir: string, { state }: ContinuedChain): EarlierTransactions | undefined {
     const path = join(dir, FIRST_STATE_FILE);
     const file = StoredSnapshot.open(path);
     try {
       if (file.root.root !== state.root) throw new Error("it is not the state that genesis.json names");
-      // The part begins with the anchor, the lengths of the first key and its value, and the key, which is empty.
+      // Part 0 starts with the anchor, then the lengths of the first key and of its value, then that key, which is
+      // empty.
       const part = Buffer.from(file.readPart(0) ?? []);
       const lengthsAt = LENGTH_BYTES + part.readUInt32BE(0);
       const [keyLength, valueLength] = [part.readUInt32BE(lengthsAt), part.readUInt32BE(lengthsAt + LENGTH_BYTES)];
@@ -258,13 +263,14 @@ export class EarlierTransactions {
 }
 
 /**
- * The chains that this chain continues. If their transactions are unavailable, the node never reports a transaction as
+ * The predecessors of this chain. A transaction that their unavailable records might contain is never reported as
  * absent.
  */
 export class EarlierChains {
   readonly #transactions: EarlierTransactions | undefined;
   /**
-   * Expiry time from which on a transaction that is not found is in none of those chains, ms; 0: this holds for all.
+   * A transaction that is not found and expires at or after this time (ms) is in no predecessor chain. 0: true for any
+   * expiry.
    */
   readonly absentFrom: number;
 
@@ -280,7 +286,7 @@ export class EarlierChains {
   static open(dir: string, genesis: Genesis, failed: (why: string) => void): EarlierChains | undefined {
     const { continues, limits, time } = genesis;
     if (continues === undefined) return undefined;
-    // When this chain began, every transaction of the earlier chains had expired.
+    // Fallback for `absentFrom`: every transaction of the predecessor chains had expired by the genesis time.
     const unknown = time + 1;
     try {
       const transactions = EarlierTransactions.open(dir, continues);

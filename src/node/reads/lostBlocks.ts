@@ -1,6 +1,6 @@
 /**
- * Blocks that lost to another block of their height. chain.db deletes them, so the newest ones are described in
- * `lost-blocks.json`. The file is for people who inspect the chain: no decision of a node depends on it.
+ * Records orphaned ("lost") blocks, which were replaced by another block at their height. chain.db deletes them, so the
+ * newest are described in `lost-blocks.json`. The file is only for inspection: no decision of a node depends on it.
  */
 import { rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -24,9 +24,9 @@ export const LOST_BLOCKS_FILE = "lost-blocks.json";
 /** Limits of `lost-blocks.json`. The oldest blocks are dropped first. */
 const BLOCKS_MAX = 100;
 export const LOST_FILE_MAX_BYTES = 4 * 1024 * 1024;
-/** Room in the file for everything besides the blocks. */
+/** Bytes reserved in the file for everything except the blocks. */
 const FILE_OVERHEAD_BYTES = 1024;
-/** Bounds for one block: the number of transactions whose ids are kept, and the bytes of those that are kept whole. */
+/** Limits per block: the number of transaction ids recorded, and the total bytes of the transactions stored in full. */
 const TRANSACTIONS_MAX = 1_000;
 const CONTENT_MAX_BYTES = 128 * 1024;
 const DETAIL_MAX_LENGTH = 500;
@@ -37,7 +37,7 @@ const keptSchema = z.object({
 });
 const fileSchema = z.object({ chainId: hex, blocks: z.array(keptSchema) });
 
-/** A lost block with its first transactions. A transaction has no `bytes` if there was no room for them. */
+/** An orphaned block with its first transactions. A transaction has no `bytes` if they exceeded CONTENT_MAX_BYTES. */
 export type KeptLostBlock = AnswerOf<typeof keptSchema>;
 
 /** Reads the lost blocks of a directory, newest first. The error says what is wrong with the file. */
@@ -79,7 +79,7 @@ export class LostBlocks {
     return this.#kept;
   }
 
-  /** Resolves when the file has everything that was found so far. Never rejects. */
+  /** Resolves when all lost blocks recorded so far are written to the file. Never rejects. */
   get written(): Promise<void> {
     return this.#written;
   }
@@ -119,7 +119,7 @@ export class LostBlocks {
   }
 }
 
-/** Takes the first blocks that fit into the file. A node that was killed may find the same block again. */
+/** Returns the first blocks that fit into the file. Skips duplicates, which a node can record again after a crash. */
 function truncateToFileLimits(candidates: Iterable<KeptLostBlock>): KeptLostBlock[] {
   const kept = new Map<string, KeptLostBlock>();
   let bytes = FILE_OVERHEAD_BYTES;
@@ -132,7 +132,7 @@ function truncateToFileLimits(candidates: Iterable<KeptLostBlock>): KeptLostBloc
   return [...kept.values()];
 }
 
-/** Describes a lost block and its descendants, highest first. They all lost for the reason of the first block. */
+/** Describes an orphaned block and its descendants, highest first. All get the loss reason of the first block. */
 function* describeBranch(first: BlockNode, winner: BlockNode): Generator<KeptLostBlock, void, undefined> {
   const found = [first];
   for (let i = 0; i < found.length && found.length < BLOCKS_MAX; i++) found.push(...(found[i] as BlockNode).children);

@@ -3,8 +3,9 @@ import type { Application, TrimmedPayload } from "../../../chain/execution/appli
 import { BATCH_STEPS_MAX } from "../../../consensus/replica/requests/submissionThrottle.ts";
 
 /**
- * When isolated code has used up the steps of a batch, later payloads of that turn of the event loop stay as they are.
- * @param version gives the application's version for the next block
+ * Creates a payload trimmer. Once isolated code has used BATCH_STEPS_MAX steps in one turn of the event loop, further
+ * payloads of that turn are not trimmed.
+ * @param findVersion returns the application's version for the next block
  */
 export function createPayloadTrimmer(
   application: Application,

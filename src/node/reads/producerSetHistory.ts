@@ -11,7 +11,7 @@ export class ProducerSetHistory {
   readonly #genesis: Genesis;
   readonly #ledger: Ledger;
   readonly #chain: ChainReader;
-  /** The cached history. It is valid while the same producer sets follow the irreversible block. */
+  /** The cached history. It is valid while `newest` equals the producer sets after the irreversible block. */
   #cached:
     | { readonly newest: ProducerSets; readonly sets: SetsFrom[]; readonly engines: readonly EngineHistoryEntry[] }
     | undefined;
@@ -22,7 +22,7 @@ export class ProducerSetHistory {
     this.#chain = chain;
   }
 
-  /** Sets from block 0 on, ascending. The last ones vote on the child of the irreversible block. */
+  /** The producer sets from block 0 on, ascending. The last entry votes on the block after the irreversible block. */
   get sets(): readonly SetsFrom[] {
     return this.#getCurrent().sets;
   }
@@ -34,7 +34,7 @@ export class ProducerSetHistory {
   #getCurrent() {
     const { oldest, irreversible } = this.#ledger;
     if (this.#cached?.newest === irreversible.setsAfter) return this.#cached;
-    // chain.db has the sets up to the oldest block in memory, and may lack later ones.
+    // chain.db is complete only up to the oldest block in memory, so later producer sets come from the ledger.
     const stored = decodeStoredSets(this.#chain.file, this.#genesis, this.#chain.readProducerSets());
     const sets = stored.filter(({ from }) => from <= oldest.height + 1);
     for (const { height, sets: before, setsAfter } of listBranch(oldest, irreversible))

@@ -35,7 +35,7 @@ import {
   readIdsWithGenesis,
 } from "../../storage/chain/storedBlocks.ts";
 
-/** Chunks of 256 ids that are read before the event loop gets its turn, after some milliseconds. */
+/** Number of 256-id chunks that are read before yielding to the event loop. This takes a few milliseconds. */
 const CHUNKS_PER_TURN = 4;
 
 export interface ProofSource {
@@ -44,9 +44,9 @@ export interface ProofSource {
   /** The first certificate at or above a height. */
   findCertificate(height: number): StoredCertificate | undefined;
   readNewestCertificate(): StoredCertificate | undefined;
-  /** Summary of the deleted ids; undefined if they are unknown. */
+  /** Returns the Merkle summary of the ids of pruned blocks; undefined if it is unknown. */
   readDeletedIds(): PrunedIdsSummary | undefined;
-  /** A change of the producer set that a deleted block began. */
+  /** Returns the stored proof data of the producer change that began at a pruned block. */
   findDeletedChange(began: number): ChangeProofInput | undefined;
   /** Heights of the blocks that began and ended the changes of the producer set, oldest first. */
   listProducerChanges(): readonly { readonly began: number; readonly ended: number | undefined }[];
@@ -102,7 +102,7 @@ export class ProofBuilder {
     this.#history = new HistoryTree(source.idsFrom, () => source.readDeletedIds(), source.findChunkRoot);
   }
 
-  /** Proves a transaction in its block. The first proof reads the history tree, in slices. */
+  /** Builds a transaction's inclusion proof. The first proof loads the history tree, and yields between chunks. */
   async proveTransaction(
     { block, status, receipts }: BlockView,
     index: number,
@@ -143,7 +143,7 @@ export class ProofBuilder {
     return { proof: makeHeadProof({ ...material, certificate: newest.certificate }) };
   }
 
-  /** Proves the changes of the producer set above a height, oldest first, as many as fit. */
+  /** Proves the producer set changes above a height, oldest first, at most CHANGES_MAX. */
   async proveProducers(above: number): Promise<ProofAnswer<ProducersProof>> {
     const changes: ChangeProofInput[] = [];
     for (const { began, ended } of this.#source.listProducerChanges().filter((each) => each.began > above)) {
@@ -154,7 +154,8 @@ export class ProofBuilder {
       if (kept !== undefined) continue;
       const next = block?.nextConfiguration;
       if (block === undefined || next === undefined) return BLOCKS_MISSING;
-      // The block that ended a change has a certificate that covers the one that began it. Until then, both sets sign.
+      // Use the certificate in the block that ended the change, which covers the block that began it. For an unfinished
+      // change, use a stored certificate, which both sets sign.
       const end = ended === undefined ? undefined : this.#source.readBlock(ended);
       const proving =
         end?.proof === undefined
@@ -169,14 +170,14 @@ export class ProofBuilder {
   }
 
   /**
-   * The first certificate at or above a height that the present producers have signed alone, by their engine.
-   * Certificates of former producers prove nothing to clients that know the change [L1].
+   * Returns the first certificate at or above a height that was signed after the last producer change. A client that
+   * knows of the change rejects certificates of former producers [L1].
    */
   #findCertificate(height: number): StoredCertificate | undefined {
     const { began = -1, ended = began } = this.#source.listProducerChanges().at(-1) ?? {};
     const found = this.#source.findCertificate(Math.max(height, ended + 1));
     if (found !== undefined) return found;
-    // The present producers have certified nothing alone yet.
+    // No certificate exists after the last producer change yet, so fall back to the newest one.
     const newest = this.#source.readNewestCertificate();
     return newest !== undefined && newest.height >= height ? newest : undefined;
   }

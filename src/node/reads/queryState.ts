@@ -1,20 +1,20 @@
-/** The state as a query sees it. Anybody who may read can ask, so what a query reads has a bound. */
+/** Limits how much state a query may read, because any client with read access can run queries. */
 import type { StateView } from "../../../chain/execution/application.ts";
 import { isEntryKey } from "../../application/indexes.ts";
 
 /**
- * Entries that a query may read. Rows of indexes and reads that find nothing are counted apart, each up to the same
- * number: they are what it takes to find the entries.
+ * Maximum number of entries that a query may read. Index rows and reads that find nothing each have a separate count
+ * with the same limit.
  */
 const ENTRIES_MAX = 10_000;
-/** Bytes that a query may read: as many as a transaction by default. */
+/** Maximum number of bytes that a query may read. It equals the default limit of a transaction. */
 const BYTES_MAX = 64 * 1024 * 1024;
 
 export class QueryTooLarge extends Error {
   readonly code = "QUERY_TOO_LARGE";
 }
 
-/** A state whose reads throw an error with the code QUERY_TOO_LARGE beyond the bounds. */
+/** Wraps a state so that reads beyond the limits throw an error with the code QUERY_TOO_LARGE. */
 export function withQueryReadLimits(state: StateView): StateView {
   const read = { entries: 0, others: 0, inVain: 0, bytes: 0 };
   const check = (): void => {
@@ -27,7 +27,7 @@ export function withQueryReadLimits(state: StateView): StateView {
     read[isEntryKey(key) ? "entries" : "others"]++;
     read.bytes += value.length;
   };
-  // The check comes before each read, too: a query may catch the error and go on.
+  // Also check before each read, because a query may catch the error and continue reading.
   return {
     get: (key) => {
       check();

@@ -49,7 +49,7 @@ export class ReadSet {
         const range: KeyRange = [start, end];
         this.#ranges.push(range);
         const rows = state.range(start, end, limit, reverse);
-        // Keys beyond the last row of a full page cannot change that page.
+        // Narrow the recorded range to a full page's last row, because keys beyond it cannot change the page.
         const last = rows.length >= limit ? rows.at(-1)?.key : undefined;
         if (last !== undefined && reverse) range[0] = last;
         else if (last !== undefined) range[1] = getSuccessorKey(last);
@@ -72,7 +72,7 @@ export class ReadSet {
     return this.#ranges.reduce((sum, [start, end = ""]) => sum + start.length + end.length + RANGE_OVERHEAD_BYTES, 0);
   }
 
-  /** Whether further blocks may have changed the answer. @param keys those that they have written, sorted */
+  /** Whether new blocks may have changed the query's answer. @param keys the keys that these blocks wrote, sorted */
   isOutdatedBy(keys: readonly string[]): boolean {
     return this.hasReadBlock || this.containsAnyKey(keys);
   }
@@ -98,9 +98,9 @@ function getSuccessorKey(key: string): string {
 }
 
 /**
- * The keys that blocks have written, block by block. Undefined if any answer may have changed: a block is not in memory any
- * more, or the producers have changed, and with them perhaps the application.
- * @param earlier an ancestor of `newest`, whose own keys are left out
+ * Lists the keys written by each block after `earlier`. Returns undefined if any answer may have changed: a block is
+ * not in memory, or the producer configuration (and possibly the application) has changed.
+ * @param earlier an ancestor of `newest`, whose own keys are excluded
  */
 export function listKeysChangedSince(
   earlier: Pick<BlockNode, "height" | "sets">,

@@ -1,6 +1,6 @@
 /**
- * Runs the pieces of a background migration through all its phases. Each walk has a budget. When half of that is used, the
- * cursor jumps ahead between pieces, so that the rest of a large collection is sampled evenly.
+ * Runs a background migration through all its phases, piece by piece, in a trial. Each scan has a budget. Once half is
+ * used, the cursor skips ahead between pieces, so that the rest of a large collection is sampled evenly.
  */
 import { findCallByKey } from "../../../chain/execution/schedule.ts";
 import type { BackgroundTrial } from "../../api/upgrade.ts";
@@ -22,7 +22,7 @@ interface Budget {
   readonly bytes: number;
 }
 
-/** The passes of a building phase share this budget. */
+/** Total budget of a migration's `building` phase, divided equally among its collection scans. */
 const BUDGET: Budget = { ms: 3_000, bytes: 24 * 2 ** 20 };
 /** Factor by which elapsed time may exceed the CPU budget on a busy machine. */
 const BUSY_MACHINE_FACTOR = 2;
@@ -30,17 +30,20 @@ const BUSY_MACHINE_FACTOR = 2;
 const BUDGET_SHARES = { building: 1, converting: 0.3, sweep: 0.05 } as const;
 /** Memory that a written key takes besides its bytes. */
 const KEY_OVERHEAD_BYTES = 200;
-/** A piece ends before an entry that throws. The cursor reaches that entry within this many pieces. */
+/**
+ * Number of pieces to run without skipping after an exception. A piece stops before a throwing entry, and the cursor
+ * reaches that entry within this many pieces.
+ */
 const APPROACH_PIECES = 12;
-/** Factor from the time of the pieces here to their time on an idle chain, where voters execute after the leader. */
+/** Estimated ratio of a migration's duration on an idle chain to that in the trial. Voters execute after the leader. */
 const CHAIN_SLOWDOWN_FACTOR = 3;
 
-/** A pass or a sweep, and what the trial has spent on it. */
+/** A scan of a collection (pass) or of a key prefix (sweep), with the time and memory that the trial spent on it. */
 interface MigrationScan {
   readonly survey: KeySurvey;
   readonly budget: Budget;
   readonly isBeforeSwitch: boolean;
-  /** The collection of a pass; undefined for a sweep. */
+  /** The scanned collection; undefined for a sweep. */
   readonly collection: string | undefined;
   readonly phase: MigrationProgress["phase"];
   rows: number;
@@ -58,7 +61,7 @@ export class BackgroundRun {
   readonly #walks = new Map<string, MigrationScan>();
   /** The migration that has failed on the chain. Sampling never skips its failing entry. */
   readonly #failedMigration: MigrationProgress | undefined;
-  /** Collections whose conversion has left out entries. */
+  /** Collections in which sampling skipped entries during the conversion. */
   readonly #sampledCollections = new Set<string>();
 
   constructor(copy: StateCopy, chain: TrialChain, budget = BUDGET) {
@@ -100,7 +103,8 @@ export class BackgroundRun {
   }
 
   #runPiece(before: MigrationProgress): void {
-    // One piece may complete a small collection and continue with the next.
+    // Create the scans of all unfinished passes first, because one piece may finish a small collection and start the
+    // next.
     for (const pass of before.passes.filter(isUnfinished)) this.#findScan(before, pass);
     const walk = this.#findScan(before);
     const [began, usedMs] = [performance.now(), readThreadMs()];
@@ -110,7 +114,8 @@ export class BackgroundRun {
     for (const [key, value] of written) walk.bytes += KEY_OVERHEAD_BYTES + key.length + (value?.length ?? 0);
     const after = readMigration(this.#copy.state);
     if (after === undefined) return;
-    // A later version must not meet the entries that are left in the old form.
+    // Hide the sampled collections, so that the next version does not read skipped entries that are still in the old
+    // format.
     if (after.version !== before.version)
       for (const collection of this.#sampledCollections) this.#copy.hideStored(toCollectionPrefix(collection));
     if (after.failure !== undefined || toScanKey(after) !== toScanKey(before)) return;
@@ -146,7 +151,7 @@ export class BackgroundRun {
     if (known !== undefined) return known;
     const { phase, passes, sweeps, version, target } = record;
     const prefix = pass ? toCollectionPrefix(pass.collection) : sweeps[0]?.prefix;
-    // Only a conversion that the chain has begun is partly done.
+    // Survey from the cursor only if the real chain has already begun this conversion.
     const onChain = readMigration(this.#copy.stored);
     const after = onChain?.phase === "converting" && onChain.version === version ? pass?.cursor : undefined;
     const survey =

@@ -1,4 +1,4 @@
-/** The state of a trial: the node's database as of one block, below a layer in memory that is thrown away. */
+/** The state of an upgrade trial: state.db as of one block, with an in-memory overlay that is discarded afterwards. */
 import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 import { State } from "../../../chain/state/state.ts";
@@ -6,11 +6,11 @@ import type { MigrationRecord } from "../../application/upgrading/progress.ts";
 import { saveRecord } from "../../application/upgrading/scans.ts";
 import { type StateReader, toCoreStateReader } from "../../storage/derived/stateDatabase.ts";
 
-/** Number of stored keys from one landmark to the next. */
+/** Number of stored keys between two sample keys (landmarks) of a survey. */
 const LANDMARK_KEYS = 500;
 const SURVEY_MAX_MS = 5_000;
 
-/** The stored keys of a range. */
+/** The number of stored keys in a range, with sample keys. */
 export interface KeySurvey {
   readonly count: number;
   /** Evenly spaced sample keys. */
@@ -51,7 +51,7 @@ export class StateCopy {
     this.#hidden.push(prefix);
   }
 
-  /** Writes the record of the migration between two blocks. */
+  /** Overwrites the migration's progress record, between two blocks of the trial. */
   replaceMigration(record: MigrationRecord): void {
     this.state.beginBlock(Number.MAX_SAFE_INTEGER);
     saveRecord(this.state, record);
@@ -59,7 +59,7 @@ export class StateCopy {
     this.state.endBlock();
   }
 
-  /** Surveys the keys with a prefix that follow `prefix + after`. Its landmarks lack the prefix. */
+  /** Counts and samples the keys with a prefix that follow `prefix + after`. The sample keys omit the prefix. */
   surveyKeys(prefix: string, after = ""): KeySurvey {
     const known = this.#surveys.get(prefix + after);
     if (known !== undefined) return known;
@@ -78,7 +78,7 @@ export class StateCopy {
     return survey;
   }
 
-  /** Counts what the writes to these keys did to each collection. Indexes and the application's own notes do not count. */
+  /** Counts the added, changed and deleted entries per collection. Keys of indexes and internal records are ignored. */
   countChanges(keys: Iterable<string>): CollectionChange[] {
     const counts = new Map<string, { added: number; changed: number; deleted: number }>();
     for (const key of keys) {

@@ -1,4 +1,6 @@
-/** Finds code that runs without an error, but would give the stored entries another form than the code in force does. */
+/**
+ * Detects upgrade code that runs without errors but would store entries in a different format than the current code.
+ */
 import type { Application, StateView } from "../../../chain/execution/application.ts";
 import { toCollectionPrefix } from "../../application/collection.ts";
 import { VERSION_KEY } from "../../application/indexes.ts";
@@ -10,16 +12,22 @@ import type { TrialChain } from "./trialChain.ts";
 
 /** Maximum number of pieces of a collection that are compared. */
 const SAMPLED_PIECES_MAX = 12;
-/** A piece may not be due in the first block, and small limits give calls only every second one. */
+/**
+ * Maximum number of blocks to wait for a migration piece. It may not be due at once, and small limits allow calls only
+ * in every second block.
+ */
 const PIECE_BLOCKS = 3;
 
-/** Detects code that omits the state's version, and so would convert the entries a second time. @returns the fault */
+/**
+ * Detects code that lacks the version of the stored entries, and so would convert them a second time. @returns the
+ * fault
+ */
 export function findMissingVersion(application: Application, stored: StateView, rules: number): string | undefined {
   const version = readStateVersion(stored);
   if (!(version > 1 && version < application.version)) return undefined;
   const get = (key: string) => (key === VERSION_KEY ? stored.get(key) : undefined);
   try {
-    // The library of every release refuses to prepare a version that it lacks.
+    // Probe with `prepare`: in every release, the application library throws for a version that the code lacks.
     application.prepare?.({ get, range: () => [], put() {}, delete() {} }, version, rules)?.next();
   } catch (error) {
     if (getErrorMessage(error).includes(`has no version ${version}:`))
@@ -28,12 +36,13 @@ export function findMissingVersion(application: Application, stored: StateView, 
   return undefined;
 }
 
-/** Opens a new copy of the state, on which some code continues the migration. */
+/** Opens a new copy of the state, with a trial chain that continues the migration on it. */
 type OpenChain = () => { readonly copy: StateCopy; readonly chain: TrialChain };
 
 /**
- * While entries are rewritten, the indexes and the earlier entries have the results of the conversion in force. This runs
- * pieces at even distances with the code in force and with the proposed code, and compares their entries.
+ * Detects proposed code that converts entries differently from a running migration, whose results are already in the
+ * indexes and earlier entries. Runs evenly spaced pieces with both the current and the proposed code, and compares the
+ * entries.
  * @returns the fault
  */
 export function findChangedConversion(copy: StateCopy, both: readonly [OpenChain, OpenChain]): string | undefined {

@@ -1,4 +1,4 @@
-/** The blocks of a trial: that of the upgrade, and then one for each scheduled call. */
+/** Executes the blocks of an upgrade trial: the upgrade block, then one block per scheduled call. */
 import { computeTransactionId } from "../../../chain/block/transaction.ts";
 import { DuplicateWindow } from "../../../chain/execution/duplicateWindow.ts";
 import {
@@ -10,14 +10,17 @@ import { type BlockUndo, NO_STATE_HASH } from "../../../chain/state/state.ts";
 
 type NextBlockContext = Pick<BlockExecutionContext, "height" | "time" | "sets" | "setsBefore">;
 
-/** Small limits give calls only every second block. */
+/**
+ * Maximum number of consecutive empty blocks before the trial fails. Small limits allow calls only in every second
+ * block.
+ */
 const IDLE_BLOCKS_MAX = 4;
 
 export class TrialChain {
   readonly #setting: Omit<ExecutionEnvironment, "duplicates">;
   #next: NextBlockContext;
   #idleBlocks = 0;
-  /** The exception of the last call, also if a smaller attempt has then succeeded. */
+  /** The exception thrown during the last call, even if a retry with a smaller piece then succeeded. */
   thrown: unknown;
 
   constructor(setting: Omit<ExecutionEnvironment, "duplicates">, first: NextBlockContext) {

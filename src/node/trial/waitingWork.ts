@@ -1,4 +1,4 @@
-/** Checks the calls and requests that wait in a state against the code of an upgrade. */
+/** Checks the pending scheduled calls and approval requests in a state against the code of an upgrade. */
 import type { Application, QueryContext, StateView } from "../../../chain/execution/application.ts";
 import { countFailedCalls, findFailedCall, listFailedCalls } from "../../../chain/execution/failedCalls.ts";
 import {
@@ -37,7 +37,7 @@ export function checkCalls(
   const judge = (call: Call | WaitingCall): string | undefined => {
     const time = Math.max(Date.now(), "nonce" in call ? toRunningCall(call).plannedAt : 0);
     const refusal = checkWaitingCall(application, state, call.payload, version, time);
-    // A strict application refuses unknown fields only in submitted transactions.
+    // Ignore UNKNOWN_FIELD: a strict application refuses unknown fields only in submitted transactions.
     return refusal?.code === "UNKNOWN_FIELD" ? undefined : refusal?.message;
   };
   const waiting =
@@ -102,7 +102,7 @@ export function checkRequests(
     if (counts === undefined) return undefined;
     return { ending: counts.ending, outlasting: counts.outlasting, partiesChecked: counts.arePartiesChecked, counted };
   } catch {
-    // Code without the library may throw at an unknown query, or answer anything.
+    // Code that does not use the application library may throw on an unknown query, or return anything.
     return undefined;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Use by member. Blocks do not name their payers, so each leader reports for whom it has worked. Every node knows the total of
- * a leader's blocks, and the report only divides that total.
+ * Attributes resource usage to members. Blocks do not record who pays for a transaction, so each leader reports its
+ * payers. Every node computes a leader's total itself, and uses the report only to divide it.
  */
 import { addCount } from "../../../base/counts.ts";
 import { ANONYMOUS_PAYER } from "../../../consensus/mempool/fairScheduler.ts";
@@ -10,7 +10,7 @@ import { listHeaviest, UNKNOWN_PAYER } from "./usageWindow.ts";
 
 type ReportedPayers = NonNullable<NodeReport["included"]>["payers"];
 
-/** Lists the heaviest payers of a leader's own blocks for its report, and the others as unknown. */
+/** Lists the heaviest payers in this leader's own blocks for its report, and sums the rest as UNKNOWN_PAYER. */
 export function listReportedPayers(payers: ReadonlyMap<string, number>): ReportedPayers {
   const sums = new Map<string, number>();
   for (const [rank, [payer, steps]] of listHeaviest(payers).entries())
@@ -29,7 +29,8 @@ export function divideAmongMembers(
   for (const [leader, total] of leaders) {
     const included = findIncluded(leader) ?? [];
     const reported = included.reduce((sum, { steps }) => sum + steps, 0);
-    // A report is extrapolated to later blocks, until the leader's next report is due.
+    // Scale the reported shares to the leader's total, unless the total exceeds the report by more than
+    // REPORTED_USE_FACTOR. Then the excess goes to UNKNOWN_PAYER.
     const isCurrent = reported * REPORTED_USE_FACTOR >= total;
     for (const { payer, steps } of included)
       addCount(sums, known.get(payer) ?? UNKNOWN_PAYER, isCurrent ? (steps / reported) * total : steps);

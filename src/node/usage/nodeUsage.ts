@@ -1,4 +1,6 @@
-/** Who uses the chain, for the status, the health, the metrics and this node's report. */
+/**
+ * Measures chain usage by member, author and operation, for the status, health checks, metrics and this node's report.
+ */
 import type { PeerKey } from "../../../base/key.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import type { Application } from "../../../chain/execution/application.ts";
@@ -22,7 +24,7 @@ import { listHeaviest, USAGE_WINDOW_MS, UsageWindow } from "./usageWindow.ts";
 const TOP_ENTRIES_MAX = 5;
 /** The name for payloads that are no operation of the application, such as changes of the producers. */
 const OTHER_OPERATION = "(other)";
-/** The library's operations for the pieces of jobs and migrations. */
+/** Built-in operations that execute one piece of a job or of a migration. */
 const PIECE_OPERATIONS: readonly string[] = [JOB_OPERATION, MIGRATION_CALL.name];
 
 interface UsageHost {
@@ -43,7 +45,7 @@ export class NodeUsage {
   #height: number;
   /** Steps outside blocks at the last sample, by payer. */
   #offChainSteps = new Map<string, number>();
-  /** The summary since the last sample. Many answers of the API begin with the status. */
+  /** Cached summary, reset at each sample. It is cached because many API responses read the status. */
   #summary: Usage | undefined;
 
   constructor(self: PeerKey, host: UsageHost) {
@@ -104,7 +106,7 @@ export class NodeUsage {
     const members = divideAmongMembers(leaders, findIncluded, [...names.keys()]);
     for (const payer of [...names.keys(), ...outside.keys()]) members.set(payer, members.get(payer) ?? 0);
     const operations = this.#window.sum("operations", now);
-    // Operations are sampled, so their sum differs a little from the true one.
+    // Operations are only sampled, so scale their steps to match the exact total.
     const scale = sumSteps(leaders) / sumSteps(operations);
     return {
       windowMs: USAGE_WINDOW_MS,
@@ -129,7 +131,9 @@ export class NodeUsage {
     };
   }
 
-  /** A block can hold any payload, so only names that the application defines count. */
+  /**
+   * Lists a transaction's operation names. A payload can contain anything, so undefined names become OTHER_OPERATION.
+   */
   #listOperations(transaction: Uint8Array): string[] {
     const { application, operations } = this.#host;
     const decoded = decodeTransaction(transaction);

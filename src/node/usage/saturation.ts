@@ -1,8 +1,13 @@
-/** Tells whether more is submitted than the chain can take. A chain that commits nothing is stalled, and not saturated. */
+/**
+ * Detects saturation: transactions arrive faster than the chain commits them. A chain that commits nothing counts as
+ * stalled instead.
+ */
 
 /** Time for which blocks must have skipped a transaction before it counts as a backlog, ms. Forwarding takes less. */
 const BACKLOG_AGE_MS = 1_000;
-/** The chain is saturated if so many of the last samples show it. One burst or election does not count. */
+/**
+ * The chain is saturated if `needed` of the last `kept` samples show a backlog, so one burst or election is not enough.
+ */
 const SAMPLE_THRESHOLD = { needed: 3, kept: 10 };
 
 export class Saturation {
@@ -15,13 +20,19 @@ export class Saturation {
     return this.#samples.filter(Boolean).length >= SAMPLE_THRESHOLD.needed;
   }
 
-  /** @param passedOverMs longest time that one of a block's transactions had waited when the block before it was made */
+  /**
+   * @param passedOverMs longest time that any of the block's transactions had already waited when the parent block was
+   * produced
+   */
   onCommitted(passedOverMs: number): void {
     this.#hasCommitted = true;
     if (passedOverMs >= BACKLOG_AGE_MS) this.#hasBacklog = true;
   }
 
-  /** Notes that a submission has found no room. The backlog of a member at its cap says nothing about the chain. */
+  /**
+   * Records a submission refused as `full`. If a member's quota (cap) caused it, the sample does not count as
+   * saturated.
+   */
   onMempoolFull(isCapped = false): void {
     this.#isCapped ||= isCapped;
     this.#hasBacklog = true;

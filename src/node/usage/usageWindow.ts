@@ -10,11 +10,11 @@ export const USAGE_WINDOW_MS = 60_000;
 const INTERVAL_MS = 2_000;
 /** Maximum number of authors in an interval. At the limit, the half with the fewest steps is dropped. */
 export const AUTHORS_MAX = 256;
-/** Steps of an interval for parsing the operations of all transactions. Further ones are sampled. */
+/** Step budget per interval for parsing every transaction's operations. Beyond it, transactions are only sampled. */
 const PARSING_STEPS = 500_000;
-/** Sampling interval for plain writes. Costlier transactions are sampled more often. */
+/** One in this many of the cheapest transactions is sampled. Costlier transactions are sampled more often. */
 const SAMPLING_INTERVAL = 100;
-/** The payer of scheduled calls, and of what no report accounts for. */
+/** Payer name for scheduled calls, and for usage that no leader's report accounts for. */
 export const UNKNOWN_PAYER = "unknown";
 
 /** `payers` covers this node's own blocks, and `outside` its work for members outside blocks. */
@@ -36,8 +36,8 @@ export class UsageWindow {
   }
 
   /**
-   * Counts a block at its own time, so that a node that catches up shows no old use.
-   * @param payers by the index of the transaction, if this node has made the block
+   * Counts a block at its header time, so that old blocks fetched during catch-up do not appear as current usage.
+   * @param payers the payer of each transaction, if this node produced the block
    * @param now the chain's time, ms
    */
   addBlock(
@@ -111,7 +111,7 @@ function addAuthor(authors: Map<string, number>, author: string, steps: number):
   for (const [lighter] of listHeaviest(authors).slice(AUTHORS_MAX / 2)) authors.delete(lighter);
 }
 
-/** Lists keys with their whole steps, the heaviest first. */
+/** Lists keys with their rounded step counts, heaviest first. */
 export function listHeaviest(sums: ReadonlyMap<string, number>, most = sums.size): [key: string, steps: number][] {
   const sorted = [...sums].sort(([, a], [, b]) => b - a);
   return sorted.slice(0, most).map(([key, steps]) => [key, Math.round(steps)]);

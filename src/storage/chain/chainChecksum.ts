@@ -1,4 +1,4 @@
-/** Checksums of the rows in chain.db. They find bit rot and torn pages; hashes and signatures find forgeries. */
+/** Checksums of the rows in chain.db. They detect bit rot and torn pages; hashes and signatures detect forgeries. */
 import { createHash } from "node:crypto";
 import { crc32 } from "node:zlib";
 
@@ -13,7 +13,10 @@ export function computeRowChecksum(height: number, ...parts: readonly Uint8Array
   return parts.reduce(extendChecksum, crc32(encodeHeight(height)));
 }
 
-/** Continues a checksum over one more part. Before Node.js 24.15, `crc32` gives 0 for an empty part from SQLite. */
+/**
+ * Extends a checksum with one more part. Skips empty parts: before Node.js 24.15, `crc32` returns 0 for those from
+ * SQLite.
+ */
 export function extendChecksum(crc: number, part: Uint8Array): number {
   return part.length === 0 ? crc : crc32(part, crc);
 }

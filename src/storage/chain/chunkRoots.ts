@@ -1,6 +1,6 @@
 /**
- * The table `chunks`: the root of the history tree over each 256 block ids. Without it, the first proof or range after a
- * start reads the ids of all blocks. It is only a cache: readers compute a root that is missing or damaged.
+ * The table `chunks` caches the history tree's Merkle root for each 256 block ids. Without it, the first proof or block
+ * range after startup would read all block ids. Readers recompute a root that is missing or damaged.
  */
 import Database from "better-sqlite3";
 import { concatBytes } from "../../../base/bytes.ts";
@@ -13,7 +13,9 @@ import { createIdReader } from "./deletedBlocks.ts";
 export const CHUNKS_TABLE = `CREATE TABLE IF NOT EXISTS chunks (number INTEGER PRIMARY KEY, root BLOB NOT NULL,
   crc INTEGER NOT NULL)`;
 
-/** Number of roots in one transaction. It takes about 20 ms and an fsync, so no partial batch is written. */
+/**
+ * Number of roots per transaction. Each transaction costs about 20 ms and an fsync, so only full batches are written.
+ */
 const SLICE_CHUNKS = 16;
 
 interface Extent {
@@ -23,7 +25,7 @@ interface Extent {
   readonly highest: number | null;
 }
 
-/** Fills the table `chunks` at both ends, and keeps its rows consecutive. */
+/** Extends the table `chunks` upward and downward, so that its rows stay consecutive. */
 export class ChunkRoots {
   readonly #connection: Connection;
   readonly #statements: ReturnType<typeof prepareStatements>;
@@ -69,7 +71,10 @@ export class ChunkRoots {
     return true;
   }
 
-  /** Compares ids with the parents that the next blocks name. A damaged id must not outlast the repair of its block. */
+  /**
+   * Whether each id equals the next block's parent id. A root cached from a damaged id would stay wrong after the
+   * block's repair.
+   */
   #areLinked(height: number, ids: readonly Buffer[]): boolean {
     const parents = this.#statements.parents.all(height + 1, height + ids.length);
     return ids.every((id, index) => Buffer.isBuffer(id) && id.toString("hex") === parents[index]);

@@ -1,6 +1,6 @@
 /**
- * A file whose appends are on the disk when they end. They cover whole pages, so that Linux can take them past its page
- * cache (direct I/O). There, a small write would dirty a folio of up to some MiB, and its sync would walk all of that.
+ * A file whose appends are durable on completion. Appends cover whole pages, so that Linux can use direct I/O. In the
+ * page cache, a small write would dirty a folio of up to several MiB, and the sync would scan all of it.
  */
 import { closeSync, constants, fdatasync, fdatasyncSync, openSync, write, writeSync, writev } from "node:fs";
 import { dirname } from "node:path";
@@ -9,7 +9,7 @@ import { syncDirectory } from "../../system/diskSync.ts";
 const PAGE_BYTES = 4_096;
 /** Increment by which the file is preallocated. */
 const GROW_BYTES = 1024 * 1024;
-/** Longer appends are written in pieces. Only the used part of the buffer takes memory. */
+/** Size of the write buffer; longer appends are written in pieces. Only its used part occupies memory. */
 const BUFFER_BYTES = 8 * 1024 * 1024;
 
 /** On Linux the file is opened so that a write returns when it is on the disk. Elsewhere a sync follows. */
@@ -27,7 +27,7 @@ export class DurableFile {
   #position = 0;
   #size = PAGE_BYTES;
 
-  /** Creates or empties the file. @param head its first bytes, which always stay; less than a page */
+  /** Creates or truncates the file. @param head the file's fixed first bytes; shorter than a page */
   constructor(file: string, head: Uint8Array) {
     this.#head = head;
     this.rewind();
@@ -39,7 +39,7 @@ export class DurableFile {
     return this.#position;
   }
 
-  /** Whether an append of this size after {@link rewind} leaves the file as it is from a position on. */
+  /** Whether an append of `bytes` after {@link rewind} would end before `position`, padding included. */
   fitsBefore(bytes: number, position: number): boolean {
     return roundUpToPage(this.#head.length + bytes) <= position;
   }
@@ -51,8 +51,8 @@ export class DurableFile {
   }
 
   /**
-   * Appends the parts, and fills the last page with zeros. An append begins on a new page if it then covers fewer, but the
-   * first one always follows the head. Only one may be under way.
+   * Appends the parts, and pads the last page with zeros. An append starts on a new page if it then spans fewer pages,
+   * except the first, which directly follows the head. Only one append may run at a time.
    * @param bytes length of all parts
    */
   append(parts: readonly Uint8Array[], bytes: number, onEnd: WriteCallback): void {
@@ -102,7 +102,7 @@ export class DurableFile {
     });
   }
 
-  /** Adds zeros to the file, because a write into existing room needs no sync of the file system's own data. */
+  /** Preallocates zeros, because a write into allocated space needs no sync of file system metadata. */
   #grow(onEnd: WriteCallback): void {
     write(this.#descriptor, this.#zeros, 0, GROW_BYTES, this.#size, (error, written) => {
       if (error !== null || written < PAGE_BYTES) return onEnd(error ?? makeShortWriteError());
@@ -125,14 +125,14 @@ function createFile(file: string, firstPage: Uint8Array, isDirect: boolean): num
     return descriptor;
   } catch (error) {
     if (descriptor !== undefined) closeSync(descriptor);
-    // Some file systems have no direct I/O, or need larger pages for it.
+    // Retry without O_DIRECT: some file systems lack direct I/O, or need larger pages for it.
     const { code } = error as NodeJS.ErrnoException;
     if (isDirect && (code === "EINVAL" || code === "ENOTSUP")) return createFile(file, firstPage, false);
     throw error;
   }
 }
 
-/** Direct I/O needs memory that begins at a page, and V8 maps whole pages for a resizable buffer. */
+/** Allocates page-aligned memory, which direct I/O needs. V8 maps whole pages for a resizable buffer. */
 function allocateAligned(bytes: number): Uint8Array {
   return new Uint8Array(new ArrayBuffer(bytes, { maxByteLength: bytes }), 0, bytes);
 }

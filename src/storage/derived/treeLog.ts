@@ -1,9 +1,9 @@
 /**
- * The table `tree_log` of state.db has the newest rows of the tree, as one record for each flush. The branches above a key
- * are on many pages of the table `tree`, so that table takes many flushes together, and only the last version of each row.
+ * The table `tree_log` of state.db buffers the newest state tree rows, one record per flush. A key's branches span many
+ * pages of the table `tree`, so many flushes are merged into it at once, with only the last version of each row.
  *
- * A damaged record is skipped. That leaves stale rows, which `TreeStore` notices by their hashes. No hash covers the
- * row of a long key, whose id has another key in another tree. So a new tree empties both tables at once.
+ * A damaged record is skipped, which leaves stale rows that `TreeStore` detects by their hashes. Rows of long keys have
+ * no hash, and their ids mean other keys in another tree, so a new tree empties both tables at once.
  */
 import { crc32 } from "node:zlib";
 import { ROOT_ID } from "../../../chain/state/tree/stateBranch.ts";
@@ -11,7 +11,10 @@ import type { Connection } from "../connection.ts";
 import { visitTreeRows } from "./derivedMessage.ts";
 import { prepareTreeReads, prepareTreeWrites } from "./treeTable.ts";
 
-/** The log grows to about twice the size of the table. A start reads all of it, so it has a fixed bound, too. */
+/**
+ * The log may grow to about twice the size of the table `tree`. It also has a fixed limit, because startup reads all of
+ * it.
+ */
 const BYTES_PER_BRANCH = 400;
 const LOG_BYTES_MAX = 8 * 1024 * 1024;
 
@@ -41,8 +44,8 @@ export function prepareLoggedWrites(connection: Connection): (rows: Buffer) => v
 }
 
 /**
- * Returns a function that reads a row as `TreeRows` does. The log is read with the root: `TreeStore` asks only for rows
- * that no flush has changed since then.
+ * Returns a function that reads a row as `TreeRows` does. The log is reloaded only when the root is read, because
+ * `TreeStore` asks only for rows that no flush has changed since then.
  */
 export function prepareLoggedReads(connection: Connection): (id: number) => string | undefined {
   const readRow = prepareTreeReads(connection);

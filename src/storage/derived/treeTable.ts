@@ -30,7 +30,7 @@ export function prepareTreeReads(connection: Connection): (id: number) => string
   };
 }
 
-/** A signed number nearly always takes four bytes, so SQLite can overwrite a row in its place. */
+/** Returns a signed CRC-32. It nearly always takes four bytes, so SQLite can overwrite the row in place. */
 function computeChecksum(id: number, content: Uint8Array): number {
   return crc32(content, id >>> 0) | 0;
 }

@@ -1,6 +1,6 @@
 /**
- * Runs the replica's tasks and the clients' uploads on a node's folder of documents. Files change first and the index second,
- * so whatever a crash takes from the index is done again.
+ * Executes the replica's tasks and the clients' uploads on a node's documents folder. Files are changed before the
+ * index, so work whose index update is lost in a crash is repeated.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -88,7 +88,10 @@ export class DocumentStore implements DocumentIndex {
     return held === undefined ? 0 : held.bytes + held.files * FILE_OVERHEAD_BYTES;
   }
 
-  /** Resolves with the piece for a read. Rejects with a DocumentRefusal or the system's error. */
+  /**
+   * Executes a task of the replica, and resolves with the piece for a read task. Rejects with a DocumentRefusal or a
+   * system error.
+   */
   async run(task: DocumentTask): Promise<Uint8Array | undefined> {
     if (task.kind === "read") return this.readPiece({ ...task.file, id: task.id }, task.piece);
     if (task.kind === "apply")
@@ -118,7 +121,7 @@ export class DocumentStore implements DocumentIndex {
     return this.#enqueue([id], async () => this.#uploads.list(id).find((each) => each.root === root));
   }
 
-  /** Reads a part of an upload, also if an operation has attached it meanwhile. */
+  /** Reads a part of an upload, or of the stored file if an operation has attached the upload meanwhile. */
   async readUploadPart(upload: Upload, part: number): Promise<Uint8Array> {
     const data = await this.#enqueue([upload.id], async () => {
       const isThere = this.#uploads.find(upload) === upload && part <= countParts(upload.bytes);
@@ -154,7 +157,10 @@ export class DocumentStore implements DocumentIndex {
     return this.#enqueue([name], () => this.#uploads.dropUnfinished(name));
   }
 
-  /** @param isCurrent whether the node has applied all operations that can have named a finished upload */
+  /**
+   * Deletes idle and expired uploads. @param isCurrent whether the node has applied all operations that may have
+   * attached a finished upload
+   */
   async expireUploads(time: number, isCurrent: boolean): Promise<void> {
     await this.#load();
     for (const name of this.#uploads.listIdle(time)) await this.dropUpload(name);
@@ -182,7 +188,7 @@ export class DocumentStore implements DocumentIndex {
   }
 
   async #apply({ organisation, cursor, files, erased }: Extract<DocumentTask, { kind: "apply" }>): Promise<void> {
-    // An empty feed leaves no trace, so a chain without documents gets no folder for them.
+    // Write nothing for an empty change feed, so that a chain without documents gets no documents folder.
     if (cursor === 0) return void this.#cursors.set(organisation, 0);
     await this.#addOrganisation(organisation);
     const partial = erased.length === 0 ? [] : listNames(this.#files.partial);
@@ -216,13 +222,13 @@ export class DocumentStore implements DocumentIndex {
         return this.index.setState(file, "held");
       case "defer":
         await removeWithHashList(path);
-        // After a power loss the disk can have a file that the index lacks.
+        // Check the disk first: after a power loss, a file may exist that the index does not list as stored.
         if (await this.#adopt(file)) return this.index.setState(file, "held");
         return this.index.setState(file, task.state, task.dueAt);
     }
   }
 
-  /** Moves a matching upload to the held files. @returns whether the file is held */
+  /** Moves a matching upload into permanent storage. @returns whether the file is stored there */
   async #adopt(file: DocumentFile): Promise<boolean> {
     const upload = this.#uploads.find(file);
     if (upload !== undefined) {

@@ -1,6 +1,6 @@
 /**
- * The index of a node's documents. It has only public facts, and follows from the state and the files. So an index that is
- * damaged or of another chain is deleted, and the feeds fill a new one. The first write creates it.
+ * Indexes a node's document files. It holds only public data, derived from the state and the files, so a damaged index
+ * or one of another chain is deleted and rebuilt from the change feeds. The first write creates it.
  */
 import { randomUUID } from "node:crypto";
 import { existsSync, rmSync } from "node:fs";
@@ -19,7 +19,10 @@ const ADD_TO_TOTALS = `INSERT INTO totals VALUES (new.payer, new.state, 1, new.b
   ON CONFLICT DO UPDATE SET files = files + 1, bytes = bytes + new.bytes;`;
 const SUBTRACT_FROM_TOTALS =
   "UPDATE totals SET files = files - 1, bytes = bytes - old.bytes WHERE payer = old.payer AND state = old.state;";
-/** An erased document has one row with an empty root. Held and erased rows have a serial, by which backups continue. */
+/**
+ * An erased document has one row with an empty root. Stored and erased rows get a serial number, which backups use as a
+ * cursor.
+ */
 const SCHEMA = `
   CREATE TABLE meta (chainId TEXT, epoch TEXT);
   CREATE TABLE cursors (organisation TEXT PRIMARY KEY, change INTEGER) WITHOUT ROWID;
@@ -39,7 +42,7 @@ interface Total {
   readonly bytes: number;
 }
 
-/** The files that were stored or erased after a cursor. The cursors of one index have the same epoch. */
+/** The files that were stored or erased after a cursor. `epoch` identifies the index for which the cursor is valid. */
 export interface SettledPage {
   readonly epoch: string;
   readonly entries: readonly (DocumentFile | { readonly id: string; readonly erased: true })[];
@@ -48,7 +51,7 @@ export interface SettledPage {
 }
 
 export class FileIndex {
-  /** Why the index has failed. It then reads as empty and takes no writes, so that the chain goes on without it. */
+  /** Why the index has failed. It then reads as empty and rejects writes, so that the node keeps running without it. */
   fault: string | undefined;
   readonly #folder: string;
   readonly #chainId: string;

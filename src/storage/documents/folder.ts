@@ -1,4 +1,6 @@
-/** The path and the error class of private documents. They are apart from the store, which only a holder loads. */
+/**
+ * The folder path and error class of private documents, separate from the store, which only nodes with documents load.
+ */
 import { join } from "node:path";
 
 /** Returns the path of the documents folder in a node's directory or in a backup. */

@@ -1,7 +1,7 @@
 /**
- * The encrypted files in the folder of documents, which nodes and backups share (docs/design/storage.md). A file is found by
- * its document and its root, never by the root alone, so no document can reach another one's file. All functions reject
- * with the system's error.
+ * Stores the encrypted document files, in the same layout for nodes and backups (docs/design/storage.md). A file is
+ * addressed by document id and root hash, never by the root alone, so no document can access another's file. All
+ * functions reject with a system error.
  */
 import { createHash } from "node:crypto";
 import { constants, createReadStream, existsSync, readdirSync } from "node:fs";
@@ -17,10 +17,13 @@ export interface DocumentFile extends FileReference {
   readonly id: string;
 }
 
-/** The hashes of a file's parts lie beside it under this suffix, if it has several parts. */
+/** Suffix of the file that lists the part hashes of a multi-part file. It is stored beside that file. */
 export const HASH_LIST_SUFFIX = ".list";
 const DAMAGED_SUFFIX = ".damaged";
-/** Number of parts between two syncs of a large file. Small syncs do not delay those of the journal. */
+/**
+ * Number of parts between two syncs of a large file. Each sync stays small, so that it does not delay the journal's
+ * syncs.
+ */
 const SYNC_EVERY_PARTS = 4;
 const NEW_FOLDER = { recursive: true, mode: 0o700 };
 
@@ -44,7 +47,9 @@ export class HeldFiles {
     return join(this.folder, kind, id.slice(-2), id);
   }
 
-  /** Lists the organisations whose documents can be here, and whose erasures must therefore be followed. */
+  /**
+   * Lists the organisations whose documents may be stored in this folder, and whose erasures must therefore be applied.
+   */
   listOrganisations(): string[] {
     return listNames(join(this.folder, "organisations")).filter(isOrganisation);
   }
@@ -75,7 +80,7 @@ export class HeldFiles {
     return (await stat(this.locate(file)).catch(ignoreLostFileError))?.size === file.bytes;
   }
 
-  /** Moves a synced file and its hash list to the held files. */
+  /** Moves a synced file and its hash list into permanent storage (the folder `held`). */
   async adopt(file: DocumentFile, from: string): Promise<void> {
     const path = this.locate(file);
     await moveFile(file, from, path);
@@ -133,7 +138,7 @@ export class HeldFiles {
     return list !== undefined;
   }
 
-  /** Marks a document as erased in a backup, because a later run may read a holder that still has it. */
+  /** Marks a document as erased in a backup, because a later backup run may read from a node that still stores it. */
   async writeTombstone(id: string): Promise<void> {
     await writeMarker(this.#locateDocument(id, "erased"));
   }
@@ -219,7 +224,7 @@ export async function readPart(path: string, { bytes }: FileReference, part: num
   }
 }
 
-/** @returns the hashes of the parts; undefined if they are not those of the file */
+/** Hashes a stream part by part. @returns the part hashes; undefined if they do not match the file's root or length */
 async function computeHashList(
   file: FileReference,
   chunks: AsyncIterable<Uint8Array>,

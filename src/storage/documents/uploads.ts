@@ -22,7 +22,7 @@ import {
   writePiece,
 } from "./heldFiles.ts";
 
-/** Lifetime of a finished upload: the default week of a request for approvals, and one more day. */
+/** Lifetime of a finished upload: the default lifetime of an approval request (one week), plus one day. */
 const UPLOAD_LIFETIME_MS = 8 * 86_400_000;
 const IDLE_MS = 600_000;
 /**
@@ -112,7 +112,7 @@ export class Uploads {
     return upload;
   }
 
-  /** Checks and syncs an upload, which then waits for its operation. */
+  /** Verifies and syncs an upload, which is then stored until an operation attaches it. */
   async finish(name: string, file: DocumentFile): Promise<void> {
     const unfinished = this.#unfinished.get(name);
     if (unfinished === undefined)

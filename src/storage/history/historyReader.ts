@@ -64,7 +64,9 @@ export class HistoryReader implements RetainedBlocks {
     return (archived ?? this.chain.findCertificate(height))?.certificate;
   }
 
-  /** Finds enough ids that begin with some hex digits to tell whether these are ambiguous. */
+  /**
+   * Finds up to two block ids with a hex prefix in each store, which is enough to tell whether the prefix is ambiguous.
+   */
   findIds(prefix: string): Set<string> {
     return new Set([this.chain, this.archive].flatMap((store) => store.findIdsByPrefix(prefix, 2)));
   }

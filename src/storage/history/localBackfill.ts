@@ -1,4 +1,6 @@
-/** Copies history from the pages within a node's directory, which are trusted no more than those of peers. */
+/**
+ * Backfills old blocks from the archive and page files in a node's directory, and verifies them like those from peers.
+ */
 import { setImmediate as eventLoop } from "node:timers/promises";
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import { toBlockClaim } from "../../../chain/block/block.ts";
@@ -17,11 +19,11 @@ export interface LocalBackfillOptions {
   readonly chainId: string;
   readonly archive: Archive;
   /**
-   * Whether a block with a wrong signature of its producer is stored. A node replaces only the spoiled copies that it finds
-   * at its start, so a running one takes none.
+   * Whether to store blocks with an invalid producer signature. False in a running node, which replaces only the bad
+   * copies that it finds at startup.
    */
   readonly takesSpoiled: boolean;
-  /** Called once for each page that is damaged or false. */
+  /** Called once for each page that is damaged or fails verification. */
   readonly onFault: (message: string) => void;
 }
 
@@ -34,7 +36,7 @@ export class LocalBackfill {
   readonly #history: StoredHistory;
   readonly #options: LocalBackfillOptions;
   readonly pages: LocalPages;
-  /** Heights at which each source has last failed to give receipts and blocks. It is not read again for those. */
+  /** The height at which each source last failed to supply receipts or blocks. It is not read again for that height. */
   readonly #failedAt = { receipts: new WeakMap<LocalSource, number>(), blocks: new WeakMap<LocalSource, number>() };
 
   constructor(history: StoredHistory, options: LocalBackfillOptions) {
@@ -44,8 +46,8 @@ export class LocalBackfill {
   }
 
   /**
-   * Copies the next page. Where no source has the next receipts, the blocks go on without them. Rejects with a StorageError
-   * of the node's databases. @returns false if no source has anything that is wanted next
+   * Copies the next page. If no source has the next receipts, copies the blocks without them. Rejects with a
+   * StorageError of the node's databases. @returns false if no source has the next wanted data
    */
   async copyPage(wants: (block: MissingBlock) => boolean): Promise<boolean> {
     const history = this.#history;
@@ -86,7 +88,7 @@ export class LocalBackfill {
     }
   }
 
-  /** Reads and checks a page up to a block. Rejects if it is damaged or false. */
+  /** Reads and verifies a page that ends at the given block. Rejects if it is damaged or does not match the chain. */
   async #readVerifiedPage(source: LocalSource, { height, id }: MissingBlock): Promise<CheckedPage | undefined> {
     const read = await source.readPage(height);
     if (read === undefined) return undefined;

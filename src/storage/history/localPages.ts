@@ -10,7 +10,7 @@ export class LocalPages {
   readonly #dir: string;
   readonly #archive: Archive;
   readonly #onDamaged: (error: unknown) => void;
-  /** Files by name, inode, size and time, so that a replaced file is read again. */
+  /** The page files, keyed by name, inode, size and modification time, so that a replaced file is read again. */
   #files = new Map<string, LocalSource>();
 
   constructor(dir: string, archive: Archive, onDamaged: (error: unknown) => void) {
@@ -63,5 +63,5 @@ export class LocalPages {
   }
 }
 
-/** Heads of pages that are read before the event loop gets a turn. */
+/** Number of page headers read before yielding to the event loop. */
 const PAGES_LISTED_PER_TURN = 64;

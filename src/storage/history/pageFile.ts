@@ -19,7 +19,7 @@ import { StorageError } from "../types.ts";
 export const PAGE_FILE_SUFFIX = ".pages";
 /** Folder of a node's directory, with page files from which the node copies its history. */
 export const HISTORY_FOLDER = "history";
-/** This file makes a folder of page files a backup. */
+/** A folder of page files that contains this file is a backup. */
 export const MANIFEST_FILE = "backup.json";
 
 const SKIPPABLE_MAGIC = 0x184d2a5c;
@@ -32,7 +32,7 @@ export interface PageLocation extends HeightRange {
   readonly plainBytes: number;
 }
 
-/** Lists the page files that a node may copy and delete. The parts of a backup in their folder are not its own. */
+/** Lists the page files that a node may copy and then delete. Returns none if the folder contains a backup. */
 export function listPageFiles(dir: string): string[] {
   const folder = join(dir, HISTORY_FOLDER);
   // With the trailing dot, the check fails for a regular file of that name.

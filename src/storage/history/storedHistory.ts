@@ -1,6 +1,7 @@
 /**
- * The lower end of a node's history, which checked pages extend (docs/design/storage.md, "Backfill"). Blocks, receipts and
- * index each cover consecutive heights up to the newest block. So after any crash, their lowest rows say where to go on.
+ * Extends a node's stored history downward with verified pages (docs/design/storage.md, "Backfill"). Blocks, receipts
+ * and index each cover consecutive heights up to the newest block, so after a crash their lowest rows show where to
+ * resume.
  */
 import type { VerifiedHistoryPage } from "../../../chain/history/historyPage.ts";
 import { toStoredBlock } from "../../../chain/storedRecords.ts";
@@ -11,7 +12,7 @@ import { decodeStoredBlock, readBlockTime } from "../chain/storedBlocks.ts";
 import type { DerivedStore } from "../derived/derivedStore.ts";
 import { StorageError } from "../types.ts";
 
-/** A block that is missing, or whose receipts are. */
+/** A block that is missing or lacks its receipts. */
 export interface MissingBlock {
   readonly height: number;
   readonly id: string;
@@ -106,7 +107,7 @@ export class StoredHistory {
   }
 }
 
-/** The first block that can be indexed; undefined if no block is missing. */
+/** Returns the lowest stored block, at which the index begins; undefined if the chain is stored from block 1. */
 export function findFirstIndexed(chain: ChainReader): IndexedFrom | undefined {
   const { firstHeight: height = 1 } = chain.readMeta();
   if (height === 1) return undefined;

@@ -1,6 +1,6 @@
 /**
- * `localeCompare`, which in the runtime would put `Z` before `a`. This one has the order of `en-US` for ASCII and for Latin
- * letters with accents: by letters, then by accents, then by case. Other characters follow in the order of their codes.
+ * Replaces `localeCompare`, which in the runtime would put `Z` before `a`. Uses the `en-US` order for ASCII and
+ * accented Latin letters: by letter, then accent, then case. Other characters follow in code point order.
  */
 import { requireDefaultLocale } from "../corrections/localeOptions.ts";
 import { replaceMethod } from "../corrections/methods.ts";
@@ -51,7 +51,7 @@ replaceMethod(
       const first = keyCache.get(this as string) ?? makeCollationKey(String(this));
       const second = keyCache.get(other as string) ?? makeCollationKey(String(other));
       if (first !== second) return first < second ? -1 : 1;
-      // Lower case comes first, and has the higher codes.
+      // Break ties by reversed code order, so that lower case comes first.
       return Math.sign(original.call(String(other), this) as number);
     },
 );

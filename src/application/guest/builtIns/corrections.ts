@@ -1,10 +1,11 @@
-/** Changes of the runtime's own built-ins, which every isolated application has. */
+/** Patches of the runtime's built-ins, applied to every isolated application. */
 import "../corrections/dates.ts";
 import "../corrections/locales.ts";
 import "../corrections/numberKeys.ts";
 import "../corrections/sorting.ts";
 import { host } from "../host.ts";
 
-// A package may call `Math.random` while it loads, and keep a reference to it. Later calls must still fail.
+// Allow `Math.random` only while modules load. The check is inside the function, because a package may retain a
+// reference to it.
 const { random } = Math;
 Math.random = () => ("cairnGuest" in globalThis ? host.refuse("Math.random()") : random());

@@ -1,4 +1,7 @@
-/** `RegExp.$1` to `RegExp.$9`. They make every regular expression slower, so only code that names them gets them. */
+/**
+ * Polyfills `RegExp.$1` to `RegExp.$9`. This slows every regular expression, so it is included only for code that uses
+ * them.
+ */
 const exec = Reflect.get(RegExp.prototype, "exec");
 let lastMatch: readonly (string | undefined)[] = [];
 

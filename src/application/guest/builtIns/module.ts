@@ -1,8 +1,8 @@
-/** `node:module`, from which bundled packages take `require`. */
+/** Polyfill of `node:module`, from which bundled packages get `require`. */
 import { listCallers } from "../callers.ts";
 import { refuseCall } from "../refusals.ts";
 
-/** Global names in the modules that isolated code can require. */
+/** The modules that isolated code can require, each with the globals that it exports. */
 const MODULES: Readonly<Record<string, readonly string[]>> = { buffer: ["Buffer"], url: ["URL", "URLSearchParams"] };
 
 /** Paths by which the application can import the files that a package would require on demand, by their specifiers. */

@@ -1,4 +1,6 @@
-/** `Date`, with the time of the call, and with the invalid dates of Node.js. */
+/**
+ * Replaces `Date`, so that it returns the call's deterministic time and treats the same dates as invalid as Node.js.
+ */
 import { clock } from "../clock.ts";
 import { defineGlobals } from "../host.ts";
 import { replaceMethod } from "./methods.ts";
@@ -7,14 +9,14 @@ const NativeDate = Date;
 const { parse } = NativeDate;
 const setTime = Reflect.get(NativeDate.prototype, "setTime");
 
-/** A month or a day of 0, which the runtime takes for the year 2000. */
+/** Matches dates with a month or day of 0, which must be invalid. The runtime would parse the 0 as the year 2000. */
 const ZERO_MONTH_OR_DAY =
   /^(?:\d{4}[-/.](?:\d\d?[-/.])?00?(?!\d)|(?:00?[-/.]\d\d?|\d\d?[-/.]00?)[-/.]\d{4}|[a-z]{3,9} 00?,? \d{4})/i;
 
 function parseDate(text: string): number {
   if (ZERO_MONTH_OR_DAY.test(text.trimStart())) return Number.NaN;
   const time = parse(text);
-  // RFC 3339 allows lower case, and any number of decimals.
+  // Retry in upper case and with at most nine decimals, because RFC 3339 allows lower case and any number of decimals.
   return Number.isNaN(time) ? parse(text.toUpperCase().replace(/(?<=:\d\d\.\d{9})\d+/, "")) : time;
 }
 
@@ -30,7 +32,8 @@ replaceMethod(NativeDate, "parse", () => (text: unknown) => parseDate(String(tex
 NativeDate.prototype.constructor = Object.defineProperties(CallDate, Object.getOwnPropertyDescriptors(NativeDate));
 defineGlobals({ Date: CallDate });
 
-// These setters return NaN for an invalid argument, but keep the old time. date-fns would take any text for a date.
+// Make the setters invalidate the date on an invalid argument. The runtime's setters retain the old time, so date-fns
+// would accept any text as a date.
 for (const name of Object.getOwnPropertyNames(NativeDate.prototype).filter((each) => each.startsWith("set")))
   replaceMethod(
     NativeDate.prototype,

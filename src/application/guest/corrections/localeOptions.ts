@@ -1,4 +1,4 @@
-/** The runtime has no data about languages and time zones, and its methods would ignore such arguments. */
+/** Rejects locale and time zone arguments, which the runtime has no data for and would silently ignore. */
 import { refuseCall } from "../refusals.ts";
 
 /** Throws unless the arguments ask for the defaults of `en-US` in UTC. */

@@ -20,8 +20,8 @@ function mixKeyBits(key: unknown): unknown {
 }
 
 /**
- * Whether a Map or Set mixes the bits of its numeric keys. One that is iterated while it has only other keys never
- * does, so that it can keep the runtime's iterators, which are much faster.
+ * Whether each Map or Set mixes the bits of its numeric keys. A non-empty one that is iterated before it gets a numeric
+ * key never does, so that it can use the runtime's much faster iterators.
  */
 const mixesKeys = new WeakMap<object, boolean>();
 

@@ -56,7 +56,10 @@ function isConsistent(sorted: readonly unknown[], compare: Compare): boolean {
 
 const { includes, toSorted, toSpliced } = Array.prototype as unknown[];
 
-/** The runtime's own sort takes a quarter of the steps, so it is tried first. */
+/**
+ * Sorts with the runtime's native sort, which takes a quarter of the steps. Falls back to merge sort if the comparator
+ * is inconsistent.
+ */
 function sortLongList(list: unknown[], compare: Compare): unknown[] {
   const sorted = toSorted.call(list, compare);
   if (isConsistent(sorted, compare)) return sorted;
