@@ -33,9 +33,9 @@ it.each([
   const cluster = open();
   if (!watches) {
     const { bftPromises, views } = cluster.simulation.oracles;
-    Object.assign(bftPromises, { sent: () => {}, durable: () => {}, issued: () => {} });
+    Object.assign(bftPromises, { onSend: () => {}, onRecordDurable: () => {}, onRecordIssued: () => {} });
     Object.assign(views, {
-      seen: (_node: number, block: Parameters<typeof views.addUnchecked>[0]) => views.addUnchecked(block),
+      onBlockSeen: (_node: number, block: Parameters<typeof views.addUnchecked>[0]) => views.addUnchecked(block),
     });
   }
   const { chainId } = cluster.simulation.genesis;

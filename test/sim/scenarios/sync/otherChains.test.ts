@@ -179,7 +179,7 @@ it.each([
   // irreversible.
   const { views } = cluster.simulation.oracles;
   Object.assign(views, {
-    seen: (_node: number, block: Parameters<typeof views.addUnchecked>[0]) => views.addUnchecked(block),
+    onBlockSeen: (_node: number, block: Parameters<typeof views.addUnchecked>[0]) => views.addUnchecked(block),
   });
   const other = new OtherChain(cluster, home, 0, RETURNS);
   const { finality } = cluster.simulation.oracles;
