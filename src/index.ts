@@ -1,8 +1,8 @@
 /**
- * A node as a part of another program. Begin with {@link startNode}.
+ * Embeds a node in another program. Begin with {@link startNode}.
  *
- * A genesis names the {@link Application} that its chain runs. `cairn-ledger/application` helps to write one, and
- * `cairn-ledger/client` is the client.
+ * A genesis specifies the {@link Application} that its chain runs. `cairn-ledger/application` helps to write an
+ * application, and `cairn-ledger/client` is the client.
  */
 import type { HttpOptions, HttpServer } from "./http/server.ts";
 import type { NodeApi } from "./node/api.ts";
@@ -45,7 +45,8 @@ export { createNetwork, type NetworkNode, type NetworkPlan } from "./directory/n
 export { StartError } from "./node/startTypes.ts";
 export type { RunningNode, StartOptions } from "./node/startTypes.ts";
 
-// A node has a thousand modules, which a program that only reads a key or a genesis does not load.
+// The node's thousand modules are imported lazily, so that a program that only reads a key or a genesis does not load
+// them.
 
 /**
  * Starts a node in this process. {@link RunningNode} stops it, and `startHttp` serves its HTTP API.
@@ -68,7 +69,7 @@ export type { RunningNode, StartOptions } from "./node/startTypes.ts";
  * await node.stop();
  */
 export async function startNode(options: StartOptions): Promise<RunningNode> {
-  // Loading the server later would hold up the running node.
+  // Preloads the HTTP server, because loading its modules later would block the running node.
   const [node] = await Promise.all([import("./node/startNode.ts"), import("./http/server.ts")]);
   return node.startNode(options);
 }

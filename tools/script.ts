@@ -1,7 +1,7 @@
-/** Helpers of programs that are started by their file. */
+/** Helpers for files that are run directly as scripts. */
 import { pathToFileURL } from "node:url";
 
-/** Runs `main` when the process was started with its file, and not when others import it. */
+/** Runs `main` only if the module at `url` is the process's entry point, not when it is imported. */
 export async function runAsScript(url: string, main: () => Promise<number | void>): Promise<void> {
   if (process.argv[1] === undefined || url !== pathToFileURL(process.argv[1]).href) return;
   const status = await main();

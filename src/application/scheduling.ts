@@ -5,9 +5,9 @@ import { PIECE_RULES } from "../../chain/versions.ts";
 import { findNonJson } from "./json.ts";
 import { type Schema, validate } from "./schema.ts";
 
-/** The `source` of the guard `repeating`. */
+/** The `source` property by which the `repeating` guard is recognized. */
 export const REPEATING_GUARD_SOURCE = "cairn/repeating";
-/** Longest key of a repeating call. It leaves room for the time, which is appended to the key of a failed run. */
+/** Maximum key length of a repeating call, in bytes. Leaves space for the time appended to a failed run's key. */
 const REPEATING_KEY_BYTES = 240;
 
 interface Call {
@@ -25,7 +25,10 @@ interface CalledOperation {
   readonly guard?: { readonly source?: string } | undefined;
 }
 
-/** @param operation undefined if the application has none of this name */
+/**
+ * Validates and schedules a call; fails the transaction if the call is invalid or refused.
+ * @param operation the operation to call; undefined if the application does not define it
+ */
 export function scheduleCall(context: ExecutionContext, operation: CalledOperation | undefined, call: Call): void {
   const { scheduler, rules } = context;
   const { key, at, name, input, steps, deadline, party } = call;
@@ -44,7 +47,8 @@ export function scheduleCall(context: ExecutionContext, operation: CalledOperati
   const hasKinds = rules >= PIECE_RULES;
   const kind = !hasKinds || (deadline === undefined && !repeats) ? undefined : deadline ? "deadline" : "flexible";
   let refusal = scheduler.schedule(key, at, payload, { steps, party, kind });
-  // Code for rules 6 relies on calls being deadlines by default, so a call becomes flexible only if there is no room.
+  // Code written for rules version 6 expects deadline calls by default, so use "flexible" only if the scheduler is
+  // full.
   if (hasKinds && kind === undefined && refusal?.code === "TOO_MANY_SCHEDULED")
     refusal = scheduler.schedule(key, at, payload, { steps, party, kind: "flexible" });
   if (refusal !== undefined) throw new TransactionFailed(refusal.code, refusal.message);
@@ -60,7 +64,7 @@ export function stringifyInput(name: string, schema: Schema, input: unknown): st
   const lost = findNonJson({ [name]: input });
   if (lost !== undefined) failInvalidSchedule(`a scheduled call: the input of ${lost.slice(1)}`);
   const json = JSON.stringify(input) as string | undefined;
-  // The message gives no reason: another release of the schema library may word it differently.
+  // The message omits the validation issue, because its wording can differ between releases of the schema library.
   if (json === undefined || "problem" in validate(schema, JSON.parse(json)))
     failInvalidSchedule(`a scheduled call: its input is not what ${name} takes`);
   return json;

@@ -9,8 +9,8 @@ export interface Schema<Input = unknown, Output = Input> {
     readonly version: 1;
     readonly vendor: string;
     /**
-     * Returns the result. The type `object` stands for a promise, which applications cannot name; {@link validate}
-     * refuses it.
+     * Validates a value. `object` stands for `Promise`, a type that applications lack; {@link validate} rejects
+     * promises.
      */
     readonly validate: (value: unknown) => Checked<Output> | object;
     readonly types?: { readonly input: Input; readonly output: Output } | undefined;
@@ -48,7 +48,7 @@ function runSchema(schema: Schema, value: unknown): ValidationResult {
   } catch (error) {
     return { problem: `its schema threw ${error instanceof Error ? `${error.name}: ${error.message}` : "something"}` };
   }
-  // Zod repeats the check asynchronously after a function of the schema has thrown.
+  // Zod returns a promise if a function in the schema throws, because it then retries the check asynchronously.
   if (isPromise(checked)) return { problem: "its schema throws, or answers later; it must answer at once" };
   if ("issues" in checked && checked.issues !== undefined) {
     const [issue] = checked.issues as readonly Issue[];
@@ -62,7 +62,7 @@ export function isSchema(value: unknown): value is Schema {
   return typeof (value as Partial<Schema> | undefined)?.["~standard"]?.validate === "function";
 }
 
-/** Checks for a promise. Its rejection is handled here, because an unhandled one would end the node. */
+/** Checks for a promise and swallows its rejection, because an unhandled rejection would crash the node. */
 export function isPromise(value: unknown): boolean {
   if (typeof value !== "object" || value === null || !("then" in value) || typeof value.then !== "function")
     return false;

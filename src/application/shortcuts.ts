@@ -1,6 +1,7 @@
 /**
- * Functions that isolated code takes from `guest/shortcuts.ts`, where they save steps. Trusted code takes no shortcut: its
- * stored blocks depend even on how often the library calls a getter. Undefined or false sends the caller to its general code.
+ * Stubs of the step-saving fast paths that isolated code gets from `guest/shortcuts.ts`. Trusted code must not use fast
+ * paths, because its stored results depend even on how often the library calls a getter. A result of undefined or false
+ * makes the caller use its general path.
  */
 import { fromUtf8 } from "../../base/bytes.ts";
 
@@ -9,19 +10,19 @@ export const tryDecodeKey = (_encoded: string): string | undefined => undefined;
 export const tryStringify = (_value: unknown): string | undefined => undefined;
 export const tryValidate = (_schema: object, _input: unknown): { readonly value: unknown } | undefined => undefined;
 export const isSurelyJson = (_value: unknown): boolean => false;
-/** Whether the output of a schema has every field of its input. */
+/** Fast check that a schema's output retains every field of its input. False means that the full check must run. */
 export const isSurelyKept = (_input: unknown, _output: unknown): boolean => false;
 
 export const TextMap: new <V>() => Map<string, V> = Map;
 
-/** Parses a value of the state. */
+/** Parses a stored state value from UTF-8 JSON. */
 export function parseValue<V>(bytes: Uint8Array): V {
   return JSON.parse(fromUtf8(bytes) as string) as V;
 }
 
 /**
- * Whether a text is its own encoding: ASCII without zero bytes. A regular expression must not be used here, because its match
- * would replace that of the application in `RegExp.$1`, and so change the results of stored blocks.
+ * Whether a string needs no encoding: ASCII without zero bytes. Avoids regular expressions, because a match would
+ * overwrite the application's `RegExp.$1` and so change the results of stored blocks.
  */
 export function isPlain(text: string): boolean {
   for (let i = 0; i < text.length; i++) {

@@ -1,4 +1,4 @@
-/** The refusal of a transaction that is larger than a node takes. */
+/** Error message for a transaction that exceeds a node's size limit. */
 
 /** Default of the setting `production.transactionBytes`. */
 export const NODE_TRANSACTION_BYTES = 64 * 1024;
@@ -7,8 +7,9 @@ export const STORE_HASH_HINT =
   "keep documents elsewhere, and only their hashes on the chain (docs/guides/applications.md)";
 
 /**
- * @param ofNode bytes that the node takes
- * @param ofChain bytes that the chain allows
+ * Builds the error message for an oversized transaction.
+ * @param ofNode the node's size limit, in bytes
+ * @param ofChain the chain's size limit, in bytes
  */
 export function describeTooLarge(bytes: number, ofNode: number, ofChain: number): string {
   const setting =

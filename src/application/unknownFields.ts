@@ -6,11 +6,11 @@
 import { type Schema, validate } from "./schema.ts";
 
 /**
- * Most fields that are tried one by one. Only a schema that transforms its input needs such trials, and each costs two
- * validations. The same field of all elements of an array counts once.
+ * Maximum number of fields probed individually, at two validations each. Only schemas that transform their input need
+ * this. The same field in all elements of an array counts once.
  */
 const TRIALS_MAX = 100;
-/** Value that no schema of a field accepts. */
+/** Probe value that any schema of a field rejects, which reveals whether the schema reads the field. */
 const PROBE_VALUE = Symbol("not JSON");
 
 type Fields = Record<string, unknown>;
@@ -45,7 +45,7 @@ export function dropUnknownFields(schema: Schema, input: unknown, output: unknow
       if (isKept || (isList && !Array.isArray(kept)))
         collect(value, isKept ? kept[name] : undefined, `${ownPath}.`, ownKind);
       else {
-        // The variants of a union differ in the fields of their outputs.
+        // Include the output's keys in the grouping key, so that different variants of a union are probed separately.
         shape ??= internText(isObject(kept) ? Object.keys(kept).join() : "", shapes);
         suspects.push({ holder: given, name, path: ownPath, kind: `${ownKind}${shape}` });
       }
@@ -78,7 +78,7 @@ export function dropUnknownFields(schema: Schema, input: unknown, output: unknow
       }
     }
   }
-  // The fields are checked together once more, because a schema may need any one of two fields.
+  // Probe all unknown fields together before dropping them, because a schema may require either one of two fields.
   if (unknown.length === 0 || !areIgnored(unknown)) return [];
   assignFields(unknown, undefined);
   return unknown.map(({ path }) => path);

@@ -13,7 +13,7 @@ const LOG_MAX_BYTES = 4 * 1024 * 1024;
 export class AuditLog {
   /** Proof of the newest head. */
   readonly headFile: string;
-  /** Why the last write failed, such as a full disk. Each round tries again. */
+  /** The reason why the last write failed, such as a full disk. Every audit round retries the write. */
   notKept: string | undefined;
   readonly #heads: string;
   readonly #dir: string;
@@ -50,8 +50,8 @@ export class AuditLog {
   }
 
   /**
-   * Writes evidence to a file, in place of earlier evidence: former producers can sign any number of histories.
-   * @returns the file; undefined if it could not be written
+   * Writes fork evidence, overwriting the file to bound disk use: former producers can sign any number of forks.
+   * @returns the file's path; undefined if the write failed
    */
   saveEvidence(name: string, evidence: ForkEvidence | undefined): string | undefined {
     return this.#tryWrite(() => this.#write(name, evidence));
@@ -74,7 +74,7 @@ export class AuditLog {
     return file;
   }
 
-  /** Appends a line. If a crash or a full disk has cut the last one, the new one still begins a line. */
+  /** Appends a line to the log of heads, first ending any partial line left by a crash or a full disk. */
   #append(line: string): void {
     const { size, isCut } = readFileEnd(this.#heads);
     appendFileSync(this.#heads, isCut ? `\n${line}` : line);

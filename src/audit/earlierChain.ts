@@ -1,6 +1,6 @@
 /**
- * Compares a continued chain with the audit of its predecessor. Operators decide to continue a chain, and the new
- * genesis says so. But the new chain has to contain the blocks that the audit has proven.
+ * Checks a chain whose genesis declares that it continues an earlier chain. The new chain must include every block that
+ * the audit of the earlier chain has verified.
  */
 import { fromBase64Url } from "../../base/base64url.ts";
 import { sha256Hex } from "../../base/hash.ts";
@@ -10,7 +10,7 @@ import { parseGenesis } from "../directory/genesisFile.ts";
 
 export interface EarlierChain {
   readonly continues: Pick<ContinuedChain, "chainId" | "height">;
-  /** The head that the audit has proven. */
+  /** Height and id of the last head that the audit verified on the earlier chain. */
   readonly height: number;
   readonly id: string;
   /**
@@ -20,7 +20,7 @@ export interface EarlierChain {
 }
 
 /**
- * Compares a genesis with an audited head; undefined unless it continues that chain.
+ * Compares a genesis with an audited head. Returns undefined unless the genesis continues the audited chain.
  * @param kept the content of head.json
  */
 export function compareEarlierChain(genesis: unknown, kept: unknown): EarlierChain | undefined {

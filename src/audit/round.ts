@@ -1,11 +1,11 @@
-/** A round of an audit: every node proves its head, and the proofs are compared. */
+/** One audit round: fetches a proof of each node's head block, and compares the proofs. */
 import { type LightClient, LightError, type NodeReport, type SyncReport } from "../client/light/index.ts";
 import type { AuditLog } from "./auditLog.ts";
 
 /** Findings that an operator has to look into. */
 export const ALARMING_FINDINGS: ReadonlySet<NodeReport["verdict"]> = new Set(["lying", "wentBack", "forked"]);
 
-/** The outcome of an audit round. Its kind is `nothing` if no node has proven a head. */
+/** The outcome of an audit round. The kind is `nothing` if no node returned a valid proof of its head. */
 export type AuditRound =
   | { readonly kind: "report"; readonly report: SyncReport }
   | {
@@ -15,7 +15,7 @@ export type AuditRound =
       readonly reports: readonly NodeReport[];
     };
 
-/** Syncs the light client once, and saves the proven head in the log. */
+/** Syncs the light client once, and saves the verified head in the audit log. */
 export async function syncOnce(
   light: LightClient,
   log?: AuditLog,

@@ -36,7 +36,7 @@ export async function addBlocks(
 ): Promise<void> {
   const { source, manifest, problems } = run;
   const stateHeight = (snapshot?.entry ?? listSnapshots(manifest).at(-1))?.height ?? 0;
-  // A snapshot can be newer than the height that was read before it.
+  // Copy at least up to the snapshot, which can be newer than the irreversible height read earlier.
   const target = Math.max(source.irreversibleHeight, snapshot?.entry.height ?? 0);
   const end = readIntactPage(run, getLastEntry(manifest)?.height ?? 0);
   if (end && snapshot) requireSameHistory(run, extendFrontier(end), snapshot.deleted);
@@ -57,7 +57,7 @@ export async function addBlocks(
       const known = snapshot?.deleted.frontier;
       const start = known?.size === from ? known : await findFrontier(run, from);
       const next = start === undefined ? from : await copyRange(run, start, { from, to });
-      // The node may have pruned the next block meanwhile.
+      // The copy stopped early, so reload the gaps: the node may have pruned the next block meanwhile.
       if (next <= to) gaps = await source.gaps();
       if (next > to || findRange(gaps, next) !== undefined) {
         from = next;
@@ -73,7 +73,10 @@ export async function addBlocks(
   }
 }
 
-/** Copies a range of blocks into new parts. @returns the height of the first block that was not copied */
+/**
+ * Copies a range of blocks into new backup files ("parts").
+ * @returns the height of the first block that was not copied
+ */
 async function copyRange(run: BackupRun, start: StartFrontier, range: HeightRange): Promise<number> {
   const { source, manifest, added } = run;
   const before = readIntactPage(run, manifest.parts.findLast(({ height }) => height < range.from)?.height ?? 0);
@@ -98,20 +101,20 @@ async function copyRange(run: BackupRun, start: StartFrontier, range: HeightRang
   return last.height + 1;
 }
 
-/** Adds missing receipts from the node to the parts up to height `end`. */
+/** Fetches from the node the receipts that the backup's block files lack, up to height `end`. */
 export async function addReceipts(run: BackupRun, end: number): Promise<void> {
   const gaps = await run.source.gaps();
   for (const part of run.manifest.parts) {
     const { lacksReceipts: lacking } = part;
     if (lacking === undefined || part.height > end) continue;
     const from = (findRange(gaps, lacking.from)?.to ?? lacking.from - 1) + 1;
-    // A node has receipts from some height on, so the last block tells whether it has any of these.
+    // A node stores all receipts from some height on, so if it lacks the last block's, it has none in this range.
     if (from <= lacking.to && (await fetchBlock(run, lacking.to))?.receipts !== undefined)
       await completePart(run, part, { from, to: lacking.to }, "receipts");
   }
 }
 
-/** Adds the certificate that the newest block has got since it was copied. */
+/** Adds the certificate of the backup's newest block, if the node obtained one after the block was copied. */
 export async function addLateCertificate(run: BackupRun): Promise<void> {
   const part = run.manifest.parts.at(-1);
   if (part === undefined || part.certifiedHeight === part.height) return;
@@ -121,8 +124,8 @@ export async function addLateCertificate(run: BackupRun): Promise<void> {
 }
 
 /**
- * Rewrites a part with the node's receipts or certificates of a range, where it has none. No hash proves a certificate, so
- * none comes along with receipts: a false one would spoil a good part.
+ * Rewrites a block file, filling in the missing receipts or certificates of a range from the node. Only the requested
+ * field is copied: no hash covers certificates, so a bad one copied with the receipts would corrupt a good file.
  */
 async function completePart(
   run: BackupRun,
@@ -145,14 +148,14 @@ async function completePart(
   addPartsToManifest(run, (await writeParts(run, first.frontier, blocks())).parts, part);
 }
 
-/** Finds the history before the first block of a part, in the backup or else on the node. */
+/** Returns the history tree's frontier below a height, from the backup if possible, otherwise from the node. */
 export async function findFrontier(run: BackupRun, height: number): Promise<StartFrontier | undefined> {
   if (height === 1) return "genesis";
   const before = readIntactPage(run, height - 1);
   return before ? extendFrontier(before) : run.source.getFrontier(height);
 }
 
-/** Reads the page with a block; undefined if no part has it, or the part is known to be damaged. */
+/** Reads the page that contains a block; undefined if the backup lacks the block or its file is known to be damaged. */
 export function readIntactPage(run: BackupRun, height: number): VerifiedHistoryPage | undefined {
   const part = findPart(run, height);
   return part === undefined || run.damaged.has(part.file) ? undefined : readPageAt(run.folder, part, height);

@@ -1,6 +1,7 @@
 /**
- * The private documents in a backup. They lie apart from the blocks and the manifest, so that they can be erased. A run costs
- * what has changed. Only a reported erasure deletes, so a node that has lost its disk cannot empty the backup.
+ * Backs up private documents, separately from the blocks and the manifest so that they can be erased. A run copies only
+ * changes. A document is deleted only when the node reports its erasure, so a node that lost its disk cannot empty the
+ * backup.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -29,13 +30,13 @@ export interface CheckedDocuments {
   readonly organisations: readonly string[];
   readonly files: number;
   readonly bytes: number;
-  /** Paths of the files that are absent or do not match their roots. */
+  /** Paths of the files that are missing or do not match their root hashes. */
   readonly damaged: readonly string[];
 }
 
 /**
- * Brings the documents up to date, and notes what fails among the run's problems.
- * @returns undefined if the node has never held documents
+ * Updates the backup's documents, and records failures in `run.problems`.
+ * @returns undefined if the node has never stored documents
  */
 export async function saveDocuments(run: BackupRun): Promise<SavedDocuments | undefined> {
   const { folder, problems } = run;
@@ -100,13 +101,13 @@ async function copyChanges(
     after = page.cursor;
     if (failures.size === 0 && !hasSkipped)
       writeAtomically(join(files.folder, CURSOR_FILE), formatJsonFile({ epoch, cursor: after }));
-    // A file can have failed because it was just erased, which the next page shows.
+    // After a new failure, fetch another page: the file may just have been erased, which that page would report.
     isDone = page.isLast && failures.size <= failedBefore;
   }
   if (failures.size > 0 || hasSkipped) throw new Error([...failures.values(), "Run this command again"].join("\n"));
 }
 
-/** The inventory has an empty file for each saved one, so that a check finds those that were deleted. */
+/** Opens the inventory, which has an empty marker for each saved file so that a check can detect deleted files. */
 function openInventory({ folder }: HeldFiles): HeldFiles {
   return new HeldFiles(join(folder, "inventory"));
 }
@@ -130,8 +131,8 @@ export function listBackupOrganisations(folder: string): string[] {
 }
 
 /**
- * Compares every file of a backup's documents with its root. Rejects with the system's error.
- * @param dir a new node, which gets the intact files and builds its own index
+ * Verifies every document file in a backup against its root hash. Rejects with a system error.
+ * @param dir directory of a new node, which receives the intact files and builds its own index
  * @returns undefined if the backup has no documents
  */
 export async function checkDocuments(

@@ -1,6 +1,6 @@
 /**
- * The folder of a backup (docs/reference/backups.md). The manifest lists its files. It is replaced after new files are on the disk,
- * and before old ones are deleted, so a run that fails leaves a whole backup.
+ * The backup folder and the manifest that lists its files (docs/reference/backups.md). The manifest is replaced after
+ * new files are on disk and before old ones are deleted, so a failed run leaves a consistent backup.
  */
 import { createHash } from "node:crypto";
 import { existsSync, statSync } from "node:fs";
@@ -23,7 +23,7 @@ export const OLD_PART_NAME = /^\d+\.blocks$/;
 export const SNAPSHOT_NAME = /^\d{10,16}\.snapshot$/;
 export const BASE_FILE = "base.snapshot";
 export { MANIFEST_FILE };
-/** Size limit of a manifest. A part takes about 350 bytes in it, so this is a backup every minute for over a year. */
+/** Maximum manifest size. At about 350 bytes per block file, this allows one backup per minute for over a year. */
 const MANIFEST_MAX_BYTES = 256 * 1024 * 1024;
 
 const countSchema = z.int().nonnegative();
@@ -43,7 +43,7 @@ const entrySchema = z.strictObject({
 const partSchema = entrySchema.extend({
   file: z.string().regex(PART_NAME),
   from: countSchema.min(1),
-  /** The first and the last block whose receipts no node has given. */
+  /** Height range of the blocks whose receipts are missing, because no node has supplied them. */
   lacksReceipts: z.strictObject({ from: countSchema, to: countSchema }).optional(),
 });
 
@@ -55,13 +55,16 @@ const commonSchema = z.strictObject({
   /** Time at which the last run ended; null until the first run has ended. */
   completedAt: z.iso.datetime().nullable(),
   evidence: evidenceSchema,
-  /** Hashes of the packed applications that the chain has named, oldest first. `code/` has the files that a node gave. */
+  /**
+   * Hashes of the packed applications that the chain references, oldest first. `code/` stores those that a node
+   * supplied.
+   */
   code: z.array(hashSchema),
 });
 
 const manifestSchema = commonSchema.extend({
   format: z.literal(BACKUP_FORMAT),
-  /** The snapshot with which a backup of a node without the first blocks began. Audits execute from it. */
+  /** The initial snapshot, if the backup began on a node that lacked the earliest blocks. Audits replay from it. */
   base: entrySchema.extend({ file: z.literal(BASE_FILE) }).optional(),
   /** The newest snapshot, unless that is the base. */
   snapshot: entrySchema.extend({ file: z.string().regex(SNAPSHOT_NAME) }).optional(),
@@ -71,7 +74,7 @@ const manifestSchema = commonSchema.extend({
       (parts) => parts.every(({ from, height }, at) => from <= height && from > (parts[at - 1]?.height ?? 0)),
       "must have ascending heights",
     ),
-  /** The file with which the next run begins to check old files. */
+  /** The file at which the next run resumes its rotating checksum check of existing files. */
   rereadFrom: z.string().optional(),
   /** Files that the last run could not repair. */
   damaged: z.array(z.string()).optional(),
@@ -93,7 +96,7 @@ const oldManifestSchema = commonSchema
     })),
   }));
 
-/** A part or a snapshot, as the manifest lists it. */
+/** The manifest entry of a block file ("part") or a snapshot. */
 export type ManifestEntry = z.output<typeof entrySchema> & { readonly file: string };
 export type BackupPart = z.output<typeof partSchema>;
 
@@ -106,7 +109,9 @@ export interface Backup {
   readonly folder: string;
   readonly manifest: Manifest;
   readonly genesis: GenesisFile;
-  /** Set if the manifest was rebuilt from the other files. The newest part may then be missing unnoticed. */
+  /**
+   * Set if the manifest was rebuilt from the other files. A missing newest block file cannot be detected in that case.
+   */
   readonly damage?: BackupError;
 }
 
@@ -123,7 +128,7 @@ const REPAIR_FROM_NODE_HINT =
   "cairn backup create repairs it from a node, or take that file from another copy of this backup";
 
 export class ManifestDamaged extends BackupError {
-  /** The message without its remedy. */
+  /** The error message without the advice on how to repair the manifest. */
   readonly what: string;
 
   constructor(file: string, why: string) {
@@ -159,7 +164,7 @@ export function writeManifest(folder: string, manifest: Manifest): void {
   writeAtomically(join(folder, MANIFEST_FILE), formatJsonFile(manifest, MANIFEST_MAX_BYTES));
 }
 
-/** Opens a backup. Its parts are checked when they are read. Throws as {@link readManifest}. */
+/** Opens a backup without checking its block files, which are checked when read. Throws like {@link readManifest}. */
 export function openBackup(folder: string): Backup {
   const file = join(folder, NODE_FILES.genesis);
   if (!existsSync(join(folder, MANIFEST_FILE))) {
@@ -177,7 +182,7 @@ export function openBackup(folder: string): Backup {
   return { folder, manifest, genesis: genesis.value };
 }
 
-/** Names a part by its content, so that no other part ever replaces it. */
+/** Builds a block file's name from its heights and checksum, so that a different file never overwrites it. */
 export function formatPartName({ from, height, sha256 }: Pick<BackupPart, "from" | "height" | "sha256">): string {
   return `${padHeight(from)}-${padHeight(height)}-${sha256.slice(0, 8)}${PAGE_FILE_SUFFIX}`;
 }
@@ -186,7 +191,7 @@ export function formatSnapshotName(height: number): string {
   return `${padHeight(height)}.snapshot`;
 }
 
-/** Names a part of the formats 1 and 2. */
+/** Builds the name of a block file in backup formats 1 and 2. */
 export function formatOldPartName(index: number): string {
   return `${String(index + 1).padStart(6, "0")}.blocks`;
 }
@@ -216,7 +221,9 @@ export function listRanges({ base, parts }: Manifest): HeightRange[] {
   return ranges.length > 0 ? ranges : [{ from: (base?.height ?? 0) + 1, to: base?.height ?? 0 }];
 }
 
-/** Lists the blocks that are missing in a backup. Only one with a base may begin after block 1. */
+/**
+ * Lists the height ranges missing from a backup. Missing leading blocks do not count if the base snapshot covers them.
+ */
 export function listBackupGaps(manifest: Manifest): HeightRange[] {
   const ranges = listRanges(manifest);
   const baseHeight = manifest.base?.height ?? 0;
@@ -238,7 +245,10 @@ export async function findDamage(folder: string, entry: ManifestEntry): Promise<
   }
 }
 
-/** Reads a file. Throws BackupError at its end unless it matches its entry, or the system's error. */
+/**
+ * Streams a backup file. Throws BackupError at the end if its size or checksum differs from the manifest, or a system
+ * error.
+ */
 export async function* readEntry(folder: string, entry: ManifestEntry): AsyncGenerator<Uint8Array, void, undefined> {
   const file = join(folder, entry.file);
   if (!existsSync(file)) throw new BackupError(`${file} is missing; ${getRepairHint(file)}`);

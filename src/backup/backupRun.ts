@@ -3,14 +3,17 @@ import type { Manifest } from "./backupFolder.ts";
 import type { BackupSource } from "./backupSource.ts";
 
 export const DEFAULT_SIZES = {
-  /** Size at which a part ends. A part is checked and repaired as a whole. */
+  /** Size at which a new block file ("part") is started. Each file is checked and repaired as a whole. */
   partBytes: 16 * 1024 * 1024,
   /** Bytes of old files that a run compares with their checksums. */
   rereadBytes: 128 * 1024 * 1024,
 };
 
 export interface BackupProgress {
-  /** Earlier files are read first, in bytes. Then blocks are copied, and the files of documents, whose total is unknown. */
+  /**
+   * "checks": verifying existing files (counts bytes); "copies": copying blocks; "documents": copying files (total
+   * unknown).
+   */
   readonly step: "checks" | "copies" | "documents";
   readonly done: number;
   readonly total: number;
@@ -30,6 +33,6 @@ export interface BackupRun {
   readonly repaired: string[];
   /** Reasons why the result is only partial, each with its remedy. */
   readonly problems: string[];
-  /** Names of the new files, which a run that fails deletes. */
+  /** Names of new files that the manifest on disk does not list yet. A failed run deletes them. */
   readonly unlisted: string[];
 }

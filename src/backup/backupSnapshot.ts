@@ -1,4 +1,4 @@
-/** Replaces the snapshot of a backup. The new file is read back and checked before the manifest names it. */
+/** Replaces a backup's snapshot. The new file is read back and verified before it is added to the manifest. */
 import { basename, join } from "node:path";
 import type { PrunedIdsSummary } from "../../chain/history/historyTree.ts";
 import type { StoredSets } from "../../chain/storedRecords.ts";
@@ -32,7 +32,7 @@ interface CheckedSnapshot {
   /** The history tree below the first block of the snapshot. */
   readonly deleted: PrunedIdsSummary;
   readonly producerSets: readonly StoredSets[];
-  /** Hashes of the code that the chain has named after its genesis. */
+  /** Hashes of the application code that the chain's upgrades reference. */
   readonly code: ReadonlySet<string>;
 }
 
@@ -42,7 +42,7 @@ interface CheckedSnapshot {
 export async function fetchSnapshot(run: BackupRun): Promise<CheckedSnapshot | undefined> {
   const { source, folder, manifest } = run;
   const held = listSnapshots(manifest).findLast(({ file }) => !run.damaged.has(file));
-  // A restore needs every block after the snapshot.
+  // Require a snapshot that is newer than the backup's and not below its last gap: a restore needs every later block.
   const lowest = Math.max((held?.height ?? 0) + 1, (listRanges(manifest).at(-1)?.from ?? 1) - 1);
   if (source.snapshotHeight < lowest) return undefined;
   const file = join(folder, NEXT_SNAPSHOT_FILE);
@@ -60,7 +60,8 @@ export async function fetchSnapshot(run: BackupRun): Promise<CheckedSnapshot | u
     return checked.entry.height < lowest ? undefined : checked;
   } catch (error) {
     if (!(error instanceof SnapshotError || error instanceof StorageError)) throw error;
-    // After 256 changes, release 0.4.0 cannot prove its snapshots, which is like having none.
+    // Treat an unsigned snapshot as absent, not as a problem: release 0.4.0 cannot prove snapshots after 256 producer
+    // changes.
     if (error.message !== UNSIGNED_MESSAGE)
       run.problems.push(
         `the snapshot of ${source.name} was not saved: ${error.message}\nRun this command again, or back up another node`,
@@ -88,7 +89,10 @@ export function adoptSnapshot(run: BackupRun, { entry, code }: CheckedSnapshot):
   run.manifest = { ...manifest, [key]: { ...entry, file }, code: [...new Set(named)] };
 }
 
-/** Checks a signed snapshot from the genesis on, without the application. Rejects with a BackupError, or the system's error. */
+/**
+ * Verifies a signed snapshot against the genesis, without running the application. Rejects with BackupError or a system
+ * error.
+ */
 export function checkSnapshot(
   file: string,
   chainId: string,

@@ -31,23 +31,23 @@ export interface BackupSource extends Pick<ChainSource, "gaps" | "code" | "close
   /** The directory or URL, for messages. */
   readonly name: string;
   readonly genesis: GenesisFile;
-  /** File with the first state, if the genesis names one. It may be missing. */
+  /** Path of the initial-state file, if the genesis references one. The file may not exist. */
   readonly firstState: string | undefined;
   readonly irreversibleHeight: number;
   /** Number of blocks above the irreversible one in the directory of a node that does not run. */
   readonly uncommitted?: number;
-  /** True for the directory of a node that runs. It does not show whether the node is current. */
+  /** True if the source is the directory of a running node. That node is not necessarily up to date. */
   readonly isRunning?: boolean;
-  /** True if the node is about to get older blocks. A backfill that has stalled does not count. */
+  /** True if the node is backfilling older blocks, and the backfill has not stalled. */
   readonly isBackfilling: boolean;
   /** The node's private documents; absent if it holds none. */
   readonly documents?: DocumentSource;
   readonly evidence: Manifest["evidence"];
   /** Height of the newest snapshot that producers have signed; 0 if there is none. */
   readonly snapshotHeight: number;
-  /** Irreversible blocks, with receipts as far as the node gives them. The blocks end early if one is missing. */
+  /** Reads irreversible blocks, with receipts where available. Stops at the first missing block. */
   readBlocks(range: HeightRange): AsyncIterable<VerifiedPageEntry> | Iterable<VerifiedPageEntry>;
-  /** Frontier of the history tree over the blocks below a height, unchecked; undefined if the node cannot tell it. */
+  /** Returns the unverified frontier of the history tree below a height; undefined if the node cannot provide it. */
   getFrontier(height: number): Promise<Frontier | undefined>;
   /** The newest snapshot that producers have signed, or else the present state. */
   readSnapshot(): AsyncIterable<SnapshotRecord>;
@@ -57,7 +57,7 @@ export interface BackupSource extends Pick<ChainSource, "gaps" | "code" | "close
 export async function openBackupSource(dir: string): Promise<BackupSource> {
   const genesis = readNodeGenesis(dir);
   const chain = openChain(dir, genesis.chainId);
-  // A running node has its newest writes only in its journal, for a moment.
+  // A running node's newest writes are briefly only in its journal, so wait for them to reach the database.
   const isRunning = listJournalFiles(dir).length > 0;
   if (isRunning) await sleep(2 * STORE_EVERY_MS);
   const state = readIfPossible(() => StateReader.open(dir, genesis.chainId));
@@ -114,7 +114,7 @@ export async function openBackupSource(dir: string): Promise<BackupSource> {
   }
 }
 
-/** A missing or damaged state.db costs a backup only the receipts, which execution gives again. */
+/** Ignores storage errors: without state.db the backup lacks only receipts, which re-execution can regenerate. */
 function readIfPossible<T>(read: () => T): T | undefined {
   try {
     return read();

@@ -4,12 +4,12 @@ import type { LoadedBlock } from "../inspect/exportChain.ts";
 import { findCertifiedHeader } from "../inspect/replay/chainVerifier.ts";
 
 /**
- * The certificate that came with a block, unless it is that of another block. Nodes give the first certificate at or above
- * a height, so a certificate of a higher block comes again with that block. No signature is checked here.
+ * Returns the certificate delivered with a block, unless it certifies another block. Nodes return the first certificate
+ * at or above a height, so a higher block's certificate arrives again with that block. Verifies no signatures.
  */
 export function getOwnCertificate({ block, certificate }: LoadedBlock): Uint8Array | undefined {
   const header = certificate && findCertifiedHeader(certificate);
-  // A certificate that does not decode stays, so that the verification names it.
+  // Pass on a certificate that cannot be decoded, so that verification reports it.
   return header === undefined || sha256Hex(header) === block.id ? certificate : undefined;
 }
 

@@ -1,4 +1,4 @@
-/** Makes a backup, or repairs one and adds to it what a node has and the backup lacks. */
+/** Creates a backup, or repairs an existing one and adds the node's data that it lacks. */
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { findRange, formatRanges, listGaps } from "../../chain/history/heightRanges.ts";
@@ -40,7 +40,7 @@ export interface BackupResult extends Pick<BackupRun, "manifest" | "added" | "re
   readonly documents: SavedDocuments | undefined;
 }
 
-/** Names that a folder may have before its first backup. */
+/** Files that are ignored when checking that a new backup's folder is empty. */
 const IGNORED_FILE_NAMES: ReadonlySet<string> = new Set([
   "lock",
   "lock-journal",
@@ -50,8 +50,8 @@ const IGNORED_FILE_NAMES: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Rejects with a BackupError, a StorageError (LOCKED while another run writes to the folder), the system's error, or the
- * error of the source. The backup is as it was before then, except for repaired files.
+ * Creates or updates a backup. Rejects with a BackupError, a StorageError (LOCKED while another run writes to the
+ * folder), a system error, or the source's error. A failure leaves the backup unchanged, except for repaired files.
  */
 export async function createBackup(
   source: BackupSource,
@@ -64,7 +64,7 @@ export async function createBackup(
   const lock = acquireLock(folder);
   try {
     const salvaged = await rebuildManifest(folder);
-    // Only the manifest tells which blocks a damaged part had.
+    // Give up if a block file is damaged too: without the manifest, the blocks that it contained are unknown.
     if (salvaged?.isWhole === false) throw salvaged.damage as BackupError;
     const before = salvaged?.manifest ?? (existsSync(join(folder, MANIFEST_FILE)) ? readManifest(folder) : undefined);
     const manifest = before === undefined || before.completedAt === null ? beginBackup(source, folder) : before;
@@ -105,7 +105,7 @@ async function updateBackup(run: BackupRun, isSalvaged: boolean): Promise<Backup
   const reread = await rereadFiles(run);
   if (run.manifest.format !== BACKUP_FORMAT) await convertParts(run);
   await repairParts(run);
-  // The snapshot comes first, because blocks after a gap are of no use without one.
+  // Fetch the snapshot first, because blocks after a gap cannot be restored without one.
   const snapshot = await fetchSnapshot(run);
   await addBlocks(run, snapshot);
   if (snapshot !== undefined) adoptSnapshot(run, snapshot);
@@ -130,7 +130,7 @@ async function updateBackup(run: BackupRun, isSalvaged: boolean): Promise<Backup
   writeManifest(folder, run.manifest);
   if (reread.files === reread.of) rmSync(join(folder, RECHECK_FILE), { force: true });
   removeReplacedFiles(run);
-  // A node that is behind the backup could bring back an erased document.
+  // Skip the documents if the node is behind the backup, because it could reintroduce an erased document.
   const documents = source.irreversibleHeight < end ? undefined : await saveDocuments(run);
   return { ...run, reread, missingCode, documents };
 }
@@ -192,7 +192,7 @@ async function makeFolder(source: BackupSource, folder: string): Promise<void> {
   makeDirectory(folder, source.genesis.terms.private);
 }
 
-/** Writes the manifest, so that a run after a crash knows the folder as its own. */
+/** Writes an empty manifest first, so that a run after a crash recognizes the folder as a backup. */
 function beginBackup({ genesis: { chainId, terms } }: BackupSource, folder: string): Manifest {
   const code = terms.code === undefined ? [] : [terms.code];
   const manifest: Manifest = { format: BACKUP_FORMAT, chainId, completedAt: null, parts: [], evidence: [], code };

@@ -10,7 +10,10 @@ import { type DocumentFile, HeldFiles } from "../storage/documents/heldFiles.ts"
 const FEED_POLLING = { tries: 50, ms: 100 };
 
 export interface DocumentSource {
-  /** Lists what the node has stored or erased, and whose erasures it follows. Rejects with a message for the operator. */
+  /**
+   * Lists stored and erased documents, and the organisations whose erasures the node applies. Rejects with a message
+   * for the operator.
+   */
   list(after: number): Promise<SettledPage & { readonly organisations: readonly string[] }>;
   read(file: DocumentFile): AsyncIterable<Uint8Array>;
 }

@@ -1,4 +1,4 @@
-/** Gives a node's directory the history in a backup. The node checks each page against its own chain when it copies it. */
+/** Copies a backup's history into a node's directory. The node verifies each page against its own chain on import. */
 import { chmodSync, constants, existsSync, linkSync, realpathSync, renameSync, rmSync, statSync } from "node:fs";
 import { copyFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -21,7 +21,7 @@ import { writeOldBlocks } from "./legacy/convertParts.ts";
 import { checkSuspectFiles } from "./rereadFiles.ts";
 import { DEFAULT_SIZES } from "./backupRun.ts";
 
-/** A restore copies a history of up to this size itself, in about a second. */
+/** Largest history that a restore imports itself (in about a second), instead of leaving the import to the node. */
 const INLINE_COPY_LIMITS = { blocks: 4_000, bytes: 4 * 1024 * 1024 };
 /** Time without progress after which the wait for a running node ends, and the polling interval, ms. */
 const [STALL_MS, POLL_MS] = [20_000, 100];
@@ -34,11 +34,15 @@ export interface StoredHeights {
 }
 
 export interface FillResult extends StoredHeights {
-  /** Messages about parts that are damaged, missing or false. */
+  /** Messages about block files that are damaged, missing or invalid. */
   readonly faults: readonly string[];
 }
 
-/** Gives a node that is being restored the parts up to its snapshot. @returns whether they are copied already */
+/**
+ * Places the block files up to the snapshot's height in a restored node's directory, and imports them if they are
+ * small.
+ * @returns the stored heights, the faults, and whether the blocks are already imported
+ */
 export async function restoreHistory(
   backup: Backup,
   dir: string,
@@ -68,7 +72,8 @@ export async function fillNode(backup: Backup, dir: string, onProgress: (height:
   const lock = findHolder(dir) === undefined ? acquireLock(dir) : undefined;
   try {
     const before = readStoredHeights(dir, genesis);
-    // A node that is far behind takes a snapshot from its peers, and then needs the blocks above its present height, too.
+    // Also include blocks above the node's height: a node that is far behind syncs from a snapshot, and then lacks
+    // them.
     const parts = manifest.parts.filter(
       ({ from, height }) => from < before.firstReceiptHeight || height > before.height,
     );
@@ -126,7 +131,7 @@ export function readStoredHeights(dir: string, { chainId }: GenesisFile): Stored
   }
 }
 
-/** Installs the isolated code of old blocks, which a verification of the node executes. */
+/** Installs the isolated code that old blocks reference, so that verifying the node can re-execute them. */
 export function copyIsolatedCode({ folder, genesis }: Backup, dir: string): void {
   for (const hash of listNamedCode(dir, genesis)) {
     const packed = existsSync(getCodePath(dir, "installed", hash)) ? undefined : findCode(folder, hash);
@@ -134,7 +139,10 @@ export function copyIsolatedCode({ folder, genesis }: Backup, dir: string): void
   }
 }
 
-/** Puts parts into the node's folder of page files. @returns messages about those that are known to be damaged */
+/**
+ * Links or copies block files into the node's history folder.
+ * @returns messages about the files known to be damaged
+ */
 async function stageParts(backup: Backup, parts: readonly BackupPart[], dir: string): Promise<string[]> {
   const { folder, manifest } = backup;
   const target = join(dir, HISTORY_FOLDER);
@@ -150,7 +158,7 @@ async function stageParts(backup: Backup, parts: readonly BackupPart[], dir: str
     );
     return [];
   }
-  // The node copies downward, so it can begin with the first file.
+  // Stage the newest file first: the node imports from high to low heights, so it can start at once.
   for (const part of parts.toReversed())
     if (existsSync(join(folder, part.file))) await linkOrCopy(join(folder, part.file), join(target, part.file));
   syncDirectory(target);
@@ -161,7 +169,7 @@ async function linkOrCopy(from: string, to: string): Promise<void> {
   const unfinished = `${to}.unfinished`;
   for (const file of [unfinished, to]) rmSync(file, { force: true });
   try {
-    // A link keeps its owner, whose files the node's user may be unable to read.
+    // Hard-link only if the owners match: a link retains its owner, so the node's user might be unable to read it.
     if (statSync(from).uid === statSync(dirname(to)).uid) return linkSync(realpathSync(from), to);
   } catch {
     // The backup is on another file system, or on one without hard links.

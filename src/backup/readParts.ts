@@ -23,8 +23,8 @@ import { readOldParts } from "./legacy/oldParts.ts";
 type BackupFolder = Pick<Backup, "folder" | "manifest">;
 
 /**
- * Reads the blocks of a range, each with its own certificate. The blocks before a damage come first. A part is checked to its
- * end unless the caller stops reading.
+ * Reads a range of blocks with their certificates. Yields the blocks before any damage, then throws. Each file is
+ * checked to its end unless the caller stops reading.
  */
 export async function* readBlocks(
   { folder, manifest }: BackupFolder,

@@ -1,4 +1,4 @@
-/** Reads a backup whose manifest is damaged or missing. All but the evidence in a manifest follows from the other files. */
+/** Rebuilds a damaged or missing manifest. Everything in it except the evidence can be derived from the other files. */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { NODE_FILES } from "../directory/directory.ts";
@@ -101,7 +101,9 @@ function ignoreDamage(error: unknown): undefined {
   throw error;
 }
 
-/** A run that was killed can leave parts that overlap others. Of those that begin together, the longest counts. */
+/**
+ * Selects non-overlapping block files, as a killed run can leave overlaps. For equal start heights, picks the longest.
+ */
 function choosePageFiles(sorted: readonly string[]): string[] {
   const longest = new Map(sorted.filter((name) => PART_NAME.test(name)).map((name) => [Number.parseInt(name), name]));
   let end = 0;
@@ -112,7 +114,10 @@ function choosePageFiles(sorted: readonly string[]): string[] {
   });
 }
 
-/** Rebuilds the manifest entry of a part. @param code collects the code hashes that its blocks name */
+/**
+ * Rebuilds the manifest entry of a block file.
+ * @param code collects the code hashes that the file's blocks reference
+ */
 async function rebuildPartEntry(folder: string, file: string, code: Set<string>): Promise<BackupPart | undefined> {
   let content: PartContent | undefined;
   for (const { entries } of readPages(join(folder, file)))

@@ -87,7 +87,10 @@ export function repairGenesis({ source, folder, manifest }: BackupRun): string[]
   }
 }
 
-/** Copies the packed applications that the folder lacks or has in a damaged file. @returns those that the node lacks, too */
+/**
+ * Copies missing or damaged packed applications from the node.
+ * @returns the hashes of those that the node also lacks
+ */
 export async function copyMissingCode({ source, folder, manifest, damaged, repaired }: BackupRun): Promise<string[]> {
   const missing: string[] = [];
   for (const hash of new Set(manifest.code)) {
@@ -103,7 +106,7 @@ export async function copyMissingCode({ source, folder, manifest, damaged, repai
   return missing;
 }
 
-/** Trusted code stays text, because people have to read it before it runs. */
+/** Stores packed code. Only isolated code is compressed, because people must review trusted code before it runs. */
 export function storeCode(folder: string, packed: Packed): void {
   writeCode(folder, "installed", packed.isIsolated ? { ...packed, bytes: compress(packed.bytes) } : packed);
 }

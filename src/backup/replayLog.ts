@@ -1,9 +1,9 @@
 /**
- * Replays consecutive blocks of a backup or an export. For a restore or
- * an import, the blocks and the results of their execution are stored on the way.
+ * Replays consecutive blocks of a backup or an export. A restore or an import also stores the blocks and their
+ * execution results.
  *
- * A block counts as irreversible only if a certificate of it or of a later block says so, as it does for a node [S9], or if the
- * user trusts a later block. The blocks after that are checked, too, and stored as uncommitted blocks.
+ * As on a node [S9], a block is irreversible only if a certificate covers it or a later block, or if the user trusts a
+ * later block. The remaining blocks are also verified, but stored as uncommitted.
  */
 import type { Block } from "../../chain/block/block.ts";
 import type { Application } from "../../chain/execution/application.ts";
@@ -28,29 +28,29 @@ export interface ReplayableLog {
   readonly name: string;
   readonly genesis: GenesisFile;
   readonly application: Application;
-  /** File with the first state, if the genesis names one. */
+  /** Path of the initial-state file, if the genesis references one. */
   readonly firstState: string;
   /** A snapshot that producers have signed, if the log begins with one. */
   readonly base?:
     { readonly height: number; readonly bytes: AsyncIterable<Uint8Array>; readonly file?: string } | undefined;
   /**
-   * The history below the first block, if that follows neither the genesis nor the snapshot. Only blocks after a snapshot
-   * are executed then. The sets default to those of the snapshot.
+   * History frontier and producer sets below the first block, if that block follows neither the genesis nor the
+   * snapshot. Only blocks above a snapshot are then executed. The producer sets default to the snapshot's.
    */
   readonly start?: { readonly frontier: Frontier; readonly producerSets?: readonly StoredSets[] } | undefined;
   /** False: blocks that follow the genesis are checked without execution. */
   readonly executes?: boolean;
-  /** The folder of an audit. Its checkpoint takes the place of `base` and `start`, unless it is below both. */
+  /** An audit's folder. The audit's checkpoint overrides `base` and `start`, unless it is below both. */
   readonly audit?: string | undefined;
   readonly blocks: AsyncIterable<LoadedBlock> | BlockStreamReader;
   /** A block that a signed snapshot proves irreversible. */
   readonly proven?: ReplayableLog["trusted"];
   readonly evidence: readonly StoredEvidence[];
-  /** A block that the log must have. */
+  /** A block that the user trusts. The replay fails unless the log contains it. */
   readonly trusted: { readonly height: number; readonly id: string } | undefined;
   /**
-   * Whether an irreversible block may have a wrong producer signature. A backup allows that, because its parts never
-   * change, and may be the only copy. Default false.
+   * Whether to tolerate an invalid producer signature on an irreversible block. Backups do, because their files are
+   * immutable and may be the only copy. Default false.
    */
   readonly mayBeSpoiled?: boolean;
   /** Memory limit for blocks that wait for a certificate. The default is {@link WAITING_MAX_BYTES}. */
@@ -172,10 +172,10 @@ function assertMatchesTrusted(log: ReplayableLog, { id, header: { height } }: Bl
 }
 
 /**
- * Passes a block on when a certificate or the trusted block says that it is irreversible. The verifier checks these claims
- * when it gets to them. A node that has caught up has long runs without certificates, so a block is also passed on when too
- * many wait. Then a later proof must cover it.
- * @param waiting has the blocks that were not passed on
+ * Yields each block once a certificate or a trusted block marks it irreversible; the verifier checks that claim later.
+ * A node that caught up has long runs without certificates, so blocks are also yielded when the buffer is full. Throws
+ * if no later proof covers those blocks.
+ * @param waiting receives the blocks that were not yielded
  */
 async function* readCommittedBlocks(
   log: ReplayableLog,
@@ -186,7 +186,8 @@ async function* readCommittedBlocks(
   const { blocks, waitingMaxBytes = WAITING_MAX_BYTES } = log;
   const countBytes = ({ block, receipts }: LoadedBlock): number =>
     block.body.length + (receipts?.length ?? 0) + BLOCK_OVERHEAD_BYTES;
-  // An audit may have stopped between two certificates. Then the proof of its blocks is still due.
+  // Start at the checkpoint's height: an audit may have stopped between certificates, leaving blocks that still need
+  // one.
   let passed = anchor?.block.header.height ?? 0;
   let proven = Math.max(anchor?.certifiedHeight ?? 0, ...listTrustedBlocks(log).map(({ height }) => height));
   let bytes = 0;

@@ -1,4 +1,6 @@
-/** Decides with which state each range of a backup is replayed. Everything here throws BackupError, or the system's error. */
+/**
+ * Chooses the starting state for replaying each block range of a backup. Functions throw BackupError or a system error.
+ */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { findRange, formatRanges, type HeightRange } from "../../chain/history/heightRanges.ts";
@@ -31,10 +33,10 @@ export interface ReplayStage extends Pick<ReplayableLog, "base" | "start" | "pro
 }
 
 export interface ReplayPlan {
-  /** Ranges before a gap, which are only checked. */
+  /** The block ranges before the backup's last gap, which are verified but not restored. */
   readonly earlier: readonly ReplayStage[];
   readonly last: ReplayStage;
-  /** Checks that the planning has made. */
+  /** Checks already performed during planning. */
   readonly checks: readonly Check[];
   /** Errors for the damaged files that the plan skips. */
   readonly damages: readonly BackupError[];
@@ -51,7 +53,10 @@ interface AuditLocation {
   readonly height: number | undefined;
 }
 
-/** Executes every range from its oldest state, and checks all snapshots. An audit skips the files below its checkpoint. */
+/**
+ * Plans a verification that executes each range from its oldest state. Checks all snapshots, except that an audit skips
+ * files below its checkpoint.
+ */
 export async function planVerification(
   backup: Backup,
   wanted: ReplayTarget,
@@ -90,7 +95,7 @@ export async function planVerification(
       audit: isAudited ? audit?.folder : undefined,
     };
     if (startsFromGenesis(backup, range) || base?.height === range.from - 1) return stage;
-    // Only a snapshot proves the producers of the blocks after a gap.
+    // Blocks after a gap need an intact snapshot, because nothing else proves their producer sets.
     if (producerSets === undefined || intact.every(({ height }) => height < range.from))
       throw damages[0] ?? createMissingStateError(backup, range);
     return { ...stage, start: { frontier: readFrontier(backup, range.from), producerSets } };
@@ -104,7 +109,10 @@ export async function planVerification(
   return { earlier: stages, last, checks, damages };
 }
 
-/** Begins with the newest snapshot, unless execution from an older state is wanted, or gives receipts that the backup lacks. */
+/**
+ * Plans a restore from the newest snapshot, or from the oldest state if `executesAll` is set or receipts must be
+ * regenerated.
+ */
 export async function planRestore(backup: Backup, wanted: ReplayTarget, executesAll: boolean): Promise<ReplayPlan> {
   const { folder, manifest } = backup;
   const range = chooseRanges(backup, wanted).at(-1) as HeightRange;
@@ -129,7 +137,7 @@ export async function planRestore(backup: Backup, wanted: ReplayTarget, executes
     };
     const earlier =
       executesAll && listRanges(manifest).length > 1 ? (await planVerification(backup, wanted)).earlier : [];
-    // A snapshot has no certificate, so without later blocks its own block is read again, for the node's proofs.
+    // A snapshot has no block certificate. If no blocks follow it, replay its own block so the node can serve proofs.
     const isLast =
       base?.height === range.to && manifest.format === BACKUP_FORMAT && (await hasIntactPart(backup, range.to));
     return {
@@ -189,7 +197,9 @@ function readFrontier(backup: Backup, height: number): Frontier {
   return extendFrontier({ frontier, entries: entries.slice(0, height - frontier.size) });
 }
 
-/** Follows the links from a trusted block up to a height. A chain that has the resulting block has the trusted one, too. */
+/**
+ * Follows parent hashes from a trusted block to a higher one, and returns that block, which implies the trusted one.
+ */
 async function extendTrust(
   backup: Backup,
   trusted: NonNullable<ReplayableLog["trusted"]>,

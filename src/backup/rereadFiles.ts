@@ -1,4 +1,4 @@
-/** Looks for damage in the earlier files of a backup, at a cost that does not grow with their size. */
+/** Checks existing backup files for damage, in rotation, so that a run's cost does not grow with the backup's size. */
 import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { getCodePath, readCode } from "../directory/codeFiles.ts";
@@ -17,7 +17,10 @@ import type { BackupRun } from "./backupRun.ts";
 /** While this file exists, a run reads all files. */
 export const RECHECK_FILE = "recheck";
 
-/** Tells the next run that there is damage. @returns false if the folder cannot be written */
+/**
+ * Writes a marker that makes the next backup run check all files.
+ * @returns false if the folder is not writable
+ */
 export function requestRecheck(folder: string): boolean {
   try {
     writeAtomically(
@@ -46,8 +49,8 @@ export async function checkSuspectFiles(
 }
 
 /**
- * Compares the sizes of all parts, and the checksums of the files that a restore reads first and of a share of the others, in
- * rotation. @returns how many files were read
+ * Checks the size of every block file, and the checksums of the newest files and of a rotating share of the others.
+ * @returns how many files were read
  */
 export async function rereadFiles(run: BackupRun): Promise<{ readonly files: number; readonly of: number }> {
   const { folder, manifest, damaged } = run;

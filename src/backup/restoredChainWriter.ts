@@ -27,7 +27,7 @@ export class RestoredChainWriter {
     this.#tables = new ChainTables(this.#connection);
   }
 
-  /** Stores the block that the verifier has added last as the irreversible block. */
+  /** Stores the verifier's latest block, and marks it irreversible. */
   writeIrreversible({ block, frontier, setsBegun }: ChainVerifier, certificate: Uint8Array = new Uint8Array(0)): void {
     const place = { height: block.header.height, id: block.id, frontier: encodeFrontier(frontier) };
     const producerSets = setsBegun === undefined ? [] : [setsBegun];

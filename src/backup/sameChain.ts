@@ -10,8 +10,9 @@ export function requireSameBlock({ source }: BackupRun, height: number, own: str
 }
 
 /**
- * Compares the subtrees of the history tree that two frontiers share. If the first peak has grown in between, they share none,
- * and the path of block 0 leads from the earlier peak to the later one. So over half of the earlier blocks are compared.
+ * Throws if two frontiers of the history tree disagree on a subtree that they share. If the first peak has grown in
+ * between, they share none, so the later peak is recomputed from the earlier one with block 0's Merkle path. Either
+ * way, over half of the earlier blocks are compared.
  */
 export function requireSameHistory(
   { source }: BackupRun,

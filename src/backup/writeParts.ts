@@ -41,11 +41,11 @@ export type PartWriterContext = Pick<BackupRun, "folder" | "sizes" | "unlisted">
 
 interface WrittenParts {
   readonly parts: BackupPart[];
-  /** Hashes of the code that the blocks name. */
+  /** Hashes of the application code that the blocks reference. */
   readonly code: ReadonlySet<string>;
 }
 
-/** Writes blocks into new parts. Rejects with a BackupError unless the blocks follow `start` and each other. */
+/** Writes blocks into new backup files. Rejects with a BackupError unless they form a chain that extends `start`. */
 export async function writeParts(
   run: PartWriterContext,
   start: StartFrontier,
@@ -87,13 +87,13 @@ export async function writeParts(
   return { parts, code };
 }
 
-/** Puts parts into the manifest of a run. */
+/** Adds block files to the run's manifest in height order, removing `replaced` if given. */
 export function addPartsToManifest(run: BackupRun, added: readonly BackupPart[], replaced?: BackupPart): void {
   const parts = [...run.manifest.parts.filter((part) => part !== replaced), ...added];
   run.manifest = { ...run.manifest, parts: parts.sort((a, b) => a.from - b.from) };
 }
 
-/** Writes a file under fixed names, so that the next run removes what a killed one has left. */
+/** Writes a temporary file. Its name is fixed, so the next run cleans up what a killed run left behind. */
 export function writeTemporary<T>(file: string, write: (sink: Sink) => Promise<T>): Promise<T> {
   rmSync(file, { force: true });
   return writeNewFile(file, write, { unfinished: `${file}.unfinished` });
@@ -106,7 +106,10 @@ export function publishFile({ folder, unlisted }: PartWriterContext, temporary: 
   syncDirectory(folder);
 }
 
-/** Adds the next block to the description of a part. @param code gets the hash of the code that the block names */
+/**
+ * Extends a block file's summary with the next block.
+ * @param code collects the code hash that the block references
+ */
 export function summarizeBlock(
   before: PartContent | undefined,
   { block, receipts, certificate }: VerifiedPageEntry,

@@ -24,10 +24,13 @@ ${cases.join("\n")}
 complete -o filenames -F _cairn cairn`);
 }
 
-/** Words that may follow a command and those below it, each by its path, such as " kv put"; "" is the program itself. */
+/**
+ * Lists the subcommands and flags of a command and of its descendants, by command path such as " kv put" ("" is the
+ * root).
+ */
 function listCompletions(command: CommandUnknownOpts, path = ""): [path: string, words: string[]][] {
   const help = command.createHelp();
-  // commander adds `help` to the visible commands of every group.
+  // Leave out the `help` subcommand, which commander adds to every command group.
   const commands = help.visibleCommands(command).filter((each) => command.commands.includes(each));
   const options = help.visibleOptions(command).flatMap(({ long }) => long ?? []);
   const words = [...commands.map((each) => each.name()), ...options];

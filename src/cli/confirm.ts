@@ -12,19 +12,20 @@ export interface ConfirmFlags {
 
 /** An open pipe that is silent for this long counts as empty input, since scripts inherit pipes that nobody closes. */
 const PIPE_TIMEOUT_MS = 10_000;
-/** Timeout if standard input is a socket. Parent processes leave these open, and write any answer at once. */
+/** Shorter timeout for a socket as standard input: a parent process leaves it open, but writes any answer at once. */
 const SOCKET_TIMEOUT_MS = 250;
 
-/** Shows what is about to be confirmed. A person who will be asked sees it also if standard output is JSON or a file. */
+/** Prints the text to be confirmed. Also writes it to the terminal if standard output is JSON or redirected. */
 export function printBeforeConfirm(text: string, { yes, json }: ConfirmFlags): void {
   if (json !== true) print(text);
   if (yes !== true && process.stdin.isTTY && (json === true || !process.stdout.isTTY)) writeToTerminal(`${text}\n`);
 }
 
 /**
- * Asks for confirmation, and throws CliError 1 on a refusal. `--yes` confirms, and so does empty input from a script.
- * @param refusal says what has not happened, such as "nothing was signed"
- * @param isExplicit empty input is no consent
+ * Asks for confirmation, and throws a CliError (exit status 1) if declined. `--yes` confirms, as does empty input from
+ * a script.
+ * @param refusal the error message if declined, such as "nothing was signed"
+ * @param isExplicit if true, empty input does not confirm
  */
 export async function confirm(
   question: string,
@@ -61,7 +62,7 @@ function readPipedAnswer(prompt: string, isExplicit: boolean): Promise<string | 
       stdin.destroy();
       resolve(text?.split("\n")[0]);
     };
-    // A person may be at the other end of the pipe, as with `ssh HOST cairn ...`.
+    // Prompt on a silent pipe too, because a person may be at the other end, as with `ssh HOST cairn ...`.
     const otherwise = `Without an answer in ${PIPE_TIMEOUT_MS / 1000} s, the command ${isExplicit ? "ends" : "goes on"}.`;
     const timers = [setTimeout(end, isPipe ? PIPE_TIMEOUT_MS : SOCKET_TIMEOUT_MS)];
     if (isPipe)

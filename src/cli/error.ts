@@ -7,7 +7,7 @@ import { SourceError } from "../inspect/source/error.ts";
 import { Failure } from "../system/failure.ts";
 import { describeWriteError } from "../system/systemError.ts";
 
-/** 0 ok, 1 the answer is no, 2 wrong usage, 3 cannot reach or read. */
+/** Exit statuses: 0 success, 1 negative result or refusal, 2 usage error, 3 node unreachable or file unreadable. */
 export const EXIT = { ok: 0, no: 1, usage: 2, unreachable: 3 } as const;
 export type ExitStatus = (typeof EXIT)[keyof typeof EXIT];
 
@@ -23,7 +23,7 @@ export class CliError extends Error {
 
 const STATUS_BY_KIND = { refused: EXIT.no, invalid: EXIT.usage, unavailable: EXIT.unreachable } as const;
 
-/** These classes are known by name, because importing them would load their modules for every command. */
+/** Exit statuses by error class name. Importing the classes would load their modules for every command. */
 const STATUS_BY_NAME = new Map<string, ExitStatus>([
   ["AuditError", EXIT.no],
   ["BackupError", EXIT.no],
@@ -33,8 +33,8 @@ const STATUS_BY_NAME = new Map<string, ExitStatus>([
 ]);
 
 /**
- * Gives an expected error its exit status and message, and returns undefined for a bug. `main` calls this for whatever
- * a command throws, so a command catches an error only to say more about it.
+ * Converts an expected error to a CliError; returns undefined for a bug. `main` applies this to everything that a
+ * command throws, so commands catch errors only to add detail.
  */
 export function toCliError(error: unknown): CliError | undefined {
   if (error instanceof CliError) return error;
@@ -89,7 +89,7 @@ export function isSystemError(error: unknown): error is NodeJS.ErrnoException {
   return error instanceof Error && "syscall" in error;
 }
 
-/** Throws CliError 3 for a failed system call, which it takes for a write to `path`. Rethrows any other error. */
+/** Reports a system error as a failed write to `path` (exit status 3). Rethrows any other error. */
 export function throwWriteError(path: string, error: unknown): never {
   throw isSystemError(error) ? new CliError(EXIT.unreachable, describeWriteError(path, error)) : error;
 }

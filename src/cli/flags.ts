@@ -2,14 +2,14 @@
 import { type Command, type CommandUnknownOpts, Option, type OptionValues } from "@commander-js/extra-typings";
 import type { ExitStatus } from "./error.ts";
 
-/** The node that commands ask if none is named: the first one of a network on this machine. */
+/** Default node URL of all commands: the HTTP address of the first node of a local network. */
 export const DEFAULT_URL = "http://127.0.0.1:26601";
 
 type DeclaredFlags<Declared> = Declared extends { opts(): infer Flags } ? Readonly<Flags> : never;
 
 /**
- * The flags of each command that a folder's `addCommands` returns. Such a command gets its action in a separate
- * statement, because its type would otherwise depend on itself.
+ * Infers the flag types of each command that `addCommands` returns. Attach such a command's action in a separate
+ * statement, or its type becomes circular.
  */
 export type InferFlags<Add extends (...given: never[]) => object> = {
   [Name in keyof ReturnType<Add>]: DeclaredFlags<ReturnType<Add>[Name]>;
@@ -32,8 +32,8 @@ type MatchesDeclaration<Run, Args extends unknown[], Flags, More extends unknown
 type AssertNoNames<Fault extends string, Names> = [Names] extends [never] ? unknown : Record<Fault, Names>;
 
 /**
- * Makes the action of a command from a function of another file. The function gets the arguments of the command, its
- * flags, and `more`. The file is loaded when the command runs: asking a node for a value should not load a database.
+ * Creates a command's action from a lazily imported function, which receives the command's arguments, its flags and
+ * `more`. Lazy loading spares a simple client command from loading modules such as the database.
  */
 export type ActionFactory = <Module, Name extends keyof Module, Given extends unknown[], More extends unknown[]>(
   load: () => Promise<Module>,
@@ -44,13 +44,16 @@ export type ActionFactory = <Module, Name extends keyof Module, Given extends un
   ...more: More
 ) => (...given: Given) => Promise<void>;
 
-/** @param finish gets the exit status of the command */
+/**
+ * Creates the factory of lazily loaded command actions.
+ * @param finish receives the command's exit status
+ */
 export function createActionFactory(finish: (status: ExitStatus) => void): ActionFactory {
   return (load, name, ...more) =>
     async (...given) => {
       const command = given.at(-1) as CommandUnknownOpts;
       const run = (await load())[name] as (...given: unknown[]) => CommandResult;
-      // commander gives an option that a command shares with the one above it to the upper one.
+      // Include the parent's options, because commander assigns an option that both commands declare to the parent.
       finish(await run(...command.processedArgs, command.optsWithGlobals(), ...more));
     };
 }
@@ -81,7 +84,7 @@ export const APPLICATION_HELP =
 
 export const AUDIT_HELP = "keep the progress of execution in this folder, and continue from it";
 
-/** The help of `--producers` where it names a file. */
+/** Help text of `--producers` in commands where its value is a file. */
 export const CHANGES_FILE_HELP =
   "output of producers prove; needed if the producers have changed and the file lacks that proof";
 
@@ -93,7 +96,7 @@ export function createEngineOption() {
   ]);
 }
 
-/** The help of `--token` where several nodes can be asked. */
+/** Help text of `--token` in commands that accept several node URLs. */
 export const TOKENS_HELP = "bearer token for all nodes; repeat it to give each URL its own";
 
 /** Declares the flags of commands that ask a running node. */
@@ -105,7 +108,7 @@ export function withClientFlags(command: Command) {
     .option("--json", "print JSON");
 }
 
-/** The help of `--key` where a person signs. `openSignerFromFlags` opens the key. */
+/** Help text of `--key` in commands that sign with a user's key, which `openSignerFromFlags` opens. */
 export const KEY_HELP = "a key file, NAME for NAME.key, or a public key (a file or hex) for ssh-agent or --signer";
 
 export const SIGNER_HELP =
@@ -145,5 +148,5 @@ export function withSettingFlags(command: Command) {
 
 export type SettingOptions = DeclaredFlags<ReturnType<typeof withSettingFlags>>;
 
-/** Default of `--timeout` for a transaction. A migration that stops all writes prolongs it. */
+/** Default `--timeout` for a submitted transaction. The wait is extended while a migration blocks all writes. */
 export const SUBMIT_TIMEOUT = "30s";

@@ -6,7 +6,7 @@ import { CliError, EXIT } from "./error.ts";
 // oxlint-disable-next-line no-restricted-imports -- A transaction may be binary, and callers pass text to `decodeText`.
 import { readBytes, readStream } from "../system/textFile.ts";
 
-/** Parses a whole number within bounds. Throws CliError 2. */
+/** Parses an integer flag within bounds. Throws a usage error. */
 export function parseIntegerFlag(flag: string, text: string, min = 0, max = Number.MAX_SAFE_INTEGER): number {
   const value = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (value >= min && value <= max) return value;
@@ -20,7 +20,7 @@ interface DurationRule {
   readonly maxMs?: number;
 }
 
-/** Reads a duration such as `30s` or `5m`, and returns milliseconds. Throws CliError 2. */
+/** Parses a duration such as `30s` or `5m` into milliseconds. Throws a usage error. */
 export function parseDurationFlag(flag: string, text: string, { bare, minMs = 0, maxMs }: DurationRule): number {
   const ms = parseDuration(text, bare);
   if (ms >= minMs && ms <= (maxMs ?? ms)) return ms;
@@ -33,12 +33,12 @@ const ISO_TIME = /^(\d{4}-\d\d-\d\d)(?:T\d\d:\d\d(?::\d\d|:\d\d\.\d{3})?(?:Z|[+-
 const TIME_LIMIT_MS = Date.UTC(9000, 0);
 
 /**
- * Reads a day in UTC, or a time with its zone. Throws CliError 2.
- * @param now if given, a duration after this time is accepted, too
+ * Parses a UTC date, or a time with its zone. Throws a usage error.
+ * @param now if given, a duration relative to this time is also accepted
  */
 export function parseTime(flag: string, text: string, now?: number): number {
   const [, day] = ISO_TIME.exec(text) ?? [];
-  // Date.parse takes 30 February for a day in March.
+  // Check that the date round-trips, because `Date.parse` rolls 30 February over into March.
   const isDay = day !== undefined && formatUtcTime(Date.parse(day)).startsWith(day);
   const time = isDay ? Date.parse(text) : (now ?? Number.NaN) + parseDuration(text);
   if (time < TIME_LIMIT_MS) return time;
@@ -52,12 +52,12 @@ function formatDurationFlag(ms: number): string {
   return `${ms / size}${unit}`;
 }
 
-/** Parses an optional flag as a block height. Throws CliError 2. */
+/** Parses an optional flag as a block height. Throws a usage error. */
 export function parseHeightFlag(flag: string, text: string | undefined): number | undefined {
   return text === undefined ? undefined : parseIntegerFlag(flag, text);
 }
 
-/** Reads the whole id of a block or transaction. Throws CliError 2. */
+/** Parses the full id of a block or transaction. Throws a usage error. */
 export function parseFullId(text: string, of: "block" | "transaction"): string {
   const id = normalizeHex(text);
   if (/^[0-9a-f]{64}$/.test(id)) return id;
@@ -66,10 +66,10 @@ export function parseFullId(text: string, of: "block" | "transaction"): string {
   throw new CliError(EXIT.usage, `${id}: a ${of}'s id is 64 hex digits${remedy}`);
 }
 
-/** Reads a file, or standard input for `-`. Throws CliError 3. */
+/** Reads a file, or standard input for `-`. Throws a CliError with exit status 3 on failure. */
 export async function readInput(file: string, maxBytes: number): Promise<Uint8Array> {
   try {
-    // A synchronous read would fail while a pipe is empty.
+    // Read standard input asynchronously, because a synchronous read fails while a pipe is empty.
     return file === "-" ? await readStream(process.stdin, maxBytes) : readBytes(file, maxBytes);
   } catch (error) {
     throw new CliError(EXIT.unreachable, describeReadError(getInputName(file), error));

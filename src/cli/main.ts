@@ -7,7 +7,7 @@ import { moveSubcommandFirst } from "./inspect/argumentOrder.ts";
 import { makeProgram } from "./program.ts";
 import { exitOnOutputError, printError } from "./terminal.ts";
 
-/** Commands that read their arguments themselves. They are tools, so no other file of the product loads them. */
+/** Developer tools that parse their own arguments. This is the only product file that imports them. */
 const TOOL_COMMANDS: Readonly<Record<string, () => Promise<{ run(argv: string[]): Promise<number> }>>> = {
   sim: () => import("../../tools/sim/command.ts"),
   bench: () => import("../../tools/bench/command.ts"),
@@ -38,7 +38,10 @@ function normalizeArguments(argv: readonly string[], { commands }: Command): rea
   return command?.name() === "inspect" ? ["inspect", ...moveSubcommandFirst(rest, command)] : argv;
 }
 
-/** Refuses arguments that are not UTF-8: Node puts a U+FFFD for each wrong byte, so two keys would become one. */
+/**
+ * Rejects arguments that are not valid UTF-8. Node.js replaces invalid bytes with U+FFFD, so distinct keys would
+ * collide.
+ */
 function assertUtf8Arguments(argv: readonly string[]): void {
   const unreadable = argv.find((text) => text.includes("\ufffd"));
   if (unreadable === undefined) return;
@@ -66,7 +69,7 @@ function reportCommandError(error: unknown): number {
     for (const line of redactSecrets(expected.message).split("\n")) printError(`cairn: ${line}`);
     return expected.status;
   }
-  // commander has printed what is wrong. --help and --version end with an error, too, but nothing is wrong then.
+  // commander has already printed the message. It also throws for --help and --version, with exit code 0.
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
   printError(
     `cairn: internal error: ${error instanceof Error ? (error.stack ?? error.message) : getErrorMessage(error)}`,

@@ -36,7 +36,10 @@ const COMMAND_MODULES = [
   transactions,
 ];
 
-/** @param finish gets the exit status of the command that has run */
+/**
+ * Builds the commander program with all commands.
+ * @param finish receives the exit status of the command that has run
+ */
 export function makeProgram(finish: (status: ExitStatus) => void): Command {
   const program = new Command("cairn")
     .description("A permissioned blockchain node with Raft, VSR or BFT consensus.")

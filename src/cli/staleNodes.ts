@@ -7,7 +7,7 @@ import { printError } from "./terminal.ts";
 /** Problem codes that can mean that the whole chain has stopped, so the node may still have the newest block. */
 const STALLED_CHAIN_CODES: ReadonlySet<string | undefined> = new Set(["QUORUM_UNREACHABLE", "SEARCHING"]);
 
-/** Whether the chain can go on without the node, so that its newest block says nothing about the chain's. */
+/** Whether a stale node is cut off from a chain that may still be advancing, so that its head may be out of date. */
 export function isCutOff({ details }: ClientError): boolean {
   return !STALLED_CHAIN_CODES.has(details.nodeCode);
 }
@@ -26,7 +26,10 @@ export class StaleResponseTracker {
     else this.#warn(error);
   };
 
-  /** Throws CliError 1 if an answer came from a node that is cut off. @param result such as "the backup" */
+  /**
+   * Throws CliError (exit status 1) if a response came from a node that is cut off from the chain.
+   * @param result subject of the error message, such as "the backup"
+   */
   requireCurrent(result: string): void {
     if (this.#cutOff !== undefined) throw new CliError(EXIT.no, `${result} is not current: ${this.#cutOff.message}`);
   }

@@ -24,7 +24,10 @@ export function printJson(value: unknown): void {
   print(formatJson(value));
 }
 
-/** Prints a value as JSON after `--json`, and else as text. @returns the exit status 0 */
+/**
+ * Prints a value as JSON with `--json`, and otherwise as text.
+ * @returns exit status 0
+ */
 export function printResult<T>(
   { json }: { readonly json?: boolean | undefined },
   value: T,
@@ -71,8 +74,8 @@ export function formatSeconds(seconds: number): string {
 }
 
 /**
- * Ends the process when standard output cannot be written. `cairn ... | head` is not an error, a full disk is one. What goes to
- * standard error may be lost.
+ * Exits when standard output cannot be written: with success on a closed pipe (`cairn ... | head`), with an error
+ * otherwise. Write errors on standard error are ignored.
  */
 export function exitOnOutputError(): void {
   process.stderr.on("error", () => undefined);
@@ -86,8 +89,8 @@ export function ignoreOutputErrors(): void {
 }
 
 /**
- * Calls `stop` when nobody can read the command any more: both its streams are closed pipes, as after `ssh HOST cairn
- * devnet`. A closed terminal sends a signal instead.
+ * Calls `stop` once both stdout and stderr are closed pipes, as when `ssh HOST cairn devnet` disconnects. A closed
+ * terminal sends a signal instead.
  */
 export function stopWhenPipesClose(stop: () => void): void {
   let isRead = true;

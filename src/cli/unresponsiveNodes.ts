@@ -20,7 +20,7 @@ export function withUnresponsiveWarning(fetch: Platform["fetch"] = (url, init) =
   return async (url: string, init: RequestInit): Promise<Response> => {
     const node = new URL(url).origin;
     const since = (silentSince ??= Date.now());
-    // A node answers a transaction when its outcome is known, which may take long.
+    // A POST may legitimately take long, because a node responds to a transaction only once its outcome is known.
     const isQuick = init.method !== "POST";
     const timer = setTimeout(() => isQuick && tell(node, NO_DATA_MESSAGE), UNRESPONSIVE_AFTER_MS);
     try {

@@ -26,7 +26,7 @@ function readNumber(value: unknown): unknown {
 }
 
 const NUMBER_RULE: OptionRule = ["a number", isNumber, readNumber];
-/** `Number(undefined)` gives NaN, which sets no bound. */
+/** Rule for an optional numeric limit. NaN, which `Number(undefined)` produces, means no limit. */
 const BOUND_RULE: OptionRule = ["a number", isNumber, (value) => (Number.isNaN(value) ? undefined : readNumber(value))];
 const FUNCTION_RULE: OptionRule = ["a function", isFunction, (value) => value || undefined];
 const TEXT_RULE: OptionRule = ["a string", (value) => isText(value) && value.isWellFormed()];
@@ -111,7 +111,7 @@ export function checkStreamOptions<T extends { readonly after?: unknown; readonl
   return checkOptions(options, STREAM_RULES);
 }
 
-/** Opens a stream at once. If that throws, the error comes with the first read, as all errors of streams do. */
+/** Opens a stream immediately, but defers an error from opening to the first read, like all other stream errors. */
 export function deferErrors<T>(open: () => AsyncGenerator<T, void, undefined>): AsyncGenerator<T, void, undefined> {
   try {
     return open();

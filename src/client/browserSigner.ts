@@ -16,7 +16,7 @@ const STORE = "keys";
 const DEFAULT_NAME = "default";
 
 export interface BrowserSignerOptions {
-  /** Text of a file of `cairn keys generate`. The browser keeps this key in place of a new key. */
+  /** Contents of a key file from `cairn keys generate`. The browser stores this key instead of generating one. */
   readonly keyFile?: string;
 }
 
@@ -32,7 +32,7 @@ export interface BrowserSignerOptions {
  * await app.submit.open({ id: "c", title: "It squeaks" });
  */
 export async function browserSigner(name = DEFAULT_NAME, { keyFile }: BrowserSignerOptions = {}): Promise<Signer> {
-  // The key is made first, because a transaction of IndexedDB ends when it waits for anything else.
+  // Create the key first, because an IndexedDB transaction closes as soon as the code awaits anything else.
   const offered = keyFile === undefined ? (await newSigner()).pair : await importKeyFile(keyFile);
   const kept = await runInTransaction((keys) => {
     const request = keys.get(name);
@@ -65,7 +65,7 @@ export async function storeKeyPair(name: string, pair: KeyPair): Promise<void> {
 /** Imports a private key so that scripts cannot read it. */
 export async function importPkcs8KeyPair(bytes: Uint8Array<ArrayBuffer>): Promise<KeyPair> {
   const subtle = requireSubtleCrypto();
-  // PKCS #8 has no public key, and only an export of the private key computes it.
+  // The PKCS #8 data lacks the public key, so derive it by exporting the private key as a JWK.
   const { x = "" } = await subtle.exportKey("jwk", await subtle.importKey("pkcs8", bytes, "Ed25519", true, ["sign"]));
   return {
     privateKey: await subtle.importKey("pkcs8", bytes, "Ed25519", false, ["sign"]),

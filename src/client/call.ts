@@ -1,4 +1,4 @@
-/** Requests by the declaration of a route, for commands and other programs in Node.js. */
+/** Typed requests that are built from a route's declaration, for commands and other Node.js programs. */
 import type { JsonBody, Route, RouteAnswer, ClientParams } from "../api/route.ts";
 import type { CairnClient } from "./client.ts";
 import { ClientError } from "./errors.ts";

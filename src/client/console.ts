@@ -6,7 +6,7 @@ import type { CairnClient } from "./client.ts";
 export interface Console<A extends TypedApplication> {
   /** Operations that are signed with the project's key of this name. */
   readonly as: (name: string) => Submit<A>;
-  /** Public key of this name. */
+  /** Returns the public key of the project's key with this name. */
   readonly keyOf: (name: string) => string;
   /** Queries by name. */
   readonly query: Ask<A>;

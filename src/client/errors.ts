@@ -1,4 +1,4 @@
-/** Errors of the client. Their codes never change their meaning, which docs/reference/errors.md has. */
+/** Error codes of the client. Their meanings are stable, and documented in docs/reference/errors.md. */
 
 export type ClientErrorCode =
   | "UNREACHABLE"
@@ -22,9 +22,9 @@ export interface ClientErrorDetails {
   readonly id?: string;
   readonly url?: string;
   readonly httpStatus?: number;
-  /** Code of Node.js for the last failed connection, such as ECONNREFUSED. Browsers give none. */
+  /** Node.js error code of the last failed connection, such as ECONNREFUSED. Undefined in browsers. */
   readonly systemCode?: string | undefined;
-  /** True if a node had the transaction in its last answer, although the outcome is unknown. */
+  /** True if a node last reported the transaction as pending, although its outcome is unknown. */
   readonly pending?: boolean;
   /** Error code of the node, such as KEY_NOT_FOUND. */
   readonly nodeCode?: string;
@@ -35,7 +35,7 @@ export interface ClientErrorDetails {
   readonly height?: number;
   /** Id of the chain that the node runs. */
   readonly chainId?: string;
-  /** Cursor with which a stream continues after the gap that has ended it. */
+  /** Cursor from which a stream can resume, skipping the gap that ended it. */
   readonly cursor?: string;
   /** Reasons of earlier failed attempts, newest last. */
   readonly causes?: readonly string[];
@@ -70,7 +70,7 @@ export class ClientError extends Error {
   }
 }
 
-/** Code of Node.js for the reason why `fetch` has failed. */
+/** Returns the Node.js error code behind a failed `fetch`, if there is one. */
 export function getSystemCode(error: unknown): string | undefined {
   const code = error instanceof Error ? (error.cause as { readonly code?: unknown } | undefined)?.code : undefined;
   return typeof code === "string" ? code : undefined;

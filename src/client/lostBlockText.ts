@@ -1,8 +1,14 @@
-/** Says why a block lost, and what became of its transactions. The page and `cairn inspect` use the same words. */
+/**
+ * Explains why a block was lost to a fork, and what happened to its transactions. Shared by the explorer and `cairn
+ * inspect`.
+ */
 import type { LostBlock } from "../api/chain.ts";
 import type { LostOutcome } from "../api/history.ts";
 
-/** @param nameOf gives the name of a producer */
+/**
+ * Explains why a block was lost, and which block became irreversible instead.
+ * @param nameOf returns the name of a producer
+ */
 export function describeLossReason(block: LostBlock, nameOf: (key: string) => string): string {
   const { reason, detail = "", winner, height, view } = block;
   const isFirst = height === winner.height;
@@ -23,7 +29,10 @@ export function describeLossReason(block: LostBlock, nameOf: (key: string) => st
   return `It lost because ${causes[reason]}. ${won}.`;
 }
 
-/** @param timeText formats a time of the chain */
+/**
+ * Describes what happened to a transaction of a lost block.
+ * @param timeText formats a chain timestamp
+ */
 export function describeLostTransaction(
   { status, height, expiresAt }: LostOutcome,
   timeText: (timeMs: number) => string,

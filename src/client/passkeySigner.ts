@@ -1,12 +1,13 @@
 /**
- * Keys that a passkey holds. By the extension PRF of WebAuthn, a passkey gives the same 32 secret bytes each time, and these
- * are the seed of an ordinary Ed25519 key. So the key survives the browser's storage, and nodes need to know nothing of it.
+ * Signing keys derived from passkeys. With the WebAuthn PRF extension, a passkey returns the same 32 secret bytes each
+ * time, which seed an ordinary Ed25519 key. So the key survives a loss of browser storage, and nodes need no passkey
+ * support.
  */
 import { storeKeyPair, importPkcs8KeyPair } from "./browserSigner.ts";
 import { ClientError, formatShortMessage } from "./errors.ts";
 import { explainKeyError, requireSubtleCrypto, type Signer, signerOf } from "./submit/signer.ts";
 
-/** The input of the PRF. Another input would give every passkey another key. */
+/** The fixed PRF input. Changing it would change the key that every passkey derives. */
 const PRF_INPUT = "cairn/key/1";
 /** The bytes that precede the seed of an Ed25519 key in PKCS #8. */
 const PKCS8_PREFIX = [48, 46, 2, 1, 0, 48, 5, 6, 3, 43, 101, 112, 4, 34, 4, 32];
@@ -16,7 +17,7 @@ const ALGORITHMS = [-7, -8, -257];
 export interface PasskeyOptions {
   /** The domain to which the passkey belongs, such as a parent of the page's domain (default: the page's domain). */
   readonly domain?: string;
-  /** Keeps the key for `browserSigner(keepAs)`, in place of any key of that name. The next visit then needs no passkey. */
+  /** Stores the key for `browserSigner(keepAs)`, replacing any key of that name, so the next visit needs no passkey. */
   readonly keepAs?: string;
 }
 
@@ -31,7 +32,7 @@ export async function newPasskeySigner(name: string, options: PasskeyOptions = {
       name: options.domain ?? (globalThis as { location?: URL }).location?.hostname ?? name,
       ...(options.domain !== undefined && { id: options.domain }),
     },
-    // A second passkey with the same id would replace the first, and its key would be lost.
+    // Use a random user id: a passkey with the same id would replace the earlier one, whose key would be lost.
     user: { id: randomBytes(), name, displayName: name },
     pubKeyCredParams: ALGORITHMS.map((alg) => ({ type: "public-key", alg })),
     authenticatorSelection: { residentKey: "required", userVerification: "required" },

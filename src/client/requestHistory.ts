@@ -6,14 +6,20 @@ import { isHeight, isObject, isText } from "./shape.ts";
 /** The history of a request, as a node reports it. To rely on it, verify the proofs of the transactions. */
 export interface RequestHistory {
   readonly request: string;
-  /** `unknown`: the chain has no record of the request, as under version 1 of accounts, and no transaction has executed it. */
+  /**
+   * `unknown` means that the chain has no record of the request (version 1 of accounts stores none), and that no
+   * transaction executed it.
+   */
   readonly status: RequestStep["status"] | "unknown";
-  /** Ids of the transactions; absent if there is none, or if the search has not reached it. */
+  /** Ids of the transactions that opened and ended the request; each is absent if the search did not find it. */
   readonly requestedIn?: string;
   readonly endedIn?: string;
   /** The operation with its input, such as `{ transfer: { lot: "a" } }`; absent without `requestedIn`. */
   readonly operation?: Readonly<Record<string, unknown>>;
-  /** The accounts that have approved and declined. After the end, only the option `inbox` of accounts keeps them. */
+  /**
+   * Accounts that approved and declined. Once the request ends, they are retained only with the accounts option
+   * `inbox`.
+   */
   readonly approvedBy?: readonly string[];
   readonly declinedBy?: readonly string[];
 }
@@ -57,8 +63,8 @@ export async function fetchRequestHistory(
       const step = steps.find((each) => each.status === "waiting") ?? (mayBeSingle ? end : undefined);
       if (step === undefined) continue;
       const operations = transaction.operations ?? [];
-      // The opening transaction can also contain the request id, which is predictable, but it never approves its own
-      // request.
+      // Skip transactions that approve the request. The opening one may contain the predictable request id, but never
+      // approves it.
       if (!mayBeSingle && operations.some((each) => approvesRequest(request, each))) continue;
       const named = operations.filter((each) => isObject(each) && step.operation in each);
       if (named.length === 0 && !mayBeSingle) continue;

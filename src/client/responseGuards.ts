@@ -16,7 +16,7 @@ export type { GenesisAnswer, NodeStatus, Peers, Producers, Routes };
 export type BlockHeader = AnyBlock["header"];
 
 export interface BlockAnswer extends Omit<AnyBlock, "transactions" | "receipts"> {
-  /** Absent if they were not asked for. On a stream with a topic: only those that belong to it. */
+  /** Absent unless requested. A stream with a topic includes only the transactions of that topic. */
   readonly transactions?: readonly (TransactionContent & { readonly id: string; readonly index: number })[];
   /** Receipts in the order of `transactions`; null if the node does not hold them. */
   readonly receipts?: readonly Receipt[] | null;

@@ -1,4 +1,4 @@
-/** Checks of the types in JSON answers, which any server could have sent. */
+/** Type guards for JSON responses, which are untrusted. */
 
 export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === "object" && value !== null && !Array.isArray(value);
@@ -12,7 +12,7 @@ export function isNumber(value: unknown): value is number {
   return typeof value === "number";
 }
 
-/** True for heights, counts, indexes and times. */
+/** Accepts any non-negative safe integer: a height, count, index or time. */
 export function isHeight(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0;
 }
@@ -30,7 +30,7 @@ export type Guard<T> = (value: unknown) => value is T;
 /** Widens a string enum to `string`, because a later release can add values. */
 type Widened<T> = T extends string ? string : T;
 
-/** Makes a guard that checks some members of a declared type. The compiler compares their names and types with it. */
+/** Creates a guard for some members of type `T`. The compiler checks the members' names and types against `T`. */
 export function objectWith<T>(members: NoInfer<{ readonly [Name in keyof T]?: Guard<Widened<T[Name]>> }>): Guard<T> {
   const guards = Object.entries(members) as [string, Guard<unknown>][];
   return (value): value is T => isObject(value) && guards.every(([name, isMember]) => isMember(value[name]));

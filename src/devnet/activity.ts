@@ -21,7 +21,7 @@ export type Activity =
 export async function* watchActivity(url: string, logFile: string, signal: AbortSignal, skipsLogged: boolean): AsyncGenerator<Activity> {
   const client = new CairnClient(url);
   const names = new Map<string, string | undefined>();
-  /** The node is asked once for each author of a block. */
+  /** Looks up an author's name, cached so that the node is asked only once per author and block. */
   const fetchAuthorName = async (author: string, id: string): Promise<string | undefined> => {
     if (!names.has(author)) {
       const state = await client.transaction(id, { signal }).catch(() => undefined);

@@ -31,7 +31,7 @@ export class CompanionProcess {
     const [program, ...args] = this.#command?.match(/\S+/g) ?? [];
     if (program === undefined || this.#child !== undefined) return;
     const env = { ...process.env, CAIRN_URL: url, CAIRN_GENESIS: this.#genesisFile };
-    // On Windows, the commands of packages are scripts of the shell.
+    // Use a shell on Windows, where package commands are shell scripts.
     const child = spawn(program, args, { env, stdio: "inherit", shell: process.platform === "win32" });
     this.#child = child;
     this.#ended = new Promise<string | undefined>((resolve) => {

@@ -1,4 +1,4 @@
-/** A whole network on loopback, one process a node. Its directory has `devnet.json`, so that it can be resumed. */
+/** Runs a local network on loopback, one process per node. `devnet.json` in its directory allows it to be resumed. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";

@@ -1,4 +1,4 @@
-/** The load of `cairn devnet --load N`: N puts a second through the batch endpoint, to all nodes in turn. */
+/** Load generator of `cairn devnet --load N`. It sends N puts per second in batches, round-robin to all nodes. */
 
 const TICK_MS = 100;
 const VALUE_BYTES = 100;

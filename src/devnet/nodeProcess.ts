@@ -15,7 +15,7 @@ const STOP_TIMEOUT_MS = 5_000;
 /** Arguments for `process.execPath` that run this program with `args`. */
 export function buildCairnArguments(args: readonly string[]): string[] {
   const isSource = import.meta.url.endsWith(".ts");
-  // Built, this file is dist/src/devnet/nodeProcess.js.
+  // In a build, the path is relative to dist/src/devnet/nodeProcess.js.
   const script = new URL(isSource ? "../cli/run.ts" : "../../../bin/cairn.js", import.meta.url);
   // Only `start` gets the heap flags. They disable the code cache of Node.js, which doubles a thread's start time.
   return [...(args[0] === "start" ? HEAP_FLAGS : []), fileURLToPath(script), ...args];
@@ -32,7 +32,7 @@ function openLog(file: string): number {
 }
 
 
-/** Throws a Failure if a node runs in the directory, such as that of the same command in another terminal. */
+/** Throws a Failure if a node already runs in the directory, for instance from another terminal. */
 export function assertNotRunning(dir: string): void {
   try {
     acquireLock(dir).release();
@@ -66,7 +66,7 @@ export class NodeProcess {
     this.node = node;
     this.logFile = `${node.dir}.log`;
     const log = openLog(this.logFile);
-    // The closing of the channel tells the node that this process is gone, even if it was killed.
+    // The IPC channel closes when this process exits, even if it is killed, which signals the node to stop.
     const child = spawn(process.execPath, [...nodeFlags, ...buildCairnArguments(command ?? ["start", node.dir, "--with-parent"])], {
       stdio: ["ignore", "pipe", log, "ipc"],
       serialization: "advanced",
@@ -95,7 +95,7 @@ export class NodeProcess {
     return this.#child;
   }
 
-  /** Makes {@link serving} wait for the next node of the same process. */
+  /** Resets {@link serving}, so that it waits for the node to restart within the same process. */
   expectRestart(): void {
     this.#serving = Promise.withResolvers();
     if (this.ending !== undefined) this.#serving.resolve(false);
@@ -113,7 +113,7 @@ export class NodeProcess {
 
   signal(signal: NodeJS.Signals): void {
     if (this.ending !== undefined) return;
-    // On Windows every signal kills. A node also stops cleanly when its channel closes.
+    // On Windows every signal kills the process, so close the IPC channel instead, which stops the node cleanly.
     if (process.platform !== "win32" || signal === "SIGKILL") this.#child.kill(signal);
     else if (this.#child.connected) this.#child.disconnect();
   }

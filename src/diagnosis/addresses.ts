@@ -16,7 +16,7 @@ import { describeListenFailure } from "./listenFailure.ts";
 const CONNECT_TIMEOUT_MS = 3_000;
 /** Length of the random string by which the check recognizes its own test server. */
 const GREETING_LENGTH = 32;
-/** Most addresses of other nodes that are tried. */
+/** Maximum number of peer addresses to probe. */
 const PROBED_PEERS_MAX = 30;
 
 interface Endpoint {
@@ -29,7 +29,7 @@ export function parseEndpoint(address: string): Endpoint {
   return { host, port: Number(port) };
 }
 
-/** Listens as the node would, and connects to the addresses at which others expect it. */
+/** Checks that the node can bind its listen addresses, and that its announced addresses reach it. */
 export async function* checkOwnAddresses(
   { p2p, http }: Config,
   own: ProducerEntry | undefined,
@@ -146,7 +146,10 @@ function readGreeting(socket: Socket, reads: boolean): Promise<ProbeResult> {
   });
 }
 
-/** Tries the addresses that the node would dial. @param refusalsAt makes handshakes with the addresses that answer */
+/**
+ * Probes the addresses that the node would dial.
+ * @param refusalsAt performs the peer handshake with the reachable addresses
+ */
 export async function* checkPeerAddresses(
   { p2p }: Config,
   producers: readonly string[],

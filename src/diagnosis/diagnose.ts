@@ -54,7 +54,7 @@ export async function* diagnoseNode(
   if (contradictions.length > 0) yield* contradictions;
   else yield { check: "settings", severity: "ok", message: `${loaded.file} is consistent` };
   const isPrivate = getTermsInForce(chain.sets?.current ?? {}, read.value.genesis.terms).private;
-  // A running node has reported these problems in its status.
+  // Skip these checks for a running node, whose status already includes them.
   if (!isRunning)
     for (const each of listAccessProblems(computeAccessFacts(config, isPrivate))) yield toFinding("access", each);
   if (!isRunning) yield* chain.gaps ?? [];
@@ -72,7 +72,7 @@ export async function* diagnoseNode(
   );
   if (!application.ok && !awaitsGenesisCode(dir))
     yield { check: "application", severity: "critical", message: application.error };
-  // Without its key, a producer cannot tell itself from the others.
+  // Skip the peer checks without the public key, because the node's own address cannot be excluded.
   if (publicKey === undefined) return;
   const others = producers.filter((each) => each !== own).map(({ address }) => address);
   yield* checkPeerAddresses(config, others, async (addresses) =>
@@ -169,7 +169,8 @@ function readChainFacts({
     chain = ChainDirectory.open(dir);
     const newest = chain.block("irreversible");
     const time = typeof newest === "object" ? newest.block.header.time : 0;
-    // Pruning deletes the oldest segments first, so a gap above an archived segment is not intended.
+    // Report only a gap above an archived segment. Pruning deletes the oldest segments first, so it cannot cause such a
+    // gap.
     const archived = chain.archived();
     const gap = listGaps(chain.firstHeight(), archived).findLast(({ from }) => from > 1);
     return {

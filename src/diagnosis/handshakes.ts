@@ -25,10 +25,13 @@ import { readPem } from "../system/textFile.ts";
 const RESPONSE_TIMEOUT_MS = 5_000;
 const POLL_INTERVAL_MS = 20;
 
-/** `fetchOwnStatus` gives this reason if the settings have a certificate, and the answer is no TLS. */
+/** Result of `fetchOwnStatus` if TLS is configured but the node responds without TLS. */
 export const NO_TLS_REASON = "it serves plain HTTP";
 
-/** Asks the directory's node, at the address and with a token of its settings. @returns why it failed, as a string */
+/**
+ * Fetches the status of the local node, using the address and a token from its settings.
+ * @returns the status, or an error message
+ */
 export async function fetchOwnStatus({ http }: Config, publicKey: string | undefined): Promise<NodeStatus | string> {
   try {
     const response = await requestStatus(http);
@@ -41,7 +44,7 @@ export async function fetchOwnStatus({ http }: Config, publicKey: string | undef
     return typeof error?.message === "string" ? error.message : `the answer has the status ${response.statusCode}`;
   } catch (error) {
     const message = getErrorMessage(error);
-    // OpenSSL reads "HTTP/" as the header of a record, and its versions complain of different fields.
+    // Detect a plain HTTP response, which OpenSSL misreads as a TLS record. The message depends on the OpenSSL version.
     return /wrong version number|packet length too long/.test(message) ? NO_TLS_REASON : message;
   }
 }
@@ -57,7 +60,7 @@ function requestStatus({ host, port, token, tokens, tls }: Config["http"]): Prom
     signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS),
   };
   return new Promise((resolve, reject) => {
-    // The certificate names the node's public host. So the node is recognized by the certificate itself.
+    // Pin the certificate and skip the host name check, because the certificate is issued for the node's public name.
     const pinned = tls && {
       ca: readPem(tls.certificate),
       allowPartialTrustChain: true,
@@ -75,8 +78,8 @@ export interface HandshakeResults {
 }
 
 /**
- * Makes the handshake that the node would make with each address, and hangs up. The directory is locked meanwhile,
- * because a node that started now would be taken for a copy.
+ * Performs the node's peer handshake with each address, then disconnects. Holds the directory lock, because a node
+ * started meanwhile would look like a duplicate with the same key.
  */
 export async function tryHandshakes(
   { dir, config, genesis, key }: NodeDirectory,
@@ -109,7 +112,8 @@ export async function tryHandshakes(
         proxy: config.p2p.proxy,
         getInit: () => init,
         maxPeers: addresses.length,
-        // A node of a private chain hides its versions from a peer that it has not admitted.
+        // Skip the version check for a redacted handshake; a private chain's nodes hide their versions from unadmitted
+        // peers.
         findIncompatibility: (theirs) => (isRedactedInit(theirs) ? undefined : describeOutdatedPeer(theirs)),
         log: ignore,
       },
@@ -136,7 +140,7 @@ export async function tryHandshakes(
     }
     const withOtherKey = refused.filter(({ reason }) => reason === "otherKey");
     if (linked.size > 0 || withOtherKey.length === 0) return { refused, failed };
-    // The producers may have rotated their keys. A node without a link then takes any key at their addresses.
+    // The producers may have rotated their keys, so retry accepting any key, as a node without links does.
     for (const { address } of withOtherKey) layer.dialWithAnyKey(address);
     await awaitDialResults(layer, linked);
     if (linked.size > 0)

@@ -2,7 +2,7 @@
 
 /**
  * @param flag the flag that sets the address
- * @param message the explanation of an error that has none of the known codes
+ * @param message fallback text for an unknown error code
  */
 export function describeListenFailure(flag: string, code: string | undefined, message: string): string {
   switch (code) {

@@ -16,7 +16,7 @@ const TEST_WRITE_COUNT = 20;
 const WRITE_BYTES = 4096;
 /** A clock that is behind the newest block by more than this is wrong, ms. */
 const CLOCK_BEHIND_MS = 60_000;
-/** Programs that keep the clock right, as /proc names them: at most 15 characters. */
+/** Process names of time synchronization daemons, truncated to 15 characters as in /proc. */
 const TIME_SERVICES = new Set(["chronyd", "ntpd", "ntpd-rs", "openntpd", "systemd-timesyn", "timemaster", "phc2sys"]);
 
 export function checkNodeJsVersion(version: string): Finding {

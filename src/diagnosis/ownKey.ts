@@ -11,11 +11,14 @@ export interface OwnKey {
   readonly key?: NodeKey;
   /** The public key; undefined if no passphrase was given, and another program has encrypted the file. */
   readonly publicKey: string | undefined;
-  /** This finding names the checks that are left out. */
+  /** A notice that lists the checks skipped for lack of the passphrase. */
   readonly finding?: Finding;
 }
 
-/** A wrong passphrase and an unreadable file of CAIRN_PASSPHRASE_FILE are errors, because they would stop the node, too. */
+/**
+ * Reads the node key. A missing passphrase is only a notice; a wrong passphrase or an unreadable CAIRN_PASSPHRASE_FILE
+ * is an error, because it would also stop the node.
+ */
 export function readOwnKey(
   dir: string,
   passphraseOf: PassphraseSource,

@@ -20,7 +20,10 @@ import { SILENT } from "../system/logging.ts";
 export interface ProbedPeer {
   readonly key: PeerKey;
   readonly name: string;
-  /** Block from which the node's engine would continue; undefined: the node refuses the link, or does not tell the block. */
+  /**
+   * Block from which the peer's consensus engine would continue; undefined if the peer refuses the link or reports no
+   * block.
+   */
   readonly last: BlockRank | undefined;
   /** Why `last` is undefined. */
   readonly why?: string;
@@ -37,7 +40,10 @@ export interface ProbeContext {
   readonly engine: EngineName;
   readonly irreversibleHeight: number;
   readonly producers: readonly ProducerEntry[];
-  /** Keys of the producers that should answer. They get time to dial this node, since a firewall may hide them. */
+  /**
+   * Keys of the producers that should answer. The probe waits for them to dial in, since a firewall may block dialing
+   * them.
+   */
   readonly expected: readonly PeerKey[];
 }
 
@@ -105,7 +111,7 @@ export async function probePeers({
       },
     );
   const link = await start(config.p2p.listen).catch((error: unknown) => {
-    // The directory may be a copy on another machine, where the listen address is not available.
+    // Fall back to loopback, because a directory copied to another machine may have an unavailable listen address.
     if (error instanceof LinkError) return start("127.0.0.1:0");
     throw error;
   });
@@ -197,7 +203,7 @@ export async function findReachableNodes(
   }
 }
 
-/** Whether a node has told its last block or refused the link. */
+/** Whether a peer has reported its last block or refused the link. */
 function hasResponded(answer: ProbedPeer | undefined): boolean {
   return answer !== undefined && (answer.last !== undefined || answer.why !== NO_HELLO_REASON);
 }

@@ -1,7 +1,7 @@
 /**
- * Packed applications in a node's directory, each named by its hash. `code/` holds those that the operator has installed or
- * approved, and the isolated ones that the irreversible chain names. `code/received/` holds the others, which came from other
- * nodes. Trusted code never runs from there.
+ * Stores packed applications in a node's directory, by hash. `code/` holds files that the operator installed or
+ * approved, and isolated code that the irreversible chain references. `code/received/` holds all other files from
+ * peers; trusted code never runs from there.
  */
 import { existsSync, readdirSync, renameSync, rmSync, statSync, utimesSync } from "node:fs";
 import { join } from "node:path";
@@ -16,7 +16,9 @@ import { makeDirectory } from "../system/ownership.ts";
 
 export const CODE_FOLDER = "code";
 const FOLDER_BY_STATE = { installed: CODE_FOLDER, received: join(CODE_FOLDER, "received") } as const;
-/** Lists of installed files: those that the chain is known to name, and those that an open proposal has named. */
+/**
+ * Files that list installed code hashes: `named` if the chain references the hash, `proposed` if an open proposal did.
+ */
 const CODE_LIST_FILES = { named: join(CODE_FOLDER, "named.txt"), proposed: join(CODE_FOLDER, "proposed.txt") } as const;
 export type CodeState = keyof typeof FOLDER_BY_STATE;
 
@@ -80,7 +82,8 @@ export function removeCode(dir: string, state: CodeState, code: string): void {
 }
 
 /**
- * Moves an intact packed file between installed and received, unless another process has. Throws the system's error.
+ * Moves an intact packed file between the installed and received folders, unless it is already moved. Throws the
+ * system's error.
  */
 export function moveCode(dir: string, to: CodeState, code: string): void {
   const from = to === "installed" ? "received" : "installed";
@@ -106,7 +109,10 @@ export function writeCodeList(dir: string, list: keyof typeof CODE_LIST_FILES, c
   writeAtomically(join(dir, CODE_LIST_FILES[list]), codes.map((code) => `${code}\n`).join(""));
 }
 
-/** Hash of the code that a genesis names, if its rules allow that code to be isolated. Only the file shows whether it is. */
+/**
+ * Returns the genesis code hash if the rules allow isolated code, which can be fetched from peers. The file may still
+ * turn out to be trusted code.
+ */
 export function findFetchableCode(genesis: GenesisFile): string | undefined {
   return getInitialVersions(genesis).rules >= ISOLATION_RULES ? genesis.terms.code : undefined;
 }
@@ -116,12 +122,12 @@ export function formatInstallAdvice(dir: string, code: string): string {
   return `Read it (cairn code fetch ${code}), then install it: cairn code install ${dir} ${code}`;
 }
 
-/** The command by which an operator supplies a file that no peer gives. */
+/** Returns the advice for installing a code file by hand when no peer provides it. */
 export function formatSupplyAdvice(dir: string, code: string): string {
   return `Get the file with the hash ${code} from a member or a backup, then install it: cairn code install ${dir} FILE`;
 }
 
-/** Reads the packed file with which a node of this genesis is to begin. The file is not evaluated. */
+/** Reads a packed file and checks that it matches the genesis, without evaluating it. */
 export function readGenesisCode(
   file: string,
   genesis: Parameters<typeof findGenesisCodeMismatch>[1],
@@ -134,7 +140,7 @@ export function readGenesisCode(
   return unfit === undefined ? ok(packed) : err(`${file}: ${unfit}`);
 }
 
-/** Why a packed file is not the application with which a node of this genesis can begin; undefined if it is. */
+/** Returns why a packed file cannot be the initial application for this genesis, or undefined if it can. */
 function findGenesisCodeMismatch(
   { name, version, code }: Packed,
   genesis: {
@@ -145,7 +151,7 @@ function findGenesisCodeMismatch(
   const { application, terms } = genesis;
   if (name !== application.name)
     return `it has the application ${name}, and this chain was created for ${application.name}`;
-  // The chain may have moved on to a later version, which executes the first blocks, too.
+  // Accept a later application version too, because it can also execute the first blocks.
   if (terms.code === undefined || terms.code === code || version > application.version) return undefined;
   return `it has other code (${code}) than the application that the genesis names (${terms.code})`;
 }

@@ -1,4 +1,4 @@
-/** The places from which a node or a command takes packed applications, and which of them it trusts how far. */
+/** Sources from which a node or a command loads packed applications, and the trust placed in each. */
 import { readdirSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
@@ -23,25 +23,31 @@ import {
   readCode,
 } from "./codeFiles.ts";
 
-/** A source of packed applications. Each may execute the blocks for which the chain names its hash. */
+/** A source of packed applications. Each file may execute the blocks for which the chain references its hash. */
 export interface CodeSource {
   /** Lists the hashes of the packed files, the oldest file first. */
   listCodes(): readonly string[];
   read(code: string): Result<Packed, string>;
   /** Reads only a packed file's header, without verifying its hash. */
   readHead?(code: string): PackedHeader | undefined;
-  /** Whether a file may run in the place of a missing earlier one. A file contains all earlier versions. */
+  /**
+   * Whether a file may replace a missing earlier version. This works because a packed file contains all earlier
+   * versions.
+   */
   canSubstitute(code: string): boolean;
-  /** A file to which nobody has consented. It runs only if it is isolated, and only where its own hash is named. */
+  /**
+   * Finds a file that the operator has not approved. It runs only if it is isolated, and never as a substitute for
+   * other code.
+   */
   findReceived?(code: string): Packed | undefined;
   /** Tells the user how to supply a missing file. */
   formatAdvice(code: string): string;
 }
 
 /**
- * The files that the operator has given a node: those in `code/`, and a packed file in the setting `application.module`. A node
- * that joins after upgrades cannot know yet that its chain names its file, so any file may stand in at first. From then on only
- * named ones do, because the proposal of another one may have been withdrawn.
+ * Opens the code that the operator installed: the files in `code/`, and a packed file in `application.module`. A newly
+ * joined node does not know which hashes its chain references, so at first any file may substitute for a missing one.
+ * Later only referenced files may, because another file may come from a withdrawn proposal.
  */
 export function openNodeCode(dir: string, module: string | undefined): CodeSource {
   const file = module === undefined ? undefined : resolve(dir, module);
@@ -68,7 +74,7 @@ export function openNodeCode(dir: string, module: string | undefined): CodeSourc
   };
 }
 
-/** A packed file in a folder. Its name and its first line are unverified until {@link readListedFile} has read it. */
+/** A packed file in a folder. Its hash and header are unverified until {@link readListedFile} has read it. */
 export interface ListedFile extends PackedHeader {
   readonly path: string;
   readonly code: string;
@@ -129,7 +135,7 @@ export function listPackedBeside(files: readonly (string | undefined)[]): Listed
 export function findPackedBeside(files: readonly (string | undefined)[], code: string): LocatedPackedFile | undefined {
   const listed = listPackedBeside(files);
   const named = listed.filter((each) => each.code === code);
-  // A file whose last line end has changed is listed with another hash, unless a hash is its name.
+  // Also try files not named by a hash, because a changed final line ending gives a file a different hash.
   for (const { path } of [...named, ...listed.filter((each) => parseCodeName(basename(each.path)) === undefined)]) {
     const read = readPacked(path);
     const packed = read.ok ? matchPackedHash(read.value, code) : undefined;
@@ -139,9 +145,9 @@ export function findPackedBeside(files: readonly (string | undefined)[], code: s
 }
 
 interface FileCodeSourceOptions {
-  /** Files to which the user has consented. */
+  /** Files that the user has approved to run. */
   readonly files?: readonly ListedFile[];
-  /** The file that the user has named. Only this one may stand in for others. */
+  /** The file that the user specified; the only file that may substitute for missing code. */
   readonly given?: Packed | undefined;
   readonly findReceived?: (code: string) => Packed | undefined;
   readonly advice?: CodeSource["formatAdvice"];

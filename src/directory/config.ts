@@ -1,6 +1,6 @@
 /**
- * Loads the settings of a node. The command line is above the environment (CAIRN_*), which is above `config.toml` and the
- * defaults. The source of each value is kept. An unknown name is an error that suggests the most similar setting.
+ * Loads a node's settings. Precedence: flags, environment (CAIRN_*), `config.toml`, defaults. The source of each value
+ * is recorded. An unknown name is an error that suggests the most similar setting.
  */
 import { dirname, join, resolve } from "node:path";
 import { parse as parseToml, TomlError } from "smol-toml";
@@ -34,13 +34,13 @@ export interface Config {
   readonly name: string;
   /** File or package of the application, as seen from the directory; absent for a built-in one. */
   readonly applicationModule?: string;
-  /** A block that the chain must have. */
+  /** A block that the operator trusts; the node refuses a chain that lacks it. */
   readonly trustedBlock?: TrustedRef;
   /** Number of irreversible blocks that the node keeps. Without this and `keepDays`, it keeps all. */
   readonly keepBlocks?: number;
   /** Days for which the node keeps blocks, by the times of blocks. */
   readonly keepDays?: number;
-  /** Time from one snapshot to the next, by the times of blocks; absent: no snapshots. */
+  /** Interval between snapshots, measured in block time; absent if snapshots are disabled. */
   readonly snapshotEveryMs?: number;
   /** Whether each transaction is executed twice, to log different results. */
   readonly executesTwice?: boolean;
@@ -50,7 +50,7 @@ export interface Config {
     readonly peers: readonly string[];
     readonly maxPeers: number;
     readonly outboundPeers: number;
-    /** Addresses that peers are told; empty: where the node listens. */
+    /** Addresses advertised to peers; if empty, the listen address is advertised. */
     readonly announce: readonly string[];
     /** HTTP proxy for outbound links, and the hosts that are dialed without it. */
     readonly proxy?: { readonly url: string; readonly direct: readonly string[] };
@@ -68,17 +68,17 @@ export interface Config {
     readonly origins: readonly string[];
     /** PEM files; undefined: HTTP without TLS. */
     readonly tls: { readonly certificate: string; readonly key: string } | undefined;
-    /** Percentage that one address may have of what clients share. */
+    /** Percentage of the connections, requests and streams that one client IP address may use. */
     readonly clientPercent: number;
     readonly liveQueries: number;
     readonly readyWithinBlocks: number;
   };
   readonly log: { readonly level: LogLevel; readonly format: LogFormat };
-  /** Absent: the node agrees to hold no private documents. */
+  /** Organisations whose private documents the node stores, and their quota; if absent, it stores none. */
   readonly documents?: { readonly organisations: readonly string[]; readonly quotaBytes: number };
   readonly index: { readonly enabled: boolean };
   readonly consensus: ConsensusSettings;
-  /** Size of the largest transaction that the node takes. */
+  /** Maximum size of a transaction that the node accepts. */
   readonly transactionBytes: number;
 }
 
@@ -105,7 +105,7 @@ export interface LoadedConfig {
 
 export interface ConfigError {
   readonly code: "CONFIG_UNREADABLE" | "CONFIG_NOT_TOML" | "CONFIG_INVALID" | "HTTP_NEEDS_TOKEN";
-  /** A sentence for each thing that is wrong, with setting and place. */
+  /** One message per problem, with the setting's name and source. */
   readonly problems: readonly string[];
 }
 
@@ -130,7 +130,7 @@ const NON_SETTING_VARIABLES = new Set([
   "CAIRN_STARTED_BY_OLD_NODE",
 ]);
 
-/** Reads `DIR/config.toml`, which must exist, and puts environment and flags above it. */
+/** Reads `DIR/config.toml`, which must exist, and overrides it with environment variables and flags. */
 export function loadConfig(dir: string, sources: ConfigSources = {}): Result<LoadedConfig, ConfigError> {
   const file = join(dir, CONFIG_FILE);
   let text: string;
@@ -143,7 +143,7 @@ export function loadConfig(dir: string, sources: ConfigSources = {}): Result<Loa
   }
   const loaded = resolveConfig(text, file, sources);
   if (!loaded.ok || text.trim() !== "") return loaded;
-  // A full disk or a crash may have emptied the file, and so lost the node's ports, token and peers.
+  // Warn about an empty file, because a full disk or a crash may have erased the node's settings.
   const warning = `${file} is empty, so all settings have their defaults; restore the file if it had settings`;
   return ok({ ...loaded.value, warnings: [warning, ...loaded.value.warnings] });
 }
@@ -225,7 +225,9 @@ export function describeSettingSource(source: SettingSource): string {
   }
 }
 
-/** The values of TOML by `section.name`. A table in place of a value gives names that are not settings. */
+/**
+ * Flattens a TOML table into a map by `section.name`. Unexpected tables yield names that are later rejected as unknown.
+ */
 function flattenTable(table: Readonly<Record<string, unknown>>, prefix = ""): Map<string, unknown> {
   const found = new Map<string, unknown>();
   for (const [key, value] of Object.entries(table)) {
@@ -269,7 +271,10 @@ interface EnvironmentValues {
   readonly warnings: readonly string[];
 }
 
-/** Reads variables that begin with CAIRN_. Other programs may have some, so only a name like that of a setting is an error. */
+/**
+ * Reads the CAIRN_* variables. An unknown name is an error only if it resembles a setting, since other programs may use
+ * the prefix.
+ */
 function readEnvironment(environment: Readonly<Record<string, string | undefined>>): EnvironmentValues {
   const byVariable = new Map<string, string>(SETTINGS.map(({ name }) => [toEnvironmentName(name), name]));
   const values = new Map<string, string>();

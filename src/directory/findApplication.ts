@@ -15,7 +15,7 @@ import { loadApplication, type SourceKind } from "../application/loading/loadApp
 import { InstalledCode, loadFacade } from "./installedCode.ts";
 import { listPacked, openNodeCode, readListedFile } from "./codeSources.ts";
 
-/** File by which `cairn dev` tells all other commands that the source files of its node are isolated code. */
+/** Marker file that `cairn dev` writes so that other commands run the node's source files as isolated code. */
 const ISOLATED_SOURCE_FILE = "isolated-source.txt";
 
 export function writeSourceKind(dir: string, kind: SourceKind): void {
@@ -29,9 +29,9 @@ function readSourceKind(dir: string): SourceKind {
 }
 
 /**
- * Source files that stand in for the code of a chain are trusted only if that chain is known to have begun with trusted code.
- * Its first packed file shows that, in `dir` or in the working directory.
- * @param dir the directory of one of its nodes or backups, if the command has one
+ * Decides whether source files run as trusted or isolated code. If the genesis may reference isolated code, they are
+ * trusted only if its packed file, in `dir` or the working directory, is trusted code.
+ * @param dir directory of one of the chain's nodes or backups, if the command has one
  */
 export function chooseSourceKind(genesis: GenesisFile, dir?: string): SourceKind {
   const code = findFetchableCode(genesis);
@@ -84,8 +84,8 @@ export function isNodeDirectory(path: string): boolean {
 }
 
 /**
- * Finds the application that a user has named for a command. A file or a package executes all blocks, so that it can be tried
- * on them. A node's directory executes each block with the file that the chain names for it.
+ * Finds the application that a user passed to a command. A file or package executes all blocks, so that it can be
+ * tested against them. For a node's directory, each block runs the code that the chain references for it.
  * @param dir the directory from which the command reads the chain
  */
 export function findGivenApplication(
@@ -99,7 +99,7 @@ export function findGivenApplication(
     : findApplication(name, given, process.cwd(), chooseSourceKind(genesis, dir));
 }
 
-/** The code that the node of a directory may run. Nothing of it is evaluated yet. */
+/** Opens the code store of a node's directory, without evaluating any code. */
 export function openInstalledCode(name: string, module: string | undefined, dir: string): InstalledCode {
   return new InstalledCode(name, openNodeCode(dir, module), () => findApplication(name, module, dir));
 }

@@ -1,8 +1,7 @@
 /**
- * The files of a node's directory about admitted nodes. Commands write `followers.json`, the decisions of this node's
- * operator, and its copy `followers.last.json`, which stays when the operator puts a saved file back.
- * The node writes `admissions.json`, the signed lists of all producers and the proofs of later
- * producers. So each file has one writer.
+ * Stores the admission of followers. Commands write the operator's decisions to `followers.json`, and a copy to
+ * `followers.last.json`, which survives a restore of the first file. The node writes the producers' signed lists and
+ * the proofs of producer changes to `admissions.json`. Each file thus has one writer.
  */
 import { join } from "node:path";
 import { z } from "zod";
@@ -43,8 +42,8 @@ export interface OwnDecision extends FollowerDecision {
 }
 
 /**
- * Turns an admission into a revocation if its follower has become a producer since. A newcomer is admitted so that it can
- * sync, and must not keep its links by that admission when it is removed, or when its key is replaced.
+ * Turns an admission into a revocation if the follower later became a producer. Otherwise the admission that let it
+ * sync would keep it connected after its removal or a key replacement.
  */
 export function computeEffectiveDecisions(
   decisions: readonly OwnDecision[],
@@ -85,9 +84,9 @@ export function withLastDecisions(dir: string, inFile: readonly OwnDecision[]): 
   return mergeDecisions(inFile, (last.ok && last.value?.followers) || []);
 }
 
-/** Throws the system's error if nothing has changed. */
+/** Saves the decisions atomically. On failure, throws the system's error and leaves the file unchanged. */
 export function writeDecisions(dir: string, decisions: readonly OwnDecision[]): void {
-  // A name from a signed list can be any text, and the reader would refuse the whole file for it.
+  // Blank out invalid names, which can come from signed lists, because reading would reject the whole file.
   const followers = decisions.map(({ key, name, at, admitted, height }) => ({
     key,
     name: isFollowerName(name) ? name : "",
@@ -110,7 +109,7 @@ export function readAdmissions(dir: string): Result<Uint8Array[], string> {
   return read.ok ? ok((read.value?.frames ?? []).flatMap((text) => fromBase64Url(text) ?? [])) : read;
 }
 
-/** Throws the system's error if nothing has changed. */
+/** Saves the admission frames atomically. On failure, throws the system's error and leaves the file unchanged. */
 export function writeAdmissions(dir: string, frames: readonly Uint8Array[]): void {
   writeAtomically(join(dir, ADMISSIONS_FILE), formatJsonFile({ frames: frames.map(toBase64Url) }, FILE_MAX_BYTES));
 }

@@ -1,7 +1,6 @@
 /**
- * The store in which nodes and commands find code by the hash that a chain names, and which decides whether it may run. A file is
- * read and evaluated when a block needs it, so a node goes on with approved code without a restart, and earlier upgrades take no
- * memory.
+ * Looks up application code by the hash that the chain references, and decides whether it may run. Files are loaded
+ * when a block needs them, so upgrades need no restart and earlier versions use no memory.
  */
 import { err, ok, type Result } from "../../base/result.ts";
 import type { Application, ApplicationDescription, ApplicationRefusal } from "../../chain/execution/application.ts";
@@ -13,12 +12,12 @@ import type { CodeSource } from "./codeSources.ts";
 type LoadResult = Result<Application, string>;
 type QueryResult = Result<unknown, ApplicationRefusal>;
 
-/** An installed file. Until it is checked against its hash, only its first line is known. */
+/** An installed file. Until its hash is verified, only its header has been read. */
 interface InstalledFile extends Pick<Packed, "code" | "name" | "version"> {
   readonly isChecked: boolean;
 }
 
-/** Most isolated applications that stay loaded. Node.js cannot unload trusted code. */
+/** Maximum number of loaded isolated applications. Trusted code is not limited, because Node.js cannot unload it. */
 export const LOADED_MAX = 8;
 
 export class InstalledCode {
@@ -34,7 +33,7 @@ export class InstalledCode {
   #module: LoadResult | undefined;
   /** Installed files by hash, the oldest first. A damaged file is here with its fault. */
   readonly #files = new Map<string, Result<InstalledFile, string>>();
-  /** Applications by hash, the one that was used last at the end. */
+  /** LRU cache of loaded applications by hash, the most recently used last. */
   readonly #loaded = new Map<string, { readonly file: Packed; readonly found: LoadResult }>();
   #lastUsed: string | undefined;
   /** Hashes of all files that were ever loaded. */
@@ -43,7 +42,7 @@ export class InstalledCode {
   readonly #received = new Map<string, Packed | undefined>();
   /** Files that a command has fetched from a node. */
   readonly #fetched = new Map<string, Packed>();
-  /** Hashes that a block has named while their files could not run. */
+  /** Hashes that a block referenced while no runnable file was available. */
   readonly #missed = new Set<string>();
   /** Hashes for which the folder was read once more, because the file might have been installed a moment ago. */
   readonly #rescannedFor = new Set<string | undefined>();
@@ -51,7 +50,7 @@ export class InstalledCode {
 
   /**
    * @param name name of the chain's application
-   * @param loadModule loads the application of the setting, for blocks for which the chain names no code
+   * @param loadModule loads `application.module`, which executes the blocks that reference no code hash
    */
   constructor(name: string, source: CodeSource, loadModule = (): LoadResult => err("the chain names no packed code")) {
     this.#name = name;
@@ -89,12 +88,14 @@ export class InstalledCode {
     if (next !== undefined) this.#read(next.code);
   }
 
-  /** Whether there is a {@link findRunnable} file. */
+  /** Whether {@link findRunnable} finds a file for this hash. */
   canRun(code: string): boolean {
     return this.has(code) || this.findRunnable(code) !== undefined;
   }
 
-  /** The file that may run where this hash is named: an installed one, or an isolated one, which needs no consent. */
+  /**
+   * Finds a runnable file by hash: an installed file, or else received isolated code, which needs no operator approval.
+   */
   findRunnable(code: string): Packed | undefined {
     const installed = this.findFile(code);
     if (installed !== undefined) return installed;
@@ -144,7 +145,7 @@ export class InstalledCode {
       if (each?.ok === true) listener(each.value);
   }
 
-  /** Loads the code that a block names, or a later version that may replace it. */
+  /** Loads code by its hash, or a later version that may substitute for it if the file is missing. */
   loadByHash(code: string | undefined, version: number): LoadResult {
     if (code === undefined) return this.#loadByVersion(version);
     const loaded = this.#loaded.get(code);
@@ -206,7 +207,7 @@ export class InstalledCode {
 
   #load(file: Packed): LoadResult {
     const loaded = this.#loaded.get(file.code) ?? { file, found: this.#evaluate(file) };
-    // This runs several times per step, so the LRU order, whose update allocates, changes only for other code.
+    // Update the LRU order only when the code changes, because this is a hot path and reordering allocates.
     if (this.#lastUsed !== file.code) this.#loaded.delete(file.code);
     this.#loaded.set(file.code, loaded);
     this.#lastUsed = file.code;
@@ -239,7 +240,7 @@ export class InstalledCode {
 
   #createFacade(): Application {
     let last: Application | undefined;
-    // A node that has halted for lack of code still answers queries.
+    // Falls back to the last loaded application, so that a node halted by missing code still answers queries.
     const now = (): Application => {
       const found = this.current();
       if (found.ok) return (last = found.value);
@@ -283,7 +284,7 @@ export class InstalledCode {
   }
 }
 
-/** Code to which nobody has consented may run only if it is isolated. */
+/** Returns the file only if it is isolated code, because trusted code needs the operator's approval. */
 function filterIsolated(file: Packed | undefined): Packed | undefined {
   return file?.isIsolated === true ? file : undefined;
 }

@@ -106,7 +106,7 @@ export function readPublicKey(file: string, passphraseOf?: PassphraseSource): Re
   return key.ok ? ok(key.value.publicKey) : key;
 }
 
-/** The keys that were decrypted last, by the text of their files. So a command asks once, and a node decrypts once. */
+/** Cache of decrypted keys by file content, so that each passphrase is requested and each key decrypted only once. */
 const decryptedKeys = new Map<string, NodeKey>();
 const DECRYPTED_KEYS_MAX = 16;
 
@@ -131,7 +131,8 @@ function decryptKey(file: string, text: string, passphraseOf: PassphraseSource):
 
 function readKeyText(file: string): Result<string, KeyError> {
   try {
-    // The open file is checked, since its name may soon point elsewhere. NONBLOCK: a pipe must not block the start.
+    // Check the open descriptor, not the path, which could be swapped. O_NONBLOCK keeps a named pipe from blocking
+    // startup.
     const descriptor = openSync(file, constants.O_RDONLY | (constants.O_NONBLOCK ?? 0));
     try {
       const { mode, size, uid } = fstatSync(descriptor);

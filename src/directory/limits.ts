@@ -25,8 +25,8 @@ export const PROPOSAL_BODY_BYTES = 256 * 1024;
  */
 export const BODIES_TOTAL_BYTES = Math.max(2 * BATCH_BODY_BYTES, scaleToMemory(64 * MIB));
 /**
- * Bodies up to this size do not count in the total, so that large requests cannot lock out small ones. Small bodies
- * take at most 64 MiB together.
+ * Bodies up to this size do not count towards BODIES_TOTAL_BYTES, so that large requests cannot lock out small ones.
+ * Small bodies take at most 64 MiB together.
  */
 export const SMALL_BODY_BYTES = 16 * 1024;
 /** Time for which the rest of a refused body is read and discarded, so that the client can read the response. */
@@ -53,7 +53,7 @@ export const STREAMED_TRANSACTION_BYTES = 64 * 1024;
 /** Maximum number of pending transactions of a stream. At this number the node pauses reading. */
 export const STREAMED_TRANSACTIONS_WAITING = 10_000;
 /**
- * Transactions of a stream that are read in one turn of the event loop: as many as the replica takes in one step.
+ * Transactions of a stream that are read in one turn of the event loop: as many as the replica accepts in one step.
  * @internal
  */
 export const STREAM_SLICE = 250;
@@ -66,7 +66,7 @@ export const STREAMED_UNDECODABLE_MAX = 100;
 export const HEADERS_TIMEOUT_MS = 10_000;
 /** Time for a whole request to arrive: 16 MiB at 280 kB/s. */
 export const REQUEST_TIMEOUT_MS = 60_000;
-/** Interval at which the two timeouts above are checked. @internal */
+/** Interval at which HEADERS_TIMEOUT_MS and REQUEST_TIMEOUT_MS are checked. @internal */
 export const TIMEOUT_CHECK_MS = 1_000;
 /**
  * Time for which an idle connection stays open. It exceeds the idle timeout of load balancers (up to 600 s), which
@@ -82,7 +82,7 @@ export const WAIT_DEFAULT_MS = 10_000;
 export const IDLE_SOCKET_MS = WAIT_MAX_MS + 30_000;
 /** Interval at which the TLS certificate is reloaded. */
 export const CERTIFICATE_CHECK_MS = 60_000;
-/** Open connections of all clients, besides one for each of `http.liveQueries`. */
+/** Maximum number of open client connections, plus one extra for each live query that `http.liveQueries` allows. */
 export const CONNECTIONS_MAX = 2_000;
 /** Share of connections, requests, streams and memory that one client may have, in percent. */
 export const CLIENT_PERCENT = 50;
@@ -90,7 +90,10 @@ export const CLIENT_PERCENT = 50;
 export const BACKLOG = 1_024;
 /** Requests in progress, including pipelined requests. Further requests have to be retried. */
 export const REQUESTS_MAX = 4_000;
-/** Submissions of one author in progress, once seven eighths of the requests, or of a client's share, are in use. */
+/**
+ * Maximum concurrent submissions per author under load, that is once 7/8 of all request slots, or of a client's share,
+ * are in use.
+ */
 export const REQUESTS_PER_AUTHOR = 16;
 /** A client that reads less than SLOW_READER_BYTES of a response in this time is disconnected: 2 kB/s. */
 export const SLOW_READER_MS = 30_000;
@@ -113,16 +116,22 @@ export const KV_LIMIT = 1_000;
 export const SEARCH_LIMIT = 100;
 /** Size at which a list ends before its `limit`. The response says where the next page begins. */
 export const LIST_BYTES = 8 * MIB;
-/** Most threads for long queries and dry runs of isolated code. A node uses one fewer than its cores, and at least one. */
+/**
+ * Maximum number of threads for long queries and dry runs of isolated code. A node uses one fewer than its cores, and
+ * at least one.
+ */
 export const READER_THREADS = scaleToMemory(8);
 /** Total memory of the answers that a node keeps, so that it need not run their queries again. */
 export const ANSWER_CACHE_BYTES = scaleToMemory(16 * MIB);
 /** Total memory of responses that clients have not read yet. */
 export const ANSWERS_TOTAL_BYTES = scaleToMemory(128 * MIB);
-/** Responses up to this size do not count in the total, because they fit into a socket's buffer. @internal */
+/**
+ * Responses up to this size do not count towards ANSWERS_TOTAL_BYTES, because they fit into a socket's buffer.
+ * @internal
+ */
 export const SMALL_ANSWER_BYTES = 64 * 1024;
 /**
- * Amount by which responses that have begun can exceed the total. Beyond it, they wait for other clients to read.
+ * Amount by which responses in progress may exceed ANSWERS_TOTAL_BYTES. Beyond it, they wait for other clients to read.
  * @internal
  */
 export const ANSWER_TEXT_BYTES = 32 * MIB;
@@ -147,7 +156,7 @@ export const SAMPLE_MS = 5_000;
 
 /** Open streams of all clients. */
 export const STREAMS_MAX = 200;
-/** Further streams, and further live queries, for clients that have a token. */
+/** Additional streams and live queries reserved for clients that have a token. */
 export const STREAMS_RESERVED = 200;
 /** Total JSON that streams are sending, about 60 MiB of blocks. Above it the slowest streams are disconnected. */
 export const STREAM_TEXT_BYTES = scaleToMemory(256 * MIB);
@@ -172,7 +181,7 @@ export const STREAM_PROGRESS_BLOCKS = 1_000;
 export const STREAM_PROGRESS_MS = 500;
 /** Interval at which open streams notice that the node has become stale. @internal */
 export const STALE_CHECK_MS = 1_000;
-/** Interval at which the idle streams of a stale node say so. */
+/** Interval at which a stale node reports its staleness on idle streams. */
 export const STALE_KEEP_ALIVE_MS = 5_000;
 /** Time that a browser waits before it connects again. */
 export const STREAM_RETRY_MS = 1_000;
@@ -181,13 +190,15 @@ export const STREAM_RETRY_MS = 1_000;
 
 /** Default of `http.liveQueries`. */
 export const LIVE_QUERIES = 4_000;
-/** Queries of one stream. */
+/** Maximum number of live queries in one stream. */
 export const LIVE_QUERIES_PER_STREAM = 100;
-/** Total memory of the inputs, answers and read sets of live queries. The clients of a query that exceeds it poll. */
+/**
+ * Total memory of the inputs, answers and read sets of live queries. If a query does not fit, its clients must poll.
+ */
 export const LIVE_BYTES = scaleToMemory(64 * MIB);
 /** Shortest pause between two rounds of running live queries and sending their answers. */
 export const LIVE_PAUSE_MS = 50;
 /** Default time after which a live query that reads the present time runs again. */
 export const LIVE_REFRESH_MS = 1_000;
-/** Shortest time that a client can ask for instead. */
+/** Shortest refresh interval that a client can request for a live query. */
 export const LIVE_REFRESH_MIN_MS = 100;

@@ -1,7 +1,7 @@
 /**
- * The directory of a member before it joins a chain: key, settings, the public member file, and `unused-key.json`. That file
- * shows that no node has run with the key, so that the key may get a first vote record. It names the key's file by inode and
- * time of birth, because a copy of the directory proves nothing: the original may have run since.
+ * A member's directory before it joins a chain: key, settings, public member file and `unused-key.json`. That marker
+ * proves that no node has run with the key, so the key may get an initial vote record. It identifies the key file by
+ * inode and creation time, so that it is invalid in a copy, whose original may have run since.
  */
 import { statSync } from "node:fs";
 import { dirname, join } from "node:path";

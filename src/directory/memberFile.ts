@@ -1,6 +1,6 @@
 /**
- * `NAME.member.json`: the public file by which an organisation names its node. It is one producer of a genesis, and
- * may name the administrators of the organisation's accounts.
+ * `NAME.member.json`: the public file that describes an organisation's node. It holds one producer entry for a genesis,
+ * and may list the administrators of the organisation's accounts.
  */
 import { z } from "zod";
 import { isPrintable } from "../../base/printable.ts";
@@ -12,7 +12,7 @@ import { toValueIssue } from "./zodIssue.ts";
 
 const MEMBER_MAX_BYTES = 16 * 1024;
 
-/** An organisation as the library of accounts takes it from an initial state. */
+/** Schema of an organisation in the initial state of the accounts library. */
 export const organisationSchema = z.strictObject({
   title: z.string().min(1).max(200).refine(isPrintable, "must be printable text"),
   admins: z.record(z.string(), producerSchema.shape.key),

@@ -2,7 +2,7 @@
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 
-/** @returns the end of an error message; undefined if there is no node's directory in this one */
+/** @returns a hint to append to an error message; undefined if `dir` contains no node directory */
 export function describeNestedNode(dir: string): string | undefined {
   try {
     const node = readdirSync(dir)

@@ -21,7 +21,7 @@ export interface ChainPlan {
   readonly application?: ChosenApplication | undefined;
   /** Replaces the initial state that comes with the application. */
   readonly initialState?: unknown;
-  /** The content of `genesis.state`, in place of an initial state. */
+  /** Part count and root hash of `genesis.state`, used in place of an embedded initial state. */
   readonly stateFile?: StateFile | undefined;
   /** Limits that differ from the defaults. They are checked here. */
   readonly limits?: Readonly<Record<string, unknown>> | undefined;
@@ -30,7 +30,7 @@ export interface ChainPlan {
   readonly isPrivate?: boolean;
 }
 
-/** Creates a genesis that names all limits, so that other defaults of a later release do not change the chain. */
+/** Creates a genesis with all limits explicit, so that changed defaults in a later release do not affect the chain. */
 export function createGenesisFile(plan: ChainPlan): Result<GenesisFile, GenesisError> {
   const { name, time, engine, producers, stateFile, rules } = plan;
   const needed = plan.application?.packed?.loadsDeeply ? DEEP_LOADING_RULES : ISOLATION_RULES;

@@ -17,7 +17,7 @@ export interface ListKind {
   readonly file: string;
   readonly field: string;
   readonly max: number;
-  /** Name of the entries, and purpose of an empty list, for messages. */
+  /** Words for error messages: `what` describes the entries, and `none` the effect of deleting the file. */
   readonly what: string;
   readonly none: string;
 }

@@ -1,6 +1,6 @@
 /**
- * Checks that other nodes can dial the address of a new producer. A genesis file with any well-formed address still opens,
- * because a chain cannot change its genesis.
+ * Checks that other nodes can dial a new producer's address. Loading a genesis accepts any well-formed address, because
+ * a genesis cannot be changed.
  */
 import { BlockList, isIP } from "node:net";
 import { isAddress, parseAddress } from "../../net/link/address.ts";
@@ -29,7 +29,9 @@ function isLoopback(address: string): boolean {
   return host === "localhost" || host.endsWith(".localhost") || isLoopbackIp(host);
 }
 
-/** The default listen address for a public address. Behind a NAT, the public host is not an interface of its machine. */
+/**
+ * Derives the default listen address: all interfaces (or loopback as given), because a public host may be behind a NAT.
+ */
 export function getDefaultListenAddress(address: string): string {
   const { host, port } = parseHostAndPort(address);
   return isLoopback(address) ? address : `${host.includes(":") ? "[::]" : "0.0.0.0"}:${port}`;

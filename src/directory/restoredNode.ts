@@ -1,6 +1,6 @@
 /**
- * The directory of a follower that is made from a backup, an export or a snapshot. The node appears whole or not at all, and
- * its first vote record holds only for the new key that was made with it.
+ * Creates a follower's directory from a backup, an export or a snapshot, all or nothing. Its initial vote record is
+ * valid only for the new key created with it.
  */
 import { existsSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -30,7 +30,7 @@ export async function makeRestoredNode<T>(
 ): Promise<Result<T, DirectoryError>> {
   const work = join(dir, STAGING_FOLDER);
   if (existsSync(work)) {
-    // A command that was killed has left the folder, unless a running command holds its lock.
+    // Remove the staging folder left by a killed command. Acquiring the lock throws if that command still runs.
     acquireLock(work).release();
     rmSync(work, { recursive: true, force: true });
   }
@@ -66,15 +66,15 @@ export async function makeRestoredNode<T>(
 }
 
 /**
- * Whether somebody has put another key into a restored directory, such as that of a producer whose disk is lost. That key
- * may have voted, and the vote record of the directory knows nothing of it.
+ * Whether the key in a restored directory was replaced, for instance by that of a producer whose disk is lost. That key
+ * may have cast votes that the directory's vote record lacks.
  */
 export function hasForeignKey(dir: string, publicKey: string): boolean {
   const file = join(dir, RESTORED_KEY_FILE);
   return existsSync(file) && readText(file).trim() !== publicKey;
 }
 
-/** Ends the check of {@link hasForeignKey}: the vote record was dropped, or the node has got a key that is new. */
+/** Disables the {@link hasForeignKey} check, after the vote record was dropped or the node got a fresh key. */
 export function removeRestoredKeyFile(dir: string): void {
   rmSync(join(dir, RESTORED_KEY_FILE), { force: true });
 }

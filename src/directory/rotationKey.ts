@@ -31,7 +31,7 @@ export function readRotationKey(dir: string, own: NodeKey): Result<StoredRotatio
   for (const role of ["next", "former"] as const) {
     const file = join(dir, ROTATION_KEY_FILES[role]);
     if (!existsSync(file)) continue;
-    // A running node must not wait for a terminal.
+    // Reuse the node key's passphrase, because a running node must not block on a terminal prompt.
     const key = readNodeKey(file, () => (own.passphrase ? ok(own.passphrase) : err(NEEDS_RESTART)));
     if (!key.ok) return err(key.error.message);
     if (key.value.publicKey !== own.publicKey) return ok({ role, key: key.value });
@@ -44,7 +44,7 @@ export function makeNextKey(dir: string, own: NodeKey): Result<NodeKey, string> 
   const [present, file] = [join(dir, NODE_FILES.key), join(dir, ROTATION_KEY_FILES.next)];
   const unfinished = `${file}.${process.pid}.new`;
   try {
-    // Switching keys needs a hard link to the present key, which fails for a key that is mounted from elsewhere.
+    // Test the hard link that switching keys needs later; it fails if the key file is mounted from elsewhere.
     linkSync(present, unfinished);
     rmSync(unfinished);
   } catch (error) {

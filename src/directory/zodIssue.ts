@@ -64,7 +64,7 @@ export function listSchemaFields(schema: z.core.$ZodType, path = ""): string[] {
   });
 }
 
-/** Names the field that was probably meant: a similar name in the same place, or the same name in another place. */
+/** Suggests the intended field: a similar name in the same object, or the same name elsewhere in the schema. */
 function formatFieldHint(name: string, place: readonly PropertyKey[], fields: readonly string[]): string {
   const prefix = place.length === 0 ? "" : `${formatFieldPath(place).replaceAll(/\d+/g, "")}.`;
   const here = fields.filter((field) => field.startsWith(prefix)).map((field) => field.slice(prefix.length));

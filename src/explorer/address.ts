@@ -1,6 +1,6 @@
 /**
- * Addresses within the page, such as `#/keys?prefix=order%2F`. An address determines all that a view shows, so a link
- * shows the same to others.
+ * Hash routes of the explorer, such as `#/keys?prefix=order%2F`. A route fully determines its view, so links can be
+ * shared.
  */
 import { toBase64Url } from "../../base/base64url.ts";
 import { utf8 } from "../../base/bytes.ts";
@@ -39,15 +39,17 @@ export function buildRequestPath<Path extends string>(path: Path, query: QueryAt
   return `${path}${formatQueryString(given.map(([name, value]) => [name, String(value)]))}` as Path;
 }
 
-/** Makes the request for a key's value. Browsers take `.` and `..` for steps in the path, so these are sent as bytes. */
+/**
+ * Builds the request path for a key's value. `.` and `..` are sent in base64url, because browsers resolve them as path
+ * segments.
+ */
 export function makeKeyRequest(key: string, encoding: string | undefined): `/v1/kv/${string}` {
   if (key === "." || key === "..") return makeKeyRequest(toBase64Url(utf8(key)), "base64url");
   return buildRequestPath(`/v1/kv/${encodeURIComponent(key)}`, { encoding });
 }
 
 /**
- * Address of a request, relative to the page. It leads to the node also behind a proxy that serves the node under a
- * path, such as `/cairn/`.
+ * Makes a request path relative to the page, so that it also works behind a proxy with a path prefix such as `/cairn/`.
  */
 export function toRequestUrl(request: string): string {
   return `.${request}`;

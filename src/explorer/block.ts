@@ -89,7 +89,7 @@ async function renderBlockDetails(block: BlockResponse): Promise<Node[]> {
   ];
 }
 
-/** No engine commits block 0. */
+/** Formats the name of the consensus engine that committed a block. Empty for the genesis block, which has none. */
 function formatEngineSuffix({ height, engine }: BlockResponse): string {
   return height === 0 || engine === undefined ? "" : `, under ${engine}`;
 }

@@ -1,4 +1,4 @@
-/** Elements of the page. Data of a node becomes text or the value of a named attribute, never markup. */
+/** Helpers that create DOM elements. Data from the node is inserted as text or attribute values, never as markup. */
 import { indentJson } from "../../base/indentedJson.ts";
 import { buildPageAddress, toRequestUrl } from "./address.ts";
 
@@ -19,7 +19,7 @@ function escapeChildren(children: readonly Child[]): Child[] {
   return children.map((child) => (typeof child === "string" ? escapeInvisible(child) : child));
 }
 
-/** @param classes separated by blanks; none if empty */
+/** @param classes space-separated CSS classes; may be empty */
 export function createElement<K extends keyof HTMLElementTagNameMap>(
   name: K,
   classes: string,
@@ -61,7 +61,10 @@ export function renderShortId(id: string): HTMLElement {
   return made;
 }
 
-/** Shows an id or a key in full, with a button that copies it. @param what such as "block id", for screen readers */
+/**
+ * Shows an id or a key in full, with a button that copies it.
+ * @param what label for screen readers, such as "block id"
+ */
 export function renderCopyable(
   text: string,
   what: string,
@@ -72,7 +75,7 @@ export function renderCopyable(
   button.setAttribute("aria-label", `Copy ${what}`);
   const copy = async (): Promise<boolean> => {
     if (isSecureContext) return navigator.clipboard.writeText(text).then(() => true);
-    // A page without HTTPS has no clipboard API.
+    // The clipboard API needs a secure context, so fall back to selecting the text and copying the selection.
     getSelection()?.selectAllChildren(shown);
     return document.execCommand("copy");
   };
@@ -96,7 +99,7 @@ export function truncateText(text: string, length: number): string {
   return text.length > length ? `${text.slice(0, length)}…` : text;
 }
 
-/** Shows a name that a node or a producer gave itself. */
+/** Renders a node's or producer's self-chosen name, isolating its writing direction from the surrounding text. */
 export function renderName(name: string): HTMLElement {
   return createElement("bdi", "", name);
 }
@@ -118,7 +121,7 @@ export function renderRow(...cells: readonly (Child | Cell)[]): HTMLTableRowElem
   return made;
 }
 
-/** @param names of the columns. `#` in front marks a column of numbers, and `~` one that narrow screens leave out. */
+/** @param names column headings. The prefix `#` marks a numeric column, and `~` a column hidden on narrow screens. */
 export function renderTable(names: readonly string[], rows: readonly Node[]): HTMLTableElement {
   const heads = names.map((name) => {
     const kinds = [name.includes("#") ? "number" : "", name.includes("~") ? "wide" : ""];
@@ -166,7 +169,7 @@ export function getPageElement(id: string): HTMLElement {
   return found;
 }
 
-/** Shows a time of the chain in full, with the reader's time zone. */
+/** Renders a chain timestamp as a full date and time, with the user's time zone. */
 export function renderFullTime(timeMs: number): HTMLElement {
   const time = new Date(timeMs);
   if (Number.isNaN(time.getTime())) return createElement("span", "", String(timeMs));
@@ -175,7 +178,7 @@ export function renderFullTime(timeMs: number): HTMLElement {
   return made;
 }
 
-/** The month is a word, because 03/01 is another day in another country. */
+/** Shows the month by name, because a numeric date such as 03/01 is ambiguous between countries. */
 const DATE_TIME_FORMAT = new Intl.DateTimeFormat(undefined, {
   weekday: "short",
   day: "numeric",
@@ -186,13 +189,13 @@ const DATE_TIME_FORMAT = new Intl.DateTimeFormat(undefined, {
   second: "2-digit",
 });
 
-/** Formats a time of the chain in the reader's language and time zone. */
+/** Formats a chain timestamp in the user's locale and time zone. */
 export function formatDateTime(timeMs: number): string {
   const time = new Date(timeMs);
   return Number.isNaN(time.getTime()) ? String(timeMs) : DATE_TIME_FORMAT.format(time);
 }
 
-/** Formats a time of the chain without its day. */
+/** Formats a chain timestamp as a time of day, without the date. */
 export function formatTimeOfDay(timeMs: number): string {
   const time = new Date(timeMs);
   return Number.isNaN(time.getTime()) ? String(timeMs) : time.toLocaleTimeString();
@@ -207,7 +210,7 @@ export function renderDetails(summary: string, ...children: readonly Child[]): H
   return createElement("details", "", createElement("summary", "", summary), ...children);
 }
 
-/** Has the browser save a JSON file. */
+/** Downloads `content` as a JSON file. */
 export function saveJsonFile(name: string, content: unknown): void {
   saveText(name, indentJson(content, 1), "application/json");
 }
@@ -236,7 +239,7 @@ export function rememberGenesis({ continues }: { readonly continues?: { readonly
   continuedAt = continues?.applicationHeight ?? 0;
 }
 
-/** Whether this chain continues an earlier one, whose transactions it lacks. */
+/** Whether this chain was recovered from an earlier chain, whose transactions it does not contain. */
 export function isContinued(): boolean {
   return continuedAt > 0;
 }
@@ -249,7 +252,7 @@ export function versionToHeight(version: number): number {
   return Math.max(0, version - continuedAt);
 }
 
-/** Names of producers by their keys, as the node gave them last. */
+/** Producer names by public key, as last reported by the node. */
 let producerNames: ReadonlyMap<string, string> = new Map();
 
 export function cacheProducerNames(producers: readonly { readonly key: string; readonly name: string }[]): void {

@@ -34,7 +34,7 @@ export function renderEvidence(
   const differs = (field: string): boolean => JSON.stringify(a[field]) !== JSON.stringify(b[field]);
   const renderFieldRow = (field: string): HTMLElement =>
     renderRow(formatFieldName(field), ...[a, b].map((said) => renderFieldValue(field, said[field], differs(field))));
-  // The common fields come first, because they make the difference a contradiction.
+  // List the matching type, view and height first: they show why the differing fields are a contradiction.
   const shown = [...SLOT_FIELDS.filter((field) => !differs(field)), ...fields.filter(differs)];
   const same = fields.filter((field) => !shown.includes(field)).map(formatFieldName);
   return createElement(

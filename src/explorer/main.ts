@@ -32,7 +32,7 @@ import { renderTransactionView } from "./transaction.ts";
 import { renderTransactionsView } from "./transactions.ts";
 import { WITHOUT_INITIAL_STATE } from "../client/request/reads.ts";
 
-/** Times between two requests for the node's status, and for the content of a view, ms. */
+/** Polling intervals for the node's status and for the content of the current view, ms. */
 const STATUS_INTERVAL_MS = 1_000;
 const VIEW_INTERVAL_MS = 2_500;
 /** Polling interval of a hidden page, whose tab still shows the health, ms. */
@@ -62,7 +62,7 @@ const VIEWS: Readonly<Record<string, (address: PageAddress) => Promise<View>>> =
 const TAB_BY_VIEW: Readonly<Record<string, string>> = { key: "keys", entry: "collections", tx: "transactions" };
 
 let currentView: View | undefined;
-/** True if the view could not be loaded, and another try may help. */
+/** True if loading the view failed and a retry may succeed. */
 let shouldRetry = false;
 /** Id of the chain whose genesis has been read. */
 let genesisChainId = "";
@@ -85,11 +85,11 @@ async function refreshStatus(): Promise<void> {
   if (!getPageElement("overview").hidden) await refreshNewestLists(status);
 }
 
-/** Shows the view that the address names. */
+/** Loads and shows the view for the current URL hash. */
 async function showView(): Promise<void> {
   const { hash } = location;
   currentView = undefined;
-  // The old content stays until the new one has arrived.
+  // Hide the overview at once when leaving it. Any other view stays visible until the new view has loaded.
   getPageElement("overview").hidden ||= hash.length > 2;
   const [view, name] = await loadView(hash);
   if (location.hash === hash) mountView(view, name);
@@ -109,7 +109,7 @@ function mountView(view: View | undefined, name: string): void {
   }
 }
 
-/** Loads the view of an address. The overview has none, since its elements are in index.html. */
+/** Loads the view for a URL hash. The view is undefined for the overview, whose elements are in index.html. */
 async function loadView(hash: string): Promise<readonly [View | undefined, string]> {
   const name = parseViewName(hash);
   shouldRetry = false;
@@ -151,7 +151,7 @@ function runPeriodically(everyMs: number, hiddenMs: number, work: () => Promise<
   void again();
 }
 
-/** Updates the view. It stays as it is while a part of it is selected, or somebody types in it. */
+/** Refreshes the current view, unless the user has selected text or focused one of its controls. */
 async function refresh(): Promise<void> {
   if (shouldRetry) return showView();
   if (currentView === undefined) return refreshCharts();

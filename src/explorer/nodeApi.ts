@@ -18,7 +18,7 @@ export type TransactionBody = NonNullable<TransactionAnswer["transaction"]>;
 /** An error response of the node, or the lack of any response. */
 export class NodeError extends Error {
   override readonly name = "NodeError";
-  /** Error code of the node; undefined: it did not answer. */
+  /** The node's error code; undefined if the node did not respond. */
   readonly code: string | undefined;
   readonly status: number | undefined;
 
@@ -36,7 +36,7 @@ export class NodeError extends Error {
 
 let staleReason: string | null = null;
 
-/** Returns the code of the problem that made the node stale at its last status; null if it was current. */
+/** Returns the `cairn-stale` header of the last status response: why the node may lack new blocks, or null. */
 export function getStaleReason(): string | null {
   return staleReason;
 }

@@ -36,7 +36,7 @@ interface KeyOperation {
   readonly expectedVersion?: number | "genesis";
 }
 
-/** Length of a text, and number of operations and of fields, that are shown. */
+/** Display limits: characters of a text, operations of a transaction, and fields of an operation. */
 const TEXT_MAX_LENGTH = 200;
 const OPERATIONS_SHOWN = 3;
 const FIELDS_SHOWN = 4;
@@ -44,13 +44,13 @@ const FIELDS_SHOWN = 4;
 export type OperationContent = Pick<TransactionBody, "payload"> &
   Partial<Pick<TransactionBody, "producerChange" | "undecoded">> & { readonly operations?: readonly unknown[] };
 
-/** The present status of requests, by their ids. */
+/** The current status of each approval request, by request id. */
 export type RequestStatuses = ReadonlyMap<string, RequestStep["status"]>;
 
 /**
  * Renders the headline of a transaction. It is green only for a successful, irreversible change.
- * @param who names the author
- * @param statuses of the requests that the transaction has left waiting
+ * @param who the author's name or link
+ * @param statuses current statuses of the approval requests that the transaction left waiting
  */
 export function renderHeadline(
   content: OperationContent,
@@ -119,7 +119,7 @@ function renderRequestHeadline(
     if (step.status !== "waiting" || since === "waiting") return renderStepSentence(step);
     return [createElement("strong", "", step.operation), ` was only requested here${STATUS_SUFFIXES[since]}`];
   });
-  // A transaction that changes an account succeeds even if it voids requests as a side effect.
+  // Requests become void or expire as a side effect, so the headline shows the transaction's own effects instead.
   const isInPassing = status === "void" || status === "expired";
   const [first, ...others] = isInPassing ? [...renderEffects(content, who), ...sentences] : sentences;
   const willNotRun = isDropped(statuses?.get(request) ?? status);
@@ -161,7 +161,9 @@ function renderListedStep(step: RequestStep): Child[] {
   return [createElement("strong", "", step.operation), " was only requested here", since];
 }
 
-/** Names the accounts that have approved and declined a request, or the operation behind a version. */
+/**
+ * Renders the "approved by" and "declined by" lines of a request, or of the request that wrote a version of an entry.
+ */
 export function renderRequestSigners(record: unknown): HTMLElement[] {
   return describeSigners(record).map((line) => createElement("div", "faint", renderName(line)));
 }
@@ -214,7 +216,7 @@ function renderFailureReason({ operations }: OperationContent, receipt: unknown)
   return [key, " had been written since, in ", renderBlockLink(block, `block ${block}`)];
 }
 
-/** The key that a transaction wrote or deleted. Undefined if it has several operations, or is of another application. */
+/** Returns the key that a transaction wrote or deleted; undefined unless it has exactly one key-value operation. */
 export function findSingleKey({ operations }: OperationContent): Pick<KeyOperation, "kind" | "key"> | undefined {
   return Array.isArray(operations) && operations.length === 1 ? parseKeyOperation(operations[0]) : undefined;
 }
@@ -226,9 +228,9 @@ export function renderEvents(receipt: unknown): HTMLElement[] {
 }
 
 /**
- * Describes a transaction in a row of a table, and why it changed nothing if it did not.
- * @param receipt of the transaction
- * @param key limits the description to operations on this key, and leaves out its name
+ * Renders a transaction's table cell: its operations and, if it failed, the reason.
+ * @param receipt the transaction's receipt
+ * @param key if given, only operations on this key are shown, without the key's name
  */
 export function renderOperationsCell(content: TransactionBody, receipt: unknown, key?: string): HTMLElement {
   const failure =
@@ -242,7 +244,7 @@ export function renderOperationsCell(content: TransactionBody, receipt: unknown,
   return createElement("div", "does", ...renderOperationLines(content, key), ...failure, ...missed, ...steps);
 }
 
-/** Operations in short: "`invoice/2026-117` = `paid`". */
+/** Renders one short line per operation: "`invoice/2026-117` = `paid`". */
 export function renderOperationLines(
   { operations, producerChange, payload, undecoded }: OperationContent,
   key?: string,
@@ -308,7 +310,7 @@ function renderField(value: unknown, field: string): HTMLElement {
 function parseKeyOperation(operation: unknown): KeyOperation | undefined {
   const [[kind, value] = []] = isObject(operation) ? Object.entries(operation) : [];
   if ((kind !== "put" && kind !== "delete" && kind !== "compareAndSet") || !isObject(value)) return undefined;
-  // Another application can have operations of these names, with any input.
+  // A custom application may use the same operation names with any input, so validate the input's shape.
   const { key, value: content = "", expectedVersion = 0 } = value;
   const isVersion = typeof expectedVersion === "number" || expectedVersion === "genesis";
   if (!isBytesJson(key) || !toDisplayText(key).isWellFormed() || !isBytesJson(content) || !isVersion) return undefined;
@@ -330,7 +332,7 @@ export function buildKeyAddress(key: BytesJson): string {
     : buildPageAddress("key", key.base64url, { encoding: "base64url" });
 }
 
-/** Fields of the receipts of transactions that changed nothing. */
+/** Fields of a failed transaction's receipt. */
 interface FailureReceipt {
   readonly code?: string;
   readonly message?: string;

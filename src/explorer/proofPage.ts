@@ -1,4 +1,4 @@
-/** The page that checks a proof with nothing but the genesis: without a node, a network, or Web Cryptography. */
+/** The offline page that verifies a proof using only the genesis. It needs no node, network or Web Crypto API. */
 import { indentJson } from "../../base/indentedJson.ts";
 import { describeProofStatus } from "../client/light/authorName.ts";
 import { decodeFileText } from "../../base/fileText.ts";
@@ -48,7 +48,7 @@ interface GenesisJson {
 
 let genesis: JsonFile | undefined;
 let proof: JsonFile | undefined;
-/** Changes of the producers, which older files with proofs lack. */
+/** A separate file with the producer set changes, for older proof files that do not include them. */
 let changes: JsonFile | undefined;
 
 async function onFilesChosen(files: Iterable<Blob & { readonly name: string }>): Promise<void> {

@@ -7,10 +7,10 @@ import { type Child, createElement, renderLink, renderName, renderShortId } from
 import { getField } from "./application/values.ts";
 import { isDropped, renderOperationLines, STATUS_SUFFIXES, type RequestStatuses } from "./operations.ts";
 
-/** Most requests of one transaction that the page follows. */
+/** Maximum number of approval requests per transaction whose history the page fetches. */
 const REQUESTS_SHOWN = 3;
 
-/** Facts about the requests in the receipt of the transaction `id`, as they stand at present. */
+/** Fetches display fields and current statuses for the approval requests in the receipt of transaction `id`. */
 export async function fetchRequestFields(
   id: string,
   receipt: unknown,

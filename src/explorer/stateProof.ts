@@ -5,8 +5,8 @@ import { renderSaveButton } from "./proofFile.ts";
 import type { StateOutcome } from "./verify.ts";
 
 /**
- * @param name of what is proven, for the name of the file
- * @param proof asks the node for an object with the field `proof`
+ * @param name the proof's subject, used in the file name
+ * @param proof fetches an object with the field `proof` from the node
  */
 export function renderProofButtons(
   name: string,

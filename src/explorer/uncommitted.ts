@@ -1,4 +1,4 @@
-/** Views of blocks and transactions, which change until they are irreversible. */
+/** Keeps the view of a block or transaction up to date until it is irreversible. */
 import type { AnswerAt } from "../api/paths.ts";
 import { fetchJson } from "./nodeApi.ts";
 import { createElement, renderJsonLinks, type View } from "./dom.ts";

@@ -1,6 +1,6 @@
 /**
- * Verification of transactions and values in the browser (docs/proofs.md). The light client proves everything from the genesis on,
- * whose hash is the chain id. This file reports which of its checks passed.
+ * Verifies transactions and values in the browser (docs/proofs.md). The light client's root of trust is the genesis,
+ * whose hash is the chain id. This file reports which of the client's checks passed.
  */
 import { toBase64Url } from "../../base/base64url.ts";
 import { describeCommitment } from "../client/light/trustAssumption.ts";
@@ -21,7 +21,7 @@ export interface VerifyStep {
 export interface VerifyOutcome {
   readonly holds: boolean;
   readonly steps: readonly VerifyStep[];
-  /** Duration of the verification, and size of all answers. */
+  /** Duration of the verification, ms, and total size of the node's responses, bytes. */
   readonly ms: number;
   readonly bytes: number;
 }
@@ -41,8 +41,8 @@ interface DisplayedTransaction {
 }
 
 /**
- * @param url of the node
- * @param chainId that the reader expects; empty to accept the node's own
+ * @param url the node's URL
+ * @param chainId the chain id that the user expects; empty to accept the node's own
  * @param tell called with all steps after each check
  */
 export async function verifyTransaction(
@@ -81,9 +81,9 @@ export interface StateOutcome {
 }
 
 /**
- * Checks in the browser that a key has a value.
- * @param key as text, or its bytes
- * @param shown the value in base64url, as text, and its version; undefined: there is no such key
+ * Verifies in the browser that a key has the displayed value.
+ * @param key the key as text or bytes
+ * @param shown the displayed value (base64url and text) and its version; undefined if the key is shown as absent
  */
 export function verifyValue(
   url: string,
@@ -102,8 +102,9 @@ export function verifyValue(
 }
 
 /**
- * Checks in the browser that a collection has exactly these entries at the start of a list. A proof has up to 1,000.
- * @param isAll whether the page says that no others follow
+ * Verifies in the browser that the displayed entries are a collection's first entries with `prefix`. A proof covers at
+ * most 1,000.
+ * @param isAll whether the page shows the list as complete
  */
 export function verifyEntries(
   url: string,
@@ -203,17 +204,17 @@ async function verify(
 }
 
 async function openLightClient(genesis: unknown, url: string, fetching: Fetch): Promise<LightClient> {
-  // Most readers never verify anything, so the light client is loaded here.
+  // Load the light client on demand, because most users never verify anything.
   const light = await import("../client/light/index.ts");
   try {
-    // The page has its own warning for a stale node.
+    // Ignore `onStale`, because the page has its own warning for a stale node.
     return await light.LightClient.open(genesis, [url], { onStale: () => undefined, platform: { fetch: fetching } });
   } catch (error) {
     throw toCheckFailure(error, "genesis");
   }
 }
 
-/** Fields of a proof, and the check that they belong to. A fault in any other field counts for the step under way. */
+/** Maps each proof field to the check that fails if the field is wrong. Other fields fail the check in progress. */
 const CHECK_BY_FIELD: Readonly<Record<string, Check>> = {
   chainId: "genesis",
   certificate: "certificates",

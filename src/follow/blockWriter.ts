@@ -14,7 +14,7 @@ export class BlockWriter {
 
   /**
    * @param start the last block in the tables
-   * @param onFailure is called once; later calls of this writer throw
+   * @param onFailure called once, when a write fails; later calls to this writer throw
    */
   constructor(
     target: Target,
@@ -36,8 +36,8 @@ export class BlockWriter {
   }
 
   /**
-   * Adds a block. Waits while a full batch is waiting. Throws the error of the database.
-   * @param moreComes whether another block is sure to come: then only full batches are written, which is faster
+   * Adds a block. If the next batch is full, waits for the current write. Rethrows a database error.
+   * @param moreComes true if another block is certain to follow; then only full batches are written, which is faster
    */
   async add(block: BlockAnswer, moreComes: boolean): Promise<void> {
     this.#next.add(block);

@@ -1,6 +1,7 @@
 /**
- * Initializes new tables. A node that has joined by a snapshot lacks the receipts of its oldest blocks, and a pruned
- * node lacks those blocks altogether. The tables then begin later, and get the keys of `kv` from the node's state.
+ * Initializes new tables. A node that joined from a snapshot lacks the receipts of its oldest blocks, and a pruned node
+ * lacks those blocks altogether. The tables then start at a later height, and the older `kv` keys are copied from the
+ * node's state.
  */
 import { randomUUID } from "node:crypto";
 import { toBase64Url } from "../../base/base64url.ts";
@@ -26,14 +27,14 @@ export async function findStartPosition(
     if (height === from && from > 0) start = { height: from - 1, id: header.parent };
     const hasReceipts = receipts?.length === transactionCount;
     if (transactionCount > 0 && !hasReceipts) start = { height, id };
-    // A node that has executed one block after its archive has executed all later ones.
+    // Stop at the first non-archived block with receipts: a node that executed it has also executed all later blocks.
     const isArchived = status.archived?.some(({ to }) => height <= to) === true;
     if ((transactionCount > 0 && hasReceipts && !isArchived) || height >= status.irreversible.height) break;
   }
   return start;
 }
 
-/** Height from which on the client's nodes have every block; 0 if they lack none. */
+/** Returns the lowest height from which the client's nodes have every block; 0 if none is missing. */
 async function findOldestHeight(
   client: CairnClient,
   { firstHeight, archived = [] }: NodeStatus,
@@ -41,7 +42,7 @@ async function findOldestHeight(
 ): Promise<number> {
   if (firstHeight === 0) return 0;
   try {
-    // A gap begins at block 1, or after a range of the archive.
+    // Probe the heights at which missing blocks can begin: block 1, and the block after each archived range.
     for (const from of [1, ...archived.map(({ to }) => to + 1)])
       await client.blocks(from, 1, { signal, transactions: false });
     return 0;
@@ -58,9 +59,9 @@ export function listGenesisKeys({ application }: GenesisAnswer): KeyRow[] {
 }
 
 /**
- * Writes the keys of `kv` that were last written before the first block of the tables: up to a late start, or in
- * `genesis.state`. Their versions tell them from the keys that the blocks bring. Then moves the tables to their start.
- * @returns the height from which on the tables equal the state, once they have the blocks up to it
+ * Copies the `kv` keys that no block in the tables will write: keys last written before a late start, or in
+ * `genesis.state`. They are recognized by their versions. Then sets the tables' position to the start.
+ * @returns the height up to which blocks must be copied before the tables match the chain's state
  */
 export async function copyEarlierKeys(
   client: CairnClient,
@@ -74,7 +75,7 @@ export async function copyEarlierKeys(
   // A random id in the position acts as a fencing token: if a second run takes over, this run's next write fails.
   const claim = { height: -1, id: randomUUID() };
   await into.write(new Batch(into.position, true, claim));
-  // An interrupted run may have left keys of another start height.
+  // Delete any keys that an interrupted run copied for a different start height.
   await into.clearKeys(claim);
   const { applicationHeight = 0 } = (continues ?? {}) as { readonly applicationHeight?: number };
   const newest = hasEarlierKeys
@@ -84,7 +85,7 @@ export async function copyEarlierKeys(
   return newest;
 }
 
-/** Position of tables that get block 0 next. */
+/** Returns the position before the genesis, at which block 0 is written next. */
 export function getPreGenesisPosition({ chainId }: Target): Position {
   return { height: -1, id: chainId };
 }

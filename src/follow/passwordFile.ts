@@ -1,4 +1,6 @@
-/** PostgreSQL's password file, `~/.pgpass` (libpq, "The Password File"). The library's own reader cannot be told a path. */
+/**
+ * Reads PostgreSQL's password file, `~/.pgpass` (libpq, "The Password File"). The driver's own reader accepts no path.
+ */
 import { statSync } from "node:fs";
 import { describeReadError } from "../system/systemError.ts";
 import { readText } from "../system/textFile.ts";

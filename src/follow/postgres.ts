@@ -54,14 +54,19 @@ CREATE TABLE cairn_position (
   block_id text NOT NULL
 );`;
 
-/** Creates the table of scheduled calls. A role without that privilege can work until a block has such a call. */
+/**
+ * Creates the table of scheduled calls. A role that may not create it can still copy blocks until one contains a
+ * scheduled call.
+ */
 const CREATE_CALLS_SQL = `
 DO $$ BEGIN IF to_regclass('cairn_calls') IS NULL THEN
   CREATE TABLE cairn_calls (id text COLLATE "C" PRIMARY KEY, scheduled_for timestamptz NOT NULL);
 END IF;
 EXCEPTION WHEN insufficient_privilege THEN NULL; END $$`;
 
-/** The view reads the events of accounts, as `requestSteps.ts` does. */
+/**
+ * Creates the view `cairn_outcomes`, which derives outcomes from approval events in receipts, like `requestSteps.ts`.
+ */
 const OUTCOMES_VIEW_SQL = `
 DO $$ BEGIN IF coalesce(pg_get_viewdef(to_regclass('cairn_outcomes')), '') NOT LIKE '%approveEach%' THEN
   CREATE OR REPLACE VIEW cairn_outcomes AS
@@ -88,8 +93,8 @@ END IF;
 EXCEPTION WHEN insufficient_privilege THEN NULL; END $$`;
 
 /**
- * Writes a batch in one statement: one transaction and one round trip. It writes nothing unless the tables end where
- * the batch begins.
+ * Writes a batch in one statement: one transaction and one round trip. It writes nothing unless the stored position is
+ * the batch's starting position.
  */
 const WRITE_BATCH_SQL = `
 WITH moved AS (
@@ -125,10 +130,10 @@ const WRITE_CALLS_SQL = `, new_calls AS (
   WHERE EXISTS (SELECT FROM moved)
 )`;
 
-/** The lock keeps another run from moving the position until the keys are deleted. */
+/** Deletes all keys. `FOR UPDATE` stops a concurrent run from changing the position in the meantime. */
 const CLEAR_KEYS_SQL = "DELETE FROM keys WHERE EXISTS (SELECT FROM cairn_position WHERE block_id = $1 FOR UPDATE)";
 
-/** The error of the library for a server without TLS. It has no code. */
+/** Matches the driver's error message for a server without TLS, because that error has no code. */
 const NO_TLS_PATTERN = /does not support SSL/;
 
 const CONNECT_TIMEOUT_MS = 10_000;
@@ -146,7 +151,7 @@ export async function openPostgres({ ways }: PostgresDatabase, chainId: string, 
       keepAliveInitialDelayMillis: KEEP_ALIVE_DELAY_MS,
       ...way,
     });
-    // A connection may end between two statements. The next one fails then.
+    // Ignore a connection loss between statements: the next statement fails and reports it.
     client.on("error", () => undefined);
     const onCutOff = (): void => void close();
     const close = (): Promise<void> => {
@@ -312,7 +317,7 @@ function toTargetError(error: unknown): TargetError {
   if (NO_TLS_PATTERN.test(error.message))
     return new TargetError("the server has no TLS; switch it on there, or connect with sslmode=prefer", false);
   const { code = "", severity, detail } = error as Partial<Record<"code" | "severity" | "detail", string>>;
-  // A name with several addresses fails with an AggregateError. Its first error is shown.
+  // Connecting to a host name with several addresses fails with an AggregateError. Show its first error.
   const message = error.message || (error instanceof AggregateError ? String(error.errors[0]?.message) : code);
   if (severity === undefined) return new TargetError(message, true); // an error of the connection
   const hint = HINTS[code];

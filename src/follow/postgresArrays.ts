@@ -1,9 +1,9 @@
-/** Arrays as parameters of PostgreSQL, in the binary form. */
+/** Encodes arrays as PostgreSQL query parameters in the binary format. */
 
 export const encodeTextArray = (elements: readonly (string | null)[]): Buffer => encodeArray(TEXT_OID, elements);
 export const encodeByteaArray = (elements: readonly (Uint8Array | null)[]): Buffer => encodeArray(BYTEA_OID, elements);
 
-/** Numbers of types in the server's table pg_type. */
+/** Type OIDs, from PostgreSQL's catalog `pg_type`. */
 const TEXT_OID = 25;
 const BYTEA_OID = 17;
 const NULL_LENGTH = -1;

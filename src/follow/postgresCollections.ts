@@ -1,6 +1,6 @@
 /**
- * Tables of collections in PostgreSQL. `ALTER TABLE` keeps readers out from the moment it waits for its lock until the commit. So
- * columns for fields are changed at the end of a transaction and filled from `value`, and the lock is never waited for long.
+ * Collection tables in PostgreSQL. `ALTER TABLE` blocks readers from the moment it requests its lock until the commit.
+ * So field columns are altered only at the end of a transaction and filled from `value`, and lock waits are kept short.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import {
@@ -26,7 +26,7 @@ CREATE TABLE IF NOT EXISTS cairn_collections (
 );
 ALTER TABLE cairn_position ADD COLUMN IF NOT EXISTS state_height bigint;`;
 
-/** Longest time for which new readers queue behind a change of a table that waits for an earlier reader. */
+/** Timeout for acquiring table locks. It is short because new readers queue behind a waiting lock request. */
 const LOCK_TIMEOUT_MS = 100;
 const LOCK_PAUSE_MS = 400;
 const LOCK_TRIES = 10;
@@ -139,7 +139,10 @@ class PostgresCollections implements CollectionTables {
     this.height = height;
   }
 
-  /** Makes the table of a collection, or notes the columns that a change needs. @returns the columns that can be written now */
+  /**
+   * Creates a collection's table, or records the column changes to apply at commit.
+   * @returns the table with only the columns that can be written before then
+   */
   async #ensureTable(change: CollectionChange): Promise<CollectionTable> {
     const { collection } = change;
     const known = this.#tables.get(collection);
@@ -156,7 +159,7 @@ class PostgresCollections implements CollectionTables {
     if (columns.every((column) => hasColumn(known, column))) return known;
     this.#pendingDefinitions.set(collection, { ...known, columns });
     const table = await this.#alterKeyColumns(known, columns);
-    // A column of text takes every value.
+    // Skip columns with a pending type change, except text columns, which accept any value.
     const isWritten = (column: Column): boolean => column.type === "text" || hasColumn({ columns }, column);
     return { ...table, columns: table.columns.filter(isWritten) };
   }
@@ -177,8 +180,8 @@ class PostgresCollections implements CollectionTables {
   }
 
   /**
-   * Plans the change of a table's columns. A column gets the narrowest type that all its values have. So a new version of the
-   * application can change the type of a field, when its migration changes all entries.
+   * Plans the statements that alter a table's columns. Each changed column gets the narrowest type that fits all its
+   * values, so an application upgrade can change a field's type by migrating all entries.
    */
   async #planAlteration(wanted: CollectionTable): Promise<AlterationPlan> {
     const table = this.#tables.get(wanted.collection) as CollectionTable;
@@ -190,7 +193,7 @@ class PostgresCollections implements CollectionTables {
       const before = table.columns.find((each) => each.name === name);
       const json = typeof of === "number" ? `"${name}"` : `nullif(value -> '${of}', 'null')`;
       const isSame = before?.type === column.type && !this.#widenedKeys.has(`${table.name} ${name}`);
-      // PostgreSQL cannot change the type of a column that a view uses, and a text column holds any value.
+      // Leave a text column as it is if a view uses it: PostgreSQL cannot change its type, and text holds any value.
       if (before !== undefined && (isSame || (before.type === "text" && (await this.#hasView(table.name, name))))) {
         columns.push(before);
         continue;
@@ -245,7 +248,7 @@ function hasColumn({ columns }: Pick<CollectionTable, "columns">, { name, type }
   return columns.some((column) => column.name === name && column.type === type);
 }
 
-/** Types of columns by those of `jsonb_typeof`. */
+/** Maps the results of `jsonb_typeof` to column types. */
 const COLUMN_TYPE_BY_JSON_TYPE: Readonly<Record<string, ColumnType>> = {
   string: "text",
   number: "numeric",

@@ -1,6 +1,6 @@
 /**
- * Reads the name of a PostgreSQL database as PostgreSQL's own programs do (libpq, "Connection Strings"): a URL, or keywords
- * such as `host=db dbname=ledger`. What is missing comes from the same environment variables and defaults.
+ * Parses a PostgreSQL connection string as libpq does ("Connection Strings"): a URL, or keywords such as `host=db
+ * dbname=ledger`. Missing parameters come from libpq's environment variables and defaults.
  */
 import { existsSync } from "node:fs";
 import { homedir, userInfo } from "node:os";
@@ -24,7 +24,9 @@ const URL_PATTERN = /^postgres(?:ql)?:\/\/(?:([^/?]*)@)?([^/?@]*)(?:\/([^?]*))?(
 const KEYWORD_STRING_PATTERN =
   /^\s*(?:\w+\s*=.*\s)?(?:host|hostaddr|port|dbname|user|password|passfile|service|sslmode|options)\s*=/s;
 const KEYWORD_PAIR_PATTERN = /\s*(\w+)\s*=\s*(?:'((?:[^'\\]|\\.)*)'|((?:[^\s'\\]|\\.)*))(?:\s+|$)/suy;
-/** Folders in which servers put their socket by default: that of Debian and Fedora, that of PostgreSQL itself. */
+/**
+ * Default directories of the server's Unix socket: the first on Debian and Fedora, the second in upstream PostgreSQL.
+ */
 const SOCKET_FOLDERS = ["/var/run/postgresql", "/tmp"];
 const DEFAULT_PORT = "5432";
 
@@ -183,10 +185,10 @@ function toSslMode(ssl: string | undefined): string {
 
 const HANDLED_PARAMETERS =
   /^(?:host|hostaddr|port|dbname|user|password|passfile|ssl|sslmode|sslrootcert|sslcert|sslkey|connect_timeout)$/;
-/** Parameters that go to the server or the library as they are. */
+/** Parameters that are passed unchanged to the server or the driver. */
 const FORWARDED_PARAMETERS =
   /^(?:options|(?:fallback_)?application_name|client_encoding|sslnegotiation|(?:statement|lock|query|idle_in_transaction_session)_timeout)$/;
-/** Parameters of libpq that tune a connection and protect nothing, so they can be left out. */
+/** Tuning parameters of libpq. They do not affect security, so they are ignored. */
 const IGNORED_PARAMETERS =
   /^(?:keepalives\w*|tcp_user_timeout|target_session_attrs|load_balance_hosts|sslcompression|krbsrvname|gsslib)$/;
 

@@ -50,7 +50,9 @@ CREATE TABLE cairn_position (
   block_id TEXT NOT NULL
 ) STRICT;`;
 
-/** Scheduled calls have their own table, since a new column in `transactions` would break the inserts of 0.3.0. */
+/**
+ * Scheduled calls have their own table, because a new column in `transactions` would break the inserts of Cairn 0.3.0.
+ */
 const CREATE_CALLS_SQL = `
 CREATE TABLE IF NOT EXISTS cairn_calls (
   id TEXT PRIMARY KEY NOT NULL,
@@ -59,7 +61,9 @@ CREATE TABLE IF NOT EXISTS cairn_calls (
 
 const IS_LIST_SQL = "receipt IS NOT NULL AND operations -> '$[0].approveEach.requests' IS NOT NULL";
 
-/** The view reads the events of accounts, as `requestSteps.ts` does. */
+/**
+ * Creates the view `cairn_outcomes`, which derives outcomes from approval events in receipts, like `requestSteps.ts`.
+ */
 const OUTCOMES_VIEW_SQL = `CREATE VIEW cairn_outcomes AS
 SELECT height, transaction_index, transactions.id,
   CASE WHEN NOT ok THEN 'failed' WHEN event.value IS NULL THEN 'done'
@@ -78,7 +82,7 @@ SELECT height, transaction_index, transactions.id, part.value ->> 'status', part
 FROM transactions, json_each(receipt, iif(json_type(receipt, '$.result[0]') = 'array', '$.result[0]', '$.result')) AS part
 WHERE ${IS_LIST_SQL} AND CASE part.type WHEN 'object' THEN part.value ->> 'status' IN ('failed', 'skipped', 'void') END`;
 
-/** Creates the view, or replaces that of another release. */
+/** Creates the view `cairn_outcomes`, or replaces it if another release defined it differently. */
 function createOutcomesView(connection: Database.Database): void {
   if (
     connection.prepare("SELECT sql FROM sqlite_schema WHERE name = 'cairn_outcomes'").pluck().get() !==
@@ -101,7 +105,8 @@ export async function openSqlite(file: string, chainId: string): Promise<Target>
     const connection = new Database(file, { timeout: BUSY_TIMEOUT_MS });
     try {
       refuseForeignDatabase(connection);
-      // With WAL readers do not wait for the writer. A power loss may cost the last batches together with the position.
+      // WAL lets readers run during writes. A power loss may lose the last batches, but the position rolls back with
+      // them.
       connection.pragma("journal_mode = WAL");
       connection.pragma("synchronous = NORMAL");
       connection.pragma(`cache_size = -${CACHE_KIB}`);
@@ -111,7 +116,8 @@ export async function openSqlite(file: string, chainId: string): Promise<Target>
       return {
         ...stored,
         write: async (batch) => {
-          // Lets more blocks arrive for the next batch, since the write blocks this thread.
+          // Yield to the event loop so that more blocks arrive for the next batch, because the write blocks this
+          // thread.
           await eventLoop();
           withTargetErrors(() => write.immediate(batch));
         },

@@ -1,4 +1,4 @@
-/** Tables of collections in SQLite. Its columns take values of every type. */
+/** Collection tables in SQLite. SQLite columns accept values of any type, so their types never need to change. */
 import type Database from "better-sqlite3";
 import {
   type CollectionChange,

@@ -1,4 +1,6 @@
-/** Notices a copy that stands still without an error, as behind a lock of the database or a proxy that holds streams back. */
+/**
+ * Detects a copy that stalls without an error, for example on a database lock or behind a proxy that buffers streams.
+ */
 
 const TICK_MS = 1_000;
 
@@ -7,7 +9,9 @@ export class Watchdog {
   /** Aborts when the copy has made no progress for the time limit. */
   readonly signal: AbortSignal = this.#stalled.signal;
   #timer: NodeJS.Timeout | undefined;
-  /** Ticks are counted in place of time, because a long write to SQLite blocks this thread. */
+  /**
+   * Timer ticks since the last progress. Elapsed time would mislead, because a long SQLite write blocks this thread.
+   */
   #ticks = 0;
 
   /** @param isUpToDate tells whether there is nothing to copy, which counts as progress */

@@ -1,4 +1,4 @@
-/** Brings a draft, the approvals in files and the open proposals of the network together into one proposal. */
+/** Merges a draft, the approvals in proposal files and the network's open proposals into one proposal. */
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import type { Proposals, ProposalView } from "../api/proposals.ts";
 import type { Signer } from "../directory/signing/signer.ts";
@@ -84,7 +84,7 @@ export function findOpenProposal(
   return listMatchingProposals(listed, proposal).find((view) => isOpenFor(view, keys));
 }
 
-/** Whether a file can be overwritten without a loss: its proposal is over, or the node has all its approvals. */
+/** Whether a proposal file can be safely overwritten: its proposal is obsolete, or the node has all its approvals. */
 export function canOverwriteFile(name: string, { status, now, listed, time }: ProposalContext): boolean {
   let file: ProposalFile;
   try {

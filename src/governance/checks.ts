@@ -31,12 +31,12 @@ export interface NodeContext {
 }
 
 export interface CheckOptions {
-  /** Nodes that are asked about themselves and their neighbours. */
+  /** Nodes that are queried for their status and their peers. */
   readonly nodes: readonly NamedClient[];
   /** Nodes that run a trial of a proposed upgrade. */
   readonly triers: readonly NamedClient[];
   readonly signers: readonly SigningProducer[];
-  /** An engine to check the set under, if the proposal brings none. */
+  /** The consensus engine to assume for the fault tolerance checks, if the proposal does not change it. */
   readonly engine?: EngineName | undefined;
   /** The proxy through which this machine dials nodes. */
   readonly proxy?: ProxyOptions | undefined;
@@ -78,12 +78,13 @@ export async function* findConcerns(
   if (options.force !== true) {
     const { absent, hidden } = await findAbsentProducers(running, view, status, options.proxy);
     if (hidden.length > 0) yield { code: "PRODUCERS_HIDDEN", producers: hidden };
-    // Two sites that only dial out never see each other. Waiting for a newcomer's confirmation harms nobody [N1].
+    // Two sites that only dial out cannot see each other, so here a missing producer is only a notice. This is safe
+    // because the change waits for the new producer's confirmation [N1].
     const isShielded =
       options.proxy !== undefined || now.producers.some(({ key, address }) => key === node.key && address === "");
     const mayBeUnseen = isShielded && rules >= NEWCOMER_RULES && proposal.force !== true;
     if (absent.length > 0) yield { code: mayBeUnseen ? "PRODUCERS_UNSEEN" : "PRODUCERS_ABSENT", faults: absent };
-    // Under earlier rules, a producer that cannot vote would count towards the quorum at once.
+    // Report producers that cannot vote: under older rules versions they would count towards the quorum at once.
     const unfit = listUnfitProducers(running, await fetchNodeProblems(client, statuses));
     if (unfit.length > 0) yield { code: "PRODUCERS_UNFIT", faults: unfit };
   }
@@ -96,7 +97,7 @@ function findLackingVersions(
 ): LackingVersion[] {
   const wanted = [
     ["rules", rulesVersion],
-    // Proposed code brings its version to the nodes.
+    // A proposal with code supplies its own application version, so nodes need not support that version already.
     ["application", code === undefined ? applicationVersion : 1],
   ] as const;
   return wanted.flatMap(([kind, version]) => {
@@ -105,7 +106,9 @@ function findLackingVersions(
   });
 }
 
-/** Finds the new producers that run nowhere, and those that run and cannot be dialed: a typo is enough for either. */
+/**
+ * Finds new producers that are not running (`absent`), or run but cannot be dialed (`hidden`). A typo can cause either.
+ */
 async function findAbsentProducers(
   next: readonly ProducerEntry[],
   view: NetworkView,
@@ -124,7 +127,9 @@ async function findAbsentProducers(
   };
 }
 
-/** Codes of the problems that nodes report of themselves, by key: to their neighbours, or in these statuses. */
+/**
+ * Fetches the problem codes that each node reports about itself, by node key, from peer reports and from `statuses`.
+ */
 async function fetchNodeProblems(
   client: CairnClient,
   statuses: readonly NodeStatus[],

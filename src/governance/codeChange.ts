@@ -17,20 +17,20 @@ type NameKind = (typeof NAME_KINDS)[number];
  */
 export type CodeChange = {
   readonly isolated: boolean;
-  /** Isolated code may replace the producers without their approval. */
+  /** True if the isolated code may replace the producers without their approval. */
   readonly changesProducers?: true | undefined;
 } & {
   readonly [Kind in NameKind]?: {
     readonly added: readonly string[];
     readonly removed: readonly string[];
-    /** Names whose input has another schema, if there are any. */
+    /** Operations or queries whose input schema changes; absent if there are none. */
     readonly changed?: readonly string[];
   };
 };
 
 /**
  * Compares proposed code with the code in force in a directory. Throws a Failure for code that cannot work there.
- * @param proposed is evaluated, so trusted code must have the operator's consent
+ * @param proposed the packed code; it is executed, so trusted code needs the operator's consent first
  */
 export function computeCodeChange(
   dir: string,
@@ -65,8 +65,9 @@ export function computeCodeChange(
 }
 
 /**
- * Refuses code that adds indexes or changes histories of the version in force, which no migration would fill.
- * @param after that version as the proposed code has it
+ * Refuses code that adds indexes, or adds or removes `versioned()`, in the version in force: no migration would fill in
+ * the missing data.
+ * @param after the proposed code's description of that version
  */
 function requireNoUnfilledIndexes(
   before: ApplicationDescription,

@@ -1,4 +1,4 @@
-/** Checks that enough producers can run the code that a proposal names. */
+/** Checks that enough producers can run the code that a proposal references. */
 import { makeConfiguration } from "../../chain/producers/configuration.ts";
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import { computeQuorumSize } from "../../chain/producers/producerSets.ts";
@@ -38,14 +38,14 @@ export async function* findCodeConcerns(
   if (file !== undefined && file.version < inForce) yield { code: "CODE_OUTDATED", version: file.version, inForce };
   const mayIsolate = (rulesVersion ?? rules) >= ISOLATION_RULES;
   if (file?.isIsolated === true && !mayIsolate) yield { code: "ISOLATION_NEEDS_RULES", rules };
-  // Nodes fetch a file from each other, and never from an officer's directory.
+  // Nodes fetch code only from other nodes. If no signer's directory has a node, the queried node must have the file.
   if (
     signers.length > 0 &&
     signers.every(({ key }) => key === undefined) &&
     !(await pollForCode(() => fetchCodeInfo(client, code)))
   )
     yield { code: "CODE_NOT_AT_NODE" };
-  // Every node fetches isolated code, and runs it without consent.
+  // Isolated code needs no further checks, because every node fetches and runs it without consent.
   if (file?.isIsolated ?? (mayIsolate && (await fetchCodeInfo(client, code))?.isolated === true)) return;
   const { nodes } = await callRoute(client, nodesRoute, {});
   const consenting = new Set([

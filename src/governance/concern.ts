@@ -39,7 +39,7 @@ export type Concern =
   | { readonly code: "PRIVATE_NEEDS_RULES"; readonly rules: number; readonly outdated: Peers["peers"] }
   | { readonly code: "CUT_OFF"; readonly nodes: readonly UnadmittedNode[] };
 
-/** `fatal`: the change cannot work. `unsafe`: it can harm the chain, so an operator has to insist. `notice`: neither. */
+/** `fatal`: the change cannot work. `unsafe`: it can harm the chain, and needs `--force`. `notice`: informational. */
 const SEVERITIES: Readonly<Record<Concern["code"], "fatal" | "unsafe" | "notice">> = {
   ENGINE_NEEDS_RULES: "fatal",
   TOLERANCE: "notice",
@@ -67,12 +67,15 @@ const SEVERITIES: Readonly<Record<Concern["code"], "fatal" | "unsafe" | "notice"
   CUT_OFF: "notice",
 };
 
-/** Whether a concern forbids signing the proposal. @param force whether the operator insists */
+/**
+ * Whether a concern forbids signing the proposal.
+ * @param force whether the operator overrides unsafe concerns
+ */
 export function forbidsSigning({ code }: Concern, force: boolean): boolean {
   return SEVERITIES[code] === "fatal" || (SEVERITIES[code] === "unsafe" && !force);
 }
 
-/** A version that a proposal brings, and the names of the nodes that would halt for lack of it. */
+/** A proposed version, and the names of the nodes that do not support it and would halt. */
 export interface LackingVersion {
   readonly kind: keyof Versions;
   readonly version: number;
@@ -86,7 +89,7 @@ export interface NodeTrialResult {
   readonly untried?: string;
 }
 
-/** A node that has a link and is not admitted. */
+/** A connected node that is not admitted, and would be disconnected if the chain became private. */
 export interface UnadmittedNode {
   readonly key: string;
   readonly name: string;

@@ -1,4 +1,4 @@
-/** The code that a proposal names, as its approver gets it. Trusted code does not run without the operator's consent. */
+/** Loads and installs a proposal's code for an approver. Trusted code does not run without the operator's consent. */
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import type { ProducerDifference } from "../../chain/producers/producerDifference.ts";
 import { APPLICATION_NAMES } from "../application/loading/applicationByName.ts";
@@ -47,8 +47,8 @@ export interface ConsentSteps<T> {
 }
 
 /**
- * Runs the checks of a proposal and asks for confirmation. Proposed code is installed in between: the operator confirms
- * first, because a trial runs the code. If a check fails, the code is not installed any more.
+ * Runs a proposal's checks and asks the operator for confirmation. For a proposal with code, confirmation and
+ * installation come first, because the checks run the code. If a check fails, newly installed code is uninstalled.
  */
 export async function withConsent<T extends object>(
   proposal: ProducerProposal,
@@ -84,7 +84,7 @@ export async function withConsent<T extends object>(
   }
 }
 
-/** Moves an installed file back to `code/received`, unless the genesis names it. */
+/** Moves an installed file back to `code/received`, unless the genesis references it. */
 function uninstallCode(dir: string, code: string): void {
   if (readDirectoryGenesis(dir).terms.code !== code) moveCode(dir, "received", code);
 }
@@ -126,7 +126,7 @@ function requireCompatibleCode(
 }
 
 /**
- * Takes the consent to the code of a withdrawn proposal back, unless the chain has decided on that code, or this key has
+ * Uninstalls the code of a withdrawn proposal, unless the chain has already accepted that code, or this key has
  * approved it in another proposal that can still take effect.
  */
 export async function withdrawConsent(
@@ -146,13 +146,13 @@ export async function withdrawConsent(
   if (!isNeeded) uninstallCode(dir, code);
 }
 
-/** Gives the operator's consent to a packed application. Throws a Failure. */
+/** Installs a packed application, which records the operator's consent to run it. Throws a Failure. */
 export function installCode(dir: string, packed: Packed): void {
   const { name } = readDirectoryGenesis(dir).application;
   if (packed.name !== name)
     throw new Failure("invalid", `the file has the application ${packed.name}, and the chain of ${dir} has ${name}`);
   try {
-    // The end of an earlier proposal of this file must not end the new consent.
+    // Remove the file from the `proposed` list, so that the end of an earlier proposal does not revoke this consent.
     const proposed = readCodeList(dir, "proposed") ?? [];
     if (proposed.includes(packed.code))
       writeCodeList(

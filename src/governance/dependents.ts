@@ -1,4 +1,6 @@
-/** Finds the followers, open proposals and approval requests that end when a proposal takes effect. */
+/**
+ * Finds what a proposal invalidates when it takes effect: follower admissions, open proposals and approval requests.
+ */
 import { z } from "zod";
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import { summarizeDifference, type ProducerDifference } from "../../chain/producers/producerDifference.ts";
@@ -11,7 +13,7 @@ import { fetchProposals } from "./publishedProposals.ts";
 
 /** Number of pages of approval requests that are read. */
 const PAGES_MAX = 10;
-/** Length of a full page under version 1 of accounts. */
+/** Page size of the query `pendingApprovals` in version 1 of the accounts module. */
 const V1_PAGE_SIZE = 100;
 
 export interface AffectedFollower {
@@ -45,7 +47,8 @@ export async function findDependents(
   const [followers, proposals, requests] = await Promise.all([
     findAffectedFollowers(proposal, difference, { client, dir }),
     client && ignoreClientError(fetchOtherProposals(proposal, client)),
-    // A request ends with the next version of the application, unless that keeps it. Only the trial knows which.
+    // An application upgrade ends pending requests unless the new version retains them. Only a trial can tell, so list
+    // all.
     difference.application === undefined
       ? { list: [], isAll: true }
       : client && ignoreClientError(fetchPendingRequests(client)),
@@ -102,7 +105,7 @@ const requestsSchema = z.array(
   }),
 );
 
-/** Version 1 of accounts answers with a plain list. */
+/** A page of pending requests. Version 1 of the accounts module returns a plain list instead of an object. */
 const pageSchema = z.union([
   z.object({ requests: requestsSchema, next: z.string().optional() }),
   requestsSchema.transform((requests) => ({ requests, next: requests[V1_PAGE_SIZE - 1]?.request })),

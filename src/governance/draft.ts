@@ -50,7 +50,7 @@ function requestsMoreThanUpgrade(wanted: RequestedChanges): boolean {
 /**
  * Drafts the proposal for the requested changes. Throws a Failure.
  * @param expiresAt ms since the epoch, by the node's clock
- * @param first limits of the genesis, if it is at hand
+ * @param first the limits in the genesis, if it is available
  */
 export function draftProposal(
   { now, status }: NodeContext,
@@ -102,7 +102,7 @@ function createNoUpgradeError({ skippedVersion, versions, terms }: Producers, no
   return new Failure("refused", `${why}, and skips ${describeSkippedVersion(skippedVersion)}\n${remedy}`);
 }
 
-/** Versions that a node has, and the chain does not use yet. */
+/** Returns the rules and application versions that a node supports but the chain does not use yet. */
 function findNewerVersions(
   { versions, skippedVersion = 0, terms }: Producers,
   { understands }: NodeStatus["node"],
@@ -110,13 +110,16 @@ function findNewerVersions(
   const { rules, application } = understands;
   return {
     ...(rules > versions.rules && { rulesVersion: rules }),
-    // Where the chain names its code, a version comes only together with its file.
+    // If the chain pins its code by hash, a new application version can be proposed only together with its file.
     ...(terms.code === undefined &&
       application > Math.max(versions.application, skippedVersion) && { applicationVersion: application }),
   };
 }
 
-/** Throws a Failure if nothing changes: the chain refuses that, after all approvals were collected. */
+/**
+ * Throws a Failure if the proposal changes nothing, which the chain would reject only after all approvals were
+ * collected.
+ */
 export function requireChange(proposal: ProducerProposal, now: Producers, wanted: RequestedChanges): void {
   const { producers, rulesVersion, applicationVersion, engine, code } = proposal;
   const keys = new Set(now.producers.map(({ key }) => key));

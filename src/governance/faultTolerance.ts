@@ -1,4 +1,6 @@
-/** Which failures the producers survive under an engine, and whom they would trust. */
+/**
+ * Computes how many faults a producer set tolerates under an engine, and finds Byzantine producers that it would trust.
+ */
 import { ENGINE_NAMES, type EngineName } from "../../chain/genesis.ts";
 import type { ProducerEntry, ProducerProposal } from "../../chain/producers/producerChange.ts";
 import { type FaultTolerance, computeFaultTolerance } from "../../chain/producers/producerDifference.ts";
@@ -7,13 +9,13 @@ import { evidenceRoute } from "../api/evidence.ts";
 import { callRoute } from "../client/call.ts";
 import type { Concern } from "./concern.ts";
 
-/** Engine of a proposal and the failures that its producers survive. */
+/** A proposal's engine, and the number of faults that its producer set tolerates. */
 export interface EngineTolerance {
   readonly engine?: EngineName;
   readonly tolerates?: FaultTolerance;
 }
 
-/** The engine that a proposal brings; undefined if the present one stays. */
+/** Returns the engine that a proposal switches to; undefined if the engine does not change. */
 export function getProposedEngine({ engine }: Pick<ProducerProposal, "engine">): EngineName | undefined {
   return engine === undefined ? undefined : ENGINE_NAMES[engine];
 }
@@ -31,7 +33,10 @@ export function describeTolerance({ length }: readonly ProducerEntry[], engine: 
   return `under ${engine}, ${crashed || "none"} of ${length} producers ${may}`;
 }
 
-/** Checks a set under an engine. @param client is asked for evidence against the producers */
+/**
+ * Checks a producer set's fault tolerance under an engine.
+ * @param client queried for evidence against the producers
+ */
 export async function* findEngineConcerns(
   client: CairnClient,
   producers: readonly ProducerEntry[],

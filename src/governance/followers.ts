@@ -40,7 +40,7 @@ import { Failure, unwrapOrFail } from "../system/failure.ts";
 import { formatNameOrKey, toPrintable } from "../system/displayText.ts";
 import { describeWriteError } from "../system/systemError.ts";
 
-/** Longest wait for a running node, which reads the file every second. */
+/** Timeout for a running node to sign a decision. The node reads `followers.json` every second. */
 const SIGNING_TIMEOUT_MS = 15_000;
 const POLL_INTERVAL_MS = 50;
 
@@ -87,13 +87,13 @@ export interface AccessChange {
   readonly isProducer: boolean;
 }
 
-/** The admissions of all producers, as a node's directory knows them. Throws a Failure. */
+/** Lists the followers admitted by any producer, as stored in a node's directory. Throws a Failure. */
 export function listFollowers(dir: string): { readonly private: boolean; readonly followers: readonly Follower[] } {
   const known = readAdmissionState(dir);
   return { private: known.isPrivate, followers: collectFollowers(known) };
 }
 
-/** Admits a follower. Without a name it keeps the one that it had. Rejects with a Failure. */
+/** Admits a follower. If no name is given, the follower retains its previous name. Rejects with a Failure. */
 export async function admitFollower(
   dir: string,
   given: { readonly key: string; readonly name?: string | undefined },
@@ -124,9 +124,9 @@ export async function admitFollower(
 }
 
 /**
- * Revokes an admission of this directory's producer. Rejects with a Failure.
- * @param text name of the follower, its key, or the beginning of its key
- * @param node how messages call the follower
+ * Revokes an admission by this directory's producer. Rejects with a Failure.
+ * @param text the follower's name, key or key prefix
+ * @param node the follower's label in error messages
  */
 export async function revokeFollower(dir: string, text: string, node = text): Promise<AccessChange> {
   const known = readAdmissionState(dir);
@@ -163,7 +163,7 @@ async function applyDecision(known: AdmissionState, content: Omit<FollowerDecisi
 /** Returns a timestamp after all earlier decisions about these keys, even if the clock was set back. */
 export function computeDecisionTime(known: AdmissionState, keys: readonly string[]): number {
   const now = Date.now();
-  // A decision that is older than all the others would find no room in a full list.
+  // Consider the decisions about other keys too, because a full list evicts its oldest decision.
   const before = listOwnDecisions(known).filter(({ key, at }) => keys.includes(key) || at <= now + CLOCK_AHEAD_MS);
   return Math.min(Number.MAX_SAFE_INTEGER, Math.max(now, ...before.map(({ at }) => at + 1)));
 }
@@ -175,7 +175,7 @@ export async function storeDecisions(
 ): Promise<{ readonly current: AdmissionState; readonly inForce: boolean }> {
   const { dir, inFile } = known;
   const own = listOwnDecisions(known);
-  // A full list evicts its oldest decision, so admissions get a new timestamp.
+  // A full list evicts its oldest decisions, so refresh the timestamps of current admissions to retain them.
   const isStillAdmitted = (each: FollowerDecision): boolean =>
     each.admitted &&
     decisions.every(({ key }) => key !== each.key) &&
@@ -200,14 +200,17 @@ export async function storeDecisions(
 }
 
 /**
- * Whether the follower became a producer above the height of its admission. `chain.db` lags behind a running node, so a
- * command right after that change records too low a height.
+ * Whether an admission is void because the follower became a producer above the admission's recorded height. This can
+ * happen right after such a change, because `chain.db` lags behind a running node and yields too low a height.
  */
 function hasAdmissionEnded({ history }: AdmissionState, decision: OwnDecision): boolean {
   return decision.admitted && computeEffectiveDecisions([decision], history).some(({ admitted }) => !admitted);
 }
 
-/** Waits until the node has signed a decision, or has ended it. @returns the directory as it is then */
+/**
+ * Waits until the node has signed a decision, or voided the admission.
+ * @returns the directory's updated state
+ */
 async function awaitSigned({ dir, self }: AdmissionState, decision: OwnDecision): Promise<AdmissionState> {
   const isAnswer = ({ key, at }: FollowerDecision): boolean => key === decision.key && at >= decision.at;
   for (const end = performance.now() + SIGNING_TIMEOUT_MS; performance.now() < end; await sleep(POLL_INTERVAL_MS)) {
@@ -265,7 +268,7 @@ export function getSignedDecisions({ lists, formerLists }: AdmissionState, key: 
   return [...lists, ...formerLists].find(({ producer }) => producer === key)?.decisions ?? [];
 }
 
-/** The keys that this directory's key has replaced among the producers. */
+/** Lists the former producer keys that this directory's key has replaced. */
 export function replacedKeys(known: AdmissionState): string[] {
   return listReplacedKeys(toSetHistory(known), known.self);
 }

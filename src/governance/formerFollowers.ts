@@ -1,4 +1,7 @@
-/** The followers of a key that is replaced. A thief may have admitted them, so the operator keeps or drops them. */
+/**
+ * Keeps or drops the followers that a replaced key admitted. The operator decides, because the key may have been
+ * stolen.
+ */
 import { isMember } from "../../chain/producers/producerSets.ts";
 import {
   type FollowerDecision,
@@ -42,7 +45,7 @@ export function planHandover(dir: string, producer: string | undefined, choice: 
   const { height } = known;
   const keys = chosen.map(({ key }) => key);
   const at = computeDecisionTime(known, keys);
-  // An admission keeps its time, so that a later revocation by the former key still wins.
+  // A kept admission retains its original timestamp, so that a later revocation by the former key still wins.
   const decisions = chosen.map(({ key, name, ...old }) =>
     choice === "keep"
       ? { key, name, admitted: true, at: Math.min(old.at, computeDecisionTime(known, [])), height }
@@ -54,7 +57,10 @@ export function planHandover(dir: string, producer: string | undefined, choice: 
   };
 }
 
-/** The followers that a directory's key admits, and that its next key would not. Throws a Failure. */
+/**
+ * Finds followers whose signed admission is missing from `followers.json`, so a new key would not admit them. Throws a
+ * Failure.
+ */
 export function findUnlistedFollowers(dir: string): FollowerDecision[] {
   const known = readAdmissionState(dir);
   return selectAdmissionsToKeep(known, []).filter(
@@ -62,9 +68,7 @@ export function findUnlistedFollowers(dir: string): FollowerDecision[] {
   );
 }
 
-/**
- * Selects the admissions to keep. It includes those that the own key has signed, which `followers.json` may have lost.
- */
+/** Selects the admissions to keep, including any that this node's key has signed but `followers.json` lacks. */
 function selectAdmissionsToKeep(known: AdmissionState, former: readonly FollowerDecision[]): FollowerDecision[] {
   const admitted = mergeDecisions(
     listOwnDecisions(known),
@@ -93,7 +97,10 @@ function listInheritedDecisions({ self, history, inFile }: AdmissionState): Foll
   return inFile.filter(({ height = 0 }) => height + 1 < joined);
 }
 
-/** Whether a key is this node's, a producer's, or a rotated one, whose admission must end with its rotation. */
+/**
+ * Whether a key is excluded from a handover: this node's key, a producer's key, or a rotated key, whose admission must
+ * end with its rotation.
+ */
 function needsNoAdmission({ self, producers, lists, formerLists }: AdmissionState, key: string): boolean {
   const isSigned = ({ key: about, at }: FollowerDecision): boolean => about === key && at === ROTATED_KEY_AT;
   return (

@@ -1,7 +1,7 @@
 /**
- * Gives a node a new key. A running producer gets its next key beside the present one, and votes until the others have
- * approved the change. A stopped node gets a new key at once, as it must after a theft. To the others it is another node
- * from then on, so a producer follows until a proposal has put it in the place of its old key.
+ * Rotates a node's key. A running producer stores the new key and votes with the old one until the others approve the
+ * change. A stopped node switches at once, as is needed after a theft. Peers then see a new node, so it runs as a
+ * follower until a proposal replaces its old key in the producer set.
  */
 import { linkSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -40,8 +40,8 @@ export interface ReplacedKey {
 
 /**
  * Replaces the key of a stopped node. Throws a Failure.
- * @param isForced also if the other producers are no quorum, or a rotation is in progress
- * @returns undefined if the node runs. Then nothing has changed
+ * @param isForced proceed even if the other producers do not form a quorum, or a rotation is in progress
+ * @returns undefined if the node is running, in which case nothing has changed
  */
 export function replaceKeyIfStopped(dir: string, isForced: boolean): ReplacedKey | undefined {
   const own = readDirectoryKey(dir);
@@ -71,7 +71,7 @@ export function replaceKeyIfStopped(dir: string, isForced: boolean): ReplacedKey
 
 /**
  * Stores the next key of a running producer. Throws a Failure.
- * @returns the entry that a proposal has to put in the place of the present key
+ * @returns the producer entry to propose as the replacement of the current key
  */
 export function prepareNextKey(dir: string, now: Producers): ProducerEntry {
   const own = readDirectoryKey(dir);
@@ -88,7 +88,7 @@ export function prepareNextKey(dir: string, now: Producers): ProducerEntry {
   const isApproved = now.waiting?.producers.some(({ key }) => key === other?.key.publicKey) === true;
   if (other?.role === "former" || isApproved)
     throw new Failure("refused", "an approved rotation of this key has not ended yet; see cairn producers");
-  // The key of a proposal that was withdrawn or has expired is used again.
+  // Reuse the next key of an earlier rotation whose proposal was withdrawn or has expired.
   const next = other?.key ?? unwrapOrFail(makeNextKey(dir, own));
   return { key: next.publicKey, name: entry.name, address: entry.address };
 }
@@ -103,7 +103,10 @@ function lockUnlessRunning(dir: string): Lock | undefined {
   }
 }
 
-/** Finds the producer with a key; undefined for a follower. Throws a Failure if the others are no quorum without it. */
+/**
+ * Finds the producer with a key; undefined for a follower. Unless forced, throws a Failure if the other producers do
+ * not form a quorum.
+ */
 function findReplaceableProducer(
   dir: string,
   key: string,

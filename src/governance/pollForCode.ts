@@ -1,4 +1,4 @@
-/** Waits for the file of a proposal, which a node fetches from its peers. */
+/** Waits for a proposal's code file, which a node fetches from its peers. */
 import { setTimeout as sleep } from "node:timers/promises";
 
 /** Time in which a running node fetches the file of a new proposal, ms. */

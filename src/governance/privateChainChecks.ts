@@ -1,4 +1,4 @@
-/** Checks before a chain becomes private: which nodes are in the way, and which nodes would lose their links. */
+/** Checks before a chain becomes private: which nodes are too old for it, and which would be disconnected. */
 import { TERMS_RULES } from "../../chain/versions.ts";
 import type { Peers, Producers } from "../client/responseGuards.ts";
 import type { CairnClient } from "../client/index.ts";
@@ -16,7 +16,7 @@ export async function* findPrivateChainConcerns(
   yield { code: "PRIVATE_NEEDS_RULES", rules, outdated };
 }
 
-/** The nodes that lose their links when the chain becomes private. Only the neighbours of the asked nodes are known. */
+/** Finds the nodes that would be disconnected if the chain became private, among the peers of the queried nodes. */
 export async function findUnadmittedNodes(clients: readonly CairnClient[]): Promise<UnadmittedNode[]> {
   return (await fetchNeighbours(clients)).filter(({ admitted }) => !admitted).map(({ key, name }) => ({ key, name }));
 }

@@ -108,7 +108,7 @@ export function formatProposalFile({ chainId, proposal, approvals }: ProposalFil
   return formatJsonFile(value, PROPOSAL_MAX_BYTES);
 }
 
-/** The proposal in the text of a file, or what is wrong with the text. */
+/** Parses the text of a proposal file and verifies its signatures. Returns the proposal or an error message. */
 export function parseProposal(text: string): Result<ProposalFile, string> {
   let value: unknown;
   try {
@@ -170,7 +170,9 @@ export function readProposal(file: string): ProposalFile {
   throw new Failure("unavailable", `${file}: ${parsed.error}`);
 }
 
-/** Throws a Failure if a file has anything but a proposal, so that a mistaken `--out` costs no key or setting. */
+/**
+ * Throws a Failure if the file holds anything but a proposal, so that a mistyped `--out` overwrites no key or setting.
+ */
 export function requireReplaceable(file: string): void {
   const stats = existsSync(file) ? statSync(file) : undefined;
   if (stats?.isFile() !== true || stats.size === 0) return;
@@ -181,7 +183,7 @@ export function requireReplaceable(file: string): void {
   }
 }
 
-/** Writes the whole file or nothing: a full disk must not cost the approvals in it. */
+/** Writes the file atomically, so that a full disk cannot destroy the approvals already in it. */
 export function writeProposal(file: string, proposal: ProposalFile): void {
   try {
     writeAtomically(file, formatProposalFile(proposal));

@@ -21,7 +21,10 @@ const CAP_FLAGS = [
 
 const UNIT_FACTORS: Readonly<Record<string, number>> = { k: 1e3, M: 1e6, G: 1e9 };
 
-/** The caps of a proposed set, by key. A key inherits the cap of the one that it replaces, and its use. Throws a Failure. */
+/**
+ * Computes the caps of a proposed set, by key. A replacement key inherits the old key's cap and usage. Throws a
+ * Failure.
+ */
 export function proposeCaps(now: Producers, set: readonly ProposedEntry[], changes: CapChanges): Map<string, Cap> {
   const before = readCaps(now.terms.clauses);
   const caps = new Map<string, Cap>();

@@ -1,4 +1,4 @@
-/** The clauses that result from wanted changes of limits, caps, governance keys and barred nodes. */
+/** Computes a proposal's clauses from the requested changes to limits, caps, governance keys and barred nodes. */
 import { isUsableKey } from "../../chain/block/ed25519.ts";
 import { encodeCap } from "../../chain/producers/caps.ts";
 import { findClausesError } from "../../chain/producers/clauseRules.ts";
@@ -32,8 +32,8 @@ export interface ClauseChanges extends CapChanges {
 
 /**
  * Returns the field `clauses` of a proposal; empty if they do not change. Throws a Failure.
- * @param set the producers that the proposal brings
- * @param first limits of the genesis, to which a limit can always return
+ * @param set the proposed producers
+ * @param first the limits in the genesis; a limit can always be reset to its genesis value
  */
 export function buildProposedClauses(
   now: Producers,
@@ -78,15 +78,15 @@ export function buildProposedClauses(
   return text === before ? {} : { clauses: text };
 }
 
-/** The value of `--limit NAME=VALUE` as the chain writes it: a duration such as `5m` becomes milliseconds. */
+/** Converts the value of `--limit NAME=VALUE` to its on-chain form: a duration such as `5m` becomes milliseconds. */
 export function parseLimitValue(name: string, given: string): string {
   const ms = name.endsWith("Ms") ? parseDuration(given) : Number.NaN;
   return Number.isNaN(ms) ? given : String(ms);
 }
 
 /**
- * Gives each producer of a new set its governance key. A node key inherits that of the one that it replaces, unless it has
- * another name: it may then belong to another organisation. Throws a Failure.
+ * Assigns governance keys to a proposed set. A replacement inherits the replaced producer's governance key, unless its
+ * name differs: it may then belong to another organisation. Throws a Failure.
  * @param given values of `--governance-key`
  */
 export function withGovernanceKeys(
@@ -116,7 +116,7 @@ export function withGovernanceKeys(
   });
 }
 
-/** Whether the same keys stay in their order, and one of them gets another name or address. */
+/** Whether the keys and their order are unchanged, and at least one producer's name or address changes. */
 function isOnlyRenameOrMove({ producers }: Producers, set: readonly ProposedEntry[]): boolean {
   if (set.length !== producers.length || set.some(({ key }, index) => key !== producers[index]?.key)) return false;
   return set.some(

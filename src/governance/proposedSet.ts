@@ -71,7 +71,7 @@ export function buildProposedSet(current: readonly ProducerEntry[], changes: Set
   if (doubled !== undefined) throw new Failure("invalid", `${doubled.key} would be a producer twice`);
   if (set.length === 0) throw new Failure("invalid", "no producer would be left");
   if (set.length > PRODUCERS_MAX) throw new Failure("invalid", `at most ${PRODUCERS_MAX} producers`);
-  // A new key may keep the address of the key that it replaces, whatever that address is.
+  // Skip the address check for a new key that reuses the address of the key that it replaces.
   const freed = current.filter((entry) => !set.includes(entry)).map(({ address }) => address);
   const isKept = ({ address }: ProducerEntry): boolean =>
     freed.includes(address) && set.filter((each) => each.address === address).length === 1;
@@ -80,7 +80,7 @@ export function buildProposedSet(current: readonly ProducerEntry[], changes: Set
   return set;
 }
 
-/** The producer of a member file, or of `KEY`, `KEY,NAME` or `KEY,NAME,ADDRESS`. Throws a Failure. */
+/** Reads a producer entry from a member file, or from `KEY`, `KEY,NAME` or `KEY,NAME,ADDRESS`. Throws a Failure. */
 export function readEntry(text: string, flag: string): ProposedEntry {
   const isFile = !/^[0-9a-f]{64}(?:,|$)/i.test(text) && (text.endsWith(".json") || existsSync(text));
   if (!isFile) return parseProducerEntry(text, flag);

@@ -1,4 +1,4 @@
-/** The proposals that a node holds, as operators ask for them and add to them. Requests may reject with a ClientError. */
+/** Fetches proposals from a node, and publishes proposals to it. Requests may reject with a ClientError. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import {
@@ -18,7 +18,7 @@ import {
 import { Failure } from "../system/failure.ts";
 import { normalizeHex } from "../system/displayText.ts";
 
-/** Time in which a new proposal reaches all nodes that run, ms. */
+/** Time allowed for a new proposal to propagate to all running nodes, ms. */
 const PROPAGATION_TIMEOUT_MS = 3_000;
 const POLL_INTERVAL_MS = 100;
 
@@ -53,7 +53,10 @@ export async function findProposal(
   }
 }
 
-/** Hands signatures to a node. @returns the proposal as the node has it then */
+/**
+ * Sends a proposal with its signatures to a node.
+ * @returns the node's updated view of the proposal
+ */
 export function publish(client: CairnClient, signed: SignedProposal): Promise<ProposalView> {
   return callRoute(client, publishProposalRoute, { json: signed });
 }
@@ -64,7 +67,7 @@ export function listMatchingProposals(listed: Proposals, proposal: ProducerPropo
   return listed.proposals.filter(({ signed }) => signed.proposal === encoded);
 }
 
-/** Finds an equal proposal that has enough approvals, so that the nodes submit it themselves or already have. */
+/** Finds an identical proposal that already has enough approvals. The nodes submit it themselves, or already have. */
 export function findApprovedProposal(listed: Proposals, proposal: ProducerProposal): ProposalView | undefined {
   return listMatchingProposals(listed, proposal).find(
     ({ state, transaction }) => state === "approved" || (state === "accepted" && transaction?.byNode !== false),

@@ -16,7 +16,9 @@ export interface NetworkView {
   readonly peers: Peers;
   /** Height of the node's head. */
   readonly head: number;
-  /** Statuses that producers report themselves, by key. Only a producer knows that it is recovering. */
+  /**
+   * Self-reported engine statuses, by producer key. Needed because only a producer itself knows that it is recovering.
+   */
   readonly ownStatuses: ReadonlyMap<string, EngineStatus>;
 }
 
@@ -24,8 +26,9 @@ export interface NetworkView {
 const MAX_LAG_BLOCKS = 1_000;
 
 /**
- * The nodes that would run a proposed set. A running producer that rotates its key has the old key until the change ends, so its
- * old entry stands for the new one. If the new key is elsewhere after all, nobody confirms the change, and it does not begin [N1].
+ * Returns the proposed set as it should be checked for liveness. A running producer that rotates its key uses the old
+ * key until the change ends, so the old key is substituted for the new one. This is safe: if that node lacks the new
+ * key, nobody confirms the change and it never begins [N1].
  */
 export function computeRunningSet(
   { producers: next, force }: ProducerProposal,
@@ -85,7 +88,9 @@ export function findUndialableProducers(
   return dialed.filter(({ key }) => !found.has(key) && isHeard(key));
 }
 
-/** New producers that no node runs, as far as the asked node and a dial from this machine can tell. */
+/**
+ * Describes the new producers that appear not to run, judging by the queried node's peers and a dial from this machine.
+ */
 export function listAbsentProducers(
   next: readonly ProducerEntry[],
   view: NetworkView,

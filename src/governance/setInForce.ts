@@ -1,6 +1,7 @@
 /**
- * Checks what a node says about the producer set in force. A proposal names that set only by its hash, and a signer sees the
- * difference to what the node says. So a node that was broken into could otherwise hide any change from a governance key.
+ * Verifies a node's report of the current producer set. A proposal references that set only by hash, and a signer
+ * reviews the difference from the reported set. Without this check, a compromised node could hide any change from the
+ * holder of a governance key.
  */
 import { limitsUnder } from "../../chain/producers/clauses.ts";
 import { type Configuration, makeConfiguration } from "../../chain/producers/configuration.ts";
@@ -12,7 +13,7 @@ import { shortenId } from "../system/displayText.ts";
 
 /**
  * Verifies a node's report of keys, engine, versions, terms and limits against the set's hash. Names and addresses are
- * not covered. Nothing is verified during a change, when nobody approves. Throws a Failure.
+ * not covered. Skips the check during a producer change, when nothing is approved. Throws a Failure.
  */
 export function verifyReportedSet(now: Producers, genesis: GenesisFile): Producers {
   if (now.change !== null) return now;
@@ -33,7 +34,8 @@ export function verifyReportedSet(now: Producers, genesis: GenesisFile): Produce
 }
 
 /**
- * Lists the configurations that fit a node's report. A term that equals the genesis may be unset, or set explicitly.
+ * Lists the configurations that could match a node's report. A term with its genesis value may be unset or set
+ * explicitly, so both variants are listed.
  */
 function listCandidateConfigs(now: Producers, genesis: GenesisFile): Configuration[] {
   const keys = now.producers.map(({ key }) => key);

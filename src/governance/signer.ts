@@ -1,4 +1,4 @@
-/** The keys that sign proposals, and what a producer reads from its directory for that. */
+/** Loads the keys that sign proposals, and the genesis, from a producer's directory. */
 import { join } from "node:path";
 import { NODE_FILES } from "../directory/directory.ts";
 import { type GenesisFile, readGenesisFile } from "../directory/genesisFile.ts";
@@ -32,7 +32,7 @@ export function resolveSigners(dirs: readonly string[], chainId: string, given: 
   return given === undefined ? dirs.map((dir) => openSigner(join(dir, NODE_FILES.key))) : [given];
 }
 
-/** The public key of a directory's node; undefined if the directory has only a genesis, as an officer's may. */
+/** Returns the public key of a directory's node; undefined if there is none, as in a directory with only a genesis. */
 export function findNodePublicKey(dir: string): string | undefined {
   const key = readPublicKey(join(dir, NODE_FILES.key));
   return key.ok ? key.value : undefined;

@@ -21,13 +21,13 @@ export interface NamedClient {
   readonly client: CairnClient;
 }
 
-/** Lets each node try the application under the versions that a proposal brings. */
+/** Has each node run a trial of the application under the proposed versions, and yields the resulting concerns. */
 export async function* findTrialConcerns(
   { applicationVersion, code, rulesVersion = 1 }: ProducerProposal,
   nodes: readonly NamedClient[],
 ): AsyncGenerator<Concern> {
   let trials: readonly NodeTrialResult[] = [];
-  // Nodes with earlier rules do not know the parameter `rules`.
+  // Send the parameter `rules` only from `PIECE_RULES` on, because older nodes do not recognize it.
   const rules = rulesVersion >= PIECE_RULES && { rules: rulesVersion };
   if (code !== undefined) trials = await runTrials(nodes, { code, ...rules });
   else if (applicationVersion !== undefined)
@@ -50,7 +50,7 @@ export async function* findTrialConcerns(
 
 async function runTrials(nodes: readonly NamedClient[], query: TrialQuery): Promise<NodeTrialResult[]> {
   const asked = await Promise.all(nodes.map((node) => runTrialAtNode(node, query)));
-  // The same node may be named by its URL and by its directory.
+  // Deduplicate by node key, because the same node may be given both by URL and by directory.
   return [...new Map(asked.map((each) => [each.key, each.tried])).values()];
 }
 

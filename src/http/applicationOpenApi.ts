@@ -45,7 +45,10 @@ export function describeApplication(document: OpenApiDocument, application: Appl
   describeQueries(document, application.queries);
 }
 
-/** The schemas of objects with one member, such as `{"open": input}`. Each value is a component, such as `operation.open`. */
+/**
+ * Builds one schema per name for objects such as `{"open": input}`. Each input schema becomes a component, such as
+ * `operation.open`.
+ */
 function buildVariants(document: OpenApiDocument, kind: string, schemas: Readonly<Json>) {
   return Object.entries(schemas).map(([name, schema]) => ({
     type: "object",
@@ -88,14 +91,16 @@ function describeSubmission(document: OpenApiDocument, submit: Operation, operat
     additionalProperties: false,
   });
   const content = submit.requestBody?.content ?? {};
-  // The console of release 0.3.0 finds the operations by the titles in this list.
+  // Keep the single operations directly in this list, because the console of release 0.3.0 finds them here by title.
   content[JSON_TYPE] = { schema: { anyOf: [...single, list, whole, signed] } };
   const dryRun = document.paths?.["/v1/dry-run"]?.["post"]?.requestBody;
   if (dryRun !== undefined) dryRun.content[JSON_TYPE] = content[JSON_TYPE];
   submit["description"] = `${String(submit["description"])} ${SIGNING_DESCRIPTION}`;
 }
 
-/** Replaces the operations of the built-in application in the schema of every transaction that an answer has. */
+/**
+ * Replaces the built-in operation schema with the application's, in every response schema that contains a transaction.
+ */
 function describeStoredOperations(part: unknown): void {
   if (typeof part !== "object" || part === null) return;
   const { payload, operations } = Object(getSchemaProperties(part)) as Json;
@@ -111,7 +116,7 @@ function describeOutcome(
 ): void {
   const event = addComponent(document, "Event", anyOf(buildVariants(document, "event", events)));
   const text = { type: "string" };
-  // A client must not fail on a code that the application has not named, or that a later version adds.
+  // Allow any string as a code too, so that clients accept undeclared codes and codes that later versions add.
   const code =
     failures.length === 0
       ? text
@@ -174,7 +179,7 @@ function embedSchema(document: OpenApiDocument, name: string, schema: unknown): 
   const { $schema: _, $defs: given, ...root } = schema as Json;
   const $defs = typeof given === "object" ? (given ?? {}) : {};
   const taken = new Set([name]);
-  /** Names of the components, by the references that lead to them. */
+  /** Maps each `$ref` target in the schema to its component name. */
   const components = new Map([["#", name]]);
   for (const [index, key] of Object.keys($defs).entries()) {
     const plain = `${name}.${key.replaceAll(/[^\w.-]/g, "_")}`;

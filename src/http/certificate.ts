@@ -54,7 +54,7 @@ export function getValidityPeriod(certificate: Buffer): Pick<CertificateState, "
   return { validFrom: validFromDate.getTime(), validTo: validToDate.getTime() };
 }
 
-/** Why a certificate is refused by clients at this time; undefined: it is valid. */
+/** Returns why clients would reject the certificate at time `now`; undefined if it is valid. */
 export function findValidityError(certificate: Buffer, now: number): string | undefined {
   const { validFrom, validTo } = getValidityPeriod(certificate);
   if (now >= validTo) return `it expired at ${new Date(validTo).toISOString()}`;

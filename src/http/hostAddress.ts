@@ -3,8 +3,8 @@ import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
 
 /**
- * The address that a host name stands for, IPv4 first. For a name with several addresses, fastify would start several
- * servers, of which only the first has the limits.
+ * Resolves a host name to a single address, preferring IPv4. Given a name with several addresses, fastify would start
+ * several servers, and only the first would have the limits.
  */
 export async function resolveHostAddress(host: string): Promise<string> {
   if (isIP(host) !== 0) return host;

@@ -24,17 +24,17 @@ export function hasBody({ headers }: FastifyRequest): boolean {
   return headers["transfer-encoding"] !== undefined || Number(headers["content-length"] ?? 0) > 0;
 }
 
-/** Whether the client wants bytes: it names octet-stream, and does not name JSON with as much weight. */
+/** Whether the Accept header ranks application/octet-stream above application/json. */
 export function prefersBytes({ headers: { accept } }: FastifyRequest): boolean {
   return getQualityValue(BYTES_TYPE, accept) > getQualityValue("application/json", accept);
 }
 
-/** Whether the client takes answers that are compressed with gzip. */
+/** Whether the client accepts gzip-compressed responses. */
 export function acceptsGzip({ headers }: FastifyRequest): boolean {
   return getQualityValue("gzip", headers["accept-encoding"]) > 0;
 }
 
-/** Weight that a header such as Accept gives to a name (RFC 9110, 12.4.2); 0 if the name is not in it. */
+/** Returns the quality value (`q`) of `name` in an Accept-style header (RFC 9110, 12.4.2), or 0 if it is not listed. */
 function getQualityValue(name: string, header: string | readonly string[] = ""): number {
   for (const element of String(header).toLowerCase().split(",")) {
     const [named, ...parameters] = element.split(";").map((part) => part.trim());

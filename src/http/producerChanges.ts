@@ -9,7 +9,7 @@ import type { NodeApi } from "../node/api.ts";
  */
 const CHANGES_MAX_BYTES = 1024 * 1024;
 
-/** Keeps the proofs of the changes, since making one reads two blocks. */
+/** Caches the proofs of producer changes, because building one reads two blocks. */
 export class ProducerChanges {
   readonly #api: Pick<NodeApi, "producersProof">;
   #proofs: readonly ProducersProof[] = [];
@@ -19,12 +19,13 @@ export class ProducerChanges {
     this.#api = api;
   }
 
-  /** The field `producers` of an answer: all changes that this node can prove. */
+  /** Builds the response field `producers` with the proofs of all producer changes that this node can prove. */
   async buildProducersField(): Promise<{ readonly producers?: ProducersProof[] }> {
     while (this.#bytes <= CHANGES_MAX_BYTES) {
       const known = this.#proofs;
       const last = known.at(-1);
-      // The last proof is made again when it grows, so that all others are full.
+      // A last proof with fewer than CHANGES_MAX changes is rebuilt to include newer ones, so only the last can be
+      // partial.
       const isFull = last === undefined || last.changes.length === CHANGES_MAX;
       const newer = await this.#api.producersProof(last === undefined ? 0 : getLastChangeHeight(last));
       if (!("proof" in newer) || newer.proof.changes.length === 0) break;

@@ -1,4 +1,4 @@
-/** Makes a route of the server from its declaration in `src/api`. */
+/** Registers a server route from its declaration in `src/api`. */
 import type { FastifyInstance, FastifyReply, FastifyRequest, RouteOptions } from "fastify";
 import { serializerCompiler, validatorCompiler } from "fastify-type-provider-zod";
 import type { z } from "zod";
@@ -8,7 +8,7 @@ import { requireContentType } from "./negotiation.ts";
 
 declare module "fastify" {
   interface FastifyContextConfig {
-    /** The declaration, for the guards and `/openapi.json`. Pages have none. */
+    /** The route's declaration, used by the guards and `/openapi.json`. Undefined for web pages. */
     readonly declared?: Route;
   }
 }
@@ -34,7 +34,10 @@ export const SCHEMA_COMPILERS = {
   buildSerializer: () => serializerCompiler,
 };
 
-/** @param head answers HEAD, for a route whose handler does too much work for that */
+/**
+ * Registers a declared route with its handler.
+ * @param head a separate handler for HEAD requests, if `handler` is too expensive for them
+ */
 export function serveRoute<R extends Route>(
   app: FastifyInstance,
   declared: R,

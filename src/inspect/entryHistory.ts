@@ -17,14 +17,14 @@ export interface EntryChange {
   readonly index: number | undefined;
   /** The new value; undefined: the entry was deleted. */
   readonly value: Uint8Array | undefined;
-  /** Reads the state after the change. It is valid only while the change is being reported. */
+  /** Reads the state after the change. Valid only during the callback that reports the change. */
   readonly read: (key: string) => Uint8Array | undefined;
 }
 
 interface ReplayableChain {
   readonly genesis: Genesis;
   readonly application: Application;
-  /** File with the first state, if the genesis names one. */
+  /** File with the initial state, if the genesis references one. */
   readonly firstState: string;
   /** Blocks from height 1 on. */
   readonly blocks: AsyncIterable<Block>;
@@ -32,8 +32,8 @@ interface ReplayableChain {
 
 /**
  * Reports each change of an entry, oldest first. Rejects with a StorageError.
- * @param key of the state, as a binary string
- * @returns an error if the application gives other results than the blocks have
+ * @param key the entry's state key, as a binary string
+ * @returns an error if the results of re-execution differ from those recorded in the blocks
  */
 export async function traceEntryChanges(
   { blocks, ...chain }: ReplayableChain,

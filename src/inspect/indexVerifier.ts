@@ -1,6 +1,6 @@
 /**
- * Compares index.db with the chain. Its entries are sorted by id, blocks by height, and neither side fits in memory. So each
- * side is summed up, with a 64-bit hash for an entry. Only if the sums differ, each entry is looked up in its block.
+ * Compares index.db with the chain. The index is sorted by id and the chain by height, and neither fits in memory, so
+ * their order-independent 64-bit checksums are compared. Entries are checked one by one only if the checksums differ.
  */
 import { toHex } from "../../base/bytes.ts";
 import { decodePosition, WORDS_PER_ENTRY } from "../storage/derived/indexEntries.ts";
@@ -10,10 +10,10 @@ import { FaultFound, type FaultKind, type FaultLocation } from "./report.ts";
 /** Finds the ids of the transactions of the irreversible block at a height, 32 bytes each. */
 export type TransactionIdLookup = (height: number) => Uint8Array | undefined;
 
-/** Number of blocks whose ids are kept while a difference is searched. */
+/** Number of blocks whose transaction ids are cached while locating a mismatch. */
 const ID_CACHE_BLOCKS = 4_096;
 
-/** A sum over entries that does not depend on their order. */
+/** An order-independent checksum of index entries. */
 class EntryChecksum {
   count = 0;
   #low = 0;

@@ -1,4 +1,4 @@
-/** Finds out how much of a damaged chain.db can still be read. */
+/** Determines how much of a damaged chain.db is still readable. */
 import { ChainReader } from "../storage/chain/chainReader.ts";
 import { StorageError } from "../storage/types.ts";
 

@@ -1,6 +1,7 @@
 /**
- * The state of a directory's newest blocks. state.db lags behind chain.db while a node runs, and after a crash. The blocks in
- * between are executed again in memory, as a start does, so that receipts and proofs do not depend on how a node ended.
+ * Reconstructs the state of a directory's newest blocks. state.db lags behind chain.db while a node runs and after a
+ * crash, so the missing blocks are re-executed in memory, as at startup. Receipts and proofs are therefore available
+ * however the node stopped.
  */
 import { randomInt } from "node:crypto";
 import { err, ok, type Result } from "../../base/result.ts";
@@ -48,7 +49,10 @@ export class LatestState {
     this.#height = state?.beginRead()?.height ?? -1;
   }
 
-  /** Encoded receipts of an irreversible block; undefined if they are neither stored nor can be made. */
+  /**
+   * Returns the encoded receipts of an irreversible block, or undefined if they are not stored and cannot be
+   * recomputed.
+   */
   getReceipts(height: number): Uint8Array | undefined {
     this.#executeUpTo(height);
     return this.#receipts.get(height) ?? this.#state?.readReceipts(height);

@@ -1,4 +1,4 @@
-/** Opens the files of a node that runs, is stopped or has crashed, for every command that reads them. */
+/** Opens the files of a running, stopped or crashed node, for the commands that read them. */
 // oxlint-disable-next-line no-restricted-imports -- The header of a database is binary.
 import { closeSync, openSync, readSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ import { getRecoveryAdvice } from "../storage/errors.ts";
 import { HISTORY_FOLDER, listPageFiles } from "../storage/history/pageFile.ts";
 import { StorageError } from "../storage/types.ts";
 
-/** Throws CANNOT_OPEN for a directory that is not a node's. */
+/** Reads the genesis of a node's directory. Throws CANNOT_OPEN if the directory has no valid genesis. */
 export function readNodeGenesis(dir: string): GenesisFile {
   const file = join(dir, NODE_FILES.genesis);
   const genesis = readGenesisFile(file);
@@ -19,7 +19,7 @@ export function readNodeGenesis(dir: string): GenesisFile {
   throw new StorageError("CANNOT_OPEN", file, genesis.error.message + (describeNestedNode(dir) ?? ""));
 }
 
-/** Opens chain.db, after writing to it the journal that a crash has left. Throws as `ChainReader.open` does. */
+/** Opens chain.db, after replaying any journal left by a crash. Throws the same errors as `ChainReader.open`. */
 export function openChain(dir: string, chainId: string, mode?: "salvage"): ChainReader {
   assertSqliteFile(join(dir, "chain.db"));
   replayJournalIfPossible(dir, chainId);
@@ -35,7 +35,7 @@ export function explainPageFiles(dir: string): string | undefined {
 
 const SQLITE_MAGIC = "SQLite format 3\0";
 
-/** Throws CANNOT_OPEN for a file that was never a database. Without this check it would count as a damaged one. */
+/** Throws CANNOT_OPEN if a file lacks the SQLite header, so that it is not reported as a damaged database. */
 function assertSqliteFile(file: string): void {
   if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true) return; // the reader throws for a missing file
   let start: Buffer;

@@ -1,4 +1,4 @@
-/** The report of a chain's verification: how much was checked, and the first thing that is wrong. */
+/** The report of a chain's verification: how much was checked, and the first fault found. */
 
 const BAD_SIGNATURE_HINT =
   "A node replaces such a copy of an irreversible block by itself, while it runs and a peer has a good copy";
@@ -57,7 +57,7 @@ export interface Fault extends FaultLocation {
 export class FaultFound extends Error {
   override readonly name = "FaultFound";
   readonly fault: Fault;
-  /** Height up to which the blocks are right, if the check knows it. A damaged block may claim any height. */
+  /** Height of the last valid block, if known. Recorded separately, because a damaged block may claim any height. */
   lastGood: number | undefined;
   /** The report of the replay that this fault has ended. */
   report: VerificationReport | undefined;
@@ -141,9 +141,12 @@ export interface VerificationReport extends VerifiedCounts {
   readonly archived?: readonly { readonly from: number; readonly to: number }[];
   readonly stateHeight?: number;
   readonly stateRows?: number;
-  /** The state was compared with the result of execution, or with the root in a header. Old rules have no such root. */
+  /**
+   * How the state was verified: by re-execution, against a header's state root, or not at all (old rules have no state
+   * root).
+   */
   readonly stateCheck?: "executed" | "root" | "none";
-  /** Height of the first block in the index, if the node has yet to add earlier ones. */
+  /** Height of the first indexed block, if earlier blocks are not indexed yet. */
   readonly firstIndexHeight?: number;
   readonly indexHeight?: number;
   readonly indexEntries?: number;

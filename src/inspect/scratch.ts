@@ -1,6 +1,6 @@
 /**
- * Temporary directories of a command. They are deleted when the process ends, also by a signal: what is in them can be as
- * large as a chain.
+ * Temporary directories for commands. They can be as large as a chain, so they are deleted on exit, even after a
+ * signal.
  */
 import { mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";

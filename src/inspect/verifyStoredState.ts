@@ -45,7 +45,7 @@ export function checkReceipts(state: StateReader, { id, header }: Block, expecte
   fail("there are more than the block has transactions");
 }
 
-/** Throws FaultFound unless state.db says that it is of this block. */
+/** Throws FaultFound unless this block is the last one applied to state.db. */
 export function checkApplied(state: StateReader, { id, header: { height } }: Block): void {
   const found = state.readAppliedBlock()?.id;
   if (found === id) return;

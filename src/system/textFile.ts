@@ -1,6 +1,6 @@
 /**
- * The one reader of users' files; a lint rule keeps other code from reading them directly. It never holds more than a limit,
- * takes each encoding that editors write, and refuses JSON in which a name occurs twice.
+ * Reads users' files; a lint rule stops other code from reading them directly. Enforces a size limit, accepts the text
+ * encodings that editors write, and rejects JSON with duplicate keys.
  */
 import { closeSync, createReadStream, fstatSync, openSync, type ReadStream, readSync } from "node:fs";
 import { fromUtf8 } from "../../base/bytes.ts";
@@ -11,11 +11,11 @@ import { getErrorMessage, describeReadError } from "./systemError.ts";
 
 /** Default size limit of a file. */
 export const FILE_MAX_BYTES = 16 * 1024 * 1024;
-/** A module of a package may be far larger than the part of it that is packed. */
+/** Size limit of a source module. A package's module may be far larger than the part of it that is packed. */
 const SOURCE_MAX_BYTES = 256 * 1024 * 1024;
 const CHUNK_BYTES = 64 * 1024;
 
-/** A file is above its limit. The message follows the name of the file. */
+/** Thrown if a file exceeds its size limit. The message is worded to be appended to the file's name. */
 export class TooLarge extends Error {
   override readonly name = "TooLarge";
   constructor(maxBytes: number) {
@@ -29,7 +29,7 @@ export function readBytes(file: string | number, maxBytes = FILE_MAX_BYTES): Buf
   try {
     const { size } = fstatSync(descriptor);
     if (size > maxBytes) throw new TooLarge(maxBytes);
-    // A pipe has no size, and a file may grow meanwhile.
+    // The reported size is not reliable: a pipe has none, and a file may grow. So read in chunks until the end.
     const chunks: Buffer[] = [];
     for (let total = 0; ;) {
       const chunk = Buffer.allocUnsafeSlow(Math.max(size - total, CHUNK_BYTES));
@@ -43,7 +43,7 @@ export function readBytes(file: string | number, maxBytes = FILE_MAX_BYTES): Buf
   }
 }
 
-/** Reads a file of any size piece by piece. The caller bounds what it keeps. */
+/** Streams a file of any size. The caller must limit how much it holds in memory. */
 export function readChunks(file: string): ReadStream & AsyncIterable<Uint8Array> {
   return createReadStream(file);
 }
@@ -59,7 +59,7 @@ export async function readStream(stream: AsyncIterable<Uint8Array>, maxBytes: nu
   return Buffer.concat(chunks);
 }
 
-/** Reads text in which a wrong byte becomes U+FFFD, as Node.js reads modules. Throws as {@link readBytes}. */
+/** Reads text and replaces invalid bytes with U+FFFD, as Node.js does for modules. Throws as {@link readBytes}. */
 export function readLossyText(file: string): string {
   const bytes = readBytes(file, SOURCE_MAX_BYTES);
   return decodeFileText(bytes) ?? bytes.toString();
@@ -75,7 +75,7 @@ export async function readPemInBackground(file: string): Promise<Buffer> {
   return decodePem(await readStream(readChunks(file), FILE_MAX_BYTES));
 }
 
-/** OpenSSL skips the text around the blocks, so that text may be in any encoding. */
+/** Converts a PEM file to UTF-8. Undecodable bytes pass unchanged, since OpenSSL skips text around the blocks. */
 function decodePem(bytes: Buffer): Buffer {
   return Buffer.from(decodeFileText(bytes) ?? bytes);
 }
@@ -126,7 +126,7 @@ export function* readTextChunks(file: string): Generator<string, void, undefined
       try {
         text = decoder.decode(bytes, { stream: bytes.length > 0 });
       } catch {
-        // The chunk may begin in the middle of a valid character.
+        // Find the line of the first invalid byte. Skip leading U+FFFD: the chunk may begin inside a valid character.
         const [good = ""] = new TextDecoder(decoder.encoding)
           .decode(bytes)
           .replace(/^\ufffd+/, "")
@@ -180,10 +180,11 @@ function findInvalidUtf8Line(bytes: Uint8Array): number {
   return 1 + lines.findIndex((line) => fromUtf8(Buffer.from(line, "latin1")) === undefined);
 }
 
-/** Why `parseJsonText` has refused a text, in one line that follows the name of the file. */
+/** Explains why `parseJsonText` rejected a text, in one line that is appended to the file's name. */
 export function describeJsonSyntaxError(error: unknown): string {
   if (error instanceof RepeatedName) return error.message;
-  // The platform's message may quote several lines. Text that does not resemble JSON may be a key or a passphrase.
+  // Join the error message into one line, and remove quoted text that is not JSON-like: it may be a key or a
+  // passphrase.
   const message = getErrorMessage(error).replace(/\s+/g, " ");
   return `is not JSON: ${message.replace(/, "[^"{[]*"(?:\.{3})? is not valid JSON$/, "")}`;
 }
@@ -209,8 +210,8 @@ export function readJson(file: string, maxBytes = FILE_MAX_BYTES): unknown {
 }
 
 /**
- * Reads a `package.json`. npm takes repeated names, so they are refused only in a package with settings for Cairn, and
- * never for "//", by which such files have comments. Throws a Failure.
+ * Reads a `package.json`. npm accepts duplicate keys, so they are rejected only if the package has a `cairn` field. The
+ * key "//", which is used for comments, may always repeat. Throws a Failure.
  */
 export function readPackageJson(file: string): Readonly<Record<string, unknown>> {
   try {

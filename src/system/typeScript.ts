@@ -13,7 +13,9 @@ export function enableTypeScriptImports(): void {
   });
 }
 
-/** Removes types. Node.js prints a warning that this function may change; a test covers what is needed here. */
+/**
+ * Strips TypeScript types, and suppresses Node.js's warning that the API may change. A test covers the use of the API.
+ */
 export function stripTypes(source: string): string {
   const emitWarning = process.emitWarning.bind(process);
   process.emitWarning = () => undefined;

@@ -1,4 +1,4 @@
-/** Compression with zstd, and a bound on what a frame unpacks to. */
+/** Compression with zstd, and decompression with a size limit. */
 // oxlint-disable-next-line no-restricted-imports -- Compressed files are binary.
 import { closeSync, openSync, readSync } from "node:fs";
 import { constants, zstdCompressSync, zstdDecompressSync } from "node:zlib";
@@ -17,7 +17,10 @@ export function decompress(frame: Uint8Array, plainBytes: number): Buffer | unde
   return plain?.length === plainBytes ? plain : undefined;
 }
 
-/** Unpacks a frame for a caller that checks the result by its hash. @returns undefined for other bytes, or too large a result */
+/**
+ * Decompresses a frame; the caller must verify the result by its hash.
+ * @returns undefined if the frame is invalid or the result exceeds `maxBytes`
+ */
 export function decompressUpTo(frame: Uint8Array, maxBytes: number): Buffer | undefined {
   try {
     return zstdDecompressSync(frame, { maxOutputLength: Math.max(1, maxBytes), finishFlush: constants.ZSTD_e_flush });
@@ -26,7 +29,10 @@ export function decompressUpTo(frame: Uint8Array, maxBytes: number): Buffer | un
   }
 }
 
-/** Unpacks the start of a compressed text file. Its first block of 128 KiB takes less than half of that. Throws the system's error. */
+/**
+ * Decompresses the first 64 KiB of a compressed text file, enough for its first 128 KiB block. Throws the system's
+ * error.
+ */
 export function decompressFileStart(file: string, maxBytes: number): Buffer | undefined {
   const [descriptor, start] = [openSync(file, "r"), Buffer.alloc(64 * 1024)];
   try {

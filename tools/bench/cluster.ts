@@ -1,4 +1,4 @@
-/** A new cluster of real processes for the time of a measurement. */
+/** Runs a temporary cluster of real node processes for one measurement. */
 import { join } from "node:path";
 import { HARD_LIMITS } from "../../chain/constants.ts";
 import type { EngineName } from "../../chain/genesis.ts";

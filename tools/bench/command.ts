@@ -1,4 +1,4 @@
-/** `cairn bench`: runs the benchmark that the first argument names, or else measures rates and latencies. */
+/** `cairn bench`: runs the benchmark given as the first argument, or by default measures rates and latencies. */
 import { run as runBroadcast } from "./broadcast.ts";
 import { run as runBurst } from "./burst.ts";
 import { run as runCost } from "./cost.ts";

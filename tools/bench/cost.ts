@@ -1,6 +1,6 @@
 /**
- * `cairn bench cost`: the CPU time of a write for each purpose, and the resources that each node needs for one
- * small block. Other work of the machine changes these figures little, so they are good for comparing two versions.
+ * `cairn bench cost`: breaks down the CPU time of a write, and measures the resources that each node needs for one
+ * small block. Other load on the machine affects these figures little, so they are good for comparing two versions.
  */
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -25,7 +25,7 @@ interface Counts {
 
 const PROFILED_NODE = fileURLToPath(new URL(`./profiledNode.${import.meta.url.slice(-2)}`, import.meta.url));
 const PROFILE_MS = 60_000;
-/** Wait before a measurement, ms, in which the databases finish the last load and the profilers start. */
+/** Pause before a measurement, ms, so that the databases finish the previous load and the profilers start. */
 const SETTLE_MS = 4_000;
 
 type WriteKind = Pick<ThroughputSettings, "inFlight" | "requests">;

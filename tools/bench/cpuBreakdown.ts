@@ -17,7 +17,7 @@ const PURPOSES = {
 export type Purpose = keyof typeof PURPOSES;
 export type CpuTimes = Readonly<Record<Purpose, number>>;
 
-/** The purpose of each source file, by its path. The first match counts. */
+/** Maps source file paths to CPU time categories. The first match wins. */
 const PURPOSE_BY_PATH: readonly (readonly [RegExp, Purpose])[] = [
   [/\/base\/hash\.|\/src\/system\/(signatures\.|ed25519)|\/chain\/block\/signing\.|\/sodium-native\//, "crypto"],
   [/\/src\/storage\/|\/src\/snapshot\/|\/node_modules\/better-sqlite3\//, "storage"],
@@ -35,8 +35,8 @@ export interface WrittenProfile {
 }
 
 /**
- * Divides the CPU time of the main thread among the purposes, µs. The time of a function without an owner, such as
- * one of `base` or of Node.js, counts for its caller.
+ * Splits the main thread's CPU time by category, µs. A function without a category, such as one in `base` or Node.js,
+ * is attributed to its caller.
  */
 export function computeCpuTimes({ profile, mainThreadUs }: WrittenProfile): CpuTimes {
   const { nodes, samples = [], timeDeltas = [] } = profile;
@@ -44,7 +44,7 @@ export function computeCpuTimes({ profile, mainThreadUs }: WrittenProfile): CpuT
   samples.forEach((id, index) => own.set(id, (own.get(id) ?? 0) + (timeDeltas[index] ?? 0)));
   const byId = new Map(nodes.map((node) => [node.id, node]));
   const times = createEmptyTimes();
-  // The profile lists a function before those that it calls.
+  // Category that each function inherits from its caller. One pass suffices, since the profile lists callers first.
   const owners = new Map<number, Purpose>();
   for (const { id, callFrame, children = [] } of nodes) {
     const owner = findPurpose(callFrame) ?? owners.get(id) ?? "runtime";

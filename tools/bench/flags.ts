@@ -3,7 +3,7 @@ import { type CommandUnknownOpts, InvalidArgumentError, Option } from "@commande
 import { ENGINE_NAMES } from "../../chain/genesis.ts";
 import { parseDuration, UNIT_MS } from "../../src/system/duration.ts";
 
-/** The flags of the command that a function declares. */
+/** Type of the parsed flags of the command that `Declare` returns. */
 export type FlagsOf<Declare extends () => CommandUnknownOpts> = Readonly<ReturnType<ReturnType<Declare>["opts"]>>;
 
 export function oneOf<const Word extends string>(words: readonly Word[]): (text: string) => Word {

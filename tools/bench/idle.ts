@@ -1,6 +1,6 @@
 /**
- * `cairn bench idle`: how long a network of real processes takes to start, and what its nodes need while nothing happens.
- * CPU times vary less than elapsed ones on a shared machine.
+ * `cairn bench idle`: measures the startup time of a network of real processes, and its nodes' CPU and memory use while
+ * idle. On a shared machine, CPU time varies less than wall time.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "@commander-js/extra-typings";
@@ -12,9 +12,9 @@ import { duration, flag, integer } from "./flags.ts";
 import { defineBenchmark } from "./runner.ts";
 
 interface StartupTimes {
-  /** Time until a write is irreversible, ms. */
+  /** Time from starting the nodes until the first write is irreversible, ms. */
   readonly writesAfterMs: number;
-  /** CPU time of a node until then, ms. */
+  /** Average CPU time of a node until the first write is irreversible, ms. */
   readonly processorMs: number;
 }
 

@@ -1,7 +1,7 @@
 /**
- * `cairn bench lanes`: how much bulk transfer delays consensus messages on the same link, and what pacing costs the
- * bulk transfer. Two processes have a link. One sends short messages on lane `urgent`, which the other returns, while
- * lane `bulk` is loaded.
+ * `cairn bench lanes`: measures how much bulk transfer delays consensus messages on the same link, and how much pacing
+ * slows the bulk transfer. One process sends short messages on lane `urgent`, which a second process echoes, while lane
+ * `bulk` is loaded.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { connect, createServer, type Socket } from "node:net";
@@ -114,7 +114,7 @@ function describeVerdict(rows: readonly ModeResult[]): string[] {
   ];
 }
 
-// Modes: the limits of the link and the load of a measurement.
+// Measurement modes: each combines link limits with a load on lane `bulk`.
 
 const GiB = 2 ** 30;
 
@@ -125,7 +125,7 @@ interface Mode {
   readonly bulk: "full" | "none" | number;
 }
 
-/** These limits never make a lane wait for credit, so that only the window of yamux (16 MiB) limits it. */
+/** Credit limits so high that a lane never waits for credit; only the yamux window (16 MiB) limits it. */
 const UNPACED: Partial<LinkLimits> = {
   credit: { startBytes: 4096 * GiB, floorBytes: 4096 * GiB, maxBytes: 4096 * GiB, refillBytes: GiB },
 };
@@ -144,14 +144,12 @@ const MODES: readonly Mode[] = [
   { name: "paced, 100 MB/s", limits: {}, bulk: 100 },
 ];
 
-// Measurements
-
 const ECHO_BYTES = 200;
 const ECHO_EVERY_MS = 1;
 /** Size of a frame on lane `bulk`, like that of a range of blocks. */
 const BULK_FRAME_BYTES = 1024 * 1024;
 const BULK_QUEUED_BYTES = 4 * 1024 * 1024;
-/** Size of a frame when the load is limited. With small frames the limit holds within each millisecond. */
+/** Frame size for a rate-limited load. Small frames keep the rate even from one millisecond to the next. */
 const LIMITED_FRAME_BYTES = 64 * 1024;
 const WARM_UP_MS = 500;
 const START_MS = 20_000;
@@ -251,7 +249,7 @@ class TrafficSource {
   async measure(seconds: number, roundTripMs: number): Promise<LanesRow> {
     const peer = this.#peer ?? (await this.#waitForLink());
     const stopBulk = this.#startBulk(peer);
-    // The window needs some round trips to reach its size.
+    // Warm up first: the credit window takes several round trips to grow to its full size.
     await this.#measureRoundTrips(peer, WARM_UP_MS + 40 * roundTripMs);
     await this.#fetchPeerPauses(peer);
     this.#pauses.drain();
@@ -340,8 +338,8 @@ class TrafficSource {
   }
 
   /**
-   * Sends one message after the other for this time.
-   * @returns their round trips, ms
+   * Sends echo messages one at a time for `ms` milliseconds.
+   * @returns their round-trip times, ms
    */
   async #measureRoundTrips(peer: PeerKey, ms: number): Promise<number[]> {
     const samples: number[] = [];
@@ -409,7 +407,7 @@ function watchPauses(): PauseMonitor {
   };
 }
 
-// Identities of the two processes.
+// Returns a fixed private key seed for one of the two processes.
 
 function makeKeySeed(number: number): Uint8Array {
   return new Uint8Array(32).fill(number);
@@ -431,8 +429,8 @@ function makeInit(name: string): Init {
   };
 }
 
-// The other process: it returns messages of lane `urgent` and reads lane `bulk`, or it is a proxy that delays all bytes
-// to simulate distance. It prints one line when it is ready, and ends with its standard input.
+// The child process: either echoes messages of lane `urgent` and drains lane `bulk`, or acts as a proxy that delays all
+// bytes to simulate distance. Prints one line when ready, and exits when its standard input closes.
 
 /** Largest number of bytes that the proxy holds back in each direction. It is more than any measured link needs. */
 const PROXY_BYTES = 256 * 1024 * 1024;

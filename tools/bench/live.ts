@@ -1,6 +1,6 @@
 /**
- * `cairn bench live`: one node serves many visitors, each with a client and a live query of their own, beside steady writes.
- * The visitors run in this process, so on a small machine their work is part of the delays.
+ * `cairn bench live`: one node serves many visitors, each a client with one live query, during steady writes. The
+ * visitors run in this process, so on a small machine their CPU use adds to the measured delays.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "@commander-js/extra-typings";
@@ -12,7 +12,7 @@ import { round } from "./statistics.ts";
 import { flag, type FlagsOf, integer } from "./flags.ts";
 import { defineBenchmark, formatRows, type Report } from "./runner.ts";
 
-/** Each row has the time at which its last write was submitted. */
+/** Benchmark application. Each row stores the submission time of its last write, from which delays are computed. */
 const BOARD = `
 import { application, collection } from "cairn-ledger/application";
 import { z } from "zod";
@@ -34,7 +34,7 @@ interface Board {
 const TICK_MS = 5;
 const WARM_UP_SECONDS = 3;
 const TIMEOUT_MS = 120_000;
-/** Visitors that arrive together. */
+/** Number of visitors that connect at the same time. */
 const VISITOR_BATCH_SIZE = 50;
 
 function makeCommand() {

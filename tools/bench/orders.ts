@@ -1,6 +1,8 @@
 /** The application with which benchmarks and soaks run signed operations. */
 
-/** An order of goods, with the lists in which it can be found, its first step, and the sums of its company. */
+/**
+ * Shared source of the order applications. An order writes itself, its index entries, a history step and two totals.
+ */
 const DECLARATION = `
 import { application, collection, event, fail } from "cairn-ledger/application";
 import { z } from "zod";
@@ -32,7 +34,7 @@ export default application("orders", {
   ordered: event<{ id: string }>(),
 })`;
 
-/** Any key may order. */
+/** Order application in which any key may place orders. */
 export const ORDERS = `${DECLARATION}
   .operation("order", order, (input, state, { author, time }) => place(input, state, author, time));
 `;

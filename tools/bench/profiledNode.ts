@@ -22,7 +22,7 @@ process.on("SIGUSR2", () => {
     const file = `${dir}.cpuprofile`;
     const written: WrittenProfile = { profile, mainThreadUs };
     writeFileSync(`${file}.new`, JSON.stringify(written));
-    // The reader waits for the file, which has to be complete when it appears.
+    // Rename atomically: the reader polls for the file, so it must be complete when it appears.
     renameSync(`${file}.new`, file);
   });
 });

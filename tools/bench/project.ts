@@ -1,4 +1,4 @@
-/** An application of one's own in a benchmark: its project, and transactions that an author signs. */
+/** Helpers for benchmarks with a custom application: they write its project and sign its transactions. */
 import { randomBytes } from "node:crypto";
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";

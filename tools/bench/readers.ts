@@ -1,7 +1,6 @@
 /**
- * `cairn bench readers`: the cost of readers for the leader of a loaded network. There are many event streams, and one
- * client that lists keys page after page. The cost is CPU time, because other work of the machine changes it
- * little.
+ * `cairn bench readers`: measures the cost of readers for the leader of a network under load: many event streams, and
+ * one client that pages through the keys. Reports CPU time, which other load on the machine affects little.
  */
 import { type ClientRequest, get } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -77,7 +76,7 @@ async function measurePages(network: NetworkProcesses, { pagesLoad, seconds, key
   let pages = 0;
   let slowestMs = 0;
   const list = async (until: number): Promise<void> => {
-    // Other writes may add keys faster than they are listed, but only after the keys that were there before.
+    // List at least the prefilled keys. This ends even if writes outpace the listing, since new keys sort after them.
     for (let cursor = ""; performance.now() < until || pages * PAGE_KEYS < keys; pages++) {
       const asked = performance.now();
       const answer = await fetch(`${leader.url}/v1/kv?prefix=&limit=${PAGE_KEYS}${cursor}`);
@@ -95,7 +94,7 @@ async function measurePages(network: NetworkProcesses, { pagesLoad, seconds, key
   );
 }
 
-/** Waits until all nodes have finished their work, and returns the leader. */
+/** Waits until all nodes have converged, and returns the leader. */
 async function waitForSettledLeader(network: NetworkProcesses): Promise<NodeProcess> {
   await network.awaitConvergence();
   return network.awaitLeader();
@@ -162,7 +161,7 @@ const ID = Buffer.from("id: ");
 const NEXT_ID = Buffer.from("\n\nid: ");
 const HEIGHT_DIGITS = 16;
 
-/** An event stream whose reader looks only at the ids of events, because all readers share this process. */
+/** Reads an event stream. Parses only the event ids to save CPU time, because all readers share this process. */
 class StreamReader {
   readonly #request: ClientRequest;
   blocks = 0;

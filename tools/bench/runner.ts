@@ -1,4 +1,4 @@
-/** The frame of every benchmark: it parses the flags, repeats the measurements, and prints the report. */
+/** Common harness of the benchmarks: parses the flags, repeats the measurements, and prints the report. */
 import { availableParallelism, cpus } from "node:os";
 import { CommanderError, type CommandUnknownOpts } from "@commander-js/extra-typings";
 import { makeScratchDir, removeScratchDir } from "../../src/inspect/scratch.ts";

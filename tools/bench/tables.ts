@@ -1,6 +1,7 @@
 /**
- * `cairn bench tables`: the requests with which the explorer opens a table and an entry's history, at a node with a small
- * state and at one with a large state. Both nodes are asked in turn, so a busy machine slows them alike.
+ * `cairn bench tables`: times the requests with which the explorer opens a table and an entry's history, on a node with
+ * a small state and on one with a large state. Requests alternate between the nodes, so a busy machine slows both
+ * alike.
  */
 import { Command } from "@commander-js/extra-typings";
 import { CairnClient } from "../../src/client/index.ts";
@@ -25,7 +26,7 @@ export default application("lots", {
   .operation("price", z.object({ cents: z.int() }), ({ cents }, { prices }) => prices.set("wheat", cents));
 `;
 
-/** Entries and versions at the small node, which fill every page, and the rows of a page. */
+/** Number of entries and versions at the small node, enough to fill every page, and number of rows per page. */
 const SMALL = 500;
 const PAGE = 20;
 /** Entries that one transaction writes, and the transactions in flight. */

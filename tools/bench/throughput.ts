@@ -14,8 +14,8 @@ export interface ThroughputSettings {
   readonly inFlight: number;
   readonly seconds: number;
   /**
-   * "single" sends each transaction in its own HTTP request. "batch" sends many in one, over four connections when
-   * these are enough, and at least two for each node.
+   * "single" sends each transaction in its own HTTP request. "batch" sends many per request, over at least four
+   * connections and at least two per node.
    */
   readonly requests: "single" | "batch";
   /** Time for which an outcome is awaited, ms. */
@@ -30,10 +30,10 @@ export interface LoadResults {
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly longestMs: number;
-  /** Transactions that have not become irreversible, and those of them that have expired. */
+  /** Number of transactions that did not become irreversible, and how many of these expired. */
   readonly failed: number;
   readonly expired: number;
-  /** Number of times that a node had no room for a transaction. */
+  /** Number of times that a node refused a transaction for lack of capacity. */
   readonly refused: number;
 }
 
@@ -50,7 +50,7 @@ export function combineRuns(runs: readonly LoadResults[]): Omit<LoadResults, "ir
   };
 }
 
-/** Adds up the answers of a measurement. The measurement begins when the tally is constructed. */
+/** Accumulates the responses of a measurement, which begins when the tally is constructed. */
 export class Tally {
   readonly #begunAt = performance.now();
   readonly #latencies: number[] = [];
@@ -86,8 +86,8 @@ const TIMEOUT_MS = 20_000;
 const REQUEST_BYTES = 15 * 1024 * 1024;
 
 /**
- * @param urls one node, or several that share the connections
- * @param make returns the next transaction at position `at` of those in flight. By default it writes a new key
+ * @param urls one node, or several among which the connections are spread
+ * @param make returns the next transaction for in-flight slot `at`. By default it writes a new key
  */
 export async function measureThroughput(
   urls: string | readonly string[],
@@ -110,7 +110,7 @@ export async function measureThroughput(
         requests === "single"
           ? client.submitOne(transactions[0] as (typeof transactions)[number], "irreversible", timeoutMs)
           : client.submitBatch(transactions, "irreversible", timeoutMs);
-      // A transaction that found no room within the time limit counts as failed.
+      // A transaction that the node had no capacity to accept within the timeout counts as failed.
       const results = await answer.then((each) => [each].flat()).catch(() => []);
       tally.add(size, results, sent);
     }

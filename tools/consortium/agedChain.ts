@@ -1,6 +1,6 @@
 /**
- * Gives a consortium a past of five years, without a network. As on a quiet chain, each block has one signed transaction, its own
- * certificate, and the certificate of its parent.
+ * Generates five years of chain history for a consortium, offline. As on a low-traffic chain, each block has one signed
+ * transaction, its own certificate, and the certificate of its parent.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -37,8 +37,8 @@ const TURN_BLOCKS = 20;
 const EXPIRES_MS = 50_000;
 
 /**
- * Founds a consortium, and writes its chain into the directory of the first producer alone. The last block ends a change, so the
- * producers sign a snapshot of the next one.
+ * Founds a consortium, and writes its chain only into the first producer's directory. The last block completes a
+ * governance change, so the producers sign a snapshot of the next block.
  */
 export async function createAgedChain(
   options: ConsortiumOptions,
@@ -106,7 +106,10 @@ function addBuyer({ admin, buyer }: Organisation): TransactionDraft {
   };
 }
 
-/** Makes the orders that are due in a block. If there are none, an article is registered again, which adds no entry. */
+/**
+ * Returns a block's transaction with the orders that are due. If none is due, it re-registers an article, which adds no
+ * entry.
+ */
 function makeBlockTransaction(
   organisations: readonly Organisation[],
   { blocks, entries }: AgedChainSize,

@@ -1,4 +1,6 @@
-/** The load of the consortium: a buyer of each organisation signs orders, and the state has to add up to them. */
+/**
+ * Workload for a consortium: one buyer per organisation signs orders, and each node's totals must match these orders.
+ */
 import { isDeepStrictEqual } from "node:util";
 import { CairnClient, type PreparedTransaction } from "../../src/client/index.ts";
 import { generateNodeKey, type NodeKey } from "../../src/directory/keys.ts";
@@ -33,7 +35,10 @@ export class Buyers {
     this.#buyers = buyers;
   }
 
-  /** Lets an administrator of each organisation add a buyer's account, and waits until these running nodes have them. */
+  /**
+   * Adds a buyer account for each organisation, signed by its administrator, and waits until all `nodes` have the
+   * accounts.
+   */
   static async register(consortium: Consortium, nodes = consortium.nodes): Promise<Buyers> {
     const { chainId } = await (await consortium.awaitLeader(timeoutMs)).fetchStatus();
     const client = new CairnClient(nodes.map(({ url }) => url));

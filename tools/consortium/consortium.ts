@@ -1,6 +1,6 @@
 /**
- * The preset "consortium" is the chain that users run: private, BFT, with governance keys, accounts and isolated code. It
- * is made by the commands of docs/guides/consortium.md, so it follows their defaults.
+ * Creates the "consortium" preset, the setup that users run: private, BFT, with governance keys, accounts and isolated
+ * code. Uses the commands of docs/guides/consortium.md, and therefore their defaults.
  */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,19 +11,22 @@ import { PACKAGE, writeProject } from "../bench/project.ts";
 import { NetworkProcesses, NodeProcess, runProgram, withNetworkFrom } from "../network/processes.ts";
 
 export interface ConsortiumOptions {
-  /** An empty directory. Each member gets a folder there, with `node`, and a founder also with its people's keys. */
+  /**
+   * An empty directory. Each member gets a subfolder with its `node` directory; a founder's also holds its staff's
+   * keys.
+   */
   readonly dir: string;
   readonly producers: number;
   /** Number of followers, which the first producer admits. */
   readonly followers: number;
   readonly basePort: number;
-  /** Directory of the package that makes the chain. Default: this one. */
+  /** Directory of the Cairn package that creates the chain. Default: this package. */
   readonly checkout?: string;
-  /** File of the command. Default: the built command of that package. */
+  /** Path of the `cairn` executable. Default: the built one in `checkout`. */
   readonly command?: string;
   /** The TypeScript module of an application with accounts. Default: the orders of the buyers. */
   readonly source?: string;
-  /** The file of an application in a project of its own, in place of `source`. */
+  /** Path of an application module in an existing project; replaces `source`. */
   readonly module?: string;
   /** The file for `cairn found --initial-state`. */
   readonly initialStateFile?: string | undefined;
@@ -31,7 +34,7 @@ export interface ConsortiumOptions {
   readonly isTrusted?: boolean;
   /** Time of the genesis, ms since the epoch. Default: the present. */
   readonly time?: number;
-  /** Is called before the members join, so it may change the genesis. */
+  /** Called after founding and before the members join, so it may edit the genesis file. */
   readonly onFounded?: (genesisFile: string, packedFile: string) => void;
   /** Further flags of `cairn member`, by the index of the node. */
   readonly memberFlags?: (index: number) => readonly string[];
@@ -55,7 +58,7 @@ export class Consortium extends NetworkProcesses {
       Array.from({ length: producers + followers }, (_, index) => createMember(options, index, run)),
     );
     const files = nodes.map((node) => join(node.dir, `${node.name}.member.json`));
-    // Members come before the project, because within a project their keys would all go to its root.
+    // Create the project after the members: inside a project, all their keys would be written to its root.
     const { source = ORDERS_WITH_ACCOUNTS, isTrusted = false } = options;
     const module = options.module ?? writeProject(dir, source, checkout);
     const state = options.initialStateFile === undefined ? [] : ["--initial-state", options.initialStateFile];
@@ -89,7 +92,7 @@ export class Consortium extends NetworkProcesses {
   }
 }
 
-/** Founds a consortium in a temporary directory. After `work` its nodes end, and its files are removed. */
+/** Founds a consortium in a temporary directory and runs `work`. Then kills the nodes and removes their files. */
 export function withConsortium<T>(
   options: Omit<ConsortiumOptions, "dir">,
   work: (consortium: Consortium) => Promise<T>,
@@ -114,7 +117,7 @@ async function createMember(options: ConsortiumOptions, index: number, run: Comm
   return { name, dir, role, key: readKey(join(dir, "node.key")).publicKey, address, url: `http://127.0.0.1:${http}` };
 }
 
-/** Reads the key of an administrator of the founder whose node has this directory. */
+/** Reads an administrator key of the founding member whose node directory is `dir`. */
 export function readAdminKey(dir: string): NodeKey {
   return readKey(join(dir, "..", "ann.key"));
 }

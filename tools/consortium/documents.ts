@@ -1,4 +1,4 @@
-/** A consortium whose members exchange private documents beside their orders. */
+/** A consortium whose members exchange private documents in addition to placing orders. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CairnClient } from "../../src/client/index.ts";
@@ -9,7 +9,7 @@ import { signOperations } from "../bench/project.ts";
 import { type NodeProcess, poll } from "../network/processes.ts";
 import { type Consortium, readKey } from "./consortium.ts";
 
-/** A node answers within this time, also on a busy machine. */
+/** Timeout of a request to a node, ms. It is long enough for a busy machine. */
 const timeoutMs = 120_000;
 
 export const ORDERS_WITH_DOCUMENTS = `
@@ -24,12 +24,12 @@ ${ORDERS_WITH_ACCOUNTS.trimEnd().slice(0, -1)}
   });
 `;
 
-/** Names a file of the people of a member: `ann.key`, `bob.key`, or its secret encryption key `secret.agekey`. */
+/** Returns the path of a member's key file: `ann.key`, `bob.key`, or its secret encryption key `secret.agekey`. */
 export function getKeyPath({ node }: NodeProcess, name: string): string {
   return join(node.dir, "..", name);
 }
 
-/** Starts the nodes, each as the holder of its own organisation's documents. */
+/** Starts the nodes, and configures each to store its own organisation's private documents. */
 export async function startDocumentNodes(
   consortium: Consortium,
   chooseFlags: (index: number) => readonly string[] = () => [],
@@ -50,7 +50,9 @@ export async function startDocumentNodes(
   await consortium.awaitConvergence(timeoutMs);
 }
 
-/** Submits an operation as a member's first administrator. The second one approves it if it waits. */
+/**
+ * Submits an operation as a member's first administrator. If it needs approval, the second administrator approves it.
+ */
 export async function submitApproved(member: NodeProcess, operation: object, signer = "ann.key"): Promise<void> {
   const { chainId } = await member.fetchStatus();
   const transaction = signOperations(chainId, readKey(getKeyPath(member, signer)), operation);

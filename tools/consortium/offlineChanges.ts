@@ -1,4 +1,7 @@
-/** The changes of an aged chain. Of 100, five upgrade the application, two replace a producer, and the others set a limit. */
+/**
+ * Governance changes for a generated chain. Of every 100, five upgrade the application, two replace a producer, and the
+ * rest set a limit.
+ */
 import { join } from "node:path";
 import { CLAUSE, formatClauses } from "../../chain/producers/clauses.ts";
 import type { Configuration } from "../../chain/producers/configuration.ts";
@@ -65,7 +68,9 @@ export class OfflineChanges {
     return [this.#approve(current), { author: key, payload }];
   }
 
-  /** Installs the next version, which adds a query. The packed file is edited, because packing takes seconds. */
+  /**
+   * Installs the next application version, which adds a query. Edits the packed file, because repacking takes seconds.
+   */
   #upgrade(): Partial<ProducerProposal> {
     const version = this.#packed.version + 1;
     const added = `\n  .nextVersion()\n  .query("report${version}", z.object({}), () => ${version});\n`;

@@ -1,6 +1,6 @@
 /**
- * Fills the directories of a network with a long chain, without consensus. The producers' keys sign blocks and acks,
- * and the product's ledger and stores do the rest, so the chain is genuine. It takes minutes in place of hours.
+ * Fills a network's directories with a long chain without running consensus, in minutes instead of hours. The chain is
+ * valid: blocks and acks are signed with the producers' keys, and go through the node's real ledger and stores.
  */
 import { copyFileSync, existsSync } from "node:fs";
 import { join } from "node:path";
@@ -24,10 +24,10 @@ export interface OfflineChainOptions {
 
 /** Time from one block to the next, ms. The genesis must be old enough for all blocks. */
 export const BLOCK_INTERVAL_MS = 2;
-/** Number of blocks that become irreversible, and are written, together. */
+/** Number of blocks that are committed and written in one batch. */
 const BATCH_BLOCKS = 250;
 
-/** Leaves each directory as if its node had been stopped at height `blocks`. */
+/** Generates the chain, leaving each directory as if its node had been stopped at height `blocks`. */
 export async function fillOffline(options: OfflineChainOptions): Promise<void> {
   const directories = options.producers.map(openDirectory);
   const [first] = directories as [NodeDirectory, ...NodeDirectory[]];

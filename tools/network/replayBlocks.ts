@@ -1,6 +1,6 @@
 /**
- * Executes the submitted transactions of a chain with changed code. Scheduled calls are not copied, because that code schedules
- * its own: other ones, at other times, or in other pieces.
+ * Re-executes a chain's submitted transactions with changed application code. Scheduled calls are not copied, because
+ * the new code schedules its own, which may differ in content, time or division into pieces.
  */
 import type { Block } from "../../chain/block/block.ts";
 import { listElements } from "../../chain/block/byteList.ts";
@@ -34,13 +34,14 @@ export class BlockReplay {
   }
 
   /**
-   * Replays one old block as at least one new block, because a client refuses a chain that is shorter than at its last
+   * Replays one old block as at least one new block, because a client rejects a chain that is shorter than at its last
    * write.
    */
   async replayBlock({ header, transactions }: Block): Promise<void> {
     const all = [...listElements(transactions)];
     const times = all.map(findScheduledTime);
-    // A call that the old block has run keeps its place, so unchanged code gives the same heights and times.
+    // Add extra blocks only for calls due before the old block's own calls, so unchanged code gives the same heights
+    // and times.
     await this.#runCallsBefore(times.reduce<number>((first, time = first) => Math.min(first, time), header.time));
     let waiting = all.filter((_, index) => times[index] === undefined);
     do waiting = await this.#addBlock(header.time, waiting);
@@ -59,10 +60,14 @@ export class BlockReplay {
     }
   }
 
-  /** Builds the next block. @returns the transactions for which the block had no room */
+  /**
+   * Builds the next block.
+   * @returns the transactions that did not fit into it
+   */
   async #addBlock(time: number, submitted: readonly Uint8Array[]): Promise<Uint8Array[]> {
     const { head } = this.#filler.ledger;
-    // An upgrade ends only when its block is irreversible, and the next transactions need its version.
+    // Commit at once during an upgrade: it completes only when irreversible, and later transactions need the new
+    // version.
     if (this.#unwrittenBlocks.length === BATCH_BLOCKS || isChangingProducers(head))
       await this.#filler.commitBlocks(this.#unwrittenBlocks.splice(0), false);
     let taken = 0;

@@ -1,4 +1,4 @@
-/** Runs a node as `cairn start DIR` does, in a process that has changed what the node sends. */
+/** Runs a node as `cairn start DIR` does, for processes that patch the node's behaviour. */
 import { type NodeDirectory, readNodeDirectory } from "../../src/directory/directory.ts";
 import { startHttp } from "../../src/http/server.ts";
 import { startNode } from "../../src/node/startNode.ts";

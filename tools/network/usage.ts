@@ -1,4 +1,4 @@
-/** Memory, CPU time and disk space of nodes. The first two come from the kernel, and are 0 without /proc. */
+/** Memory, CPU time and disk usage of nodes. Memory and CPU time come from /proc, and are 0 without it. */
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { NodeProcess } from "./processes.ts";
@@ -31,7 +31,7 @@ export function readResidentMegabytes(pid: number | undefined, field: "VmRSS" | 
 
 /** CPU time of a process with all its threads, or of its children that have ended. */
 export function readCpuSeconds(pid: number | undefined, whose: "own" | "endedChildren" = "own"): number {
-  // The name of the process may contain anything. Behind it user time is the 12th field, and system time the next.
+  // Count fields after the process name, which may contain spaces: user time is the 12th, and system time the 13th.
   const first = whose === "own" ? 11 : 13;
   const times =
     readProcFile(pid, "stat")
@@ -50,7 +50,7 @@ export function formatUsage(usages: readonly Usage[]): string {
   );
 }
 
-/** A counter of /proc/PID/io, in bytes. Undefined where the system does not tell. */
+/** Reads a byte counter of /proc/PID/io. Returns undefined if the system does not provide it. */
 export function readIoBytes(pid: number | undefined, counter: "wchar" | "write_bytes"): number | undefined {
   const value = new RegExp(`^${counter}: (\\d+)$`, "m").exec(readProcFile(pid, "io"))?.[1];
   return value === undefined ? undefined : Number(value);

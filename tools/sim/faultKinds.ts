@@ -1,6 +1,6 @@
 /**
- * The kinds of faults. A row has the fields of its faults, their sentence, their effect, and the ways to draw them.
- * Nodes are given by their index, and times in milliseconds.
+ * The table of fault kinds. Each entry defines a fault's fields, its description, how it is injected, and how it is
+ * drawn at random. Nodes are given by their index, and times in milliseconds.
  */
 import { BEHAVIOUR_NAMES, ByzantineProducer } from "./byzantine/producer.ts";
 import type { FaultProfile } from "./profile.ts";
@@ -21,23 +21,25 @@ export interface FaultHost {
   crash(node: SimulatedNode, silent: boolean): void;
   start(node: SimulatedNode): void;
   /**
-   * Says whether a node may break its promises, for example because it forgets them while the only nodes that know them
-   * are down.
+   * Returns whether a node may violate its earlier votes, for example by forgetting them while the only nodes that know
+   * them are down.
    */
   mayBreakPromises(node: SimulatedNode): boolean;
   startDuplicate(node: SimulatedNode, durationMs: number): void;
   /** Proposes the next version of the rules at a node. */
   upgrade(node: SimulatedNode): void;
-  /** Called when a node has lost its disk or got an older one. The node has then forgotten promises and answers. */
+  /**
+   * Called when a node's disk is lost or replaced by an older copy, so that the node has forgotten votes and responses.
+   */
   onDiskDamage(node: SimulatedNode, damage: Damage): void;
   /** Called when the last fault is over. */
   onHeal(): void;
   logEvent(what: string): void;
 }
 
-/** Longest time until a node that is to crash during its next step crashes anyway, ms. */
+/** Delay after which a node that is set to crash mid-step crashes even if no step has run, ms. */
 const CRASH_DEADLINE_MS = 300;
-/** Time that a node has to hand over before it is stopped, ms. */
+/** Time that a node gets to hand over leadership before a planned stop, ms. */
 const HANDOVER_MS = 200;
 const YEAR_MS = 365 * 24 * 3_600_000;
 export const CLOCK_JUMP_MAX_MS = 366 * 24 * 3_600_000;
@@ -47,20 +49,20 @@ export interface FaultTarget extends FaultHost {
   readonly profile: FaultProfile;
   /** For each node, the number of the process (`life`) that was last asked to stop. */
   readonly stoppingLives: Map<SimulatedNode, number>;
-  /** Calls `act` later, unless the network has healed by then. */
+  /** Calls `act` after `ms`, unless fault injection has ended by then. */
   schedule(ms: number, act: () => void): void;
 }
 
-/** One way to draw faults. */
+/** A random generator of faults of one kind. */
 export interface FaultSource<Fields> {
   /** Returns the mean interval between draws. Infinity means never. */
   readonly getMeanIntervalMs: (profile: FaultProfile) => number;
-  /** Returns no fault when no node can be hit. */
+  /** Draws the faults to inject. Returns an empty list if no node is eligible. */
   readonly draw: (run: FaultTarget, dice: SeededRandom) => readonly Fields[];
 }
 
 export interface FaultKind<Fields> {
-  /** The fields, in the order of the playground's address. */
+  /** Codecs of the fault's fields, in the order in which they appear in a playground URL. */
   readonly fields: Readonly<Record<string, Codec>>;
   readonly describe: (fault: Fields) => string;
   readonly inject: (run: FaultTarget, fault: Fields) => void;
@@ -75,7 +77,7 @@ function defineKind<Fields extends Record<string, Value>>(
   return { fields, ...row };
 }
 
-/** Defines a fault that hits one node for some time, as often and as long as this member of the profile says. */
+/** Defines a fault that affects one node for a limited time. `profile[rate]` sets its frequency and duration. */
 function defineTimedFault(
   rate: "clog" | "pause" | "migration" | "diskFull" | "readErrors" | "secondProcess",
   describe: (node: number) => string,
@@ -102,11 +104,11 @@ function defineTimedFault(
 }
 
 /**
- * An action of operators.
- * - `passLead`: they ask a leader to pass its lead on.
- * - `stop`: they stop a node, which hands over before, and start it again later.
- * - `reject`: they reject the head of a node, and accept it again with a restart.
- * - `upgrade`: they propose the next version of the rules.
+ * An operator action.
+ * - `passLead`: asks a leader to transfer its leadership.
+ * - `stop`: stops a node after a handover, and starts it again later.
+ * - `reject`: rejects a node's head block, and later accepts it again with a restart.
+ * - `upgrade`: proposes the next version of the rules.
  */
 type OperatorAction = keyof typeof OPERATOR_ACTIONS;
 
@@ -124,7 +126,7 @@ export const FAULT_KINDS = {
     {
       node,
       downMs: exactMs,
-      /** True: the machine dies as well, and the peers notice it only by their pings. */
+      /** True: the whole machine fails, so peers detect the crash only when their pings time out. */
       silent: flag,
       /** True: the node dies between two effects of its next step. False: between two steps. */
       midStep: flag,
@@ -155,7 +157,7 @@ export const FAULT_KINDS = {
       },
     },
   ),
-  /** Directions of links are blocked, each from a sender to a receiver. */
+  /** Blocks links in one direction each, given as (sender, receiver) pairs. */
   partition: defineKind(
     { pairs: directions, durationMs: exactMs },
     {
@@ -197,7 +199,9 @@ export const FAULT_KINDS = {
     (node) => `the machine of node ${node} moves`,
     (node, ms) => node.migrate(ms),
   ),
-  /** A second process starts from a copy of a producer's directory. It is always the same producer. */
+  /**
+   * A second process starts from a copy of a producer's data directory. A run always picks the same producer for this.
+   */
   secondProcess: defineTimedFault(
     "secondProcess",
     (node) => `a second process with the key of node ${node} runs`,
@@ -261,7 +265,10 @@ export const FAULT_KINDS = {
       },
     },
   ),
-  /** A Byzantine producer begins a behaviour. It draws these itself, whatever the profile says, also after the heal. */
+  /**
+   * Starts a Byzantine behaviour on a producer. These faults are drawn independently of the profile, and continue after
+   * the network heals.
+   */
   lie: defineKind(
     { node, how: oneOf(BEHAVIOUR_NAMES), durationMs: exactMs },
     {
@@ -299,13 +306,13 @@ function drawCrash(run: FaultTarget, dice: SeededRandom) {
     silent: dice.chance(crash.silent),
     midStep: dice.chance(crash.midStep),
     aloneMs: dice.chance(crash.afterIsolation) ? dice.between(1, 1_500) : 0,
-    // The relentless attacker keeps its disk, because a producer without its vote record gets no turns.
+    // Never damage the disk of the producer that attacks in every turn: without its vote record it would get no turns.
     damage: node === run.relentless ? "none" : drawDamage(node, run.profile, dice),
   }));
 }
 
 /**
- * Draws what a crashed disk loses. Only a minority of the producers may lose promises, because no engine tolerates
+ * Draws the disk damage of a crash. Only a minority of the producers may lose their votes, because no engine tolerates
  * more. Followers may lose everything.
  */
 function drawDamage(node: SimulatedNode, profile: FaultProfile, dice: SeededRandom): Damage {
@@ -330,8 +337,8 @@ function drawBlackout({ nodes, profile }: FaultTarget, dice: SeededRandom) {
 }
 
 /**
- * Draws a node that restarts from a backup or from another old state. It is always the same honest producer, or any
- * follower, because a restored producer does not vote any more.
+ * Draws a node that restarts from a backup or another old state: any follower, but always the same honest producer,
+ * because a restored producer stops voting.
  */
 function drawRestore(run: FaultTarget, dice: SeededRandom) {
   const { amidFaults = false, damages = ["backup"] } = run.profile.restore;
@@ -387,7 +394,7 @@ function applyOperatorAction(run: FaultTarget, node: SimulatedNode, how: Operato
   });
 }
 
-/** Accepts the blocks again that the operator of a node has rejected. They count after a restart. */
+/** Clears the operator's block rejections on a node, and restarts the node so that this takes effect. */
 export function acceptRejected(run: FaultHost, node: SimulatedNode): void {
   if (!node.clearRejections() || !node.isUp) return;
   run.crash(node, false);
@@ -415,7 +422,7 @@ function drawPartition(run: FaultTarget, dice: SeededRandom) {
   const shapes = [
     pairBothWays(order.slice(0, half), order.slice(half)),
     listNodeDirections(run, victim),
-    // The node receives and is not heard, or it sends and hears nothing.
+    // One-way partition: the node can either only receive or only send.
     listNodeDirections(run, victim).filter((pair) => pair[end] === victim),
     // Two neighbours lose their link, and can still talk to the rest.
     pairBothWays([order[0]], dice.shuffled(listNeighbours(run, order[0])).slice(0, 1)),

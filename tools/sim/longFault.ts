@@ -1,6 +1,6 @@
 /**
- * The last phase of some runs: one fault lasts from ten minutes to a day, on a network that has come to rest. It may strike
- * while the producers change. All of it follows from the seed.
+ * The final phase of some runs: one fault that lasts from ten minutes to a day, injected into an idle network, possibly
+ * during a producer change. The seed determines everything.
  */
 import { UNCOMMITTED_VIEWS_MAX } from "../../consensus/sync/constants.ts";
 import type { Coroutine, Simulation } from "./simulation.ts";
@@ -11,19 +11,19 @@ import type { SimulatedNode } from "./world/simulatedNode.ts";
 const SHORTEST_MS = 600_000;
 const LONGEST_MS = 24 * 3_600_000;
 /**
- * Number of steps after which a fault that has lasted for the shortest time is hurried: all processes stand still until
+ * Number of steps after which a fault that has lasted SHORTEST_MS is fast-forwarded: all processes are paused until
  * shortly before its end. This bounds the CPU time of a run.
  */
 const STEPS_MAX = 100_000;
-/** Time at the end of a fault in which the processes run in any case, ms. */
+/** Final period of a fault that is never fast-forwarded, ms. */
 const FINAL_PHASE_MS = 30_000;
 /** Interval of the transactions during the fault, ms. */
 const WRITE_EVERY_MS = 30_000;
 const SETTLED_MS = 120_000;
-/** Number of proposals until one begins a change, and the time for each, ms. */
+/** Maximum number of proposals tried to start a producer change, and the timeout for each, ms. */
 const PROPOSAL_ATTEMPTS = 6;
 const PROPOSAL_TIMEOUT_MS = 2_000;
-/** Share of the faults in runs with changes of the producers that strike during such a change. */
+/** Share of the long faults that start during a producer change, in runs that have such changes. */
 const CHANGING_SHARE = 0.75;
 
 /** Injects a long fault. @returns a function that ends the fault */
@@ -47,7 +47,10 @@ const FAULT_INJECTORS: Readonly<Record<string, FaultInjector>> = {
     return () => undefined;
   },
 };
-/** Views change only while votes travel, so the fault that passes urgent messages is drawn most often. */
+/**
+ * Fault kinds to draw from. Views change only while votes are delivered, so the fault that still delivers urgent
+ * messages is drawn most often.
+ */
 const KINDS = [...Object.keys(FAULT_INJECTORS), ...Array<string>(3).fill("get only urgent messages")];
 
 function cutLinks({ network, nodes }: Simulation, victims: readonly SimulatedNode[], isBothWays: boolean): () => void {
@@ -60,8 +63,8 @@ function cutLinks({ network, nodes }: Simulation, victims: readonly SimulatedNod
 }
 
 /**
- * Lets a fault strike any number of these nodes, and ends it much later. Throws RuleBroken when uncommitted blocks pile
- * up meanwhile.
+ * Injects a long fault into a random subset of `core`, and then ends it. Throws RuleBroken if uncommitted blocks
+ * accumulate during the fault.
  */
 export function* runLongFault(simulation: Simulation, core: readonly SimulatedNode[]): Coroutine<void> {
   const dice = SeededRandom.stream(simulation.seed, "long fault");
@@ -74,7 +77,8 @@ export function* runLongFault(simulation: Simulation, core: readonly SimulatedNo
   const began = simulation.nowMs;
   const endMs = began + durationMs;
   const lastStep = simulation.oracles.steps + STEPS_MAX;
-  // A leader learns only from its neighbours that they lack its blocks (docs/limits.md).
+  // Check the backlog only in a full mesh, because a leader learns only from direct neighbours that they lack its
+  // blocks (docs/limits.md).
   const isMesh = core.every((a) => core.every((b) => a === b || simulation.network.isWired(a.index, b.index)));
   let settled: readonly number[] | undefined;
   while (simulation.nowMs < endMs - 1) {
@@ -107,13 +111,15 @@ function* beginChange(simulation: Simulation, core: readonly SimulatedNode[], di
 function countUncommittedBlocks(node: SimulatedNode): number {
   if (!node.isUp) return 0;
   const { ledger } = node.replica;
-  // Under BFT each view that commits nothing leaves a branch behind (docs/limits.md).
+  // Under BFT count only the head's branch, because each view that commits nothing leaves another branch
+  // (docs/limits.md).
   if (node.engine === "bft") return ledger.head.height - ledger.committed.height;
   return [...ledger.listNodes()].filter(({ height }) => height > ledger.committed.height).length;
 }
 
 function assertNoBacklogGrowth(nodes: readonly SimulatedNode[], before: readonly number[]): void {
-  // Each leader may still open some views on a branch of its own, and a follower may get all branches.
+  // Allow some growth: each leader may still open a few views on its own branch, and a follower may receive all
+  // branches.
   const gainMax = (nodes.length + 1) * UNCOMMITTED_VIEWS_MAX;
   for (const [at, node] of nodes.entries()) {
     const [first, now] = [before[at] as number, countUncommittedBlocks(node)];

@@ -1,7 +1,8 @@
 /**
- * The operators of a private chain in a drawn run. They admit most nodes as followers, so a removed producer follows on.
- * They leave out some nodes that may fail, which therefore have links only while they are producers or newcomers, and
- * one outsider. One node is away for most of the run, and may come back with nothing but the genesis.
+ * Simulates the operators of a private chain in a randomized run. They admit most nodes as followers, so a removed
+ * producer continues as a follower. They do not admit one outsider, nor some nodes that may fail, which therefore have
+ * links only while they are current or pending producers. One node may be offline for most of the run, and return with
+ * only the genesis.
  */
 import { isMember } from "../../chain/producers/producerSets.ts";
 import { getTermsInForce } from "../../chain/producers/terms.ts";
@@ -11,13 +12,16 @@ import { SeededRandom } from "./world/seededRandom.ts";
 import type { Gates } from "./world/gates.ts";
 import type { SimulatedNode } from "./world/simulatedNode.ts";
 
-/** Share of the nodes that may fail which nobody admits as followers. */
+/** Probability that a node that may fail is not admitted as a follower. */
 const UNLISTED_SHARE = 0.6;
 /** Share of the runs in which the outsider is admitted at first, and revoked later. */
 const REVOKED_SHARE = 0.3;
-/** Share of the runs in which a node is away until the faults end. */
+/** Share of the runs in which one node is offline until the faults end. */
 const OFFLINE_SHARE = 0.6;
-/** Interval of the proposals that close a chain which began open, ms. Other changes may overtake them. */
+/**
+ * Interval between repeated proposals to make an initially open chain private, ms. Other changes may supersede a
+ * proposal.
+ */
 const CLOSE_EVERY_MS = 700;
 
 export class PrivateChain {
@@ -31,7 +35,7 @@ export class PrivateChain {
     this.#gates = gates;
     const { nodes, network, queue, seed } = simulation;
     const dice = SeededRandom.stream(seed, "admissions");
-    // In a sparse network a node without links cuts others off.
+    // Exclude nodes only in a full mesh, because in a sparse topology a node without links would isolate other nodes.
     const isMesh = nodes.every((a) => nodes.every((b) => a === b || network.isWired(a.index, b.index)));
     const outsider = isMesh ? nodes.find(({ isProducer }) => !isProducer) : undefined;
     simulation.outsider = outsider;
@@ -53,8 +57,8 @@ export class PrivateChain {
   }
 
   /**
-   * Waits until the admitted nodes among these have the blocks that are irreversible at this moment. Then the operators
-   * admit the other nodes, too, but not the outsider. Throws RuleBroken when that takes too long.
+   * Waits until the admitted nodes in `nodes` have all currently irreversible blocks, then admits the remaining nodes
+   * except the outsider. Throws RuleBroken if that takes longer than `boundMs`.
    */
   *catchUp(nodes: readonly SimulatedNode[], boundMs: number): Coroutine<void> {
     const simulation = this.#simulation;

@@ -1,7 +1,7 @@
 /**
- * The operators of producers in a run with gossip. They open proposals, and hand approvals and withdrawals to any node.
- * Each proposal rotates the order of the producers, which keeps the faults within what the set tolerates, and names new
- * code where the rules allow that.
+ * Simulates the producers' operators in a run with gossip. They open proposals, and submit approvals and withdrawals to
+ * any node. Each proposal only rotates the order of the producers, so the faults stay within what the set tolerates. It
+ * also references new code by hash, if the rules version allows that.
  */
 import { utf8 } from "../../base/bytes.ts";
 import { sha256Hex } from "../../base/hash.ts";
@@ -34,23 +34,28 @@ import type { SimulatedNode } from "./world/simulatedNode.ts";
 /** Mean interval at which an operator does something, ms, and the share of these acts that open a proposal. */
 const ACT_EVERY_MS = 200;
 const OPENING_SHARE = 0.2;
-/** Shares of the proposals that are withdrawn, and of those whose last approval comes as they expire. */
+/** Share of proposals that are withdrawn, and share of the others whose last approval arrives around their expiry. */
 const WITHDRAWN_SHARE = 0.35;
 const SHORT_LIVED_SHARE = 0.4;
-/** Lifetimes of proposals, ms, and the range around the end of a brief one in which its last approval comes. */
+/**
+ * Lifetimes of proposals, and the window around a short-lived proposal's expiry in which its last approval arrives, ms.
+ */
 const SHORT_LIFETIME_MS = 500;
 const LONG_LIFETIME_MS = 3_600_000;
 const AROUND_EXPIRY_MS = [-20, 5] as const;
-/** Share of the runs in which a producer floods the others with proposals, and share of these in which they become large. */
+/** Share of runs in which a producer floods its peers with proposals, and share of those runs with large proposals. */
 const FLOOD_SHARE = 0.6;
 const LARGE_SHARE = 0.3;
 /** Time for which large proposals fill the links before the last proposal is opened, ms. */
 const FILL_MS = 2_000;
 /** Number of proposal slots that each proposer leaves free for the run's last proposal. */
 const RESERVED_SLOTS = 2;
-/** Longest time for a repeat of lost frames and for the turns of the producers, beyond the time to converge, ms. */
+/** Time allowed on top of convergence, for resending lost frames and for the producers to take their turns, ms. */
 const TURNS_MS = 45_000;
-/** Longest time until reports and code have arrived in a network at rest, ms. An older report may be a minute ahead. */
+/**
+ * Longest time until reports and code reach all nodes of an idle network, ms. An older report may be dated a minute
+ * ahead.
+ */
 const ARRIVAL_TIMEOUT_MS = 75_000;
 
 /** A proposal whose signatures are handed to nodes one by one. */
@@ -60,9 +65,13 @@ interface PendingProposal {
   /** Irreversible height at which the proposal was opened. */
   readonly height: number;
   readonly file: Uint8Array;
-  /** Proposals that are still to be published, in order. */
+  /**
+   * Signed copies of the proposal that are still to be published, in order. Each has one approval or the withdrawal.
+   */
   readonly left: SignedProposal[];
-  /** The node that has stored the withdrawal, and its files at that time. It alone gets the last approval. */
+  /**
+   * The node that stored the withdrawal, and its gossip files at that time. Only this node receives the last approval.
+   */
   witness?: { readonly node: SimulatedNode; readonly files: GossipFiles };
 }
 
@@ -72,7 +81,7 @@ export class Proposers {
   readonly #oracle: GossipOracle;
   readonly #flood: ProposalFlood | undefined;
   readonly #pending = new Set<PendingProposal>();
-  /** Number of opened proposals, by position and proposer. */
+  /** Number of opened proposals, keyed by producer set position and proposer. */
   readonly #usedSlots = new Map<string, number>();
   #count = 0;
 
@@ -89,9 +98,9 @@ export class Proposers {
   }
 
   /**
-   * Hands the approvals of one more proposal to several of these nodes, while the flood goes on. Another proposal is opened
-   * if an earlier change overtakes it. Throws RuleBroken when none takes effect in time.
-   * @param convergenceMs longest time until these nodes hold one chain
+   * Opens a final proposal and submits its approvals to nodes of `core` while the flood continues. Opens a replacement
+   * if an earlier producer change takes effect first. Throws RuleBroken if no proposal takes effect in time.
+   * @param convergenceMs longest time until these nodes agree on one chain
    */
   *awaitProposalApplied(core: readonly SimulatedNode[], convergenceMs: number): Coroutine<void> {
     const simulation = this.#simulation;
@@ -122,7 +131,9 @@ export class Proposers {
     throw new RuleBroken("gossip", "a proposal with enough approvals takes effect", detail, indices);
   }
 
-  /** Waits until these nodes, which are at rest, have the code in force and each other's reports. Throws RuleBroken. */
+  /**
+   * Waits until these idle nodes have the chain's current code and each other's reports. Throws RuleBroken on timeout.
+   */
   *awaitGossip(core: readonly SimulatedNode[]): Coroutine<void> {
     const simulation = this.#simulation;
     const nodes = core.filter(({ hostile }) => hostile === undefined);
@@ -158,7 +169,7 @@ export class Proposers {
     else this.#pending.add(pending);
   }
 
-  /** Hands a node the last approval about when the proposal expires, so that a block may come too late for it. */
+  /** Submits the last approval around the proposal's expiry, so that the block with the proposal may come too late. */
   #approveAtExpiry(pending: PendingProposal, node: SimulatedNode): void {
     const { queue, faults } = this.#simulation;
     for (let left = pending.left.length; left > 1; left--) this.#publishNext(pending, this.#listRunningNodes([node]));
@@ -195,7 +206,7 @@ export class Proposers {
       changesBefore: readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "irreversible")).changes,
       producers: order.map((key) => ({ key, name: tag, address: "" })),
       ...(rules >= TERMS_RULES ? { code: sha256Hex(file) } : order.length === 1 && { rulesVersion: rules + 1 }),
-      // Without this field only the nodes know of the expiry.
+      // Without `expiresAt` in the proposal itself, only the nodes enforce the expiry, and the chain does not.
       ...(rules >= EXPIRY_RULES && dice.chance(0.5) && { expiresAt }),
     };
     const getSigner = (producer: string): Signer => {
@@ -226,14 +237,14 @@ export class Proposers {
     return { tag, position, height: getIrreversibleHeight(node), file, left };
   }
 
-  /** Hands the next signature to a node, as the node's API does. One that is refused is tried again later. */
+  /** Publishes the next approval or withdrawal at a node, as the node's API does. A rejected one is retried later. */
   #publishNext(pending: PendingProposal, awake: readonly SimulatedNode[]): void {
     const { left, witness, tag, file, position } = pending;
     const [signed] = left;
     if (signed === undefined || awake.length === 0) return;
     const node = witness?.node ?? this.#dice.pick(awake);
     if (!awake.includes(node) || getSetPosition(node) !== position) return;
-    // A node that has lost its files knows of no withdrawal.
+    // Withhold the last approval if the node has lost its gossip files, and with them the withdrawal.
     if (witness !== undefined && witness.files !== node.gossipFiles) return;
     if (!node.publish(signed)) return;
     left.shift();

@@ -1,6 +1,6 @@
 /**
- * Faults as data: what goes wrong, at which node, and when. A run records the faults that it draws. The recorded
- * schedule can be replayed, whole or in part, which is how a failing run is made smaller.
+ * Fault schedules: which fault occurs, at which node, and when. A run records the faults that it draws. The recorded
+ * schedule can be replayed, whole or in part, which is how a failing run is shrunk.
  */
 import { FAULT_KINDS, type FaultKind } from "./faultKinds.ts";
 
@@ -11,7 +11,7 @@ export type Fault = {
   [Name in keyof Kinds]: { readonly kind: Name } & Parameters<Kinds[Name]["describe"]>[0];
 }[keyof Kinds];
 
-/** Returns the row of a fault's kind. */
+/** Returns the entry of `FAULT_KINDS` that describes and injects this fault. */
 export function findKind({ kind }: Fault): Pick<FaultKind<Fault>, "describe" | "inject"> {
   return FAULT_KINDS[kind] as Pick<FaultKind<Fault>, "describe" | "inject">;
 }

@@ -1,4 +1,4 @@
-/** The producers of a drawn run change the chain's terms while faults strike. The last terms stay in force. */
+/** Proposes random changes of the chain's terms during the fault phase of a run. The last terms stay in force. */
 import { utf8 } from "../../base/bytes.ts";
 import { sha256Hex } from "../../base/hash.ts";
 import { countDelimitedBytes } from "../../chain/block/scan.ts";
@@ -14,11 +14,11 @@ import { SeededRandom } from "./world/seededRandom.ts";
 
 /** Mean interval between proposals, ms. Each change ends the leader's turn and all open proposals. */
 const PROPOSE_EVERY_MS = 2_500;
-/** Share of the proposals that name a given clause. The others return to the value of the genesis. */
+/** Probability that a proposal sets a given clause. An omitted clause reverts to its value in the genesis. */
 const CLAUSE_SHARE = 0.5;
-/** Share of the proposals that open a private chain, until the next change closes it. */
+/** Share of the proposals that make a private chain open, until a later change makes it private again. */
 const OPENING_SHARE = 0.1;
-/** Share of the producers that a proposal caps. */
+/** Share of the producers for which a proposal sets a usage quota. */
 const CAPPED_SHARE = 0.3;
 
 export function beginTermChanges(simulation: Simulation): void {
@@ -54,12 +54,15 @@ function drawTerms(simulation: Simulation, producers: readonly string[], dice: S
   return {
     clauses: formatClauses([...limits, ...named, ...(isPrivate ? drawCaps(simulation, producers) : [])]),
     ...(gates && { private: isPrivate }),
-    // With gossip, the proposers name code and hand its file to nodes.
+    // Set a code hash only without gossip. With gossip, `Proposers` propose the code and give its file to the nodes.
     ...(!drawn.hasGossip && dice.chance(CLAUSE_SHARE) && { code: sha256Hex(utf8(`code ${dice.nextSeed()}`)) }),
   };
 }
 
-/** Draws caps that bind at times, or never. The run's other proposals name no clauses, so they could not remove a capped producer. */
+/**
+ * Draws usage quotas that are reached at times, or never. Returns none in a run with producer changes: their proposals
+ * set no clauses, so they could not remove a producer that has a quota.
+ */
 function drawCaps({ genesis, changes, seed, queue }: Simulation, producers: readonly string[]): [string, string][] {
   if (changes || genesis.versions.rules < CAP_RULES) return [];
   const dice = SeededRandom.stream(seed, `caps ${queue.now}`);
@@ -69,7 +72,7 @@ function drawCaps({ genesis, changes, seed, queue }: Simulation, producers: read
   });
 }
 
-/** Draws limits at both ends of what a proposal may bring, and near those of the genesis. */
+/** Draws chain limits: the minimum or maximum that a proposal may set, or a value near that of the genesis. */
 function drawLimits({ genesis, hasByzantine }: Simulation, dice: SeededRandom): ChainLimits {
   const first = genesis.limits;
   const limits = { ...first };
@@ -81,13 +84,14 @@ function drawLimits({ genesis, hasByzantine }: Simulation, dice: SeededRandom): 
   return {
     ...limits,
     blockBytes: Math.max(limits.blockBytes, countDelimitedBytes(limits.transactionBytes)),
-    // The tiny window of scarce storage holds only the transactions of its own short lifetime.
+    // Raise the tiny duplicate window of scarce-storage runs: it only suffices for their short transaction lifetime.
     duplicateWindowCount: Math.max(
       limits.duplicateWindowCount,
       getProposableRange("duplicateWindowCount", GENESIS_DEFAULTS.duplicateWindowCount)[0],
     ),
     signaturesRequired: dice.chance(CLAUSE_SHARE),
-    // A Byzantine producer that decides alone owns the chain.
+    // Keep the approval rule in Byzantine runs: a Byzantine producer that could approve changes alone would control the
+    // chain.
     producerApproval: hasByzantine ? first.producerApproval : dice.pick(PRODUCER_APPROVALS),
   };
 }

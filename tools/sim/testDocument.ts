@@ -1,4 +1,4 @@
-/** References and grants for tests of applications. No file stands behind them, since operations cannot read one. */
+/** Fake document references and grants for application tests. They need no file, since operations cannot read one. */
 import type { DocumentGrant, DocumentReference } from "../../chain/documents/records.ts";
 import { sha256 } from "../../src/application/saltedHash.ts";
 

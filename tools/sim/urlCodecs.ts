@@ -1,4 +1,7 @@
-/** Values of options and faults as text in the playground's address. No text has a dot, a semicolon or an equals sign. */
+/**
+ * Encodes option and fault values as text for the playground's URL. No text contains a dot, a semicolon or an equals
+ * sign.
+ */
 
 export type Value =
   number | string | boolean | readonly number[] | readonly string[] | readonly (readonly [number, number])[];
@@ -50,7 +53,7 @@ export const flag: Codec<boolean> = {
   read: (text) => (text === "on" ? true : text === "off" ? false : undefined),
 };
 
-/** Milliseconds of drawn faults, with all digits and `_` as the decimal point, or "Infinity". */
+/** Encodes the times of drawn faults in ms without rounding, with `_` as the decimal point, or as "Infinity". */
 export const exactMs: Codec<number> = {
   what: "ms like 1200 or 12_5",
   write: (value) => `${value}`.replace(".", "_"),

@@ -1,4 +1,4 @@
-/** A rule that was broken, as an oracle saw it. */
+/** A rule violation that an oracle has detected. */
 export interface Violation {
   /** Name of the oracle. */
   readonly oracle: OracleName;

@@ -5,7 +5,7 @@
 
 const words = (text: string): string[] => text.split(/\s+/).filter((word) => word !== "");
 
-/** Members of the built-in objects. Each object may also have those of {@link COMMON_MEMBERS}. */
+/** Allowed members of each built-in object, in addition to {@link COMMON_MEMBERS}. */
 const MEMBERS: Readonly<Record<string, string>> = {
   AggregateError: "",
   "AggregateError.prototype": "message",
@@ -161,8 +161,8 @@ export const REFUSED_GLOBALS: ReadonlySet<string> = new Set(
 );
 
 /**
- * Built-ins that later releases of Node.js are known to have. Applications lack unknown ones, too: this list serves the
- * messages at load, and the test that asks for a decision about each new built-in.
+ * Built-ins known to exist in later Node.js releases. Unlisted new ones are hidden too: this list is only for load-time
+ * error messages, and for the test that requires every new built-in to be classified.
  */
 export const NEWER: ReadonlySet<string> = new Set(
   words(`AsyncDisposableStack CloseEvent DisposableStack ErrorEvent Float16Array QuotaExceededError Storage
@@ -222,7 +222,7 @@ export function unlistedKeys({ object, allowed }: BuiltIn): (string | symbol)[] 
   });
 }
 
-/** Built-ins of this release of Node.js that none of the lists has. */
+/** Returns the built-ins of the running Node.js release that are not listed as allowed, refused or newer. */
 export function unclassified(): string[] {
   const nameOf = (key: string | symbol): string => (typeof key === "string" ? key : (key.description ?? ""));
   return [

@@ -24,13 +24,13 @@ export function bindClock(application: object): <T>(rules: number | undefined, c
     (rules ?? RULES_VERSION) >= CLOCK_RULES ? withClock(() => readFixed() ?? clock(), run) : run();
 }
 
-/** Returns the time of the running call; undefined if there is none. */
+/** Returns the time that `Date` reports in the current application call; undefined outside a call. */
 export function readCallTime(): number | undefined {
-  // The call's clock is unset meanwhile, because it may itself read the real `Date`.
+  // Unset the call's clock while reading it, because the clock function may itself read the real `Date`.
   return running && withClock(undefined, running);
 }
 
-/** Packages share `Date` with the node, so this replaces it in the whole process. */
+/** Makes `Date` use the current call's clock. Patches the whole process, as packages share `Date` with the node. */
 export function installClock(): void {
   const { now } = Date;
   const read = (): number => readCallTime() ?? now();

@@ -35,15 +35,12 @@ function replaceMethod(prototype: object, name: string, by: (method: Method) => 
 
 let isSame = false;
 
-/**
- * Fixes time zone, language and Unicode data for the whole process. Call it before the first module of an application
- * is loaded.
- */
+/** Pins the time zone, locale and Unicode data for the whole process. Call it before loading any application module. */
 export function makeDeterministic(): void {
   if (isSame) return;
   isSame = true;
   process.env["TZ"] = "UTC";
-  // The time zone's name would be in the machine's language.
+  // Replace the time zone's name with fixed text, because Node.js prints it in the machine's language.
   for (const name of ["toString", "toTimeString"]) {
     replaceMethod(
       Date.prototype,

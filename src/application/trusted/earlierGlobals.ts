@@ -50,7 +50,7 @@ function refused(name: string): unknown {
   return new Proxy(function () {}, { get: why, apply: why, construct: why, has: why });
 }
 
-/** Wraps a constructor that takes a size. Each element costs a step, so memory is limited, too. */
+/** Wraps an array or buffer constructor to charge one step per element, which also limits memory. */
 export function sized(Sized: ArrayConstructor | ArrayBufferConstructor | Uint8ArrayConstructor): unknown {
   const charge = ([size]: readonly unknown[]): void => void (typeof size === "number" && take(size));
   const from = (items: ArrayLike<unknown>, ...rest: readonly unknown[]): unknown => {
@@ -75,7 +75,9 @@ export function sized(Sized: ArrayConstructor | ArrayBufferConstructor | Uint8Ar
  * Node.js release.
  */
 export class GuardedPattern extends RegExp {
-  /** The last text without such characters. `replace` and `split` call `exec` for each match in the same text. */
+  /**
+   * The last input that passed the character check; cached because `replace` and `split` call `exec` once per match.
+   */
   #checked = "";
 
   override exec(text: string): RegExpExecArray | null {
@@ -148,7 +150,7 @@ const NAMES: Readonly<Record<string, unknown>> = {
 };
 export const SANDBOXED_NAMES: readonly string[] = Object.keys(NAMES);
 
-/** Stands in for a missing locale argument, and refuses to use the machine's language. */
+/** Fails a call of a locale-dependent method, whose result would depend on the machine's language. */
 export function local(method: string): never {
   return refuse(`${method}()`, "; it asks for the language of the machine");
 }

@@ -6,7 +6,7 @@ import { type AnyNode, getLineInfo, parse } from "acorn";
 import { findUnsupportedReason } from "../packing/sourceErrors.ts";
 import { SANDBOXED_NAMES, SANDBOX_NAME } from "./earlierGlobals.ts";
 
-/** Functions of the sandbox, by names that no application uses. */
+/** Aliases of the sandbox functions in rewritten code, prefixed to avoid clashes with application names. */
 const GIVEN = {
   step: "$cairnStep",
   enter: "$cairnEnter",
@@ -17,10 +17,10 @@ const GIVEN = {
   local: "$cairnLocal",
   pattern: "$cairnPattern",
 } as const;
-/** Methods that return a text of a given length. */
+/** String methods whose first argument sets the result's size, and is therefore charged as steps. */
 export const LENGTHENING = new Set(["repeat", "padStart", "padEnd"]);
 
-/** Methods that go through an array without calling a function for each element. */
+/** Array methods that traverse the array without a callback, and are therefore charged by the array's length. */
 export const THROUGH = new Set(
   "concat fill flat includes indexOf join lastIndexOf reverse shift slice sort splice toReversed toSorted toSpliced unshift with".split(
     " ",
@@ -34,7 +34,10 @@ interface Insertion {
   readonly text: string;
 }
 
-/** @param source an ES module without types */
+/**
+ * Inserts step counting and sandbox globals into an application's source.
+ * @param source an ES module without types
+ */
 export function instrumentEarlier(source: string): string {
   const program = parse(source, {
     ecmaVersion: "latest",
@@ -97,7 +100,7 @@ export function instrumentEarlier(source: string): string {
   });
   const own = namesOf(program);
   const names = SANDBOXED_NAMES.filter((name) => !own.has(name));
-  // The code goes after the `#!` line, if there is one.
+  // Insert the sandbox's declarations after the `#!` line, if there is one.
   const start = source.startsWith("#!") ? source.indexOf("\n") + 1 : 0;
   const given = Object.entries(GIVEN).map(([name, own]) => `${name}:${own}`);
   insert(start, `const {${[...given, ...names].join(",")}}=${SANDBOX_NAME};`);
@@ -175,7 +178,7 @@ export function isNode(value: unknown): value is AnyNode {
   return typeof value === "object" && value !== null && "type" in value && "start" in value;
 }
 
-/** Names that a module declares at its top level. It may define a `Date` of its own. */
+/** Returns a module's top-level names, so that a sandbox global such as `Date` does not clash with one of them. */
 function namesOf(program: AnyNode): ReadonlySet<string> {
   const names = new Set<string>();
   const declare = (node: AnyNode | null | undefined): void => {

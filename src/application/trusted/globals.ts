@@ -1,4 +1,4 @@
-/** Global names of applications from version 5 of the rules on, and the functions that instrument.ts puts into their source. */
+/** The globals that applications see from rules version 5 on, and the helpers that instrument.ts inserts calls to. */
 import { types } from "node:util";
 import { ALLOWED_GLOBALS, builtIns, REFUSED_GLOBALS } from "./allowList.ts";
 import { installClock, readCallTime } from "./clock.ts";
@@ -21,7 +21,7 @@ function withMembers<T extends object>(object: T, members: object, traps: ProxyH
 
 const parseDate = Date.parse;
 
-/** Dates that an application has made. Their methods for the local time zone are refused. */
+/** Dates created by application code. Calling a local-time method on them fails the transaction. */
 const ownDates = new WeakSet<object>();
 
 const GuardedDate = withMembers(
@@ -76,7 +76,7 @@ function withoutCompiling(constructor: object): object {
   return new Proxy(constructor, { apply: why, construct: why });
 }
 
-/** A constructor that takes steps for its size. Its method `from` also serves subclasses. */
+/** Wraps an array or buffer constructor to charge steps by size. The wrapper's `from` also works for subclasses. */
 function guardedSized(Sized: Uint8ArrayConstructor): object {
   const counting = sized(Sized) as object;
   if (!("from" in Sized)) return withMembers(counting, {});
@@ -121,7 +121,7 @@ const GUARDED = new Map<unknown, unknown>([
   ...SIZED.map((each) => [each, guardedSized(each)] as const),
 ]);
 
-/** The global object of applications. It has the allowed names. */
+/** The global object that applications see, containing the allowed globals. */
 const globals: Record<string, unknown> = {};
 GUARDED.set(globalThis, globals);
 for (const name of ALLOWED_GLOBALS) {
@@ -129,7 +129,7 @@ for (const name of ALLOWED_GLOBALS) {
   Object.defineProperty(globals, name, { value: GUARDED.get(value) ?? value });
 }
 
-/** Allowed global names whose values are not the built-in objects themselves. */
+/** Allowed globals for which applications get a guarded replacement instead of the real built-in. */
 export const GUARDED_GLOBALS: ReadonlySet<string> = new Set(
   [...ALLOWED_GLOBALS].filter((name) => GUARDED.has(Reflect.get(globalThis, name))),
 );
@@ -139,7 +139,7 @@ function notDefined(_: object, name: string): never {
   throw new ReferenceError(`${name} is not defined`);
 }
 
-/** Resolves the global names that the allow-list lacks. An application may add names of its own to `global`. */
+/** Resolves globals outside the allow-list: throws unless the application has defined the name on `global`. */
 const absent = new Proxy(globals, {
   get: (target, name: string) => (Object.hasOwn(target, name) ? target[name] : notDefined(target, name)),
   set: (target, name: string, value) =>
@@ -155,7 +155,10 @@ const FUNCTIONS = Object.freeze({
   has,
   globals,
   absent,
-  /** Takes steps for the length of a new string. A method of the application may have the same name, and any argument. */
+  /**
+   * Charges steps for the size argument of `repeat`, `padStart` or `padEnd`. Other argument types pass through, because
+   * an application's own method may have the same name.
+   */
   long: <T>(size: T): T => (typeof size === "number" || typeof size === "string" ? (take(Number(size)), size) : size),
   /** Replaces a built-in constructor that was read as a member, such as `date.constructor`. */
   guarded: (value: unknown): unknown => (typeof value === "function" ? (GUARDED.get(value) ?? value) : value),
@@ -171,7 +174,7 @@ const FUNCTIONS = Object.freeze({
   newer: (what: string): never => refuse(what, "; Node.js 22.15 lacks it"),
 });
 
-/** Runs code that was not rewritten, with the guarded `Date` and `Math` as those of the whole process. */
+/** Runs uninstrumented code with the process's `Date` and `Math` temporarily replaced by the guarded versions. */
 export function withGuardedGlobals<T>(run: () => T): T {
   const before = { Date, Math };
   Object.assign(globalThis, { Date: GuardedDate, Math: GuardedMath });
@@ -201,7 +204,7 @@ export function installGlobals(): void {
         caller() === "own" ? local(name) : Reflect.apply(method, self, given),
       );
   }
-  // These methods make a regular expression from a string.
+  // These methods compile a string argument to a regular expression, so the pattern must be checked first.
   for (const name of ["match", "matchAll", "search"]) {
     intercept(String.prototype, name, (method, self, given) => {
       if (typeof given[0] === "string" && runningEdition() === "present") compile(given[0], "");
@@ -209,7 +212,7 @@ export function installGlobals(): void {
     });
   }
   hideUnlisted();
-  // The copy of Math has the same members as the original, so the newer members are removed.
+  // `GuardedMath` copied every member of `Math`, so remove the members that are not on the allow-list.
   const math = builtIns().find(({ object }) => object === Math)?.allowed ?? [];
   for (const name of Object.getOwnPropertyNames(GuardedMath))
     if (!math.includes(name)) Reflect.deleteProperty(GuardedMath, name);

@@ -1,17 +1,17 @@
 /**
- * Hides the members of built-in objects that the allow-list lacks, so that an application finds what it would find under
- * Node.js 22.15. The node shares these objects, and its libraries use newer members even during a transaction. So a
- * hidden member becomes a getter that asks who reads it.
+ * Hides built-in members that are not on the allow-list, so that applications see the built-ins of Node.js 22.15. The
+ * node shares these objects, and its libraries use newer members even during a transaction. So a hidden member is not
+ * deleted, but becomes a getter that checks which module is calling.
  */
 import { listCallSites } from "../callSites.ts";
 import { builtIns, unlistedKeys } from "./allowList.ts";
 
-/** The sandbox of version 5 of the rules, or that of earlier versions. */
+/** Sandbox variant: "present" for rules version 5 and later, "earlier" for older versions. */
 export type Edition = "present" | "earlier";
 
 let running: Edition | undefined;
 
-/** The edition in which an application is being loaded or called; undefined at all other times. */
+/** Returns the sandbox variant of the application being loaded or called; undefined at all other times. */
 export function runningEdition(): Edition | undefined {
   return running;
 }
@@ -26,13 +26,16 @@ export function inEdition<T>(edition: Edition, run: () => T): T {
   }
 }
 
-/** Modules that were loaded for the present edition, by their URLs and their paths. */
+/** Whether each module loaded in the "present" sandbox is application code or a package. Keyed by URL and by path. */
 export const sandboxedModules = new Map<string, "own" | "package">();
 
 /** The kind of module that has called a function; undefined for the node and its libraries. */
 type Caller = "own" | "package" | undefined;
 
-/** True while a stand-in for a built-in object reads a member. Only applications have these stand-ins. */
+/**
+ * True while a guarded proxy of a built-in reads a member. Only applications hold such proxies, so no stack lookup is
+ * needed.
+ */
 let isForApplication = false;
 
 function callerOf(called: (...given: never[]) => unknown): Caller {
@@ -74,7 +77,7 @@ function isHidden(object: unknown, key: unknown): boolean {
   );
 }
 
-/** The operator `in`, for applications. */
+/** Implements the `in` operator for applications, treating hidden members as absent. */
 export function has(key: unknown, object: object): boolean {
   const isThere = (key as string) in object;
   if (!isThere || !hiddenKeys.has(key)) return isThere;

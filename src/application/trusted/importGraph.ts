@@ -1,4 +1,4 @@
-/** The imports of trusted code, as Node has resolved them. `cairn pack` and the digest of unpacked code follow them. */
+/** Records how Node.js resolved the imports of trusted code, for `cairn pack` and for the digest of unpacked code. */
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
@@ -6,7 +6,7 @@ import { normalizeText } from "../loading/packedFile.ts";
 import { type ImportingFile, getPackageRelease, walkImports } from "../packing/sourceFiles.ts";
 import { readLossyText } from "../../system/textFile.ts";
 
-/** Files by the specifiers that import them, by the URL of the importing file. */
+/** Resolved imports: importing file's URL -> import specifier -> imported file's path. */
 const importsOf = new Map<string, Map<string, string>>();
 
 /** Notes an import of a file that belongs to an application. */
@@ -15,7 +15,7 @@ export function noteImport(parentUrl: string, specifier: string, url: string): v
   importsOf.set(parentUrl, (importsOf.get(parentUrl) ?? new Map<string, string>()).set(specifier, fileURLToPath(url)));
 }
 
-/** The entry of a loaded application and the files that it leads to. */
+/** Lists a loaded application's entry file and the files that it imports, directly or indirectly. */
 export function filesFrom(entry: string, follows: (file: string) => boolean): ImportingFile[] {
   return walkImports(entry, follows, (file) => importsOf.get(pathToFileURL(file).href) ?? new Map());
 }

@@ -18,7 +18,7 @@ import { GUARDED_GLOBALS, SANDBOX } from "./globals.ts";
 import { asksForProperties, isAllowedPattern } from "./patterns.ts";
 import { boundBy, childrenOf, globalReferences, isFunction, varNames } from "./scopes.ts";
 
-/** Syntax of Node.js 22.15, by the parser's names for it. */
+/** AST node types that applications may use: the syntax of Node.js 22.15. */
 const ALLOWED_SYNTAX = new Set(
   `ArrayExpression ArrayPattern ArrowFunctionExpression AssignmentExpression AssignmentPattern BinaryExpression
   BlockStatement BreakStatement CallExpression CatchClause ChainExpression ClassBody ClassDeclaration ClassExpression
@@ -48,8 +48,9 @@ export interface Instrumented {
 }
 
 /**
+ * Instruments a module, and lists its uses of features newer than Node.js 22.15.
  * @param source an ES module or a CommonJS module, without types
- * @param hasExactPowers false for Node.js 22, which refuses a source that may reach `Math.pow`
+ * @param hasExactPowers false on Node.js 22, where a source that may call `Math.pow` is rejected
  */
 export function instrument(
   source: string,
@@ -122,9 +123,9 @@ class Rewriter {
     const [before, after] = this.#bracesOf(node);
     this.#chooseWrappers(node);
     const wrappers = this.#wrappers.get(node) ?? [];
-    // Without parentheses, `new` would take the call of the wrapper for its own.
+    // Parenthesize a wrapped constructor expression; otherwise `new` would apply to the wrapper function.
     const isEnclosed = wrappers.length > 0 && this.#beginsConstructor(node);
-    // The space keeps a keyword apart, as in `return[...a]`.
+    // The leading space separates the wrapper from a preceding keyword, as in `return[...a]`.
     const calls = wrappers.map((name) => ` ${SANDBOX}.${name}(`).join("");
     this.#insert(node.start, before + (isEnclosed ? "(" : "") + calls);
     if (node.type === "Identifier") this.#rename(node);
@@ -150,7 +151,7 @@ class Rewriter {
       : undefined;
   }
 
-  /** Whether the node is the object `Math`, and the source does not show that only other members than `pow` are read. */
+  /** Whether the AST node is a use of `Math` that cannot be shown statically to avoid `Math.pow`. */
   #mayReachPower(node: AnyNode): boolean {
     const isMath =
       node.type === "Identifier"
@@ -165,7 +166,7 @@ class Rewriter {
     return user?.type !== "UnaryExpression" && user?.type !== "BinaryExpression";
   }
 
-  /** Text around the body of a loop or of an arrow function that has no braces. */
+  /** Returns the braces and step-counting code to insert around a loop or arrow function body that has no braces. */
   #bracesOf(node: AnyNode): readonly [before: string, after: string] {
     const parent = this.#path.at(-1);
     if (parent === undefined || !("body" in parent) || parent.body !== node || node.type === "BlockStatement")
@@ -174,12 +175,16 @@ class Rewriter {
     return isFunction(parent) ? [`{${SANDBOX}.enter();try{return `, `}finally{${SANDBOX}.leave()}}`] : ["", ""];
   }
 
-  /** Begins the body of a function, after directives such as "use strict". @returns the text that ends the body */
+  /**
+   * Inserts the metering prologue into a function body, after directives such as "use strict".
+   * @returns the epilogue to insert at the end of the body
+   */
   #enterBody(body: BlockStatement, params: readonly AnyNode[]): string {
     if (body.end - body.start === 2) return `${SANDBOX}.step();`;
     const directives = body.body.filter((each) => "directive" in each);
     let text = `;${SANDBOX}.enter();try{`;
-    // Within `try`, a function cannot share its name with a variable or another function. It becomes a variable then.
+    // Inside `try`, a function cannot share its name with a variable or another function, so rename it and bind a
+    // `var`.
     const declared = body.body.flatMap((each) => (each.type === "FunctionDeclaration" ? each.id : []));
     const others = declared.length === 0 ? [] : [...varNames(body), ...params.flatMap(boundBy)];
     for (const id of declared) {
@@ -192,7 +197,7 @@ class Rewriter {
     return `}finally{${SANDBOX}.leave()}`;
   }
 
-  /** Makes a global name a member of the sandbox, unless the name is allowed as it is. */
+  /** Rewrites a reference to a global as a lookup in the sandbox, unless the global is allowed and unguarded. */
   #rename(node: Identifier): void {
     const alias = this.#aliases.get(node);
     if (alias !== undefined) return this.#insert(node.start, alias, node.end - node.start);

@@ -36,7 +36,7 @@ import { mount, packedText, packedUrl } from "./packedModules.ts";
 /** Folders of loaded applications, each with a separator at its end. */
 const folders = new Set<string>();
 const loaded = new Map<string, Application>();
-/** Sources of own files as they were first read, by URL. Every edition gets the same source, whenever it is loaded. */
+/** Cached source of each application file, by URL, so that both sandbox variants load the same text. */
 const sources = new Map<string, string>();
 const newerUses = new Map<string, readonly NewerUse[]>();
 
@@ -55,12 +55,15 @@ export function loadTrustedPacked(packed: Packed): Result<Application, string> {
   return refuse(`it has version ${value.version} of ${value.name}, and its first line says ${version} of ${name}`);
 }
 
-/** Whether a file belongs to a loaded application, and neither to a package nor to this program. */
+/** Whether a file is a loaded application's own source, as opposed to a package's or Cairn's. */
 function isOwnFile(file: string): boolean {
   return [...folders].some((folder) => isInProject(file, folder));
 }
 
-/** @param folder the folder of the application's own files, with a separator at its end */
+/**
+ * Loads an application into the sandbox, and caches it by file.
+ * @param folder the folder of the application's own files, with a trailing separator
+ */
 function evaluate(file: string, folder: string, codeOf: () => string): Result<Application, string> {
   const known = loaded.get(file);
   if (known !== undefined) return ok(known);
@@ -72,12 +75,12 @@ function evaluate(file: string, folder: string, codeOf: () => string): Result<Ap
     return ok(withStepLimit(exported, copy === "earlier" ? "earlier" : "present"));
   };
   const present = edition("present");
-  // A chain under earlier rules may have an application that the present rules refuse.
+  // Fall back to the earlier sandbox: a chain on older rules may run code that the current rules reject.
   const fallback = present.ok ? present : edition("earlier");
   if (!fallback.ok) return present;
   const joined = byRules({
     present: present.ok ? present.value : undefined,
-    // If the earlier rewriter cannot load the application, no old block has run it, so the present edition serves.
+    // If the earlier sandbox cannot load the application, no old block has run it, so use the present sandbox.
     loadEarlier: () => {
       const earlier = present.ok ? edition("earlier") : fallback;
       return earlier.ok ? earlier.value : fallback.value;
@@ -89,14 +92,19 @@ function evaluate(file: string, folder: string, codeOf: () => string): Result<Ap
   return ok(application);
 }
 
-/** Evaluates a module that a test has imported once more, as a node would. @returns its exports */
+/**
+ * Re-evaluates a module that a test has imported, in the sandbox as a node would.
+ * @returns the module's exports
+ */
 export function loadForTest(file: string): Result<Readonly<Record<string, unknown>>, string> {
   const exports = exportsOf(file, findProjectFolder(file), "tested");
   const why = exports.ok ? whyTooNew(file) : undefined;
   return why === undefined ? exports : err(why);
 }
 
-/** Names the first use of something newer than Node.js 22.15, unless the application tests for it or replaces it. */
+/**
+ * Describes the first use of a feature newer than Node.js 22.15, unless the application tests for it or polyfills it.
+ */
 function whyTooNew(entry: string): string | undefined {
   const uses = filesFrom(entry, isOwnFile).flatMap(({ file }) =>
     (newerUses.get(pathToFileURL(file).href) ?? []).map((use) => ({ ...use, file })),
@@ -109,8 +117,8 @@ function whyTooNew(entry: string): string | undefined {
 }
 
 /**
- * Purpose for which modules are evaluated. Node.js evaluates a URL only once, so the URLs of all copies but the first end
- * with a query.
+ * Identifies a separately evaluated copy of an application's modules. Node.js evaluates a URL only once, so the
+ * "earlier" and "tested" copies add a query string to their URLs.
  */
 type Copy = "present" | "earlier" | "tested";
 let query = "";
@@ -119,7 +127,7 @@ const COPIES = join(resolve("/cairn-copies"), sep);
 /** URLs of module copies, by the URLs of the virtual modules that re-export them. */
 const copies = new Map<string, string>();
 
-/** URL of the file of which a module is a copy. */
+/** Returns a module copy's original URL by removing the query string. */
 function originalOf(url = ""): string {
   return url.replace(/\?cairn-(?:earlier|tested)$/, "");
 }
@@ -217,7 +225,7 @@ const resolveImport: module.ResolveHookSync = (specifier, context, next) => {
     return found;
   } catch (error) {
     if (/^\.{1,2}\//.test(specifier)) recordLoadedFile(new URL(specifier, context.parentURL).href);
-    // The application imports this package, which may be installed globally only.
+    // Resolve imports of Cairn from this installation, because the package may only be installed globally.
     if (!isCairnSpecifier(specifier)) throw error;
     return next(specifier, { ...context, parentURL: import.meta.url });
   }
@@ -254,9 +262,7 @@ const loadModule: module.LoadHookSync = (urlOfCopy, context, next) => {
   }
 };
 
-/**
- * A source map for debuggers, which otherwise show the changed code. Each line is that of the file with the same number.
- */
+/** Returns an inline line-for-line source map, so that debuggers show the original instead of the instrumented code. */
 export function mapOfLines(url: string, source: string): string {
   const lines = source.split("\n").length;
   const map = { version: 3, sources: [url], names: [], mappings: `AAAA${";AACA".repeat(lines - 1)}` };

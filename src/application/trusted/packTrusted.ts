@@ -1,4 +1,4 @@
-/** Packs source files as trusted code. The application and its packages run in this process for that. */
+/** Packs source files as trusted code. Packing loads and runs the application and its packages in this process. */
 import { createRequire } from "node:module";
 import { types } from "node:util";
 import { err, ok, type Result } from "../../../base/result.ts";

@@ -1,6 +1,6 @@
 /**
- * The modules of packed files, for Node's loader. They lie in memory, under a folder that no disk has, so the bytes that
- * were hashed are the bytes that run.
+ * Serves the modules of packed files to Node's loader from memory, under a virtual folder, so that the code that runs
+ * is exactly the code that was hashed.
  */
 import { isBuiltin } from "node:module";
 import { join, resolve, sep } from "node:path";
@@ -26,8 +26,8 @@ export function packedText(url: string): string | undefined {
 }
 
 /**
- * URL of the packed module that an import leads to; undefined if it leads to none. Throws if a packed module imports a file
- * or a package that its packed file lacks: nothing that happens to be installed may run in its place.
+ * Resolves an import to a packed module's URL, or to undefined if the target is not packed. Throws if a packed module
+ * imports a file or package missing from its packed file, so that no locally installed copy runs instead.
  */
 export function packedUrl(specifier: string, parentUrl = ""): string | undefined {
   const parent = mounted.get(parentUrl);

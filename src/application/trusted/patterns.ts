@@ -18,7 +18,7 @@ export function asksForProperties(source: string, flags: string): boolean {
   return /\\p/i.test(source) && /[uv]/.test(flags);
 }
 
-/** Makes a regular expression. A newer feature gives the same error as a mistake, whatever the release of Node.js. */
+/** Compiles a regular expression. Newer features and syntax errors throw the same error on every Node.js release. */
 export function compile(text: string, flags: string): RegExp {
   try {
     const pattern = new RegExp(text, flags);

@@ -1,7 +1,7 @@
 /**
- * Runs an application in the sandbox that the rules of a block ask for. Version 5 of the rules has changed what the
- * sandbox allows, and how it rewrites the source. Top-level code can tell the two editions apart, so each edition
- * evaluates the application's modules for itself.
+ * Runs an application in the sandbox variant ("edition") that a block's rules version requires. Version 5 changed what
+ * the sandbox allows and how it instruments the source. Top-level code can observe the difference, so each variant
+ * evaluates the application's modules separately.
  */
 import type { Application, ApplicationRefusal, OperationWatcher } from "../../../chain/execution/application.ts";
 import { TransactionFailed } from "../../../chain/execution/application.ts";
@@ -15,7 +15,7 @@ import { counted, MIGRATION_STEPS_MAX, shallow } from "./steps.ts";
 export function withStepLimit(application: Application, edition: Edition = "present"): Application {
   const withClock = bindClock(application);
   const entered = <T>(run: () => T): T => {
-    // `RegExp.$1` and its like show the last match of the process, which an empty match replaces.
+    // Reset `RegExp.$1` and similar properties with an empty match; otherwise they expose the process's last match.
     if (edition === "present") /(?:)/.test("");
     return inEdition(edition, run);
   };
@@ -92,13 +92,13 @@ export function withStepLimit(application: Application, edition: Edition = "pres
 export interface Editions {
   /** The application for the present rules; undefined if it can be loaded only for earlier rules. */
   readonly present: Application | undefined;
-  /** Loads the application for earlier rules. It is called when the first such block comes. */
+  /** Loads the application for rules before version 5. Called lazily, for the first block under those rules. */
   readonly loadEarlier: () => Application;
-  /** Why no chain may begin with this application under the present rules. */
+  /** The reason why a new chain cannot use this application under the current rules; undefined if it can. */
   readonly unfit: string | undefined;
 }
 
-/** Joins the editions of an application into one application, which chooses by the rules in force. */
+/** Combines both sandbox variants into one application that dispatches each call by the rules version in force. */
 export function byRules({ present, loadEarlier, unfit }: Editions): Application {
   let earlier = present === undefined ? loadEarlier() : undefined;
   const first = present ?? (earlier as Application);
@@ -140,7 +140,7 @@ export function byRules({ present, loadEarlier, unfit }: Editions): Application 
   };
 }
 
-/** Receipts contain this message, so it does not name the cause, whose words depend on the release of Node.js. */
+/** Receipts store this message, so it omits the cause, whose wording depends on the Node.js release. */
 const NOT_LOADED: ApplicationRefusal = {
   code: "NOT_DETERMINISTIC",
   message: `the application cannot be loaded under version ${SANDBOX_RULES} of the rules; cairn dev shows why`,

@@ -21,8 +21,8 @@ export function boundBy(node: AnyNode | null | undefined): string[] {
 }
 
 /**
- * Names that `var` declares within a function's body.
- * @param withFunctions also the functions in blocks, which belong to the whole body outside strict mode
+ * Lists the names that `var` declares in a function body.
+ * @param withFunctions include functions declared in blocks, which non-strict mode hoists to the whole body
  */
 export function varNames(node: AnyNode, withFunctions = false): string[] {
   if (node.type === "VariableDeclaration")

@@ -4,12 +4,15 @@
  */
 import { TransactionFailed } from "../../../chain/execution/application.ts";
 
-/** Steps that a transaction or query may take. They last some milliseconds. */
+/** Step limit of one transaction or query; a few milliseconds of execution. */
 export const STEPS_MAX = 1_000_000;
-/** Steps that a migration may take from one `yield` to the next, from version 2 of the rules on. They last a second. */
+/** Step limit of a migration between two `yield`s, from rules version 2 on; about a second of execution. */
 export const MIGRATION_STEPS_MAX = 100 * STEPS_MAX;
 
-/** The last refusal. It fails the transaction even if code catches the exception, as schema libraries do. */
+/**
+ * The last NOT_DETERMINISTIC error, saved so that the transaction fails even if code such as a schema library catches
+ * it.
+ */
 let refusal: TransactionFailed | undefined;
 
 /** Fails the transaction. Its receipt contains the message, so the message has to stay the same in all releases. */
@@ -52,11 +55,10 @@ export function whole<T>(value: T): T {
 }
 
 /**
- * Most nested function calls. Without a limit, the stack would overflow at a depth that depends on the machine. The
- * limit is far below that depth.
+ * Maximum call depth. Far below the depth at which the stack overflows, because that depth differs between machines.
  */
 const DEPTH_MAX = 500;
-/** Most arguments of a call, since a call with more of them can overflow the stack, too. */
+/** Maximum number of arguments in a call; more could overflow the stack. */
 const ARGUMENTS_MAX = 10_000;
 let depth = 0;
 
@@ -81,15 +83,15 @@ function tooMany(): never {
   throw new TransactionFailed("TOO_MANY_STEPS", `more than ${allowed} steps`);
 }
 
-/** Runs code without a step limit. The depth starts at 0, because unfinished generators never leave their functions. */
+/** Runs code without a step limit. Resets the call depth, which an unfinished generator leaves above 0. */
 export function shallow<T>(run: () => T): T {
   depth = 0;
   return run();
 }
 
 /**
- * Formats the stack of an error without the paths of this machine. Node.js formats a stack when it is first read, so a
- * stack that is first read outside the application is complete.
+ * Formats an error's stack without frames, whose paths differ between machines. Node.js formats a stack lazily, so one
+ * that is first read outside the application still has its frames.
  */
 function withoutPlaces(error: Error): string {
   return String(error);
@@ -104,7 +106,7 @@ export function counted<T>(run: () => T, stepsMax = STEPS_MAX): T {
   Error.prepareStackTrace = withoutPlaces;
   try {
     const value = run();
-    // The application may have caught the error.
+    // Throw a step-limit or determinism error again, in case the application caught it.
     if (left < 0) tooMany();
     if (refusal !== undefined) throw refusal;
     return value;

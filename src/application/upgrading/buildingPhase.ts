@@ -1,6 +1,6 @@
 /**
- * The first phase of a background migration, while the old version serves. It tests the conversion of each entry, and
- * builds the new indexes and counters. It changes nothing that the old version reads.
+ * First phase of a background migration, during which the old version still handles all calls. Tests the conversion of
+ * each entry and builds the new indexes and counters, without changing anything that the old version reads.
  */
 import { utf8 } from "../../../base/bytes.ts";
 import type { StateAccess } from "../../../chain/execution/application.ts";
@@ -19,7 +19,9 @@ import { isAheadOfCursor, MIGRATION_CALL, type MigrationRecord, type CollectionS
 import { advanceScan, type WorkBudget, beginScan, findFirstKey, labelEntry, saveRecord } from "./scans.ts";
 import { callWithFixedClock } from "../running/fixedClock.ts";
 
-/** The state as the old version sees it. A write behind a cursor also updates the new indexes. */
+/**
+ * The old version's view of the state. Writing an entry that the migration has scanned also updates the new indexes.
+ */
 export class BuildingState implements StateAccess {
   readonly #state: StateAccess;
   readonly #record: MigrationRecord;
@@ -54,7 +56,7 @@ export class BuildingState implements StateAccess {
     const before = change && state.get(place);
     if (value === undefined) state.delete(place);
     else state.put(place, value);
-    // After a failure everything is built anew, so the faulty code need not run in any write.
+    // After a migration failure, skip the index updates: the indexes will be rebuilt, so the faulty code need not run.
     if (!change || (this.#hasFailed ??= findFailedCall(state, MIGRATION_CALL.key) !== undefined)) return;
     const key = place.slice(change.prefix.length);
     for (const pass of this.#record.passes.filter(
@@ -71,7 +73,10 @@ export class BuildingState implements StateAccess {
     builder.writeNumbers();
   }
 
-  /** Throws if a write has left an entry behind the cursor that cannot be converted, unless the piece is full. */
+  /**
+   * Throws if an entry was rewritten after its scan and cannot be converted. Does nothing once the work budget is used
+   * up.
+   */
   requireConvertible(piece: WorkBudget): void {
     for (const pass of this.#record.passes) {
       const key = findFirstKey(this.#state, toBadEntryKey(pass.collection, ""));
@@ -147,7 +152,8 @@ class IndexBuilder {
       let differs = values.length !== derived.oldCounts[i];
       for (let j = 0; j < values.length; j++) {
         const value = values[j] as string;
-        // The stored rows are compared, because both versions may share an index function that was corrected since.
+        // Compare with the stored rows, because an index function that both versions share may have changed since they
+        // were written.
         if (old) differs ||= state.get(old.rows + value + key) === undefined;
         if (index.counts) this.#addCounterDelta(index.counts + value, amount);
         if (!index.rows) continue;
@@ -162,7 +168,8 @@ class IndexBuilder {
   }
 
   /**
-   * Updates the new indexes after a write of the old version. A value that cannot be converted is marked, not refused.
+   * Updates the new indexes after the old version writes an entry. An unconvertible value is marked; the write
+   * succeeds.
    */
   replace(key: string, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
     const removed = before && this.#tryDerive(key, before);
@@ -191,7 +198,9 @@ class IndexBuilder {
     this.#counterDeltas.set(key, (this.#counterDeltas.get(key) ?? 0) + amount);
   }
 
-  /** Adds a pass that builds an index under another name, and the sweeps that put it in place after the switch. */
+  /**
+   * Schedules a rebuild of an index under a temporary prefix, and its move into place once the new version is active.
+   */
   #beginShadowIndex({ name, shadow }: ChangedIndex): void {
     const record = this.#record;
     const collection = this.#change.name;

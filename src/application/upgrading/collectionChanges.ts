@@ -20,7 +20,7 @@ export interface BuiltIndex {
 
 export interface ChangedIndex extends BuiltIndex {
   readonly name: string;
-  /** The index of this name in the old version. Its rows stay, unless those of some entry differ. */
+  /** The old version's index of the same name. Its rows are reused unless they differ for some entry. */
   readonly old: { readonly findValues: FindValues; readonly rows: string } | undefined;
   readonly shadow: BuiltIndex;
 }
@@ -35,7 +35,7 @@ export interface CollectionChange {
   readonly beginsHistory: boolean;
   /** Whether the migration adds versions to the collection's history. */
   readonly addsVersions: boolean;
-  /** Prefixes of the index rows and counters that only the new version has, and that only the old one has. */
+  /** Key prefixes of the index rows and counters that the upgrade adds, and of those that it drops. */
   readonly added: readonly string[];
   readonly dropped: readonly string[];
 }
@@ -96,7 +96,7 @@ function compareIndexes(collection: string, before: Kept, kept: Kept): ChangedIn
   });
 }
 
-/** Whether the entries of a collection, or their histories, are written after the switch. */
+/** Whether the converting phase must rewrite a collection's entries or begin their histories. */
 export function isRewritten(change: CollectionChange): boolean {
   return change.convert !== undefined || change.beginsHistory;
 }
@@ -105,14 +105,14 @@ export function decodeEntryKey(encoded: string): Key {
   return tryDecodeKey(encoded) ?? decodeKey(encoded);
 }
 
-/** Gives the bytes of a value in the new form. The converter may change the value that it gets. */
+/** Converts a value to the new version's format and encodes it. The converter may mutate its argument. */
 export function convertValue(change: CollectionChange, value: unknown, key: Key, stored: Uint8Array): Uint8Array {
   const convert = change.convert;
   const converted = convert && callWithFixedClock(convert, value, key, () => parseValue(stored));
   const text = tryStringify(converted);
   if (text === undefined) requireJson(change.name, converted);
   const bytes = writeSlabs.encodeUtf8(text ?? JSON.stringify(converted));
-  // A unit of UTF-16 has at most three bytes.
+  // A UTF-16 code unit takes at most three UTF-8 bytes, so short values skip the exact size check.
   if (3 * bytes.length <= VALUE_MAX_BYTES || byteLength(bytes) <= VALUE_MAX_BYTES) return bytes;
   throw new TransactionFailed("TOO_MUCH_MEMORY", `the converted value has more than ${VALUE_MAX_BYTES} bytes`);
 }

@@ -91,7 +91,7 @@ function readWithPrefixAlias(
   return rows.map(({ key, value }) => ({ key: shown + key.slice(stored.length), value }));
 }
 
-/** Converts entries ahead of the migration's cursor on read. An entry that is written there is marked as converted. */
+/** Converts entries on read if the migration has not reached them yet. Writing such an entry marks it as converted. */
 class ConvertedEntries implements StateAccess {
   readonly #state: StateAccess;
   readonly #change: CollectionChange;

@@ -1,9 +1,9 @@
-/** A packed file brings its own library, and that of release 0.4.0 would misread a state whose migration is unfinished. */
+/** Guards against code packed by release 0.4.0, whose bundled library would misread the state during a migration. */
 import type { Application, StateView } from "../../../chain/execution/application.ts";
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import { MIGRATION_KEY, failIncompatibleCode } from "./progress.ts";
 
-/** Makes code that 0.4.0 has packed fail during an unfinished migration, so that its proposal's trial fails, too. */
+/** Makes code packed by 0.4.0 fail during an unfinished migration, so that the trial run of its proposal fails too. */
 export function guardLegacyPackedFile<A extends Application>(application: A): A {
   const ask = application.ask?.bind(application);
   const guarded: Partial<Application> = {

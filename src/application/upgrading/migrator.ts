@@ -1,4 +1,6 @@
-/** Brings a state to the version that the chain names, one upgrade after the other, in the background if it is large. */
+/**
+ * Migrates the state to the chain's application version, one upgrade at a time. Large states migrate in the background.
+ */
 import {
   type ExecutionContext,
   type MigrationPlace,
@@ -28,13 +30,18 @@ import {
 import { migrateInOneStep, type MigrationSteps, type Upgrade } from "./upgrade.ts";
 import { type WorkBudget, saveRecord } from "./scans.ts";
 
-/** Most entries, and bytes of their values, that are migrated in the upgrade's block. Results depend on them. */
+/**
+ * Maximum entries and value bytes to migrate within the upgrade's block, not in the background. Affects block results.
+ */
 const INLINE_MIGRATION_LIMITS = { entries: 500, bytes: 1024 * 1024 } as const;
-/** Number of rows that a step of the upgrade's block reads. */
+/** Rows read per step when a migration runs within the upgrade's block. */
 const PAGE_SIZE = 8;
 
 export class Migrator {
-  /** The state of the last {@link open}. It is always the same object, so the runtime's image can hold collections for it. */
+  /**
+   * Delegates to the state passed to the last {@link open}. The object is stable, so the runtime's image can hold
+   * collections bound to it.
+   */
   readonly state: StateAccess = {
     get: (key) => this.#opened.get(key),
     range: (start, end, limit, reverse) => this.#opened.range(start, end, limit, reverse),
@@ -51,7 +58,10 @@ export class Migrator {
     for (const newest of upgrades.slice(-1)) this.#getPlan(newest);
   }
 
-  /** Points {@link state} at a state with an unfinished migration. @returns the version that serves */
+  /**
+   * Points {@link state} at a state with an unfinished migration.
+   * @returns the application version that currently handles operations and queries
+   */
   open(state: StateView, stored: Uint8Array): number {
     const record = parseValue<MigrationRecord>(stored);
     const plan = this.#findPlan(record);
@@ -64,7 +74,7 @@ export class Migrator {
     const stored = state.get(MIGRATION_KEY);
     const record = stored && parseValue<MigrationRecord>(stored);
     const goal = { target, code: place.code };
-    // A migration also resumes with an unchanged goal, if code that could not continue it has been replaced again.
+    // Resume even if the target is unchanged, when the migration failed because the active code lacked its converter.
     const hasWork = record
       ? setMigrationTarget(record, goal) || readMigration(state)?.failure?.code === MIGRATION_MISSING
       : readStateVersion(state) < target;
@@ -118,7 +128,7 @@ export class Migrator {
     const piece = new Piece(context, MIGRATION_CALL);
     const goal = { target: context.version, code: context.producers.code };
     const record = parseValue<MigrationRecord>(stored);
-    // Code whose own upgrade has failed is in force all the same.
+    // Update the target here too, because new code takes effect even if its own upgrade failed.
     setMigrationTarget(record, goal);
     if (!advanceMigration(state, record, this.#findPlan(record), piece, { height, time, scheduler }))
       return saveRecord(state, record);
@@ -136,7 +146,10 @@ export class Migrator {
     return this.#upgrades.filter(({ version }) => version > present && version <= target);
   }
 
-  /** Finds a migration's plan; undefined if building is abandoned. Throws if this code lacks a needed converter. */
+  /**
+   * Returns a migration's plan, or undefined if its building phase is abandoned. Throws if a needed converter is
+   * missing.
+   */
   #findPlan(record: MigrationRecord): MigrationPlan | undefined {
     const upgrade = this.#upgrades.findLast((each) => each.version === record.version);
     const plan = upgrade && !record.isAbandoned ? this.#getPlan(upgrade) : undefined;
@@ -165,8 +178,9 @@ function canConvert(changes: CollectionChanges, { passes, converted }: Migration
 }
 
 /**
- * Sets the target version and code of a migration. Building restarts, because other code may index differently.
- * @returns whether the goal is new
+ * Sets a migration's target version and code. A change restarts the building phase, as other code may index
+ * differently.
+ * @returns whether the target changed
  */
 function setMigrationTarget(record: MigrationRecord, goal: MigrationTarget): boolean {
   if (record.target === goal.target && record.code === goal.code) return false;

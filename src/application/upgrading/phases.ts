@@ -1,4 +1,4 @@
-/** Leads one migration through its phases: building, the switch, and converting. */
+/** Drives a migration through its phases: building indexes, switching to the new version, and converting entries. */
 import { utf8 } from "../../../base/bytes.ts";
 import type { MigrationPlace, StateAccess } from "../../../chain/execution/application.ts";
 import { PIECE_RULES } from "../../../chain/versions.ts";
@@ -17,7 +17,7 @@ export interface MigrationPlan {
   readonly changes: CollectionChanges;
 }
 
-/** The version and the code that the chain names. */
+/** The application version and code hash that the chain currently specifies. */
 export type MigrationTarget = Pick<MigrationRecord, "target" | "code">;
 
 export function beginBuilding(
@@ -38,7 +38,7 @@ export function beginBuilding(
     sweeps: all.flatMap(({ dropped }) => dropped.map((prefix) => ({ prefix }))),
     built: walked.flatMap(({ name, added }) => [...added, toBadEntryKey(name, "")]),
   };
-  // Code that has dropped an index without a new version has left its rows behind.
+  // Stale rows can remain if code dropped an index without a version change. Delete them first, then restart building.
   if (record.built.some((prefix) => findFirstKey(state, prefix) !== undefined)) abandonBuilding(record);
   return record;
 }
@@ -51,9 +51,9 @@ export function abandonBuilding(record: MigrationRecord): void {
 }
 
 /**
- * Advances a migration until the budget is used or the migration ends.
- * @param plan undefined if building is abandoned
- * @returns whether it has ended
+ * Advances a migration until the budget is used up or the migration ends.
+ * @param plan undefined if the building phase is abandoned
+ * @returns whether the migration has ended
  */
 export function advanceMigration(
   state: StateAccess,
@@ -79,7 +79,7 @@ export function advanceMigration(
   return false;
 }
 
-/** Gives the state as the serving version sees it. */
+/** Returns the state as seen by the active version: the old one while building, the new one while converting. */
 export function openPhaseState(
   state: StateAccess,
   record: MigrationRecord,

@@ -14,13 +14,13 @@ import { toCountKey, VERSION_KEY } from "../indexes.ts";
 
 export const MIGRATION_KEY = "\0migration";
 
-/** The scheduled call that does the next piece. */
+/** The scheduled call that runs the next batch of a background migration. */
 export const MIGRATION_CALL = { key: "cairn/migration", name: "cairn.migrate", input: {} } as const;
 
 /** A scan of the entries that a collection had when the scan began. Its keys are encoded. */
 export interface CollectionScan {
   readonly collection: string;
-  /** The last key that is done; empty at first. */
+  /** The last key processed; empty at the start. */
   cursor: string;
   /** The last key of the scan. Later keys are handled when written, so appends cannot outrun the cursor. */
   readonly last: string;
@@ -41,23 +41,26 @@ export interface MigrationRecord {
   /** The migration leads from the version `from` to `version`. */
   readonly from: number;
   readonly version: number;
-  /** The version and the code that the chain names. */
+  /** The application version and code hash that the chain currently specifies. */
   target: number;
   code?: string | undefined;
-  /** The version `from` serves while building, and `version` while converting. */
+  /** The old version (`from`) handles calls while "building", and the new one (`version`) while "converting". */
   phase: "building" | "converting";
-  /** Number of entries that the phase has done. */
+  /** Number of entries processed in the current phase. */
   entries: number;
   /** Collections that have a converter. */
   readonly converted: readonly string[];
   passes: CollectionScan[];
   /** The deletions and moves of index rows that run after all passes. */
   sweeps: PrefixSweep[];
-  /** Prefixes of all keys that building may have written. */
+  /** Key prefixes that the building phase may have written; deleted if the phase is abandoned. */
   built: string[];
-  /** Set while the partly built indexes are deleted, because the chain has named other code. Building then restarts. */
+  /**
+   * Set while partly built indexes are being deleted, for example after a code change. The building phase then
+   * restarts.
+   */
   isAbandoned?: true;
-  /** The block in which `version` has begun to serve. */
+  /** The block in which the new version became active. */
   switched?: { readonly height: number; readonly time?: number | undefined };
 }
 
@@ -65,13 +68,13 @@ export interface MigrationProgress extends Readonly<MigrationRecord> {
   /** The collection and the cursor of the present pass; undefined after the last one. */
   readonly collection: string | undefined;
   readonly cursor: string | undefined;
-  /** Why the migration stands still. The message names the collection and the key. */
+  /** The error that has stalled the migration. The message includes the collection and the key. */
   readonly failure: { readonly code: string; readonly message: string } | undefined;
 }
 
 type Readable = Pick<StateView, "get">;
 
-/** Reads the unfinished migration, if there is one. Code may have stored anything under its key. */
+/** Reads the unfinished migration, if any. Ignores an invalid record, because application code can write to its key. */
 export function readMigration(state: Readable): MigrationProgress | undefined {
   const stored = state.get(MIGRATION_KEY);
   const record = stored && parseRecord(stored);
@@ -105,14 +108,14 @@ export function isAheadOfCursor(pass: CollectionScan, key: string): boolean {
   return key > pass.cursor && key <= pass.last;
 }
 
-/** The key that marks an entry which was written ahead of the cursor while converting. */
+/** Returns the key of the marker that flags an entry as converted before the migration's cursor reached it. */
 export function toConvertedMarkerKey(collection: string, key: string): string {
   return toCountKey(collection, "_new", key);
 }
 
 /**
- * Whether a stored entry is as the version `from` has left it, although the next version serves. The entry then has the old
- * form if its collection is `converted`, and its stored history lacks the version that the migration adds.
+ * Whether the converting phase has yet to rewrite an entry. Such an entry has the old format if its collection has a
+ * converter, and its stored history lacks the version that the migration adds.
  * @param key the encoded key, without the collection's prefix
  */
 export function awaitsRewrite(state: Readable, migration: MigrationRecord, collection: string, key: string): boolean {
@@ -123,23 +126,28 @@ export function awaitsRewrite(state: Readable, migration: MigrationRecord, colle
   );
 }
 
-/** Finds the version that serves operations and queries while the chain names the version `named`. */
+/**
+ * Returns the version that handles operations and queries. During a migration it can lag the chain's version, `named`.
+ */
 export function findServingVersion(state: Readable, named: number): number {
   const migration = named > 1 ? readMigration(state) : undefined;
   if (migration === undefined) return named;
   return migration.phase === "building" ? migration.from : migration.version;
 }
 
-/** Reads the version of the application whose form the state shows. */
+/** Reads the application version whose data format the state has. */
 export function readStateVersion(state: Readable): number {
   const stored = state.get(VERSION_KEY);
   return stored === undefined ? 1 : Number(fromUtf8(stored));
 }
 
-/** Suffix of the stored version while converting. It parses as the same number, and saves {@link isMigrationComplete} a read. */
+/**
+ * Appended to the stored version while converting. Parses as the same number, and lets {@link isMigrationComplete} skip
+ * reading the migration record.
+ */
 export const CONVERTING_SUFFIX = ".0";
 
-/** Whether the migration to a version above 1 has ended, and no later version has begun to serve. */
+/** Whether the migration to a version above 1 has ended, and no later version has become active. */
 export function isMigrationComplete(state: Readable, version: number): boolean {
   const stored = state.get(VERSION_KEY);
   return stored !== undefined && fromUtf8KeepingBom(stored) === `${version}`;
@@ -147,7 +155,7 @@ export function isMigrationComplete(state: Readable, version: number): boolean {
 
 export const MIGRATION_MISSING = "MIGRATION_MISSING";
 
-/** Fails a call of code that cannot go on with the unfinished migration. */
+/** Fails the transaction because the current code cannot continue the unfinished migration. */
 export function failIncompatibleCode(message: string): never {
   throw new TransactionFailed(MIGRATION_MISSING, message);
 }

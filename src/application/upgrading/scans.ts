@@ -1,4 +1,4 @@
-/** Moves the cursors of a migration through the state, as far as a piece allows. */
+/** Advances a migration's scans of the state, within the work budget of one batch. */
 import { utf8 } from "../../../base/bytes.ts";
 import type { StateAccess, StateView } from "../../../chain/execution/application.ts";
 import { toCollectionPrefix } from "../collection.ts";

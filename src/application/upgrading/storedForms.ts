@@ -5,15 +5,14 @@ import { awaitsRewrite, isUnfinished, readMigration } from "./progress.ts";
 
 type Readable = Pick<StateView, "get">;
 
-/** Whether some entries or histories are stored as an earlier version than the serving one has left them. */
+/** Whether the migration is still rewriting entries, so that old and new storage formats coexist. */
 export function hasMixedForms(state: Readable): boolean {
   const migration = readMigration(state);
   return migration?.phase === "converting" && migration.passes.some(isUnfinished);
 }
 
 /**
- * Shows the indexes of the serving version, whose rows may still have a temporary prefix. Entries stay as they are
- * stored.
+ * Returns a view with the active version's indexes, even if still under a temporary prefix. Entries are not converted.
  */
 export function createIndexView(state: StateView): StateView {
   const migration = readMigration(state);

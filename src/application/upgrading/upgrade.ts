@@ -23,14 +23,17 @@ export interface Upgrade {
   findEarlierPart(name: string): Parts[string] | undefined;
   /** Whether no earlier version can have stored entries under this name. */
   isNewPart(name: string): boolean;
-  /** @param plain names of collections whose indexes are not kept */
+  /**
+   * Creates the state object that `migrate` receives.
+   * @param plain collections whose indexes are not maintained during the migration
+   */
   makeState(
     state: StateAccess,
     rules: number,
     findRecorder: (name: string) => HistoryRecorder | undefined,
     plain: readonly string[],
   ): object;
-  /** Runs the version's own functions of `setUp`. */
+  /** Runs the `setUp` functions that this version defines. */
   setUp(state: StateAccess, rules: number, place: MigrationPlace | undefined): void;
 }
 
@@ -45,13 +48,13 @@ export function* migrateInOneStep(
   place: MigrationPlace | undefined,
 ): MigrationSteps {
   const { version, before, parts } = upgrade;
-  // An index is made anew, unless the earlier version has defined this very one. That happens after the migration,
-  // since an index may not understand entries of the earlier version.
+  // Rebuild every index whose definition changed. Fill it only after the migration, because the new index function may
+  // not understand old entries.
   const remade = Object.keys({ ...before, ...parts }).filter(
     (name) => getIndexDefinitions(before, name) !== getIndexDefinitions(parts, name),
   );
   for (const name of remade) yield* deleteIndexes(state, name);
-  // A new history begins with the entries as the migration leaves them.
+  // Do not record changes for newly versioned collections: their history starts from the migrated entries.
   const recorder = new HistoryRecorder(place && { ...place, version });
   const begun = listNewHistories(upgrade);
   const migrated = upgrade.makeState(state, rules, (name) => (begun.includes(name) ? undefined : recorder), remade);

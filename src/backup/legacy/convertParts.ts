@@ -11,7 +11,7 @@ import type { BackupRun } from "../backupRun.ts";
 import { writeParts, type PartWriterContext } from "../writeParts.ts";
 import { describeLoss, fetchPart, hasBlocks, storeCode } from "../repairBackup.ts";
 
-/** Rewrites the parts of the formats 1 and 2 as pages. These get their receipts in a later step. */
+/** Rewrites block files of formats 1 and 2 as page files. Receipts are added in a later step. */
 export async function convertParts(run: BackupRun): Promise<void> {
   const { folder, manifest, damaged } = run;
   const { parts } = manifest;
@@ -35,7 +35,7 @@ export async function convertParts(run: BackupRun): Promise<void> {
   }
 }
 
-/** Writes the blocks of a backup in the format 1 or 2 as pages, after those that its snapshot holds. */
+/** Writes the blocks of a format 1 or 2 backup as pages, preceded by the blocks in its base snapshot. */
 export async function writeOldBlocks(
   writer: PartWriterContext,
   { folder, manifest: { base, chainId } }: Pick<BackupRun, "folder" | "manifest">,

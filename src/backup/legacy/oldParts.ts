@@ -12,7 +12,7 @@ export async function* readOldParts(
   folder: string,
   parts: readonly BackupPart[],
 ): AsyncGenerator<LoadedBlock, void, undefined> {
-  // A block waits for the next record, which may be its certificate, also in the next part.
+  // Hold each block back until the next record, which may be its certificate, even if that record is in the next file.
   let held: LoadedBlock | undefined;
   try {
     for (const part of parts) {
@@ -34,7 +34,7 @@ export async function* readOldParts(
   if (held !== undefined) yield held;
 }
 
-/** Each record follows its length. Its first byte is `b` for a block, or `c` for the certificate of the block before it. */
+/** Reads length-prefixed records. The first byte is `b` for a block, or `c` for the preceding block's certificate. */
 export async function* readOldRecords(
   file: string,
   bytes: AsyncIterable<Uint8Array> = readChunks(file),

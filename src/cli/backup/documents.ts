@@ -22,7 +22,10 @@ export function openUrlDocuments(client: CairnClient, url: string, token: string
   };
 }
 
-/** @param dir a new node that gets the files */
+/**
+ * Verifies a backup's documents, and shows the progress.
+ * @param dir directory of a new node that receives the intact files
+ */
 export function checkWithProgress(folder: string, dir?: string): Promise<CheckedDocuments | undefined> {
   return withProgress((show) =>
     checkDocuments(folder, dir, (count) => show(() => `checking documents: ${count} files`)),

@@ -14,7 +14,7 @@ export async function withProgress<T>(work: (show: ShowProgress) => Promise<T>):
     return await work((textOf) => {
       if (!process.stderr.isTTY || performance.now() < shownAt + REDRAW_INTERVAL_MS) return;
       shownAt = performance.now();
-      // A line that wraps cannot be overwritten.
+      // Truncate to the terminal's width, because a wrapped line cannot be overwritten.
       const text = textOf((shownAt - started) / 1000).slice(0, (process.stderr.columns || 80) - 1);
       process.stderr.write(`\r${text}\x1b[K`);
     });

@@ -24,11 +24,13 @@ import { loadChainApplication, resolveApplicationChoice } from "../setup/project
 
 export interface ReplayCode {
   readonly application: Application;
-  /** The file or package with which a node begins; undefined: that of the project, or the built-in application. */
+  /**
+   * The application file or package that a restored node starts with; undefined for the project's or the built-in one.
+   */
   readonly module: string | undefined;
   /**
-   * The packed files that a restored node gets: the one that the user has named, those that have executed blocks, and the
-   * allowed trusted ones among those that the chain has named.
+   * Lists the packed files to install on a restored node: the user's file, the files used in the replay, and the
+   * allowed trusted files whose hashes are in `named`.
    */
   readonly listFiles: (named: ReadonlySet<string>) => readonly Packed[];
 }
@@ -40,10 +42,10 @@ interface CodeOrigin {
 }
 
 /**
- * Each block runs with the packed file that the chain names for it. Isolated files come from anywhere. Trusted files come from the
- * folder of `--application`, and from a backup if the user has named its genesis: anybody can make a backup of a chain of their
- * own, with any code. Throws CliError.
- * @param given `--application`
+ * Resolves the code for a replay: each block runs with the packed file that the chain references for it. Isolated code
+ * may come from any source. Trusted code must come from the folder of `--application`, or from a backup whose genesis
+ * the user has supplied, because anyone can craft a backup with malicious code. Throws CliError.
+ * @param given the value of `--application`
  */
 export function resolveReplayCode(
   genesis: GenesisFile,
@@ -64,7 +66,7 @@ export function resolveReplayCode(
   const isPacked = firstPacked !== undefined;
   const needsNone = given === undefined && (isPacked || isAllowed(code));
   const chosen = needsNone ? undefined : resolveApplicationChoice(given, isPacked ? undefined : genesis);
-  // Unpacked code executes the blocks whose files are not here.
+  // Fall back to unpacked code for the blocks whose packed files are not available locally.
   if (!needsNone && chosen?.packed === undefined && !(isPacked && backup?.manifest.code.every(isAllowed) === true))
     return withUnpackedFallback(loadChainApplication(genesis, given, backup?.folder), given, allowed);
   const found = [...allowed, ...listPacked(chosen?.packed === undefined ? [] : [dirname(chosen.module)])];
@@ -102,7 +104,9 @@ export function resolveReplayCode(
   };
 }
 
-/** Executes a block with the isolated file that the chain names for it, and otherwise with the unpacked code. */
+/**
+ * Executes each block with the isolated file that the chain references, if available, and otherwise with unpacked code.
+ */
 function withUnpackedFallback(
   unpacked: Application,
   module: string | undefined,

@@ -52,10 +52,10 @@ import { formatPercentDone, withProgress } from "./progressLine.ts";
 import { readChunks } from "../../system/textFile.ts";
 import type { Flags } from "./commands.ts";
 
-/** A backup or export that is open for replay. `share` gives the progress, with a total of 0 if that is unknown. */
+/** A backup or export opened for replay. `getProgress` returns a total of 0 if the total is unknown. */
 interface OpenLog extends ReplayableLog, ReplayCode {
   readonly blocks: ReplayStage["blocks"];
-  /** Height of the last block that is wanted; default: all. */
+  /** Height at which the replay stops; undefined to replay all blocks. */
   readonly to: number | undefined;
   /** The organisations whose private documents a backup has. */
   readonly organisations?: readonly string[];
@@ -152,7 +152,10 @@ function withBackup(
   });
 }
 
-/** @param trusted the genesis that the backup must have */
+/**
+ * Opens a backup, rebuilding its manifest in memory if necessary.
+ * @param trusted path of the genesis file that the backup must match
+ */
 export async function openTrustedBackup(folder: string, trusted: string | undefined): Promise<Backup> {
   let backup: Backup;
   try {
@@ -275,7 +278,7 @@ async function replay(log: OpenLog, dir: string | undefined): Promise<ReplayResu
     const share = total === 0 ? "" : `: ${formatPercentDone(done, total, seconds)}`;
     return `checking block ${counts.blocks}, ${counts.transactions} transactions${share}`;
   };
-  // The blocks before a damage are checked, too, so that the error can name the last good one.
+  // Defer a read error until the preceding blocks are verified, so that the message can report the last good block.
   let damage: BackupError | undefined;
   const blocks = async function* (from: number): AsyncGenerator<LoadedBlock, void, undefined> {
     try {
@@ -292,11 +295,11 @@ async function replay(log: OpenLog, dir: string | undefined): Promise<ReplayResu
   const shortened = {
     ...log,
     blocks,
-    // A snapshot above the last block that could be read proves nothing.
+    // After a read error, ignore the snapshot's proof: its block may lie beyond the last readable one.
     get proven() {
       return damage === undefined ? log.proven : undefined;
     },
-    // Evidence may be against producers that come after the last block.
+    // Skip the evidence if the replay ends early, because it may concern producers that joined later.
     get evidence() {
       return (log.to ?? damage) === undefined ? log.evidence : [];
     },

@@ -99,7 +99,7 @@ export async function fetchBytes(url: string, path: string, flags: SnapshotFlags
   return withStreamErrors(Readable.fromWeb(response.body as never), whyBroken);
 }
 
-/** Follows a redirect without the token, since even another path of the same proxy may lead to another node. */
+/** Downloads a URL. Drops the token on a redirect, since even another path on the same proxy may reach another node. */
 async function download(url: string, token: string | undefined): Promise<Response> {
   const accept = "application/octet-stream; format=4, application/octet-stream; format=3";
   const headers = { accept, ...(token && { authorization: `Bearer ${token.trim()}` }) };
@@ -110,7 +110,7 @@ async function download(url: string, token: string | undefined): Promise<Respons
   return fetch(new URL(location, url), { headers: { accept } });
 }
 
-/** Passes a stream of bytes through, and turns its errors into CliError 3. */
+/** Passes a byte stream through, and turns its errors into a CliError with exit status 3. */
 async function* withStreamErrors(
   source: AsyncIterable<Uint8Array>,
   textOf: (error: unknown) => string,
@@ -122,7 +122,10 @@ async function* withStreamErrors(
   }
 }
 
-/** @param known height of the newest irreversible block that the source is known to have */
+/**
+ * Writes a snapshot to a file or to standard output.
+ * @param known the source's irreversible height; a warning is printed if the snapshot is older
+ */
 async function saveSnapshotFile(
   records: AsyncIterableIterator<SnapshotRecord>,
   code: ChainSource["code"],
@@ -268,7 +271,10 @@ function assertSameChain({ chainId }: GenesisFile, { genesis: file }: Flags["sna
     throw new SnapshotError(`it belongs to chain ${chainId}, but ${file} is the genesis of ${trusted}`);
 }
 
-/** Opens a snapshot, and finds its code: isolated code comes from the node, or from beside the files. */
+/**
+ * Opens a snapshot and resolves its application. Isolated code is fetched from the node or found next to the input
+ * files.
+ */
 async function openSnapshot(from: string, flags: Flags["snapshotVerify"]) {
   const rest = await openSnapshotRecords(from, flags);
   const first = await rest.next();
@@ -286,7 +292,7 @@ async function openSnapshot(from: string, flags: Flags["snapshotVerify"]) {
   const laterCode = async (): Promise<Packed[]> => {
     const files: Packed[] = [];
     for (const hash of first.done === true ? [] : listUpgradeCodes(first.value)) {
-      // The restored node fetches missing code from its peers when it starts.
+      // Ignore a failure, because the restored node fetches missing code from its peers when it starts.
       const found = await isolated(hash).catch(() => undefined);
       if (found !== undefined) files.push(found);
     }

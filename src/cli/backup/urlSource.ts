@@ -83,13 +83,15 @@ async function* fetchPages(
   }
 }
 
-/** Releases up to 0.4.0 have no pages, and give receipts only in a form that their hashes do not cover. */
+/**
+ * Fetches blocks without receipts from releases up to 0.4.0, which have no page API and no hash-verifiable receipts.
+ */
 async function* fetchJsonBlocks(
   node: ChainSource,
   { from, to }: HeightRange,
 ): AsyncGenerator<VerifiedPageEntry, void, undefined> {
   for await (const { read, isIrreversible } of node.exportBlocks(from, to)) {
-    // Behind a load balancer, another node may answer, for which the block is still uncommitted.
+    // Stop at an uncommitted block: behind a load balancer, a lagging node may have answered.
     if (!isIrreversible) return;
     yield read();
   }

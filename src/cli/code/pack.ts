@@ -28,14 +28,14 @@ export async function packCommand(module: string | undefined, flags: Flags["pack
   );
 }
 
-/** Finds the file that exports the application. Throws CliError 2. */
+/** Finds the file that exports the application. Throws a usage error if there is none. */
 function findEntry(module: string | undefined): string {
   if (/(?:^|\s)(?:-C|--conditions|--preserve-symlinks)\b/.test(process.env["NODE_OPTIONS"] ?? ""))
     throw new CliError(
       EXIT.usage,
       "NODE_OPTIONS changes how imports are resolved, and thus the hash; unset it for cairn pack",
     );
-  // A path such as src/application.ts would be taken for the name of a package.
+  // Make an existing file's path absolute; otherwise `src/application.ts` would be parsed as a package name.
   const isFile = module !== undefined && /\.m?[jt]s$/.test(module) && existsSync(module);
   const named = locateApplication(isFile ? resolve(module) : module);
   if (named === undefined)
@@ -58,7 +58,7 @@ async function pack(file: string, isIsolated: boolean): Promise<PackedApplicatio
   if (!result.ok) throw refusal(result.error);
   const made = result.value;
   tuneV8ForShortRuns();
-  // The bundle is loaded as a test, since a package may need a file that was not bundled, or a module of Node.js.
+  // Test-load the bundle, because a package may need a file that was not bundled, or a Node.js module.
   const loaded = orThrow(loadPacked(made.packed), EXIT.usage);
   if (isIsolated && loaded.unfit !== undefined)
     throw refusal({ code: "notIsolated", message: toPrintable(loaded.unfit) });
@@ -72,7 +72,7 @@ async function pack(file: string, isIsolated: boolean): Promise<PackedApplicatio
   return made;
 }
 
-/** Throws CliError 2 if an inherited operation or query uses what a later version has removed. */
+/** Throws a usage error if an inherited operation or query uses a part of a collection that a later version removes. */
 function assertNoRemovedUses(uses: readonly RemovedFieldUse[]): void {
   const formatUse = ({ call, kind, name, collection, version, isSeen }: RemovedFieldUse): string =>
     toPrintable(

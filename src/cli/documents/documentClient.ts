@@ -14,7 +14,7 @@ const EXIT_STATUS_BY_CODE: Partial<Record<DocumentErrorCode, ExitStatus>> = {
   DOCUMENTS_BEHIND: EXIT.unreachable,
 };
 
-/** Throws CliError for the errors of both clients. */
+/** Runs `work` with a DocumentClient built from the flags, and converts a DocumentError to a CliError. */
 export async function withDocumentClient<T>(
   flags: Partial<Flags["open"]>,
   work: (documents: DocumentClient, client: CairnClient, signer: Signer) => Promise<T>,
@@ -33,7 +33,7 @@ export async function withDocumentClient<T>(
       signer,
       identities: files.map((bytes) => Buffer.from(bytes).toString()),
     });
-    // A wrong URL or token fails here, with the advice that other commands give.
+    // Make a plain request first, so that a wrong URL or token fails with the same advice as in other commands.
     await client.genesis({ initialState: false });
     return await work(documents, client, signer);
   } catch (error) {

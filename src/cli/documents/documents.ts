@@ -100,7 +100,10 @@ export function describeRecord({ by, about, recipients, size }: DocumentRecord):
   ];
 }
 
-/** @param size of a stream; 0 if it is unknown */
+/**
+ * Creates a callback that shows a transfer's progress.
+ * @param size total bytes of the stream; 0 if unknown
+ */
 export function createTransferProgress(show: ShowProgress, size = 0): OpenOptions["onProgress"] {
   return ({ bytes, total = size }) =>
     show(

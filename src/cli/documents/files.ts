@@ -8,7 +8,7 @@ import { getInputName } from "../input.ts";
 
 const SYNC_EVERY_BYTES = 2 ** 20;
 
-/** @param file `-` is standard input */
+/** Streams a document from a file, or from standard input if `file` is `-`. */
 export async function* readDocumentFile(file: string): AsyncGenerator<Uint8Array, void, undefined> {
   try {
     yield* file === "-" ? process.stdin : readChunks(file);

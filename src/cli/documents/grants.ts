@@ -57,7 +57,10 @@ export function renewCommand(flags: Flags["renew"]): Promise<ExitStatus> {
   });
 }
 
-/** @returns a function that submits grants, and says why their execution has failed. It throws CliError 1 for a refusal */
+/**
+ * Creates a function that submits grants and returns the error message if their execution fails. That function throws a
+ * CliError if the transaction is not executed at all.
+ */
 async function makeSubmitter(
   client: CairnClient,
   signer: Signer,

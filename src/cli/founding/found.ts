@@ -69,7 +69,7 @@ export function foundCommand(files: readonly string[], flags: Flags["found"]): E
   );
 }
 
-/** Throws CliError 2 for a name or address that a genesis allows, but a later proposal could not contain. */
+/** Throws a usage error for a producer name or address that is valid in a genesis but not in a later proposal. */
 export function requireProposable({ name, address }: GenesisProducer): void {
   if (name.includes(","))
     throw new CliError(EXIT.usage, `the name ${name} has a comma, which separates values in flags`);

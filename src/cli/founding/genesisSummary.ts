@@ -9,12 +9,12 @@ import { formatUtcTime } from "../../system/displayText.ts";
 import { formatFields, formatTable } from "../terminal.ts";
 
 /**
- * Hex digits of the chain id that make its fingerprint: 160 bits. A dishonest founder could search for two genesis files with
- * one fingerprint, which takes only the square root of the work for a given one: 2^80 hashes.
+ * Hex digits of the chain id used as its fingerprint: 160 bits, so that a malicious founder needs 2^80 hashes to find
+ * two genesis files with the same fingerprint (birthday attack).
  */
 export const FINGERPRINT_DIGITS = 40;
 
-/** Longest initial state that is shown whole, in characters. The administrators' keys of ten organisations fit. */
+/** Maximum characters of the initial state to show; enough for the administrator keys of ten organisations. */
 const SHOWN_STATE_MAX_LENGTH = 2_500;
 
 export function formatFingerprint({ chainId }: GenesisFile): string {
@@ -44,8 +44,9 @@ export function toGenesisSummaryJson(genesis: GenesisFile): object {
 }
 
 /**
- * @param packed the application's file, if it is at hand
- * @param ownKey the producer with this key is marked
+ * Formats a genesis for review by a person.
+ * @param packed the packed application, if available locally
+ * @param ownKey key of the producer to mark as this node
  */
 export function formatGenesisSummary(genesis: GenesisFile, packed: Packed | undefined, ownKey?: string): string {
   const { name, time, producers, application, terms, limits } = genesis;

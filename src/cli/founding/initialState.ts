@@ -15,7 +15,7 @@ import { CliError, EXIT, isSystemError, throwWriteError } from "../error.ts";
 
 /** Size limit of an initial state that is passed to the application as one JSON value. */
 const SINGLE_VALUE_MAX_BYTES = 256 * 1024 * 1024;
-/** Longest line or key-value pair, in characters. The longest value of `kv` fits, however it is spelled. */
+/** Maximum characters in one line or key-value pair; enough for the longest `kv` value with any JSON escaping. */
 const CHUNK_MAX_LENGTH = 8 * 1024 * 1024;
 
 const USE_JSONL_HINT =

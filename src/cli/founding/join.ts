@@ -54,7 +54,7 @@ export async function joinCommand(dir: string, genesisFile: string, flags: Flags
       `--follower: the genesis names this key as the producer ${own.name}; leave the flag out`,
     );
   const fault = findAddressFault(genesis.producers);
-  // Only a founder can still ask for another genesis.
+  // An address problem is fatal only for a founding producer, who can still ask for a corrected genesis.
   if (fault !== undefined && own !== undefined && !isLost)
     throw new CliError(EXIT.no, `${genesisFile}: ${fault}\nAsk for a corrected genesis`);
   if (fault !== undefined) printError(`warning: ${genesisFile}: ${fault}\nName a node that can be dialed with --peer`);
@@ -117,7 +117,7 @@ function describeKeyReuseRisk(dir: string, unused: UnusedKey | undefined): strin
   return unused === undefined ? `${dir} has a key already` : `${dir} is a copy of the directory that cairn member made`;
 }
 
-/** Throws CliError 1 unless the genesis names the member as its member file does, or the member joins later. */
+/** Throws a CliError unless the genesis entry matches the member file. A follower may have no entry. */
 function requireOwnEntry(member: GenesisProducer, { producers }: GenesisFile, isFollower: boolean): void {
   const remedy = "Nothing was changed. Ask the founder for a genesis with your member file";
   const entry = producers.find(({ key }) => key === member.key);

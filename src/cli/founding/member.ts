@@ -63,7 +63,9 @@ export function memberCommand(dir: string, flags: Flags["member"]): ExitStatus {
   );
 }
 
-/** A word that is neither a file nor a key names the file `WORD.key`, which is made if it is missing. */
+/**
+ * Resolves `--governance-key` to a public key. A bare name refers to the file `NAME.key`, which is created if missing.
+ */
 function resolveGovernanceKey(given: string): string {
   const isName = /^[\w-]+$/.test(given) && !/^[0-9a-f]{16,}$/i.test(given) && !existsSync(given);
   if (!isName || isKeyText(given)) return resolvePublicKey(given);

@@ -46,7 +46,7 @@ export function createOrganisation(
   return { ...described, admins: Object.fromEntries(admins) };
 }
 
-/** Checks the keys of the organisation in a member file. Throws CliError 2. */
+/** Validates the organisation's keys in a member file. Throws a usage error. */
 export function requireValidKeys({ admins, encryptionKey }: Organisation, file: string): void {
   for (const [name, key] of Object.entries(admins))
     if (!isPublicKey(key))
@@ -54,7 +54,7 @@ export function requireValidKeys({ admins, encryptionKey }: Organisation, file: 
   if (encryptionKey !== undefined) requireRecipient(encryptionKey, `${file}: organisation.encryptionKey`);
 }
 
-/** Checks the format and the checksum of an `age` public key. Throws CliError 2. */
+/** Validates the format and checksum of an `age` public key. Throws a usage error. */
 function requireRecipient(key: string, where: string): void {
   try {
     new Encrypter().addRecipient(key);
@@ -68,7 +68,7 @@ export function collectOrganisations(members: readonly Member[]): Readonly<Recor
   return Object.fromEntries(members.flatMap(({ name, organisation }) => (organisation ? [[name, organisation]] : [])));
 }
 
-/** Adds organisations to those of an initial state. Throws CliError 2 if it has one of their names with other content. */
+/** Merges organisations into an initial state. Throws a usage error if the state defines one of them differently. */
 export function withOrganisations(
   state: unknown,
   added: Readonly<Record<string, Organisation>>,
@@ -92,7 +92,7 @@ function requireObject(value: unknown, what: string): Readonly<Record<string, un
   throw new CliError(EXIT.usage, `${what} must be an object, because member files add organisations to it`);
 }
 
-/** Throws CliError 1 unless the genesis has the organisation of a founder as its member file has it. */
+/** Throws a CliError unless a founder's organisation in the genesis matches the founder's member file. */
 export function requireOwnOrganisation({ name, organisation }: Member, { application }: GenesisFile): void {
   if (organisation === undefined || application.name === "kv") return;
   if (application.stateFile !== undefined) {

@@ -1,10 +1,10 @@
-/** Users write `cairn inspect WHERE blocks`, but commander finds a subcommand only directly after its command. */
+/** Reorders `cairn inspect WHERE blocks`, because commander requires a subcommand directly after its parent command. */
 import type { CommandUnknownOpts } from "@commander-js/extra-typings";
 import { CliError, EXIT } from "../error.ts";
 
 /**
- * Moves the subcommand to the front of the words that follow `cairn inspect`. Flags may stand anywhere among them.
- * Throws CliError 2 if the subcommand stands before the node.
+ * Moves the subcommand to the front of the arguments after `cairn inspect`. Flags may appear anywhere. Throws a usage
+ * error if the user wrote the subcommand before the node.
  */
 export function moveSubcommandFirst(words: readonly string[], { commands }: CommandUnknownOpts): string[] {
   const withValue = new Set(
@@ -27,6 +27,7 @@ export function moveSubcommandFirst(words: readonly string[], { commands }: Comm
     if (wantsHelp) return [first as string, "--help"];
     throw new CliError(EXIT.usage, `the node comes before the command: cairn inspect ${second} ${first}`);
   }
-  // A single operand is a node, even if its directory has the name of a subcommand. Only help needs no node.
+  // Treat a lone operand as the node, even if it matches a subcommand's name, and default to `summary`. `--help` needs
+  // no node.
   return where === undefined || wantsHelp ? [...words] : ["summary", ...words];
 }

@@ -4,7 +4,7 @@ import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { printError } from "../terminal.ts";
 import type { ChainSource } from "../../inspect/source/source.ts";
 
-/** The error for a block that a node has not found. The id may be that of a block which the node does not keep. */
+/** Creates the "no such block" error. For a lookup by id, adds which blocks the node does not store. */
 export async function createNoSuchBlockError(source: ChainSource, ref: string): Promise<CliError> {
   const first = ref.length >= 8 ? await source.getFirstHeight() : 0;
   return new CliError(

@@ -74,7 +74,7 @@ export function exportCommand(where: string, flags: Flags["exportBlocks"]): Prom
   if (flags.json && flags.format === "protobuf")
     throw new CliError(EXIT.usage, "--json and --format protobuf: give one of them");
   const mode = /^\d+$/.test(flags.to ?? "") ? "salvage" : undefined;
-  // A stale node does no harm to an export that ends at a fixed height.
+  // Check for stale responses only if the export has no fixed end height; otherwise a lagging node is harmless.
   const stale = mode === undefined ? new StaleResponseTracker() : undefined;
   const show = async (source: ChainSource): Promise<ExitStatus> => {
     const status = await inspectExport(source, flags);
@@ -89,7 +89,7 @@ export function verifyCommand(where: string, flags: Flags["verify"]): Promise<Ex
   return inspectVerify(where, flags).catch((error: unknown) => Promise.reject(explainDamage(error, where)));
 }
 
-/** Reads the argument that names a block, a transaction or a key. Throws CliError 2. */
+/** Parsers for an argument that identifies a block, a transaction or a key. They throw a usage error. */
 const ARGUMENT_PARSERS: Readonly<Record<ProofKind, (given: string) => string>> = {
   block(given) {
     const ref = normalizeHex(given);
@@ -103,7 +103,10 @@ const ARGUMENT_PARSERS: Readonly<Record<ProofKind, (given: string) => string>> =
   key: (given) => given,
 };
 
-/** @param executes whether `show` executes the chain */
+/**
+ * Opens a node or its directory, runs `show` on it, and closes it.
+ * @param executes whether `show` re-executes the chain
+ */
 async function withSource(
   where: string,
   flags: InspectFlags & { readonly mode?: "salvage" | undefined },
@@ -124,7 +127,7 @@ async function withSource(
   }
 }
 
-/** Throws CliError 1 if the node is of another chain than the genesis file. */
+/** Throws a CliError if the node's chain id differs from that of the genesis file. */
 async function requireChain(source: ChainSource, file: string): Promise<void> {
   const { chainId } = orThrow(readGenesisFile(file));
   const own = parseGenesis(await source.genesis());

@@ -44,7 +44,7 @@ export async function inspectBlocks(source: ChainSource, flags: RangeFlags): Pro
   });
 }
 
-/** Throws CliError 1 if the id prefix is ambiguous, or the block is not kept any more. */
+/** Finds a block by reference. Throws if an id prefix is ambiguous, or if the node has pruned the block. */
 export async function findBlock(source: ChainSource, ref: string): Promise<BlockAnswer | undefined> {
   const block = await source.findBlock(ref);
   if (block !== "ambiguous") return block;

@@ -21,7 +21,7 @@ interface ExportRange {
   readonly committed: number;
 }
 
-/** Writes blocks to standard output or a file, one in memory at a time. */
+/** Streams blocks to standard output or a file, holding one block in memory at a time. */
 export async function inspectExport(source: ChainSource, flags: Flags["exportBlocks"]): Promise<ExitStatus> {
   const { format = "jsonl", json } = flags;
   const out = flags.out === "-" ? undefined : flags.out;
@@ -49,7 +49,7 @@ export async function inspectExport(source: ChainSource, flags: Flags["exportBlo
     const blocks = await withProgress((show) => writeNewFile(out, (sink) => write(sink, show), { isPrivate })).catch(
       (error: unknown) => throwWriteError(out, error),
     );
-    // Only an export from the first block on can be imported.
+    // Export the application code only if the export starts at the first block, as no other export can be imported.
     if (from <= 1) await exportIsolatedCode(source, codes, out);
     if (json) printJson({ file: out, format, blocks, from, to: blocks === 0 ? null : to });
     else printError(`${blocks} blocks in ${out}`);
@@ -61,7 +61,7 @@ export async function inspectExport(source: ChainSource, flags: Flags["exportBlo
 async function resolveExportRange(source: ChainSource, flags: Flags["exportBlocks"]): Promise<ExportRange> {
   const isProtobuf = flags.format === "protobuf";
   const asked = parseHeightFlag("--from", flags.from) ?? 0;
-  // Block 0 follows from the genesis and has no encoding.
+  // A protobuf export starts at block 1, because block 0 is derived from the genesis and has no encoding.
   const from = isProtobuf ? Math.max(1, asked) : asked;
   const limit = flags.limit === undefined ? Number.POSITIVE_INFINITY : parseIntegerFlag("--limit", flags.limit, 1);
   const { to: end = "irreversible" } = flags;
@@ -71,7 +71,7 @@ async function resolveExportRange(source: ChainSource, flags: Flags["exportBlock
       "--to head needs --format jsonl: protobuf cannot mark blocks that are not irreversible",
     );
   const named = end === "head" || end === "irreversible" ? undefined : parseIntegerFlag("--to", end, asked);
-  // Blocks up to a height can be exported although the newest ones are damaged.
+  // With a fixed `--to`, avoid reading the head, so that the export works even if the newest blocks are damaged.
   if (named !== undefined && from >= (await source.getFirstHeight()) && (await isIrreversible(source, named)))
     return { from, to: Math.min(named, from + limit - 1), committed: named };
   const { head, irreversible, firstReceiptHeight = 0 } = await source.getSummary();
@@ -106,7 +106,7 @@ async function isIrreversible(source: ChainSource, height: number): Promise<bool
   return false;
 }
 
-/** Yields the blocks of a range. Throws CliError 1 unless each block is there and follows the block before it. */
+/** Yields the blocks of a range. Throws a CliError if a block is missing or does not extend the previous one. */
 async function* readContiguousBlocks(
   source: ChainSource,
   { from, to, committed }: ExportRange,
@@ -134,7 +134,9 @@ async function* readContiguousBlocks(
   throw new CliError(EXIT.no, `the export is incomplete: block ${next} is missing; ${remedy}`);
 }
 
-/** Waits for a slow reader. If the reader is gone, standard output ends the process. */
+/**
+ * Writes to standard output with backpressure. If the reader has closed the pipe, the error handler exits the process.
+ */
 async function writeToStdout(chunk: Uint8Array): Promise<void> {
   if (!process.stdout.write(chunk)) await once(process.stdout, "drain");
 }

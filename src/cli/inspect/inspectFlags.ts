@@ -20,8 +20,8 @@ export type RangeFlags = Flags["blocks"];
 export type KeyFlags = Flags["proof"];
 
 /**
- * Throws CliError 2 for a flag that would have no effect, and 3 if the file of `--out` exists.
- * @param executes whether the subcommand executes the chain
+ * Throws a CliError for a flag that would have no effect, or if the `--out` file exists.
+ * @param executes whether the subcommand re-executes the chain
  */
 export function checkFlags(where: string, flags: InspectFlags, executes: boolean): void {
   if (!isUrlArgument(where) && flags.token !== undefined)
@@ -36,8 +36,8 @@ const LIMIT_DEFAULT = "20";
 const LIMIT_MAX = 100_000;
 
 /**
- * Reads `--from`, `--to` and `--limit`. Throws CliError.
- * @param top the block up to which the subcommand can answer
+ * Parses `--from`, `--to` and `--limit`. Throws CliError.
+ * @param top the highest block that the subcommand can cover
  */
 export async function resolveRangeFlags(
   source: ChainSource,

@@ -16,7 +16,10 @@ import { summarizeOperations } from "./inspectTransactions.ts";
 /** Maximum number of transactions that are printed per block in the list of lost blocks. */
 const LISTED_TRANSACTIONS_MAX = 10;
 
-/** @param digits the beginning of a block's id; undefined: all lost blocks */
+/**
+ * Prints one or all blocks of abandoned forks.
+ * @param digits a block id prefix; undefined for all lost blocks
+ */
 export async function inspectLost(
   source: ChainSource,
   digits: string | undefined,

@@ -1,4 +1,4 @@
-/** `cairn inspect WHERE history KEY`, and how users name a key or an entry of a collection. */
+/** Implements `cairn inspect WHERE history KEY`, and parses arguments that identify a key or a collection entry. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { fromBase64Url, toBase64Url } from "../../../base/base64url.ts";
@@ -36,7 +36,7 @@ export type StateKey = { readonly range: KeyRange } & (
   { readonly collection?: undefined; readonly key: Uint8Array } | { readonly collection: string; readonly key: Key }
 );
 
-/** Throws CliError 2 for a key that the chain's application cannot have. */
+/** Parses a key argument into a state key. Throws a usage error if the key is invalid for the chain's application. */
 export async function resolveStateKey(
   source: ChainSource,
   text: string,
@@ -112,7 +112,7 @@ async function inspectEntryHistory(
   const missing = more ? undefined : await explainMissingHistory(source, range.from, 0);
   const searched = { from: (more ? changes.at(-1)?.height : range.from) ?? 0, to: range.to };
   const answer = { collection, key, changes, complete: !more && !missing, more, ...(missing && { missing }), searched };
-  // Any transaction of an uncommitted block may change the entry.
+  // Use an empty filter to list all uncommitted transactions, because any of them may change the entry.
   return printSearchResults(source, {}, flags, answer, () => {
     const noteVersion = (version: number | undefined): string =>
       version === changes[0]?.applicationVersion ? "" : ` (written by version ${version ?? 1})`;
@@ -131,7 +131,7 @@ async function inspectEntryHistory(
 
 type EntryChangeJson = ReturnType<typeof toChangeJson>;
 
-/** Executes the chain to find the newest changes of an entry. The error says why that is not possible, and the remedy. */
+/** Re-executes the chain to find an entry's newest changes. If that is impossible, returns the reason and a remedy. */
 async function findEntryChanges(
   source: ChainSource,
   entry: CollectionEntry,

@@ -11,7 +11,7 @@ import { formatRanges } from "../../../chain/history/heightRanges.ts";
 export async function inspectSummary(source: ChainSource, flags: InspectFlags): Promise<ExitStatus> {
   const summary = await source.getSummary();
   const { sets, producers: named } = await source.getProducerHistory();
-  // The state.db of a running or crashed node may lack the names of the last change, which the history finds in the blocks.
+  // Take producer names from the block history: a running or crashed node's state.db may lack the latest change.
   const producers = summary.producers.map((each) => ({ ...each, ...named.find(({ key }) => key === each.key) }));
   const changes = sets.flatMap(({ from, changing, difference }, index) =>
     changing

@@ -27,7 +27,10 @@ const SUMMARY_MAX_LENGTH = 100;
 /** Maximum number of uncommitted transactions in the text output. */
 const UNCOMMITTED_LISTED_MAX = 20;
 
-/** Reads the first digits of an id or a key. Throws CliError 2. @param what such as "a transaction's id" */
+/**
+ * Parses a hex prefix of an id or a key. Throws a usage error.
+ * @param what label for the error message, such as "a transaction's id"
+ */
 export function parseHexPrefix(text: string, what: string): string {
   const digits = normalizeHex(text);
   if (/^[0-9a-f]{8,64}$/.test(digits)) return digits;
@@ -85,11 +88,10 @@ export async function inspectTx(source: ChainSource, digits: string, flags: Insp
 }
 
 /**
- * Finds a transaction by its id, or by the first digits of it. Throws CliError 1, which names any blocks that could not
- * be searched.
+ * Finds a transaction by its id or an id prefix. If there is none, throws a CliError that lists any unsearched blocks.
  */
 export async function findTransaction(source: ChainSource, digits: string): Promise<TransactionAnswer> {
-  // The backfill can lower the first height during the search, and pruning can raise it.
+  // Read the first stored height before and after the search, because backfill and pruning can change it meanwhile.
   const firstBefore = await source.getFirstHeight();
   const [id, other] = digits.length === 64 ? [digits] : await findIdsByPrefix(source, digits, showSearchProgress);
   if (other !== undefined)
@@ -134,9 +136,9 @@ export async function inspectTransactions(source: ChainSource, flags: Flags["tra
 }
 
 /**
- * Prints search results with the range of blocks that was searched. The exit status is 1 if the node lacks some.
- * @param wanted the filter for uncommitted transactions, which are listed too, since a killed node may have confirmed
- *   them
+ * Prints search results and the searched block range. Returns exit status 1 if the node lacks part of the range.
+ * @param wanted filter for uncommitted transactions, which are also listed because a node may have confirmed them
+ * before crashing
  */
 export async function printSearchResults(
   source: ChainSource,
@@ -164,7 +166,10 @@ export async function printSearchResults(
   return flags.json || flags.out !== undefined ? reportIncomplete(missing) : EXIT.no;
 }
 
-/** @param contentOf leaves out the operations that do not matter */
+/**
+ * Formats transactions as a table.
+ * @param contentOf filters each transaction down to the relevant operations
+ */
 export function formatTransactionTable(
   transactions: readonly FoundTransaction[],
   contentOf = (content: DecodedTransaction): DecodedTransaction => content,

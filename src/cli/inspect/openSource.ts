@@ -10,7 +10,7 @@ import { StorageError } from "../../storage/types.ts";
 import { CliError, EXIT } from "../error.ts";
 import { printError } from "../terminal.ts";
 
-/** Throws StorageError or CliError. */
+/** Opens a node's URL or directory as a chain source. Throws StorageError or CliError. */
 export async function openSource(
   where: string,
   {
@@ -32,7 +32,7 @@ export function isUrlArgument(where: string): boolean {
   return /^https?:\/\//i.test(where) || (/^[^/\\]+:\d+$/.test(where) && !existsSync(where));
 }
 
-/** Turns the damage of a node's database into CliError 1, which names the last good block. Other errors stay as they are. */
+/** Converts a damaged-database error to a CliError that reports the last good block. Returns other errors unchanged. */
 export function explainDamage(error: unknown, where: string): unknown {
   const isDamage = error instanceof StorageError && (error.code === "DAMAGED" || error.code === "TRUNCATED");
   return isDamage ? new CliError(EXIT.no, describeWithSalvageHint(error, where)) : error;

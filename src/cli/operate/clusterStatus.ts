@@ -74,7 +74,7 @@ function formatCodeVersion({ application }: NodeView): string {
 }
 
 function formatProblems({ state, problems, heardAt }: NodeView): string {
-  // The last problems of a node that is gone are out of date.
+  // Show problems only for an active node, because an unreachable node's last report is stale.
   if (problems !== undefined && (state === "self" || state === "active"))
     return toPrintable(problems.join(" ")) || "none";
   if (heardAt === undefined) return state === "active" ? "-" : "unknown";

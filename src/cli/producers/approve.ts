@@ -64,7 +64,9 @@ async function fetchProposal(id: string, dir: string, flags: ClientFlags & Signe
   return { asked: await fetchNodeContext(flags, dir), key, ...found };
 }
 
-/** Throws CliError 1 unless the proposal is open, and the key is among those that decide about it. */
+/**
+ * Throws CliError (exit status 1) unless the proposal is still live and the key is a current producer's governance key.
+ */
 function requireEligibleApprover({ asked, key, view }: FetchedProposal, dir: string, flags: SignerFlags): void {
   if (!isLive(view)) throw new CliError(EXIT.no, formatProposalHeadline(view));
   requireGovernanceKeys([key], asked.now);

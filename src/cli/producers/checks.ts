@@ -23,7 +23,7 @@ import { connectToOwnNode, findProxy } from "./ownNode.ts";
 export interface CheckResultJson extends EngineTolerance {
   readonly codeChange?: CodeChange;
   readonly trials?: readonly NodeTrialResult[];
-  /** Nodes that lose their links, if the proposal closes the chain. */
+  /** Nodes that would be disconnected because the proposal makes the chain private. */
   readonly cutOff?: readonly UnadmittedNode[];
 }
 
@@ -32,7 +32,10 @@ export interface CheckFlags extends ClientFlags {
   readonly engine?: EngineName;
 }
 
-/** @param dir a directory whose genesis checks the answer; needed before anything is signed */
+/**
+ * Fetches the node's status and its current producer set.
+ * @param dir a directory whose genesis is used to verify the reported set; required before anything is signed
+ */
 export async function fetchNodeContext(flags: ClientFlags, dir: string | undefined): Promise<NodeContext> {
   const client = createCliClient(flags);
   const [status, now] = [await client.status(), await client.producers()];
@@ -43,7 +46,10 @@ export async function fetchNodeContext(flags: ClientFlags, dir: string | undefin
   };
 }
 
-/** Throws CliError 1 if the proposal would harm the chain. @param dirs directories whose keys sign */
+/**
+ * Runs the safety checks, and throws CliError (exit status 1) if the proposal would harm the chain.
+ * @param dirs directories whose keys sign the proposal
+ */
 export function checkProposal(
   proposal: ProducerProposal,
   asked: NodeContext,
@@ -61,12 +67,12 @@ export function checkProposal(
   );
 }
 
-/** Throws CliError 1 if an upgrade fails its trial at the node of a directory. */
+/** Runs a trial of the upgrade on the node of `dir`. Throws CliError (exit status 1) if the trial fails. */
 export function tryUpgrade(proposal: ProducerProposal, dir: string, flags: CheckFlags): Promise<CheckResultJson> {
   return reportConcerns(findTrialConcerns(proposal, createOwnNodeClients(dir, flags)), proposal, flags);
 }
 
-/** Throws CliError 1 if the rules of the chain do not know private chains. */
+/** Throws CliError (exit status 1) if the chain's rules version is too old to support private chains. */
 export async function requirePrivateChainRules(now: Producers, flags: CheckFlags): Promise<void> {
   const clients = createUrlClients(flags).map(({ client }) => client);
   await reportConcerns(findPrivateChainConcerns(now, clients), now, flags);

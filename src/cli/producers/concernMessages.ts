@@ -198,7 +198,7 @@ function buildWarning(text: string): ConcernMessages {
   return { warnings: [`cairn: ${text}`] };
 }
 
-/** Names the application version or code that a proposal's trial run tests. */
+/** Describes the application version or code that a proposal's trial run tests. */
 function describeTrialSubject({ applicationVersion, code }: ProposalSubject): string {
   if (applicationVersion !== undefined) return `version ${applicationVersion} of the application`;
   return code === undefined ? "the application" : "the proposed code";

@@ -54,7 +54,10 @@ export async function computeFileDifference(
   return undefined;
 }
 
-/** @param versions the versions in force, which differ from the configuration's after a failed migration */
+/**
+ * Compares a proposal with `configuration`. Returns undefined if the proposal is based on a different one.
+ * @param versions the versions in force, which differ from the configuration's after a failed migration
+ */
 function compareWithConfiguration(
   configuration: Configuration,
   entries: readonly ProducerEntry[],
@@ -69,7 +72,7 @@ function compareWithConfiguration(
   return { before, difference: diffProposal(before, proposal) };
 }
 
-/** A client of the node that `--url` or the directory names; undefined if no node of this chain answers there. */
+/** Returns a client for `--url`, or else for the directory's node. Undefined if no node of this chain answers there. */
 export async function findReachableNode(dir: string, flags: ClientFlags): Promise<CairnClient | undefined> {
   const client =
     flags.url === undefined ? connectToOwnNode(dir, flags) : createCliClient(await resolveNodeFlags([dir], flags));

@@ -35,8 +35,9 @@ export function formatIndentedFields(lines: readonly (readonly [string, string])
 }
 
 /**
- * @param validUntil the expiry that an approval signs
- * @param openUntil the expiry of the open proposal, which the chain does not know
+ * Formats a proposal's changes and its expiry.
+ * @param validUntil the signed expiry time, until which approvals stay valid
+ * @param openUntil the time at which nodes close the proposal; the chain does not enforce it
  */
 export function formatDifference(difference: ProducerDifference, validUntil?: number, openUntil = validUntil): string {
   const until = validUntil === undefined ? "the producers change" : formatUtcTime(validUntil);
@@ -77,7 +78,7 @@ function formatProducerNames(producers: ProposalView["approvedBy"]): string {
   return producers.map(formatShortName).join(", ") || "nobody";
 }
 
-/** Names the producers that have approved a proposal, and those that still may. */
+/** Lists the producers that have approved a proposal, have withdrawn, or are undecided, as output fields. */
 export function listApprovalFields({ approvedBy, withdrawnBy, undecided }: ProposalView): [string, string][] {
   const lines: [string, string][] = [["approved by", formatProducerNames(approvedBy)]];
   if (withdrawnBy.length > 0) lines.push(["withdrawn by", formatProducerNames(withdrawnBy)]);
@@ -91,7 +92,7 @@ export function formatProposalHeadline(view: ProposalView): string {
   );
 }
 
-/** Formats the open proposals in full, and a line for each that ended lately. */
+/** Formats the open proposals in full, and each recently closed proposal in one line. */
 export function formatProposals(proposals: readonly ProposalView[]): string {
   const open = proposals.filter(({ state }) => state === "open" || state === "approved");
   const ended = proposals.filter((each) => !open.includes(each)).slice(-CLOSED_SHOWN_MAX);

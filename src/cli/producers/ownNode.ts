@@ -14,7 +14,7 @@ const REQUEST_TIMEOUT_MS = 2_500;
 interface OwnNode {
   readonly dir: string;
   readonly url: string;
-  /** The token of the directory that has the most rights. */
+  /** The most privileged API token in the directory's settings. */
   readonly token: string | undefined;
 }
 
@@ -27,7 +27,7 @@ function findOwnNode(dir: string): OwnNode | undefined {
   const isWildcard = /^(?:0\.0\.0\.0|::)$/.test(host);
   const name = isWildcard ? "localhost" : host.includes(":") ? `[${host}]` : host;
   const [strongest] = http.tokens.toSorted((one, other) => RIGHTS.indexOf(other.right) - RIGHTS.indexOf(one.right));
-  // While the node is stopped, another one on this machine may have its port.
+  // While the node is stopped, another local node may be listening on its port, so the token is not sent.
   const isStopped = holder === undefined && (isWildcard || LOOPBACK.test(host));
   const token = isStopped ? undefined : (http.token ?? strongest?.secret);
   return { dir, url: `${http.tls ? "https" : "http"}://${name}:${port}`, token };
@@ -41,7 +41,7 @@ function readHttpSettings(dir: string): Config["http"] | undefined {
   return completed.ok ? { ...completed.value.config.http, token: undefined } : undefined;
 }
 
-/** Returns the proxy by which the first of these directories that has one dials its peers. */
+/** Returns the P2P proxy of the first directory that has a proxy configured. */
 export function findProxy(dirs: readonly string[]): Config["p2p"]["proxy"] {
   const { CAIRN_P2P_PROXY, CAIRN_P2P_NO_PROXY } = process.env;
   const environment = { CAIRN_HTTP_TOKEN: "unknown", CAIRN_P2P_PROXY, CAIRN_P2P_NO_PROXY };
@@ -54,7 +54,7 @@ function hasExplicitUrl(flags: ClientFlags): boolean {
   return (flags.url ?? process.env["CAIRN_URL"]) !== undefined;
 }
 
-/** Gives each node its token. The user's single token is for the nodes that the user names, or else for `own`. */
+/** Maps each node URL to its API token. A single user-supplied token applies to the explicit URLs, or else to `own`. */
 function assignTokens(own: readonly OwnNode[], flags: ClientFlags): Record<string, string | undefined> {
   const ownUrls = own.map(({ url }) => url);
   const urls = hasExplicitUrl(flags) ? resolveUrls(flags) : ownUrls;
@@ -68,7 +68,7 @@ function assignTokens(own: readonly OwnNode[], flags: ClientFlags): Record<strin
   return Object.fromEntries(entries);
 }
 
-/** Makes a client of a directory's node, whichever nodes the flags name; undefined if its settings cannot be read. */
+/** Creates a client for a directory's own node, ignoring `--url`. Undefined if its settings cannot be read. */
 export function connectToOwnNode(dir: string, flags: ClientFlags): CairnClient | undefined {
   const own = findOwnNode(dir);
   return own && createCliClient({ url: own.url, token: own.token ?? assignTokens([own], flags) });
@@ -92,7 +92,7 @@ export async function resolveNodeFlags<Flags extends ClientFlags>(
   if (flags.url !== undefined) return { ...flags, token };
   const hasNamedToken = hasExplicitUrl(flags) && resolveUrls(flags).some((url) => token[url] !== undefined);
   for (const { dir, url } of own) {
-    // Without a token, the directory's node might refuse what the named one accepts.
+    // Prefer the CAIRN_URL node, which has a token, to a directory's node without one, which might refuse the request.
     if (hasNamedToken && token[url] === undefined) continue;
     const isOnlyChoice = own.length === 1 && !hasExplicitUrl(flags);
     if (isOnlyChoice || (await fetchChainId({ url, token })) === readDirectoryGenesis(dir).chainId)

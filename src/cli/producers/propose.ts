@@ -1,4 +1,7 @@
-/** `cairn producers propose`: publishes a proposal, hands in the approvals of files, and submits a change that has enough. */
+/**
+ * `cairn producers propose`: publishes a proposal or approvals from files, and submits the change once it has enough
+ * approvals.
+ */
 import { existsSync } from "node:fs";
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import type { ProposalView } from "../../api/proposals.ts";
@@ -67,7 +70,10 @@ const DEFAULT_FILE = "proposal.json";
 
 export type ProposeFlags = WithClientFlags<Flags["propose"]> & RequestedChanges;
 
-/** Parses `--expires`, the time for which a proposal stays open, in ms. Throws CliError 2. */
+/**
+ * Parses `--expires`, the time for which a proposal stays open, in ms. Throws CliError (exit status 2) if it is
+ * invalid.
+ */
 export function parseLifetimeMs({ expires = "14d" }: Pick<ProposeFlags, "expires">): number {
   return parseDurationFlag("--expires", expires, { minMs: 1_000, maxMs: LIFETIME_MAX_MS });
 }
@@ -106,7 +112,7 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
   const entry = findOpenProposal(proposal, known, keys);
   if (entry === undefined && files.length > 0) requireNotWithdrawn(proposal, known, flags);
   const difference = computeProposalDiff(now, proposal);
-  // A user who has typed the change is not asked about it, unless a governance key signs.
+  // Skip the confirmation prompt if the user gave the change on the command line, unless `--key` signs it.
   const isTyped = requestsChange(flags) && flags.key === undefined;
   const asking = { ...flags, yes: flags.yes === true || isTyped || keys.length === 0 };
   printBeforeConfirm(formatDifference(difference, proposal.expiresAt), asking);
@@ -142,7 +148,10 @@ async function reportIfSubmitted(
   return awaitSubmitted({ asked: known, proposal: first.proposal, told: { difference: view.difference }, json }, view);
 }
 
-/** Throws CliError 1 for the file of a withdrawn proposal, whose signatures the chain would still accept. */
+/**
+ * Throws CliError (exit status 1) for a withdrawn proposal, unless `--force` is set. The chain would still accept its
+ * signatures.
+ */
 function requireNotWithdrawn(proposal: ProducerProposal, { listed }: ProposalContext, { force }: ProposeFlags): void {
   const view = listMatchingProposals(listed, proposal).findLast(({ state }) => state === "withdrawn");
   if (view === undefined || force === true) return;

@@ -23,9 +23,9 @@ import { describeProposalState } from "./formatProposals.ts";
 import { proposalsRoute } from "../../api/proposals.ts";
 import { callRoute } from "../../client/call.ts";
 
-/** Longest wait for the end of a change, which takes a few blocks unless the network commits nothing. */
+/** Timeout for a producer change to complete. It normally takes a few blocks, unless the chain is stalled. */
 const ACTIVATION_TIMEOUT_MS = 60_000;
-/** Longest wait for nodes that have stopped. */
+/** Time for which the command keeps retrying while the nodes are unavailable. */
 const UNAVAILABLE_TIMEOUT_MS = 600_000;
 const POLL_INTERVAL_MS = 100;
 const SUBMIT_TIMEOUT_MS = 30_000;
@@ -40,7 +40,10 @@ export interface ApprovedChange {
   readonly json?: boolean | undefined;
 }
 
-/** Submits a change, and waits for its effect. @param author signs the transaction if the chain asks for that */
+/**
+ * Submits a producer change, and waits until it takes effect.
+ * @param author signs the transaction if the chain requires signatures
+ */
 export async function submitChange(
   change: ApprovedChange,
   file: ProposalFile,
@@ -65,7 +68,7 @@ export async function submitChange(
   throw new CliError(EXIT.no, `the change was not made: ${why} (${code}, block ${height})`);
 }
 
-/** Waits for the effect of a proposal that the nodes submit. */
+/** Waits until the nodes have submitted an approved proposal and it has taken effect. */
 export async function awaitSubmitted(change: ApprovedChange, approved: ProposalView): Promise<ExitStatus> {
   const { client } = change.asked;
   const view = await withStallNotice(client, awaitAccepted(client, approved));
@@ -119,7 +122,7 @@ async function awaitEffect(
   if (!json) print(`proposed${at}, joint; irreversible`);
   const isActive = ({ config, activeFrom }: Producers): boolean =>
     height === undefined ? config !== proposal.base : activeFrom > height;
-  // Whether a migration throws is known with the first block of the new set.
+  // A migration's outcome is known only in the new set's first block, so wait for that block too.
   const migrates = applicationVersion > 0 || (proposal.code !== undefined && before.migration !== undefined);
   const below = migrates ? 0 : 1;
   const activeFrom = await withStallNotice(client, awaitActive(client, isActive, below, difference.leaves));
@@ -187,8 +190,8 @@ function joinProducerKeys(set: readonly { readonly key: string }[]): string {
 }
 
 /**
- * Waits until an accepted change has begun. Throws CliError 1 if another proposal has taken its place.
- * @returns the change that still waits for its new producers, after a timeout
+ * Waits until an accepted change has begun. Throws CliError (exit status 1) if another proposal has replaced it.
+ * @returns on timeout, the change that is still waiting for its new producers
  */
 async function awaitChangeStart(client: CairnClient, proposal: ProducerProposal): Promise<Producers["waiting"]> {
   const began = Date.now();
@@ -232,7 +235,7 @@ function isUnavailableError(error: unknown): boolean {
  * Waits until the block that ends the joint consensus is irreversible. Returns the first height of the new set, or
  * undefined on timeout. The timeout is extended while no node answers, or a migration advances.
  * @param below 1: that block is enough; 0: the first block of the new set must be irreversible, too
- * @param leaving producers that the change removes. A private chain may cut them off before they hear of its end
+ * @param leaving producers that the change removes. A private chain may disconnect them before they receive that block
  */
 async function awaitActive(
   client: CairnClient,
@@ -252,7 +255,7 @@ async function awaitActive(
       if (migration?.phase === "blocking" && migration.entries !== migrated)
         [migrated, until] = [migration.entries, Date.now() + ACTIVATION_TIMEOUT_MS];
       if (isActive(now) && irreversible.height >= activeFrom - below) return activeFrom;
-      // Nodes refuse a producer only when the end of the change is irreversible.
+      // Peers refuse a removed producer only once the change is irreversible, so a lockout confirms the removal.
       const isRefused = problems.some(({ code, facts }) => code === "LOCKED_OUT" && facts["reason"] === "notAdmitted");
       if (isRefused && leaving.some(({ key }) => key === node.key)) return "removed";
     } catch (error) {
@@ -271,7 +274,7 @@ async function prepareChangeTransaction(
   author: Signer | undefined,
 ): Promise<PreparedTransaction> {
   const { signaturesRequired, expiryAheadMs } = now.limits;
-  // The approvals give the change its authority, so any key will do as its author.
+  // The approvals authorize the change, so any key can sign the transaction.
   const signer = signaturesRequired ? (author ?? (await newSigner())) : undefined;
   return client.preparePayload(payload, { signer, expiresInMs: Math.min(SUBMIT_TIMEOUT_MS, expiryAheadMs) });
 }

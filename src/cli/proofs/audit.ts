@@ -23,12 +23,12 @@ import type { Flags } from "./commands.ts";
 export async function auditCommand(urls: readonly string[], flags: Flags["audit"]): Promise<ExitStatus> {
   const intervalMs = parseDurationFlag("--interval", flags.interval, { bare: "ms", minMs: 1, maxMs: 3_600_000 });
   for (const url of urls) requireUrl(url);
-  // The nodes of an audit are not trusted, so they never get CAIRN_TOKEN.
+  // Audited nodes are untrusted, so CAIRN_TOKEN is never sent to them.
   const token = resolveTokens({ url: urls, token: flags.token ?? [] });
   const client = new CairnClient(urls[0] as string, { token });
   const genesis = await loadGenesis(client, urls[0] as string, flags);
   const log = openLog(flags.dir);
-  /** Nodes that have called themselves stale in this round, by URL. */
+  /** Errors of the nodes that reported themselves as stale in this round, by URL. */
   const stale = new Map<string | undefined, ClientError>();
   const onStale: OnStale = (error) => void stale.set(error.details.url, error);
   const [light, older] = await openLightClients(genesis, urls, { ...flags, token, onStale }, log);
@@ -72,7 +72,7 @@ export async function auditCommand(urls: readonly string[], flags: Flags["audit"
   }
 }
 
-/** Marks the nodes that have reported themselves stale, since no proof shows that a block is the newest. */
+/** Adds a warning for nodes that reported themselves as stale. A proof alone cannot show that a block is the newest. */
 function markStaleNodes<R extends Awaited<ReturnType<typeof syncOnce>>>(
   round: R,
   stale: ReadonlyMap<string | undefined, ClientError>,
@@ -116,8 +116,8 @@ function formatRound(round: AuditRound): string {
 }
 
 /**
- * Keeps evidence against former producers who signed another history. That raises no alarm, since the changes of the
- * producers tell which history counts.
+ * Saves evidence that former producers signed a conflicting history. It raises no alarm, because the proofs of the
+ * producer changes determine which history is valid.
  */
 function saveFormerSetEvidence(round: AuditRound, log: AuditLog): string {
   const evidence = getNodeReports(round).find((node) => node.evidence !== undefined)?.evidence;
@@ -139,7 +139,7 @@ function reportFork({ message, details }: LightError, log: AuditLog, flags: Flag
   return EXIT.no;
 }
 
-/** Throws CliError 2 for a wrong URL. */
+/** Throws CliError (exit status 2) for an invalid URL. */
 function requireUrl(url: string): void {
   try {
     normalizeBaseUrl(url);
@@ -148,7 +148,9 @@ function requireUrl(url: string): void {
   }
 }
 
-/** The genesis of the given file, or else the one that the first node serves. Throws CliError 3 if it is not valid. */
+/**
+ * Loads the genesis from `--genesis`, or else from the first node. Throws CliError (exit status 3) if it is invalid.
+ */
 async function loadGenesis(client: CairnClient, url: string, { genesis, json }: Flags["audit"]): Promise<unknown> {
   const value = genesis === undefined ? await client.genesis() : readJson(genesis, GENESIS_MAX_BYTES);
   parseTrustedGenesis(value, genesis ?? url);
@@ -157,7 +159,10 @@ async function loadGenesis(client: CairnClient, url: string, { genesis, json }: 
   return value;
 }
 
-/** @param source file or URL, for the error */
+/**
+ * Parses a genesis, and throws CliError if it is invalid.
+ * @param source the file or URL to cite in the error message
+ */
 export function parseTrustedGenesis(value: unknown, source: string): ReturnType<typeof trustedGenesis> {
   try {
     return trustedGenesis(value);
@@ -188,7 +193,10 @@ async function openLightClients(
   return getHeadHeight(given) > getHeadHeight(kept) ? [given, kept] : [kept, given];
 }
 
-/** @param file the path of the head that an earlier audit has proven */
+/**
+ * Opens a light client, resuming from `file` if given.
+ * @param file path of the saved proof of an earlier audit's head
+ */
 async function openLightClient(
   genesis: unknown,
   urls: readonly string[],
@@ -206,8 +214,8 @@ async function openLightClient(
 
 /**
  * Archives the saved head if it belongs to the chain from which this chain was recovered.
- * @returns a message for the user; undefined if the audit was of this chain
- * @throws CliError 1 if the new chain begins below the proven head, or with another block
+ * @returns a message for the user; undefined if the earlier audit was of this chain
+ * @throws CliError (exit status 1) if the new chain begins below the audited head, or with a different block
  */
 function archiveEarlierHead(genesis: unknown, log: AuditLog): string | undefined {
   const earlier = compareEarlierChain(genesis, readJson(log.headFile, STATE_PROOF_BYTES));

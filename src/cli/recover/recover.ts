@@ -102,7 +102,7 @@ async function recoverFrom(node: NodeDirectory, flags: Flags["recover"]): Promis
   return EXIT.ok;
 }
 
-/** Resolves `--lost` to the keys of producers. Throws CliError 2. */
+/** Resolves `--lost` to producer keys. Throws CliError (exit status 2) if the flag is missing. */
 function resolveLostProducers({ producers }: LastBlock, { lost: given = [] }: Flags["recover"]): string[] {
   if (given.length === 0) {
     const what = "name each permanently lost producer with --lost";
@@ -132,7 +132,7 @@ function resolveNewProducers({ producers }: LastBlock, { producer: given = [] }:
   return next;
 }
 
-/** Checks the new producers by the rules of a genesis. Throws CliError 2. */
+/** Validates the new producers by building a trial genesis. Throws CliError (exit status 2) if that fails. */
 function checkProducers(recovery: Parameters<typeof buildRecoveryGenesis>[0]): void {
   try {
     buildRecoveryGenesis(recovery, { parts: 1, root: "0".repeat(64) });

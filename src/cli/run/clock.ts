@@ -36,7 +36,7 @@ export async function clockCommand(to: string | undefined, flags: Flags["clock"]
   );
 }
 
-/** Waits until the development clock has reached its target. Throws CliError 3 unless the node runs. */
+/** Waits until the development clock reaches its target. Throws CliError (exit status 3) if the node is not running. */
 async function awaitClockTarget(dir: string, remedy: string) {
   for (; ; await sleep(POLL_INTERVAL_MS)) {
     const clock = readClockFile(dir);

@@ -40,9 +40,9 @@ import { printReady } from "./ready.ts";
 
 /** Default port of the Node.js inspector. */
 const DEBUGGER_PORT = 9_229;
-/** Edits after which the node gets a new process and a new log, so that neither grows for ever. */
+/** Number of edits after which the node's process and log are replaced, to bound their growth. */
 const EDITS_MAX = 30;
-/** V8 would otherwise collect all garbage again after each edit, and spend CPU time on keeping its pauses short. */
+/** V8 flags that save CPU time: no extra full garbage collection after each edit, and no GC helper threads. */
 const GC_FLAGS = ["--no-memory-reducer", "--single-threaded-gc"];
 
 export async function devCommand(flags: Flags["dev"]): Promise<ExitStatus> {
@@ -71,7 +71,7 @@ export async function devCommand(flags: Flags["dev"]): Promise<ExitStatus> {
     void ending.promise.then(() => (isEnding = true));
     while (!isEnding) {
       const next = Promise.race([ending.promise, changes.awaitChange()]).then(() => undefined);
-      // The application may never return, so nothing is awaited beyond the next change or the end.
+      // The application may hang, so the update is aborted at the next edit or at shutdown.
       const outdated = new AbortController();
       void next.then(() => outdated.abort());
       const { signal } = outdated;
@@ -99,7 +99,10 @@ export async function devCommand(flags: Flags["dev"]): Promise<ExitStatus> {
   return companion.hasFailed ? EXIT.no : EXIT.ok;
 }
 
-/** Throws CliError 2 for a chain with several producers, since a replay replaces the blocks and the vote record. */
+/**
+ * Throws CliError (exit status 2) if the chain has several producers, since a replay rewrites the blocks and the vote
+ * record.
+ */
 function assertSingleProducer(dir: string): void {
   const genesis = readGenesisFile(join(dir, NODE_FILES.genesis));
   if (!genesis.ok || genesis.value.producers.length === 1) return;
@@ -145,7 +148,7 @@ class DevNode {
 
   /**
    * Restarts the node with the current code, or prints why that fails.
-   * @returns whether it runs
+   * @returns whether the node is running the new code
    */
   async update(round: Reload): Promise<boolean> {
     const source = await Promise.race([this.#pack(), round.next]);

@@ -1,6 +1,7 @@
 /**
  * The child processes of `cairn dev`: `--replay` creates or replays the chain and exits, and `--serve` runs the node.
- * Isolated code can be unloaded, so after an edit of such code the node's process does both, which saves two starts.
+ * Isolated (sandboxed) code can be unloaded, so after an edit the node's process replays the chain itself, which saves
+ * two process starts.
  */
 import { once } from "node:events";
 import { existsSync } from "node:fs";
@@ -68,7 +69,7 @@ export async function runReplayProcess(dir: string, flags: Flags["dev"]): Promis
 }
 
 export function runServeProcess(dir: string, flags: Flags["dev"]): Promise<ExitStatus> {
-  // A timer that libp2p leaves behind would hold the process.
+  // Exit explicitly, because a leftover libp2p timer would keep the process alive.
   return serveWithReloads(dir, flags).finally(() => setImmediate(() => process.exit()));
 }
 
@@ -85,7 +86,7 @@ async function serveWithReloads(dir: string, flags: Flags["dev"]): Promise<ExitS
       sendReplayResult({ isEmpty: await makeChain(dir, flags) });
     } catch (error) {
       sendReplayResult({ isEmpty: undefined, fault: getErrorMessage(error) });
-      // The parent ends this process when it has read the message.
+      // Stay alive until the parent has read the result and stops this process.
       process.channel?.ref();
       await operator.ending;
       return EXIT.no;
@@ -112,7 +113,10 @@ async function loadCode(flags: Flags["dev"]): Promise<void> {
   if (process.send?.(LOADED_MESSAGE) !== undefined) await once(process, "message");
 }
 
-/** @returns whether the chain has no transactions */
+/**
+ * Creates the development chain, or replays the existing one with the current code.
+ * @returns whether the chain has no transactions
+ */
 async function makeChain(dir: string, flags: Flags["dev"]): Promise<boolean> {
   const kind = flags.trusted === true ? "trusted" : "isolated";
   let isEmpty = true;
@@ -121,7 +125,7 @@ async function makeChain(dir: string, flags: Flags["dev"]): Promise<boolean> {
     writeSourceKind(dir, kind);
     isEmpty = (await replayDevChain(dir, flags)) === 0;
   } else await makeNode(flags);
-  // A replay replaces the directory, so the kind of its source has to be written again.
+  // A replay replaces the directory, so record again whether the code runs as trusted or isolated.
   writeSourceKind(dir, kind);
   return isEmpty;
 }
@@ -141,7 +145,10 @@ async function makeNode(flags: Flags["dev"]): Promise<void> {
   });
 }
 
-/** @returns the number of transactions */
+/**
+ * Replays the chain with the current code, and prints a summary.
+ * @returns the number of replayed transactions
+ */
 async function replayDevChain(dir: string, flags: Flags["dev"]): Promise<number> {
   const { replayChain } = await loadReplay();
   const { submitted, calls, versions } = await replayChain(dir).catch((error: unknown) => {

@@ -1,4 +1,4 @@
-/** Lets the threads of the databases load their code while the main thread loads its own. */
+/** Starts the database worker threads early, so that they load their modules in parallel with the main thread. */
 import { CHAIN_WORKER } from "../../storage/chain/chainStore.ts";
 import { DERIVED_WORKER } from "../../storage/derived/derivedStore.ts";
 import { prepareThread } from "../../storage/threadStart.ts";

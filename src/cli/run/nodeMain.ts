@@ -1,4 +1,4 @@
-/** The entry of the file that the build makes for `cairn start`. Modules are evaluated in the order of these imports. */
+/** Entry point of the bundle that is built for `cairn start`. Modules are evaluated in the order of these imports. */
 import "./earlyThreads.ts";
 import "./start.ts";
 

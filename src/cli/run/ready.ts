@@ -1,8 +1,8 @@
-/** The line by which `cairn dev` and `cairn devnet` say that their nodes serve. */
+/** Prints the "ready" line of `cairn dev` and `cairn devnet` once their nodes serve requests. */
 import { DEFAULT_URL } from "../flags.ts";
 import { print } from "../terminal.ts";
 
-/** Prints the URL of a node, and how commands in another terminal find it if it is not the default one. */
+/** Prints the node's URL, with a hint to set CAIRN_URL if it is not the default. */
 export function printReady(url: string): void {
   if (url !== DEFAULT_URL) print(`to point other commands at it: export CAIRN_URL=${url}`);
   print(`ready ${url}`);

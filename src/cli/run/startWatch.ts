@@ -15,13 +15,13 @@ const WORKER = new URL(
   import.meta.url,
 );
 const LOG_INTERVAL_MS = 2_000;
-/** A node whose files are all below this size starts quickly. */
+/** If all of a node's files are smaller than this, its startup is expected to be quick. */
 const SMALL_FILE_BYTES = 64 * 1024 * 1024;
 
 export interface StartupMonitor {
   /** Reports the current phase of the start, such as "reads the state to make its tree: 5000 entries". */
   readonly progress: NonNullable<StartOptions["onProgress"]>;
-  /** Ends the thread. The port of HTTP is free when this resolves. */
+  /** Terminates the worker thread. The HTTP port is free when this resolves. */
   readonly end: () => Promise<void>;
 }
 
@@ -37,7 +37,7 @@ export async function monitorStartup(
   const workerData: StartupMonitorData = { host, port, tls, log: { ...log, colours }, logEveryMs, servesAfterMs };
   const worker = new Worker(WORKER, { workerData, execArgv: [] });
   worker.on("error", () => undefined); // the node starts all the same
-  // Process 1 of a container ignores signals that have no handler, so it keeps its listeners.
+  // As PID 1 in a container, the process would ignore signals without a handler, so the listeners stay installed.
   const listenAgain = process.pid !== 1 && isLarge ? await useDefaultSignalHandling() : () => undefined;
   return {
     progress: (doing, pauses = false) => {
@@ -65,8 +65,8 @@ function hasLargeFile(dir: string, depth = 1): boolean {
 }
 
 /**
- * Lets SIGTERM and SIGINT end the process at once, whatever it does. A node loses nothing by that.
- * @returns a function that puts the listeners back
+ * Removes the SIGTERM and SIGINT listeners, so that these signals kill even a blocked process. The node loses no data.
+ * @returns a function that restores the listeners
  */
 async function useDefaultSignalHandling(): Promise<() => void> {
   await turn(); // for signals that have come already

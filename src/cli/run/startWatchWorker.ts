@@ -1,4 +1,4 @@
-/** The thread of `startWatch.ts`. It loads little code, because every start of a node pays for it. */
+/** The worker thread of `startWatch.ts`. It imports little code, because that would slow down every node startup. */
 import { writeSync } from "node:fs";
 import type { RequestListener } from "node:http";
 import { parentPort, workerData } from "node:worker_threads";
@@ -9,9 +9,9 @@ import { readPem } from "../../system/textFile.ts";
 
 export interface StartupMonitorData extends Pick<Config["http"], "host" | "port" | "tls"> {
   readonly log: LoggerOptions;
-  /** Interval of the lines of progress, ms. A start that is shorter logs none. */
+  /** Interval between progress log lines, ms. A shorter startup logs none. */
   readonly logEveryMs: number;
-  /** Time after which the thread answers HTTP, ms. Its server would only delay a short start. */
+  /** Delay before the thread starts its HTTP server, ms. Starting it earlier would only slow down a short startup. */
   readonly servesAfterMs: number;
 }
 
@@ -46,7 +46,7 @@ async function serve({ host, port, tls }: StartupMonitorData): Promise<void> {
   server.listen(port, await resolveHostAddress(host));
 }
 
-/** Writes to standard error itself, because the stream of a thread needs the main thread. Never rejects. */
+/** Logs directly to file descriptor 2, because a worker's stderr stream depends on the main thread. Never rejects. */
 async function log(message: string): Promise<void> {
   try {
     const { makeLogger } = await import("../../system/logging.ts");

@@ -12,13 +12,19 @@ import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 
-/** @param path a node's directory, or a file with a private or a public key */
+/**
+ * Prints a public key.
+ * @param path a node's directory, or a file with a private or a public key
+ */
 export function keysShowCommand(path: string, flags: Flags["keysShow"]): ExitStatus {
   const file = isDirectory(path) ? join(path, NODE_FILES.key) : path;
   return printResult(flags, { file, key: resolvePublicKey(file) }, ({ key }) => key);
 }
 
-/** @param path a key file, or a node's directory. Its next and former keys get the passphrase of its present key */
+/**
+ * Encrypts key files with a new passphrase.
+ * @param path a key file, or a node's directory, whose current, next and former keys all get the same passphrase
+ */
 export function keysEncryptCommand(path: string, flags: Flags["keysEncrypt"]): ExitStatus {
   const isNode = isDirectory(path);
   const main = isNode ? join(path, NODE_FILES.key) : path;

@@ -1,4 +1,7 @@
-/** Encrypts and decrypts a document's body: an age file of a header and the content, with an identity of its own. */
+/**
+ * Encrypts and decrypts a document's body: a header and the content, in the age format, with a separate key (age
+ * identity) per document.
+ */
 import { hmac } from "@noble/hashes/hmac.js";
 import { sha256 } from "@noble/hashes/sha2.js";
 import { Decrypter, Encrypter, identityToRecipient } from "age-encryption";
@@ -15,7 +18,10 @@ export interface Header {
   readonly type?: string | undefined;
 }
 
-/** Upper bound of an age header with one recipient. It keeps a sender from making a reader try thousands of keys. */
+/**
+ * Size limit of an age header with one recipient, so that a sender cannot make a reader try thousands of recipient
+ * entries.
+ */
 const AGE_HEADER_BYTES = 1_024;
 /** Length of a prefix of an age file that contains its whole first chunk of 64 KiB. */
 const AGE_FIRST_CHUNK_BYTES = 70_000;
@@ -26,7 +32,10 @@ export function isSalt(value: unknown): value is string {
 
 const isHeader = objectWith<Header>({ salt: isSalt, name: orAbsent(isText), type: orAbsent(isText) });
 
-/** The salted hash covers the sender and the subject, so a copy under another name or for another purpose does not match. */
+/**
+ * Salted hash of a document's content. It also covers the sender and the subject, so it cannot be reused with different
+ * ones.
+ */
 export class ContentHash {
   size = 0;
   readonly #hmac: ReturnType<typeof hmac.create>;
@@ -61,7 +70,10 @@ export function requireSize(bytes: number): void {
   if (bytes > CONTENT_MAX_BYTES) throw new DocumentError("INVALID_ARGUMENT", "a document has at most 1 GiB; split it");
 }
 
-/** @param hash receives the content, and is complete when the returned stream has ended */
+/**
+ * Encrypts a header and the content as a stream in the age format.
+ * @param hash is updated with the content, and is complete when the returned stream has ended
+ */
 export async function encryptBody(
   content: Chunks,
   header: Header,
@@ -76,7 +88,7 @@ export async function encryptBody(
     for await (const chunk of content) {
       hash.add(chunk);
       requireSize(hash.size);
-      // A source may fill its buffer again while the chunk waits for encryption.
+      // Copy the chunk, because the source may reuse its buffer before the chunk is encrypted.
       yield new Uint8Array(chunk);
     }
   };

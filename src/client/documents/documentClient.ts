@@ -32,14 +32,14 @@ import { downloadFile, downloadFirstPart, uploadFile } from "./transfers.ts";
 export interface DocumentClientOptions {
   /** The key of an account. Its organisation sends and receives the documents. */
   readonly signer: Signer;
-  /** The organisation's secret keys, with those that they have replaced, as for `unseal`. Attaching needs none. */
+  /** The organisation's current and former secret keys, as for `unseal`. Attaching a document needs none. */
   readonly identities?: string | readonly string[] | undefined;
   /**
-   * Those URLs of the client that lead to your organisation's nodes. No other node is asked, because one that names false
-   * keys or recipients could read a document. Required if the client has several URLs.
+   * The client's URLs that belong to your organisation's nodes. No other node is asked, because a node that reports
+   * false keys or recipients could read a document. Required if the client has several URLs.
    */
   readonly ownNodes?: readonly string[] | undefined;
-  /** Encryption keys that you have checked yourself. Default: your own nodes are trusted for them. */
+  /** Encryption keys that you have verified yourself. Default: the keys that your own nodes report. */
   readonly keys?: EncryptionKeys | undefined;
 }
 
@@ -48,13 +48,16 @@ interface Abortable {
 }
 
 interface Transfer extends Abortable {
-  /** Reports bytes of content. The total of an attached stream is undefined until its end. */
+  /**
+   * Receives the number of content bytes transferred. When attaching a stream, `total` is undefined until the stream
+   * ends.
+   */
   readonly onProgress?:
     ((progress: { readonly bytes: number; readonly total: number | undefined }) => void) | undefined;
 }
 
 export interface AttachOptions extends Transfer {
-  /** The purpose of the document, as the operation demands it. Everybody can read this text, for ever. */
+  /** The document's purpose, as the attaching operation requires it. This text is public and permanent. */
   readonly about: string;
   /** The recipients besides your organisation. */
   readonly to?: readonly string[] | undefined;
@@ -78,14 +81,14 @@ export interface OpenedDocument {
   readonly stream: ReadableStream<Uint8Array>;
 }
 
-/** What a node of your organisation knows and holds of a document. */
+/** The status of a document on a node of your organisation. */
 export interface DocumentStatus {
   readonly id: string;
   readonly record: DocumentRecord;
   readonly state: "held" | "fetching" | "missing" | "overQuota" | "erased";
   /** Indexes in `record.files` of the files that the node holds. */
   readonly heldFiles: readonly number[];
-  /** The nodes that confirm a copy on their disk, if they were asked. */
+  /** The nodes that confirm a copy on their disk. Present only if the option `copies` was set. */
   readonly copies?: readonly { readonly organisation: string; readonly node: string }[];
 }
 
@@ -148,7 +151,10 @@ export class DocumentClient {
   readonly #keys: EncryptionKeys | undefined;
   readonly #decrypter: Decrypter | undefined;
 
-  /** @param client has the URL of one node of your organisation, or else `ownNodes` chooses among its URLs */
+  /**
+   * Creates a document client for the signer's organisation.
+   * @param client a client of one node of your organisation; if it has several URLs, `ownNodes` selects among them
+   */
   constructor(client: CairnClient, { signer, identities = [], ownNodes, keys }: DocumentClientOptions) {
     if (client?.caller === undefined) refuseArgument("the first argument must be a CairnClient");
     if (!isId(signer?.publicKey)) refuseArgument("signer must be the key of an account, such as await browserSigner()");
@@ -194,8 +200,9 @@ export class DocumentClient {
   }
 
   /**
-   * Waits until your node has a document, and decrypts it as the stream is read. Given the whole reference, it also opens an
-   * upload of your organisation that no operation has attached yet, such as one in a request that waits for your approval.
+   * Waits until your node has a document, and decrypts it as the stream is read. Given the full reference, it also
+   * opens a document that your organisation has uploaded but no operation has attached yet, as in a request that awaits
+   * approval.
    */
   async open(document: Named, options: OpenOptions = {}): Promise<OpenedDocument> {
     const unlocked = await this.#unlockForReading(document, options);
@@ -216,7 +223,10 @@ export class DocumentClient {
     return read.value as T;
   }
 
-  /** Asks your node about a document. With `copies`, it asks the other holders, which takes up to 3 seconds. */
+  /**
+   * Returns a document's status on your node. With `copies`, the node also asks the other nodes that store it, which
+   * takes up to 3 seconds.
+   */
   async status(
     document: Named,
     { copies = false, signal }: Abortable & { readonly copies?: boolean } = {},
@@ -246,8 +256,9 @@ export class DocumentClient {
   }
 
   /**
-   * Waits until a node of each organisation in `at` confirms a copy on its disk. An operation must have attached the document.
-   * @param options by default, any other recipient than your organisation will do, and the wait takes at most 5 minutes
+   * Waits until a node of each organisation in `at` confirms a copy on its disk. An operation must have attached the
+   * document.
+   * @param options by default, a copy at any one other recipient is enough, and the timeout is 5 minutes
    */
   async waitForCopy(
     document: Named,
@@ -295,7 +306,10 @@ export class DocumentClient {
     return makeProof(this.#holders.caller, unlocked.id, unlocked.header.salt, options.signal);
   }
 
-  /** @internal Lists the documents shared with an organisation, unless our newest grant is for the present keys. */
+  /**
+   * @internal Lists the documents shared with an organisation whose latest grant from us is missing or was made for
+   * outdated keys.
+   */
   async *listUnrenewed(organisation: string, signal?: AbortSignal): AsyncGenerator<DocumentStatus, void, undefined> {
     const [own, keys] = [await this.#holders.findOrganisation(signal), await this.#listKeys(signal)];
     await chooseKeys(keys, [organisation]);
@@ -338,7 +352,10 @@ export class DocumentClient {
     }
   }
 
-  /** Falls back to the upload that a reference names. A grant must not, since no operation has checked its recipients. */
+  /**
+   * Unlocks a document, falling back to the unattached upload in its reference. `grant` must not use this fallback,
+   * since no operation has checked the upload's recipients.
+   */
   async #unlockForReading(document: Named, options: OpenOptions): Promise<UnlockedDocument> {
     try {
       return await this.#unlock(document, options);
@@ -352,8 +369,9 @@ export class DocumentClient {
   }
 
   /**
-   * Finds the identity that decrypts the body. Every key file is tried, so an invalid grant cannot hide a valid one.
-   * @param upload replaces the node's status
+   * Finds the age identity (secret key) that decrypts the body. Every key file is tried, so an invalid grant cannot
+   * hide a valid one.
+   * @param upload status of an unattached upload, used instead of polling the node
    */
   async #unlock(
     document: Named,
@@ -412,7 +430,10 @@ const UNDELIVERED_REASONS: Readonly<Record<string, string>> = {
   overQuota: "the sender's quota or the disk is full; raise documents.quotaBytes, or make room",
 };
 
-/** Creates a caller that cannot fail over to another member's node. Any node can claim to be ours, so only the user can say. */
+/**
+ * Creates an HTTP caller that is limited to the user's own nodes. The user must list them, since any node could claim
+ * to be one.
+ */
 function selectOwnNodes(caller: HttpCaller, urls: readonly string[] | undefined): HttpCaller {
   const { nodes, platform, onStale } = caller;
   if (urls === undefined && nodes.all.length === 1) return caller;

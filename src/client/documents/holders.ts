@@ -36,7 +36,7 @@ export interface Holder extends HolderInfo {
 }
 
 export interface HolderRequest {
-  /** The path behind `/v1/documents`. */
+  /** The path relative to `/v1/documents`. */
   readonly path: string;
   readonly scope: string;
   readonly body?: Uint8Array | string;
@@ -57,7 +57,7 @@ export class Holders {
   /** The signer's organisation is cached, because a key never moves to another one. */
   #organisation: string | undefined;
   #holder: Holder | undefined;
-  /** Position of the node that is asked first. */
+  /** Index of the node that discovery tries first. */
   #preferredIndex = 0;
   /** The last signed header is reused, because a hardware key may need a touch for each signature. */
   #cachedAccessHeader: { holder: Holder; scope: string; time: number; header: Promise<string> } | undefined;
@@ -87,7 +87,7 @@ export class Holders {
     throw new DocumentError("ACCOUNT_REQUIRED", `the key ${key} signs for no account`);
   }
 
-  /** Selects a reachable holder, ignoring the cached one. */
+  /** Selects a reachable node that stores the organisation's documents, ignoring the cached choice. */
   choose(signal: Signal): Promise<Holder> {
     this.#holder = undefined;
     return this.retry((holder) => Promise.resolve(holder), signal);
@@ -106,7 +106,8 @@ export class Holders {
       } catch (error) {
         throwIfAborted(signal);
         const code = error instanceof DocumentError ? error.code : undefined;
-        // Since discovery, the node's key, clock, files or role may have changed.
+        // These errors may mean that the node's key, clock, files or role changed since discovery, so they are retried
+        // too.
         const mayBeOutdated = code === "NOT_A_HOLDER" || code === "ACCOUNT_REQUIRED" || code === "DOCUMENT_MISSING";
         if (!mayBeOutdated && code !== "UNREACHABLE" && code !== "DOCUMENTS_BEHIND") throw error;
         if (holder !== undefined) this.failOver(holder);
@@ -193,7 +194,10 @@ export class Holders {
     return header;
   }
 
-  /** If no node holds for the organisation, returns any node, whose refusal says how to make it a holder. */
+  /**
+   * Finds a node that stores the organisation's documents. If none does, returns any node, since its refusal explains
+   * the remedy.
+   */
   async #discover(organisation: string, signal: Signal): Promise<Holder> {
     const { nodes, platform } = this.caller;
     const request = {

@@ -1,6 +1,7 @@
 /**
- * A key file is the identity of a body, encrypted for organisations. Its first line names the document. Otherwise a relay
- * could attach the files that it has seen as a document of its own, and a recipient's next grant would give it the identity.
+ * A key file holds the secret key (age identity) of a document's body, encrypted for the recipient organisations. Its
+ * first line binds it to the document's id. Otherwise a relay could re-attach files that it has seen as its own
+ * document, and obtain the key from a recipient's next grant.
  */
 import { type Decrypter, Encrypter } from "age-encryption";
 import { utf8 } from "../../../base/bytes.ts";
@@ -8,7 +9,10 @@ import { sha256Hex } from "../../../base/hash.ts";
 import type { EncryptionKeys } from "../sealed/index.ts";
 import { DocumentError } from "./errors.ts";
 
-/** @param optional organisations that are left out if they have no valid key, so that none of them can block a grant */
+/**
+ * Returns the encryption keys of the organisations. Throws DocumentError if a required one has no valid key.
+ * @param optional organisations that are skipped if they have no valid key, so that they cannot block a grant
+ */
 export async function chooseKeys(
   all: EncryptionKeys,
   required: readonly string[],
@@ -38,7 +42,10 @@ export function makeKeyFile(id: string, identity: string, keys: readonly string[
   return encrypt(`# ${id}\n${identity}\n`, keys);
 }
 
-/** @returns undefined if the decrypter does not open the file, and an empty text if it has no identity for this document */
+/**
+ * Decrypts a key file, and returns the age identity in it.
+ * @returns undefined if decryption fails, and an empty string if the file has no identity for this document
+ */
 export async function openKeyFile(id: string, file: Uint8Array, decrypter: Decrypter): Promise<string | undefined> {
   const text = await decrypter.decrypt(file, "text").catch(() => undefined);
   if (text === undefined) return undefined;

@@ -1,4 +1,4 @@
-/** Proves to an outsider that a file is the document that a chain names. */
+/** Proves to an outsider that a file is the document whose hash is recorded on the chain. */
 import { type DocumentRecord, isDocumentId } from "../../../chain/documents/records.ts";
 import { formatShortMessage } from "../errors.ts";
 import { LightClient } from "../light/light.ts";

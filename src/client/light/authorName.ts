@@ -1,4 +1,7 @@
-/** The name of a transaction's author in a saved file. A proof of the state shows it, or the file only claims it. */
+/**
+ * The name of a transaction's author in a saved proof file: either backed by a state proof, or only claimed by the
+ * file.
+ */
 import { toBinaryString } from "../../../base/bytes.ts";
 import type { ProvenTransaction, TrustedGenesis } from "../../../consensus/proofs/proofs.ts";
 import { checkStateProof } from "../../../consensus/proofs/stateProof.ts";

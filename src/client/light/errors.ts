@@ -1,13 +1,13 @@
-/** Errors of the light client. Their codes never change their meaning, which docs/reference/errors.md has. */
+/** Error codes of the light client. Their meanings are stable, and documented in docs/reference/errors.md. */
 import type { ForkEvidence } from "./evidence.ts";
 
 export type LightErrorCode = "GENESIS_INVALID" | "STATE_INVALID" | "NOT_PROVEN" | "FORKED";
 
 /**
- * Result of asking a node. `behind`: its newest block is below that of others. `wentBack`: it is below one that the
- * node has proven before, so the node withholds blocks. `lying`: its proof is invalid. `gone`: it has deleted the
- * client's newest block, from which its proof would have to start. `forked`, only in an error's details: it proves one
- * of two histories. `tooNew`: its proof has something that only a later release can check.
+ * The light client's verdict on one node. `behind`: its head is lower than that of other nodes. `wentBack`: its head is
+ * lower than one that it proved before, so it withholds blocks. `lying`: its proof is invalid. `gone`: it has pruned
+ * the client's newest block, where its proof must start. `forked` (only in an error's details): it proves one of two
+ * conflicting histories. `tooNew`: only a later release can verify its proof.
  */
 export interface NodeReport {
   readonly url: string;
@@ -15,7 +15,7 @@ export interface NodeReport {
   /** Height of the newest block that the node has proven. */
   readonly height?: number;
   readonly why?: string;
-  /** Evidence against the node: former producers have signed the other history that it shows. */
+  /** Evidence that the node serves a conflicting history, signed by former producers. */
   readonly evidence?: ForkEvidence;
 }
 

@@ -1,4 +1,4 @@
-/** A node of a light client. All its answers are checked. */
+/** The light client's connection to one node: fetches proofs from it and verifies them. */
 import { type ProofError } from "../../../consensus/proofs/proofReader.ts";
 import {
   type BlockProof,
@@ -32,7 +32,7 @@ import { TOO_NEW_MESSAGE, type Trust } from "./trust.ts";
 
 /** Result of requesting a proof from a node. */
 export type ProofResult<T, P> =
-  /** The answer is proven. `trust` has the changes of the producers that make the proof valid. */
+  /** The proof is valid. `trust` holds the producer changes that were used to verify it. */
   | { readonly kind: "proven"; readonly value: T; readonly proof: P; readonly trust: Trust }
   /** The proof is invalid. `isOfOthers` is true if unknown or former producers certified it, and `isTooNew` if this release cannot judge it. */
   | { readonly kind: "untrue"; readonly why: string; readonly isOfOthers?: true; readonly isTooNew?: true }
@@ -45,11 +45,16 @@ interface NoProof {
   readonly code: string | undefined;
 }
 
-/** Largest answer with a proof of a block: 65 headers, 400 signatures and three Merkle paths are 170 kB of JSON. */
+/**
+ * Size limit of a block proof response. The worst case, 65 headers, 400 signatures and three Merkle paths, is 170 kB of
+ * JSON.
+ */
 const PROOF_MAX_BYTES = 256 * 1024;
-/** Largest answer with changes of the producers: 32 of them, each with a certificate, 200 keys and clauses, are 6.5 MB. */
+/**
+ * Size limit of a producer changes response. 32 changes, each with a certificate, 200 keys and clauses, take 6.5 MB.
+ */
 const PRODUCERS_MAX_BYTES = 7 * 1024 * 1024;
-/** Largest answer with a transaction of 1 MiB, encoded and as text, with receipts. */
+/** Size limit of a transaction response, enough for a 1 MiB transaction in encoded and text form, with receipts. */
 const TRANSACTION_MAX_BYTES = 16 * 1024 * 1024;
 
 /**
@@ -69,7 +74,7 @@ export class LightNode {
   readonly #timeoutMs: number;
   readonly #now: () => number;
 
-  /** @param timeoutMs for one answer */
+  /** @param timeoutMs the timeout of each request to the node */
   constructor(url: string, { token, platform, onStale }: ClientOptions, timeoutMs: number) {
     this.url = url;
     const whole = { ...WEB_PLATFORM, ...platform };
@@ -103,8 +108,8 @@ export class LightNode {
   }
 
   /**
-   * Returns an old block, proven by the newest certificate: producers who have left may have signed the certificate of
-   * its own time [L1].
+   * Fetches an old block with a proof from the newest certificate, since its own certificate may be signed by former
+   * producers [L1].
    */
   fetchBlock(height: number, trust: Trust): Promise<ProofResult<ProvenBlock, BlockProof>> {
     return this.#fetchAndVerify(buildHeadProofPath(height), PROOF_MAX_BYTES, trust, (body, genesis) => {
@@ -165,7 +170,10 @@ export class LightNode {
     return asked.kind === "none" ? asked : this.#verifyResponse(asked.body, check, trust);
   }
 
-  /** Checks an answer. If unknown producers signed it, the node has to prove first how they became producers. */
+  /**
+   * Verifies a response. If unknown producers signed it, first fetches the node's proofs of the producer changes that
+   * added them.
+   */
   async #verifyResponse<T extends WithSignatureClaims, P>(
     body: unknown,
     check: ProofCheck<T, P>,

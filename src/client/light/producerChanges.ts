@@ -5,12 +5,13 @@ import { err, ok, type Result } from "../../../base/result.ts";
 import { headerMessage } from "../../../chain/block/header.ts";
 import { ALL_PROOFS_MAX_BYTES, type ProducersProof } from "../../../consensus/proofs/producersProof.ts";
 
-/** Limit for a node that invents changes without end. An answer has up to 32 changes. */
+/** Maximum number of responses, in case a node invents endless changes. Each response has up to 32 changes. */
 const RESPONSES_MAX = 4_096;
 
 /**
- * @param ask gets the node's proof of the changes that began above a height
- * @returns proofs of which each begins where the one before ends, or why there are none
+ * Fetches the proofs of all producer changes, page by page.
+ * @param ask fetches the node's proof of the changes that began above a height
+ * @returns consecutive proofs, or an error message
  */
 export async function fetchProducerChanges(
   ask: (above: number) => Promise<ProducersProof>,

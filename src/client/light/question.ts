@@ -1,4 +1,4 @@
-/** Compares a saved proof with what its reader wants to know (docs/proofs.md, "The question"). */
+/** Checks that a saved proof is about the expected transaction, key or height (docs/proofs.md, "The question"). */
 import { equalBytes, toBinaryString } from "../../../base/bytes.ts";
 import type { StateRange } from "../../../consensus/proofs/stateProof.ts";
 import type { Key } from "../../application/key.ts";
@@ -20,7 +20,7 @@ import {
 export interface Question extends Freshness {
   /** Id of the transaction. */
   readonly id?: string | undefined;
-  /** The one key: text or bytes for the built-in application, or a key of `collection`. */
+  /** The key that the proof must be about: text or bytes for the built-in application, or a key of `collection`. */
   readonly key?: Key | Uint8Array | undefined;
   /** Name of the collection. Without `key` and `prefix`, the proof must have all its entries. */
   readonly collection?: string | undefined;
@@ -69,7 +69,8 @@ function findMismatchedField(
   const { id, height = proven.height } = question;
   if (id !== undefined && (kind !== "transaction" || proven.id !== id)) return "id";
   const field = (["key", "prefix", "collection"] as const).find((name) => question[name] !== undefined);
-  // Keys of the built-in application can have the bytes of any entry of a collection.
+  // A kv key can have the same bytes as a collection entry's key, so the question must also fit the chain's
+  // application.
   const isOfApplication = (application === "kv") === (question.collection === undefined);
   if (field !== undefined && !(kind === "state" && isOfApplication && matchesRange(proven, question))) return field;
   return height === proven.height ? undefined : "height";
@@ -82,7 +83,7 @@ function matchesRange(proven: StateRange, { key, collection, prefix }: Question)
   const end = proven.end && toBinaryString(proven.end);
   if (collection === undefined) {
     const begin = toBinaryString(encodeKeyText(prefix ?? ""));
-    // The empty key belongs to the chain, so the first one of an application is a zero byte.
+    // The empty key is reserved for the chain, so an application's lowest key is a single zero byte.
     return toBinaryString(proven.start) === (begin || "\0") && end === computePrefixEnd(begin);
   }
   const asked = toEntriesRange(collection, { prefix: prefix ?? "" });

@@ -1,6 +1,6 @@
 /**
- * Compares what a saved file says beside its proof with what the proof shows (docs/proofs.md, "Saved files"). People and
- * scripts read these fields, and nothing signs them.
+ * Checks the human-readable fields of a saved file against its proof (docs/proofs.md, "Saved files"). People and
+ * scripts rely on these fields, but no signature covers them.
  */
 import { fromBase64Url, toBase64Url } from "../../../base/base64url.ts";
 import { concatBytes, fromUtf8KeepingBom, toHex } from "../../../base/bytes.ts";
@@ -36,6 +36,7 @@ type FieldRule = (said: unknown, path: string, result: Comparison) => void;
 type FieldRules = Readonly<Record<string, FieldRule>>;
 
 /**
+ * Compares a file's readable fields with its proof, and returns those that are wrong or unproven.
  * @param application name of the application in the genesis
  * @param authorName name of a transaction's author, if the file proves it
  */
@@ -68,7 +69,10 @@ const STATE_FIELDS = ["collection", "key", "value", "text", "version", "entries"
 const TRANSACTION_FIELDS = ["id", "status", "index", "blockId", "transaction", "receipt", "failure"];
 const FIELDS_BY_KIND = [...STATE_FIELDS, ...TRANSACTION_FIELDS, "headerBytes", "transactions", "evidence"];
 
-/** Fields whose absence says something: that a key does not exist, or that a transaction has not failed. */
+/**
+ * Returns the fields whose absence is itself a claim to check: no `value` means no such key, and no `failure` means
+ * success.
+ */
 function getImpliedFields(file: Readonly<Record<string, unknown>>, { kind }: Proven): object {
   if (kind === "transaction") return "claims" in file ? { failure: undefined } : {};
   return kind === "state" && ("key" in file || "height" in file) && !("entries" in file) ? { value: undefined } : {};
@@ -96,7 +100,8 @@ function buildTransactionRules(proven: ProvenTransaction, application: string | 
   const { nonce, expiresAt, signature } = decoded.ok ? decoded.value : {};
   const { payload, author, scheduledFor, operations, producerChange } = provenContent(bytes);
   const receipt = provenReceipt(proven);
-  // An application may have a JSON form of its own, which only its nodes know.
+  // A custom application may have its own JSON encoding that only its nodes know, so undecodable fields count as
+  // unproven.
   const isOwnForm = application !== "kv";
   const { undecoded } = decoded.ok ? toDisplayPayload(decoded.value.payload, isOwnForm ? PLAIN_FORM : KV_FORM) : {};
   const content = createObjectRule({
@@ -114,7 +119,7 @@ function buildTransactionRules(proven: ProvenTransaction, application: string | 
     undecoded: (said, ...rest) =>
       (isOwnForm && said !== undecoded ? markUnproven : createEqualsRule(undecoded))(said, ...rest),
   });
-  // Receipts of earlier releases have no `applicationCode`.
+  // Receipts saved by earlier releases lack `applicationCode`, so both forms are accepted.
   const decodedReceipt = createPredicateRule(
     (said) => equalsProven(said, receipt) || equalsProven(said, failure && { ok: false, ...failure }),
   );
@@ -165,7 +170,7 @@ export function describeMissingKey(key: unknown, height: number, timeMs: number)
 function buildEntryRules(entry: StateRange["entries"][number], application: string | undefined): FieldRules {
   const { collection, key, value, version } = toReadableEntry(entry, application);
   if (version === undefined) {
-    // Files of releases up to 0.4.0 give bytes without a reason.
+    // Files of releases up to 0.4.0 show an undecodable value as bare `{base64url}`, so that form is accepted too.
     const isBytes = (said: unknown): boolean => equalsProven(said, { base64url: toBase64Url(entry.value) });
     const isUndecoded = (): boolean => isObject(value) && isBytes({ base64url: value["base64url"] });
     return {
@@ -215,7 +220,7 @@ function createObjectRule(rules: FieldRules): FieldRule {
   };
 }
 
-/** The rule for a field that the light client has as bytes, and a node in decoded form. */
+/** Creates a rule for a field that a file may hold as raw bytes (from the light client) or decoded (from a node). */
 function createBytesRule(bytes: Uint8Array, decoded: FieldRule): FieldRule {
   return (said, ...rest) => (parseBytes(said) === undefined ? decoded : createEqualsRule(bytes))(said, ...rest);
 }

@@ -1,11 +1,11 @@
-/** Says in words whom one has to trust to rely on a proof (docs/guides/verify-proofs.md). */
+/** Describes the trust assumption under which a proof is reliable (docs/guides/verify-proofs.md). */
 import type { EngineName } from "../../../chain/producers/engineName.ts";
 import type { CommittedBy } from "../../../consensus/proofs/proofs.ts";
 import type { KnownProducers } from "../../../consensus/proofs/provenSets.ts";
 
 /**
- * Condition under which certificates of an engine are reliable.
- * @param known the producer changes, since earlier Raft or VSR producers vouch for the BFT set
+ * Describes the condition under which an engine's certificates are reliable.
+ * @param known the producer changes; a BFT set also relies on the Raft or VSR producers that preceded it
  */
 export function describeTrustAssumption(engine: EngineName, { engine: first, changes = [] }: KnownProducers): string {
   if (engine !== "bft") return "no producer is Byzantine (crashes do no harm)";

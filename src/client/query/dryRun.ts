@@ -5,7 +5,7 @@ import { type WithDeadline, readWithFailover, type ReadResult } from "../request
 import { isHeight, isObject } from "../shape.ts";
 import type { DryRun, DryRunOptions } from "../typedApplication.ts";
 
-/** Asks one node after another until an answer is recent enough. Throws ClientError. */
+/** Requests a dry run, trying each node until one answers from a state at or above `minHeight`. Throws ClientError. */
 export function fetchDryRun(
   operations: unknown,
   options: DryRunOptions & WithDeadline,

@@ -1,4 +1,6 @@
-/** The history of an entry, and the earlier entries, of a collection that is `versioned()`. */
+/**
+ * Reads the past of a `versioned()` collection: the versions of one entry, or all entries at an earlier height or time.
+ */
 import type { Conversion } from "../../application/history/versionConversion.ts";
 import { applyConversion } from "../../application/history/typedVersion.ts";
 import type { Version } from "../../application/history/entryVersions.ts";
@@ -8,7 +10,7 @@ import { type WithDeadline, readWithFailover, type ReadResult } from "../request
 import { isHeight, isObject, isText } from "../shape.ts";
 import type { EntryHistory, HistoryOptions } from "../typedApplication.ts";
 
-/** Asks one node after another until an answer is recent enough. Throws ClientError. */
+/** Fetches an entry's versions, trying each node until one has reached `minHeight`. Throws ClientError. */
 export function fetchHistory(
   collection: string,
   key: Key,

@@ -10,7 +10,7 @@ import type { LiveOptions } from "../typedApplication.ts";
 import { joinGroup, type GroupMember, POLL_MS } from "./liveQueryGroup.ts";
 import { sendQuery, type Query, type QueryResponse } from "./query.ts";
 
-/** Time without any node after which a query that has an answer reports an error. A restart takes less. */
+/** Time without a reachable node before an already answered query reports an error. A node restarts faster. */
 const OUTAGE_TIMEOUT_MS = 10_000;
 const REFRESH_MIN_MS = 100;
 
@@ -88,7 +88,7 @@ export class LiveQuery implements GroupMember {
 
   accepts(answer: QueryResponse): boolean {
     if (this.#newest !== undefined) return isNotOlder(answer, this.#newest);
-    // The client forgets its writes when its nodes go on with another chain.
+    // The client resets its write height when its nodes switch to another chain, so use the lower of the two.
     return answer.height >= Math.min(this.#writtenHeight, this.#caller.writtenHeight);
   }
 
@@ -106,7 +106,7 @@ export class LiveQuery implements GroupMember {
       const answer = await this.#fetchPreferringChain();
       const before = this.#newest;
       this.#silentSince = undefined;
-      // For the same block, the answer of a node whose clock is behind would be an older answer.
+      // Ignore an older answer. For the same block, a node with a slower clock gives an older answer.
       if (before !== undefined && before.chainId === answer.chainId && !isNotOlder(answer, before)) {
         if (answer.stale !== undefined) this.#emitError(answer.stale);
         return;
@@ -189,7 +189,7 @@ export class LiveQuery implements GroupMember {
     try {
       callBack();
     } catch (error) {
-      // The platform reports the exception as it does that of an event listener, and the query goes on.
+      // Rethrow as an unhandled rejection, so that the platform reports the error and the query continues.
       void Promise.reject(error);
     }
   }

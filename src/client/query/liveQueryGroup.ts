@@ -23,7 +23,7 @@ const RETRY_MAX_MS = 15_000;
 const BATCH_DELAY_MS = 10;
 /** Time limit for the response headers of a stream. */
 const OPEN_TIMEOUT_MS = 5_000;
-/** Limits of a node for the queries of one stream. */
+/** A node's limits on the number and the total size of the queries in one stream. */
 const QUERIES_MAX = 100;
 const BODY_BYTES = 250 * 1024;
 
@@ -60,7 +60,7 @@ export function joinGroup(member: GroupMember, caller: HttpCaller): () => void {
 class LiveQueryGroup {
   readonly #caller: HttpCaller;
   readonly #page = getDocument();
-  /** The queries, each with the time of its last request; infinite while one is under way. */
+  /** Maps each query to the time of its last poll, or to infinity while a poll is in flight. */
   readonly #members = new Map<GroupMember, number>();
   #bytes = 0;
   /** Aborts when the queries or the visibility of the page change. */
@@ -148,7 +148,7 @@ class LiveQueryGroup {
     }
   }
 
-  /** Polls all queries with one request. Resolves with false if no node supports that, which 0.4.0 does not. */
+  /** Polls all queries with one request. Resolves with false if no node supports batch polling (0.4.0 does not). */
   async #pollBatch(): Promise<boolean> {
     const asked = [...this.#members.keys()];
     if (!(await this.#streamWithFailover(true))) return false;
@@ -186,7 +186,7 @@ class LiveQueryGroup {
         { timeoutMs: OPEN_TIMEOUT_MS, signal: this.#endController.signal },
         caller,
       );
-      // A node that refuses a stream still answers single queries.
+      // A node that refuses a stream still answers single queries, so the refusal does not count as a failure.
       if (opened instanceof EventConnection || opened.kind === "answer") node.breaker.onSuccess();
       else classifyFailure(node, opened, nodes);
       if (this.#endController.signal.aborted) return true;
@@ -211,7 +211,8 @@ class LiveQueryGroup {
     const { signal: changed } = this.#changeController;
     const unanswered = new Set(members);
     const together = new Map<GroupMember, Parameters<GroupMember["onStreamResult"]>>();
-    // Queries that change all the time would get no answer if each change ended the stream at once.
+    // Wait until this time for first answers before reopening the stream, so that a constantly changing group still
+    // gets answers.
     const settledAt = isOnce ? Number.POSITIVE_INFINITY : platform.now() + POLL_MS;
     for (let heardAt = platform.now(); !this.#endController.signal.aborted;) {
       const isSettled = unanswered.size === 0 || platform.now() >= settledAt;

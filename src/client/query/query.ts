@@ -20,13 +20,13 @@ export interface QueryResponse {
   /** Height and chain of the state that was read. */
   readonly height: number;
   readonly chainId: string | undefined;
-  /** Present time of the node, if the query has read it. */
+  /** The node's current time; undefined if the query did not read the time. */
   readonly now: number | undefined;
 }
 
 /**
- * Asks one node after another until an answer is recent enough. Throws ClientError.
- * @param minHeightOf the lowest height that counts for an answer of a chain
+ * Tries the nodes in turn until an answer is recent enough. Throws ClientError.
+ * @param minHeightOf returns the lowest acceptable height for an answer from the given chain
  */
 export async function sendQuery(
   { name, input }: Query,

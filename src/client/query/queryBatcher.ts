@@ -16,7 +16,10 @@ const BATCH_DELAY_MS = 1;
 const TIMEOUT_STEP_MS = 50;
 /** Queries with a shorter timeout are not batched, because a batch waits for its slowest query. */
 const TIMEOUT_MIN_MS = 2_000;
-/** Refusals of a linearizable read. Any other refusal may be due to the route or the size of the batch. */
+/**
+ * Error codes of a failed linearizable read, which apply to every query in the batch. Other errors may be caused by
+ * batching itself.
+ */
 const LINEARIZABLE_READ_ERRORS = /"code":"(?:NO_LEADER|NO_QUORUM|BEHIND)"/;
 /** Time for which batching is off after a node failed to answer a batch. Release 0.4.0 lacks the route. */
 const BATCHING_PAUSE_MS = 60_000;
@@ -39,8 +42,8 @@ export class QueryBatcher {
   }
 
   /**
-   * Takes the place of {@link HttpCaller.exchange} for the request of a query.
-   * @param state the parameters that choose the state
+   * Replaces {@link HttpCaller.exchange} for a query, and batches the request if possible.
+   * @param state the URL parameters that select the state to read
    */
   async exchange(
     node: NodeEntry,

@@ -27,7 +27,7 @@ export async function withConnection<T>(
   for (let slot = 0; slot < Math.floor(platform.connections / 3); slot++) {
     const name = `cairn-live ${nodes.all[0]?.url} ${slot}`;
     const held = async (lock: unknown) => (lock === null ? undefined : { value: await work() });
-    // A sandboxed frame may not use locks.
+    // A sandboxed frame is denied Web Locks, so the work then runs without a lock.
     const done = await locks.request(name, { ifAvailable: true }, held).catch(() => held(true));
     if (done !== undefined) return done.value;
   }

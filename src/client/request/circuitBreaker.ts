@@ -27,7 +27,7 @@ export class CircuitBreaker {
     return this.#state.name;
   }
 
-  /** Time of the next request, ms since the epoch; undefined while a test request is under way. */
+  /** Earliest time at which a request is allowed, ms since the epoch; undefined while a probe is in flight. */
   get opensAt(): number | undefined {
     switch (this.#state.name) {
       case "closed":
@@ -71,7 +71,7 @@ export class CircuitBreaker {
     }
   }
 
-  /** Opens for a time of which half is random, so that clients do not all return at once. */
+  /** Opens the breaker for a backoff time with jitter, so that clients do not all retry at once. */
   #open(openings: number): void {
     const ms = computeBackoffMs(OPEN_MS, OPEN_MAX_MS, openings);
     const until = this.#platform.now() + ms * (0.5 + this.#platform.random() / 2);

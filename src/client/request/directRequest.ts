@@ -1,10 +1,10 @@
 /**
- * Hands a request to the dispatcher behind the `fetch` of Node.js. Connections and errors are those of `fetch`, without
- * its web streams and signals, which take most of the time of a short request.
+ * Sends a request directly through undici, the HTTP client behind Node.js's `fetch`. This skips the web streams and
+ * signals of `fetch`, which dominate the time of a short request. Connections and errors are the same.
  */
 import { canSendDirectly, type Platform, TIMER_MAX_MS, WEB_PLATFORM } from "./platform.ts";
 
-/** Every release of undici keeps a dispatcher with version 1 of its interface here, from the first `fetch` on. */
+/** Global key under which every undici release stores its version 1 dispatcher after the first `fetch`. */
 const DISPATCHER = Symbol.for("undici.globalDispatcher.1");
 const DEFAULT_HEADERS = { accept: "*/*", "accept-encoding": "gzip", "user-agent": "node" };
 /** Functions of zlib by content coding. Only a proxy compresses answers. */
@@ -98,7 +98,7 @@ class ResponseCollector {
     else this.#abort = abort;
   }
 
-  /** @param fields names and values in turn */
+  /** @param fields alternating header names and values */
   onHeaders(status: number, fields: readonly Buffer[]): boolean {
     if (status < 200) return true;
     this.#head.status = status;

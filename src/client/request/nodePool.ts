@@ -1,9 +1,9 @@
-/** Nodes of a client, and the choice of the one to ask next. */
+/** The client's pool of nodes, which selects the node for each request. */
 import { CircuitBreaker } from "./circuitBreaker.ts";
 import { ClientError } from "../errors.ts";
 import type { Platform } from "./platform.ts";
 
-/** Limit for the times of `retry-after`. */
+/** Longest `retry-after` delay that the client honours. */
 export const RETRY_AFTER_MAX_MS = 30_000;
 /** Polling interval while a node's circuit breaker is half-open. */
 const HALF_OPEN_POLL_MS = 50;
@@ -16,7 +16,7 @@ export class NodeEntry {
   readonly url: string;
   readonly token: string | undefined;
   readonly breaker: CircuitBreaker;
-  /** Time before which the node wants no further request. */
+  /** Earliest time for the next request, from the node's `retry-after` header. */
   notBefore = 0;
   /**
    * Time until which the node is skipped as a replacement for a stale node, because it was stale or unreachable itself.
@@ -117,10 +117,7 @@ export class NodePool {
   }
 }
 
-/**
- * Checks a token before `fetch` does, since its error message would show the token. White space at both ends is not part
- * of it.
- */
+/** Validates a token up front, because the error message of `fetch` would leak it. Ignores surrounding whitespace. */
 export function isValidToken(token: string): boolean {
   return !/[^ -~\u0080-\u00ff]/.test(token.trim());
 }
@@ -146,7 +143,7 @@ export function normalizeBaseUrl(given: string): string {
     .trim()
     .replace(/[\t\n\r]/g, "");
   const url = /^[^/]+:\d+$/.test(text) ? `http://${text}` : text;
-  // `fetch` refuses such a URL with a message that shows the password.
+  // Reject credentials in the URL up front, because the error message of `fetch` would leak the password.
   if (/^(?:\w+:\/\/)?[^/?#@]*@/.test(url))
     throw new ClientError("INVALID_ARGUMENT", "a node's URL takes no user or password; give the secret as its token");
   if (!URL.canParse(url) || !/^https?:$/.test(new URL(url).protocol)) {

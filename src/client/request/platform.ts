@@ -12,8 +12,8 @@ export interface Platform {
   random(): number;
   randomBytes(count: number): Uint8Array;
   /**
-   * Connections to a host. Browsers have six over HTTP/1.1. Streams of blocks take half of them at most,
-   * transactions that wait for an outcome a third, and the live queries of all tabs a third.
+   * Maximum connections per host; six in browsers over HTTP/1.1. Block streams use at most half of them, transactions
+   * that wait for an outcome a third, and the live queries of all tabs a third.
    */
   readonly connections: number;
 }
@@ -31,7 +31,7 @@ export const WEB_PLATFORM: Platform = {
   connections: isNode ? Number.POSITIVE_INFINITY : 6,
 };
 
-/** A call of the system's generator costs as much as the rest of encoding a transaction, so one call serves many nonces. */
+/** Buffer of random bytes for nonces. One call to the system's generator costs as much as encoding a transaction. */
 const randomPool = new Uint8Array(4_096);
 let randomUsed = randomPool.length;
 
@@ -45,12 +45,12 @@ function randomBytes(count: number): Uint8Array {
 }
 
 /**
- * Whether requests go straight to their node, by the `fetch` of Node.js as it comes. A replaced `fetch`, a proxy or options
- * for connections would not apply to a request that is made in another way.
+ * Whether `fetch` is Node.js's unmodified default and may be bypassed. Bypassing it would ignore a replaced `fetch`, a
+ * proxy or custom connection options.
  */
 export function canSendDirectly(platform: Pick<Platform, "fetch">): boolean {
   if (platform.fetch !== WEB_PLATFORM.fetch || typeof fetch !== "function") return false;
-  // The `toString` of a wrapper may give the source of the original.
+  // Use `Function.prototype.toString`, because a wrapper's own `toString` may return the original's source.
   if (!Function.prototype.toString.call(fetch).includes("internal/deps/undici")) return false;
   return DISPATCHERS.every((name) => isPlainAgent(Reflect.get(globalThis, name) as object | undefined));
 }
@@ -67,7 +67,7 @@ function isPlainAgent(dispatcher: object | undefined): boolean {
   return /^_?Agent$/.test(dispatcher.constructor.name) && !isComposed && connect === undefined;
 }
 
-/** Longest time of a timer. A longer one, `Infinity` included, would end after 1 ms. */
+/** Maximum delay of `setTimeout`. A longer delay, including `Infinity`, would fire after 1 ms. */
 export const TIMER_MAX_MS = 2 ** 31 - 1;
 
 function sleep(ms: number, signal?: AbortSignal): Promise<void> {

@@ -1,10 +1,13 @@
-/** Clients and commands need nodes of release 0.4.0 or later. Only the status of a node names its release. */
+/**
+ * Detects nodes older than release 0.4.0, which clients and commands do not support. Only a node's status reports its
+ * release.
+ */
 import { ClientError } from "../errors.ts";
 import { isObject, parseJson } from "../shape.ts";
 import type { HttpCaller } from "./httpRequest.ts";
 import type { NodeEntry } from "./nodePool.ts";
 
-/** Codes of the errors that a missing field, route or parameter causes. */
+/** Error codes that an old node's missing field, route or parameter would cause. */
 const OLD_RELEASE_ERROR_CODES = new Set(["ANSWER_INVALID", "NOT_FOUND", "METHOD_NOT_ALLOWED", "INVALID_REQUEST"]);
 const STATUS_TIMEOUT_MS = 3_000;
 const STATUS_BYTES = 1024 * 1024;

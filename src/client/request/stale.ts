@@ -1,9 +1,12 @@
-/** A stale node may lack the newest blocks, and says so in each answer. Readers prefer other nodes, or tell their user. */
+/** Callback for a response from a stale node, which may lack the newest blocks. Reads try other nodes first. */
 import { ClientError } from "../errors.ts";
 
 export type OnStale = (error: ClientError) => void;
 
-/** The code in the header `cairn-stale`, or in the field `stale` of a stream. Any server could have sent the text. */
+/**
+ * Parses the code in the header `cairn-stale` or a stream's field `stale`. The text is untrusted, so a malformed code
+ * becomes NOT_READY.
+ */
 export function parseStaleReason(text: string | null | undefined): string | undefined {
   if (text === null || text === undefined) return undefined;
   return /^[A-Z_]{1,64}$/.test(text) ? text : "NOT_READY";

@@ -1,4 +1,4 @@
-/** Ends a request at its time limit and with the caller's signal, whatever `fetch` does with a signal. */
+/** Aborts a request on timeout or on the caller's signal, even if `fetch` ignores abort signals. */
 import type { Platform } from "./platform.ts";
 
 /** Reason with which finished work is aborted. Without a reason, each abort would make an error with a stack trace. */

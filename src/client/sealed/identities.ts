@@ -6,7 +6,7 @@ export const IDENTITY_PATTERN =
 
 /** @param identities keys, or texts of key files @returns undefined if one of them is not valid */
 export function readIdentities(identities: readonly string[]): Decrypter | undefined {
-  // A key file in UTF-16 that was read as UTF-8 has a zero beside each character.
+  // Strip NUL characters, which appear when a UTF-16 key file is read as UTF-8.
   const findKeys = (text: string): string[] =>
     text.replaceAll("\0", "").match(/AGE-SECRET-KEY-(?:PQ-)?1[0-9A-Z]+/g) ?? [""];
   const decrypter = new Decrypter();

@@ -1,8 +1,9 @@
 /**
- * Sealed values can be read only by the organisations that they name. Begin with {@link seal};
+ * Sealed values can be decrypted only by their recipient organisations. Begin with {@link seal};
  * docs/guides/agreements.md is the guide.
  *
- * The encryption is that of the age format. This entry is separate, so that other pages do not load its code.
+ * Encryption uses the age format. This is a separate entry point, so that web pages without sealed values do not load
+ * it.
  */
 import { armor, type Decrypter, Encrypter, generateX25519Identity, identityToRecipient, Stanza } from "age-encryption";
 import { utf8 } from "../../../base/bytes.ts";
@@ -52,7 +53,10 @@ export interface SealOptions {
   readonly to?: readonly string[];
 }
 
-/** The content is padded to a multiple of this length, so that the length of a file does not tell the digits of a price. */
+/**
+ * Plaintext is padded to a multiple of this length, so that the encrypted size does not reveal, say, the digits of a
+ * price.
+ */
 const PADDING_BYTES = 256;
 
 /** Makes a key pair, as `age-keygen` does. Keep `identity` secret, and give `encryptionKey` to `setEncryptionKey`. */
@@ -104,7 +108,7 @@ export async function seal<T>(keys: KeySource | EncryptionKeys, value: T, option
   padded.set(json);
   padded[padded.length - 1] = 0x0a;
   const encrypted = await encrypter.encrypt(padded).catch(() => {
-    // A key of low order has a valid form, and would let everybody open the value.
+    // age rejects a low-order key, which is well-formed but would let anyone decrypt the value.
     const remedy = "its administrators replace it with setEncryptionKey";
     throw new SealError("NO_ENCRYPTION_KEY", `age refuses the key of one of ${to.join(", ")}; ${remedy}`);
   });
@@ -114,7 +118,10 @@ export async function seal<T>(keys: KeySource | EncryptionKeys, value: T, option
   return sealed;
 }
 
-/** A node that names false keys can read the value, so an earlier failover must not choose the node that is asked. */
+/**
+ * Fetches the encryption keys, preferring the first node even after a failover, because a node that returns false keys
+ * could decrypt the value.
+ */
 async function fetchKeys(source: KeySource): Promise<EncryptionKeys> {
   const query: { listOrganisations(input: object, options: object): EncryptionKeys | Promise<EncryptionKeys> } =
     source.query;
@@ -153,7 +160,7 @@ export async function unseal<T>(
     throw createBrokenSealError(`its content is not what ${sealed.by} has committed to`);
   const read = schema === undefined ? { value } : validate(schema, value);
   if ("problem" in read) throw createBrokenSealError("its content does not fit the schema");
-  // An operation checks the output of its schema against the hash, so nobody could disclose this value to it.
+  // Operations hash the schema's output, so a value that the schema changes could never be disclosed to them.
   if (!isDisclosureOf(sealed, { value: read.value, salt }))
     throw createBrokenSealError("the schema changes its content, for instance by dropping a field");
   return { value: value as T, salt };

@@ -24,7 +24,7 @@ import { StreamFailures, createPrunedError, createNoReceiptsError } from "./stre
 import type { ServerSentEvent } from "./sse.ts";
 import type { ConnectionSlot, ConnectionSlots } from "./connectionSlots.ts";
 
-/** Time without a block after which another node is asked whether it has more. */
+/** Time without a block after which the stream checks whether another node has newer blocks. */
 const STALL_CHECK_MS = 3_000;
 const STATUS_TIMEOUT_MS = 3_000;
 const STATUS_BYTES = 1024 * 1024;
@@ -32,9 +32,9 @@ const GIVE_UP_MS = 120_000;
 
 /** Progress of a stream: all blocks up to this height have been delivered or skipped. */
 export interface StreamStep extends Position {
-  /** The block of this height; absent if it has nothing of the stream's topic. */
+  /** The block at this height; absent if none of its transactions matches the stream's topic. */
   readonly block?: BlockAnswer | undefined;
-  /** Present in the step with which the stream moves to a recovered chain. */
+  /** The chain created by a recovery; set only in the step that switches the stream to that chain. */
   readonly successor?: Successor;
 }
 
@@ -42,14 +42,14 @@ export interface StreamStep extends Position {
 export interface StreamPosition {
   next: number;
   lastId: string | undefined;
-  /** Id of the stream's chain; undefined until a node tells it. */
+  /** Id of the stream's chain; undefined until a node reports it. */
   chainId: string | undefined;
 }
 
 /** The blocks that a stream asks for, and how long it waits for them. */
 export interface BlockStreamOptions {
   readonly topic: string | undefined;
-  /** True if a node that lacks the receipts of a block cannot serve the stream. */
+  /** Whether to fail over from a node that lacks a block's receipts. */
   readonly needsReceipts: boolean;
   readonly giveUpMs: number | undefined;
 }
@@ -93,7 +93,7 @@ export class BlockStream {
     return this.#chains.findSuccessor(this.#place.chainId);
   }
 
-  /** Whether the stream has all blocks of a chain that was recovered. */
+  /** Whether the stream has passed the height at which a recovery ended its chain. */
   get #isAtEnd(): boolean {
     return this.#place.next > (this.#successor?.height ?? Number.POSITIVE_INFINITY);
   }
@@ -136,7 +136,7 @@ export class BlockStream {
     }
   }
 
-  /** Moves to the first block of the recovered chain. Throws if that chain lacks blocks that the stream has passed. */
+  /** Switches to block 1 of the successor chain. Throws if the recovery dropped blocks that the stream has passed. */
   #switchToSuccessor(): StreamStep {
     const successor = this.#successor as Successor;
     const { next, lastId } = this.#place;
@@ -187,8 +187,8 @@ export class BlockStream {
   }
 
   /**
-   * Proxies end the connections of an idle chain, which is no failure. But once a node has the next block, further connections
-   * that end without it count towards the time limit.
+   * Handles a connection that ends again without a block. This is harmless on an idle chain, where proxies close
+   * connections, but counts towards the give-up time once the node has the next block.
    */
   async #onRepeatedEnd(node: NodeEntry, why: string, signal: AbortSignal): Promise<void> {
     const { next } = this.#place;
@@ -210,7 +210,7 @@ export class BlockStream {
     const { url } = node;
     if (answer.kind === "answer" && answer.status === 410) {
       node.breaker.onSuccess();
-      // The chain id is pinned, so that blocks of another chain cannot stand in for the pruned blocks.
+      // Pin the chain id, so that another chain's blocks are not mistaken for the pruned blocks.
       this.#place.chainId = chainId ?? this.#place.chainId;
       const error = createPrunedError(url, this.#position, answer.text);
       const { nodeDetails, height } = error.details;
@@ -253,7 +253,7 @@ export class BlockStream {
         this.#lastServedAt = heardAt = lookedAt = platform.now();
       } else if (event?.stale !== undefined) {
         if (await this.#tryLeaveStaleNode(node, event.stale, signal)) return undefined;
-        // The node has sent all its blocks, and a chain that was recovered gets no further ones.
+        // The node has sent all its blocks, and a chain ended by a recovery gets no more, so report the gap.
         const successor = this.#successor;
         if (successor !== undefined) return createRecoveryGapError(successor, this.#position);
       } else if (now - heardAt >= IDLE_TIMEOUT_MS) {

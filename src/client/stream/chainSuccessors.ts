@@ -11,7 +11,7 @@ const GENESIS_BYTES = 64 * 1024 * 1024;
 /** Maximum number of cached chains. Only a faulty node reports more. */
 const CHAINS_MAX = 100;
 
-/** A chain that a recovery has made, and the last block of the old chain that it has taken over. */
+/** A chain created by a recovery, with the height and id of the last block that it inherits from the old chain. */
 export interface Successor {
   readonly chainId: string;
   readonly height: number;
@@ -19,14 +19,14 @@ export interface Successor {
 }
 
 export class ChainSuccessors {
-  /** For each chain, the chain that it continues; undefined if there is none. */
+  /** Maps a chain id to its predecessor (`of`) and recovery point, or to undefined if the chain has no predecessor. */
   readonly #known = new Map<string, { readonly of: string; readonly successor: Successor } | undefined>();
 
   has(chainId: string): boolean {
     return this.#known.has(chainId);
   }
 
-  /** Reads the genesis of a node's chain, unless it is known. Resolves with false if the node does not give it. */
+  /** Fetches the genesis of a node's chain, unless it is cached. Resolves with false if the fetch fails. */
   async loadGenesis(
     node: NodeEntry,
     chainId: string,
@@ -42,7 +42,7 @@ export class ChainSuccessors {
       signal,
     };
     const answer = await caller.exchange(node, asking);
-    // Behind a load balancer, a node of yet another chain may answer.
+    // Check the chain id, because behind a load balancer a node of a different chain may answer.
     const isOfIt = answer.kind === "answer" && answer.status === 200 && answer.chainId === chainId;
     const genesis = isOfIt ? parseJson(answer.text) : undefined;
     if (!isObject(genesis)) return false;
@@ -62,7 +62,7 @@ export class ChainSuccessors {
   }
 }
 
-/** The error for a stream that has not reached the block after which its chain was recovered, and cannot reach it. */
+/** Creates the error for a stream that cannot fetch the remaining blocks before a recovery point. */
 export function createRecoveryGapError(successor: Successor, at: Position): ClientError {
   const gap = `no node gives blocks ${at.height + 1} to ${successor.height} of the old chain`;
   return createRecoveryError(

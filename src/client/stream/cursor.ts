@@ -1,7 +1,7 @@
 /**
- * A cursor is a position in a chain as text. It names its chain, because a recovered chain counts its blocks from 1 again.
- * `812@20861894ca94f1d0` lies after block 812, and equals the id that a node's stream sends there.
- * `812.3.0@20861894ca94f1d0` lies within that block, after the first event or change of the transaction with index 3.
+ * A cursor encodes a chain position as text. It includes the chain id, because heights restart at 1 after a recovery.
+ * `812@20861894ca94f1d0` points after block 812, and equals the event id that a node's stream sends there.
+ * `812.3.0@20861894ca94f1d0` points into that block, after the first event or change of the transaction with index 3.
  */
 import { ClientError } from "../errors.ts";
 
@@ -11,7 +11,7 @@ const CHAIN_DIGITS = 16;
 export type PositionInBlock = readonly [index: number, item: number];
 
 export interface Position {
-  /** Id of the chain, or its first digits; undefined if neither the user nor a node has named the chain. */
+  /** Chain id, or a prefix of it; undefined until the user or a node supplies it. */
   readonly chainId: string | undefined;
   readonly height: number;
   /** Absent: the position is after the whole block. */

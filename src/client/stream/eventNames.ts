@@ -1,11 +1,11 @@
-/** Finds out whether a stream of events is silent because the application has no event of its name. */
+/** Detects an event stream that is silent because the application defines no event with the requested name. */
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { createResponseParser, readWithFailover } from "../request/reads.ts";
 import { isObject } from "../shape.ts";
 
 const NAME_CHECK_DELAY_MS = 1_000;
 
-/** Waits, and then asks for the names of the events. Gives undefined after an abort, or if no node names them. */
+/** Fetches the application's event names after a delay. Returns undefined on abort, or if no node reports them. */
 export async function listEventsAfterDelay(
   signal: AbortSignal,
   caller: HttpCaller,
@@ -22,13 +22,13 @@ export async function listEventsAfterDelay(
   return Array.isArray(events) ? events : undefined;
 }
 
-/** Runs a check from the first read of a stream, and aborts it at the first element or the end. */
+/** Starts `check` on the stream's first read, and aborts it when the first element arrives or the stream ends. */
 export async function* checkUntilFirstItem<T>(
   stream: AsyncIterable<T>,
   check: (signal: AbortSignal) => Promise<void>,
 ): AsyncGenerator<T, void, undefined> {
   const silence = new AbortController();
-  // Nobody awaits the check, so its error would end the process.
+  // Ignore errors, because the check is not awaited and an unhandled rejection would end the process.
   check(silence.signal).catch(() => undefined);
   try {
     for await (const element of stream) {

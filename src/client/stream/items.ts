@@ -18,13 +18,13 @@ export interface StreamOptions {
   /** Id of the chain that `from` belongs to. Default: the chain of the first node that answers. */
   readonly chainId?: string | undefined;
   /**
-   * Gets the stream's cursor when it moves although nothing matches, at most four times a second. Store it like the cursor
-   * of an event. It is called only while you wait for the next element, and the stream waits for its promise.
+   * Called with the cursor when the stream advances without a match, at most four times a second. Store it like the
+   * cursor of an event. It is called only while you await the next element, and the stream awaits its promise.
    */
   readonly onCursor?: ((cursor: string) => unknown) | undefined;
   /**
-   * A prefix of keys, or the name of an event if the application is not the built-in one, in base64url. Only such
-   * transactions are streamed, and only blocks that have any.
+   * Filter in base64url: a key prefix for the built-in application, or an event name for any other. Only matching
+   * transactions and their blocks are streamed.
    */
   readonly topic?: string | undefined;
   /** True to pass over nodes that lack the receipts of a block. If all do, the stream ends with RECEIPTS_MISSING. */
@@ -39,7 +39,7 @@ export interface WithCursor {
   readonly cursor: string;
 }
 
-/** The position that the options name; undefined if the stream begins at the newest block. Throws ClientError. */
+/** Returns the start position from the options, or undefined to start at the newest block. Throws ClientError. */
 export function parseStartPosition({ after, from, chainId }: StreamOptions): Position | undefined {
   if (after !== undefined) return parseCursor(after);
   if (from === undefined) return undefined;

@@ -5,7 +5,7 @@ export interface ServerSentEvent {
   readonly id: string | undefined;
   /** Undefined for an event that has only an id, which tells the sender's position. */
   readonly data: string | undefined;
-  /** Code of the health problem of a stale node that has sent all its blocks. */
+  /** Code of the node's health problem; a stale node sends it after its last block. */
   readonly stale?: string;
 }
 
@@ -24,7 +24,7 @@ export class EventParser {
   #data: string[] = [];
   #stale: string | undefined;
 
-  /** @param maxLength of an event, in UTF-16 code units */
+  /** @param maxLength maximum length of an event, in UTF-16 code units */
   constructor(maxLength: number) {
     this.#maxLength = maxLength;
   }

@@ -77,7 +77,10 @@ export function createAbortError(): ClientError {
   return new ClientError("ABORTED", "the stream was aborted");
 }
 
-/** The error for a node that has deleted the block after a position. @param text the node's answer */
+/**
+ * Creates the error for a node that has pruned the block after a position.
+ * @param text the node's response body
+ */
 export function createPrunedError(url: string, { chainId, height: last }: Position, text: string): ClientError {
   const body = parseJson(text);
   const nodeDetails = isObject(body) && isObject(body["error"]) ? body["error"]["details"] : undefined;

@@ -23,7 +23,9 @@ import {
 export interface DraftOptions {
   readonly form: JsonForm;
   readonly signer: Signer | undefined;
-  /** Reads the chain for which to sign. Default: that of the client's nodes, whatever its application. */
+  /**
+   * Fetches the identity of the chain to sign for. Default: the chain of the client's nodes, with no application check.
+   */
   readonly identify?: (options: ReadOptions & WithDeadline) => Promise<ChainIdentity>;
 }
 
@@ -32,12 +34,12 @@ export function chooseJsonForm(application: string): JsonForm {
 }
 
 export interface Draft {
-  /** The transaction as it was encoded at the call, without the signature of a {@link DraftOptions}. */
+  /** The transaction as encoded when submit was called, before the client signs it. */
   readonly transaction: PreparedTransaction;
   readonly author: string;
   /** True if the transaction has a new nonce and was encoded for this submission alone. */
   readonly isNew: boolean;
-  /** True if the client may change the expiry, and with it the id: the submitter has chosen neither. */
+  /** True if the caller set no expiry, so the client may change it, which also changes the id. */
   readonly isRenewable: boolean;
 }
 

@@ -22,7 +22,7 @@ export function loadNativeSigning(): NativeSigning | undefined {
   } catch {
     return undefined;
   }
-  // Native code moves each short array that it gets out of V8's heap, so the same two arrays serve all calls.
+  // Reuse two arrays for all calls, because each short array passed to native code is first moved out of V8's heap.
   const [message, signature] = [new Uint8Array(HASH_BYTES), new Uint8Array(SIGNATURE_BYTES)];
   return (seed) => {
     const secretKey = new Uint8Array(2 * KEY_BYTES);

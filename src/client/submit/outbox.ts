@@ -15,15 +15,15 @@ export const SUBMIT_TIMEOUT_MS = 60_000;
 const MIGRATION_MAX_MS = 600_000;
 /** Age up to which a refused, unsigned transaction is sent again as it is, ms. An older one gets a new expiry. */
 const RESEND_MAX_AGE_MS = EXPIRES_IN_MS / 3;
-/** Age up to which the default expiry from the time of the call is kept, which saves a second encoding, ms. */
+/** Age up to which a transaction retains the default expiry from its submit call, which avoids re-encoding it, ms. */
 const EXPIRY_REUSE_MS = 1_000;
 
 export interface SubmitOptions {
   /** Status to wait for. Default: `irreversible`. */
   readonly wait?: WaitFor;
   /**
-   * Time limit for a certain outcome, ms from the call. Default: 60,000, without the time that the transaction waits in the
-   * client while others get their outcomes, and without up to 10 minutes in which a migration stops all writes.
+   * Time limit for a definite outcome, ms from the call. Default: 60,000, excluding time queued in the client while
+   * other transactions complete, and up to 10 minutes in which a migration stops all writes.
    */
   readonly timeoutMs?: number;
   /**
@@ -116,7 +116,8 @@ export class Outbox {
         transaction: draft.transaction,
         owner: undefined,
         isSealed: false,
-        // A node could keep a transaction that it claims to refuse, so an author signs each call only once.
+        // Never renew a signed transaction, because a faulty node could claim to refuse it and still execute both
+        // versions.
         mayRenew: draft.isRenewable && draft.author === "",
         wasKnown: !draft.isNew && !markSent(draft.transaction),
         wasSent: false,
@@ -272,7 +273,10 @@ function requireOutcome(
   }
 }
 
-/** Makes a refused request the outcome of its transactions, because other batches of the call may have succeeded. */
+/**
+ * Converts a result to an outcome. Errors are returned, not thrown, because other batches of the call may have
+ * succeeded.
+ */
 function toOutcome(settled: SubmissionResult): Outcome | Unknown {
   if (settled.status === "notSent" || settled.status === "dropped") {
     const why = settled.status === "notSent" ? settled.message : formatShortMessage(settled.error);

@@ -25,7 +25,10 @@ const WINDOW_BYTES = 32 * 1024 * 1024;
 const WINDOW_GROWTH = { quickMs: 2_000, quick: 1 / 2, slow: 1 / 32 };
 /** Below this number of active authors, a new author's first transaction bypasses the window and any pause. */
 const BYPASS_AUTHORS_MAX = 64;
-/** Interval at which waiting calls are checked, ms. A timer and an abort listener for each would cost more than sending it. */
+/**
+ * Interval for checking queued calls for abort or timeout, ms. A timer and a listener per call would cost more than
+ * sending it.
+ */
 const CHECK_INTERVAL_MS = 50;
 
 export interface QueuedItem {
@@ -37,7 +40,7 @@ export interface QueuedItem {
 }
 
 export interface WindowHost<T> {
-  /** Sends transactions. Each comes back by `finish` or `requeue`. */
+  /** Sends transactions. The host must later call `finish` or `requeue` for each. */
   send(items: readonly T[]): void;
   /** Ends a waiting transaction if its call was aborted or is out of time. @returns whether it did */
   endIfCancelled(item: T, now: number): boolean;
@@ -53,7 +56,7 @@ interface AuthorQueue<T> {
 export class SendWindow<T extends QueuedItem> {
   readonly #host: WindowHost<T>;
   readonly #platform: Pick<Platform, "now" | "sleep">;
-  /** Queues that are not empty, in the order of their turns. */
+  /** Non-empty queues by author, in round-robin order. */
   readonly #queues = new Map<string, AuthorQueue<T>>();
   /** Number of transactions that wait or are under way, by author. */
   readonly #activeByAuthor = new Map<string, number>();
@@ -96,7 +99,10 @@ export class SendWindow<T extends QueuedItem> {
     this.#removeInFlight(item);
   }
 
-  /** Returns a refused transaction to its place, and sends nothing before `retryAt`, ms since the epoch. */
+  /**
+   * Requeues a refused transaction in its original order, shrinks the window, and pauses until `retryAt` (ms since the
+   * epoch).
+   */
   requeue(item: T, retryAt: number): void {
     this.#size = Math.max(WINDOW_SIZES.least, Math.min(this.#size, this.#lastInFlight) - 1);
     this.#pausedUntil = Math.max(this.#pausedUntil, retryAt);

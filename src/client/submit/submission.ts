@@ -30,7 +30,7 @@ const RESPONSE_MARGIN_MS = 500;
 /** Number of parallel lookups of single transactions. */
 const PARALLEL_LOOKUPS = 32;
 
-/** Codes that depend only on the bytes and the genesis, so no node can have accepted the transaction. */
+/** Error codes that depend only on the transaction's bytes and the genesis, so every node rejects the transaction. */
 const PERMANENT_ERROR_CODES = new Set(["TRANSACTION_UNDECODABLE", "KV_UNDECODABLE", "KV_INVALID", "AUTHOR_MISSING"]);
 
 interface SubmitTarget {
@@ -40,14 +40,14 @@ interface SubmitTarget {
   readonly signal: AbortSignal | undefined;
 }
 
-/** The node refused the whole request, for instance for lack of a token, and took no transaction from it. */
+/** The node refused the whole request, for instance for lack of a token, and accepted none of its transactions. */
 interface RequestRefused {
   readonly status: "refused";
   readonly id: string;
   readonly url: string;
   readonly httpStatus: number;
   readonly refusal: Refusal;
-  /** True if an earlier call may have submitted it. */
+  /** True if an earlier call may have submitted the transaction. */
   readonly wasKnown: boolean;
 }
 
@@ -75,7 +75,7 @@ export interface SubmissionItem {
   transaction: PreparedTransaction;
   /** The submission that owns the transaction. A requeued transaction can pass to another submission. */
   owner: object | undefined;
-  /** True if the transaction may get a new expiry after a wrong clock or a migration. That happens once at most. */
+  /** True if the expiry may still be renewed, which happens at most once, after clock skew or a migration. */
   mayRenew: boolean;
   /** True if the transaction may have been submitted before this call. */
   wasKnown: boolean;
@@ -99,7 +99,10 @@ interface SubmissionHost<T> {
   onSettled(item: T): void;
   /** Called when a full node refuses a transaction that no node has accepted. `retryAt` is in ms since the epoch. */
   onNodeFull(item: T, retryAt: number): void;
-  /** Requeues a transaction whose expiry keeps it out of every block. Returns false if the expiry would not change. */
+  /**
+   * Requeues a transaction that no block can include because of its expiry. Returns false if the expiry would not
+   * change.
+   */
   requeueWithNewExpiry(item: T): boolean;
   /** Called when a node reports that a migration stops all writes. Returns the new deadline. */
   onMigrating(): number;
@@ -172,25 +175,25 @@ export class Submission<T extends SubmissionItem> {
     return items.filter((item) => item.owner === this);
   }
 
-  /** Handles a refusal for lack of room. The client waits once it has asked as many nodes as it has. */
+  /** Handles a refusal for lack of capacity. Tries the next node, and backs off after each full round of nodes. */
   #onNodeFull(node: NodeEntry, item: T, retryAfterMs: number | undefined): void {
     const { nodes, platform } = this.#caller;
     nodes.preferNext(node);
     const rounds = ++item.timesFull / nodes.all.length;
-    // A batch is answered when its accepted transactions are done, so the retry delay counts from the request.
+    // Count the retry delay from the request, because the response was delayed by the batch's accepted transactions.
     const named = this.#askedAt + Math.min(retryAfterMs ?? 0, RETRY_AFTER_MAX_MS);
     const least = platform.now() + backoffMs(retryAfterMs === undefined ? rounds - 1 : 0, platform);
     const retryAt = Number.isInteger(rounds) ? Math.max(named, least) : 0;
-    // A transaction that may be under way keeps its place in the window, its bytes and its deadline.
+    // Do not requeue a transaction that a node may have accepted; this submission retries it with the same bytes.
     if (item.mayBeAccepted) return void (this.#retryAt = nodes.all.length === 1 ? retryAt : 0);
     item.owner = undefined;
     this.#host.onNodeFull(item, retryAt);
   }
 
   /**
-   * Sends transactions without an outcome to a node.
-   * @param asked number of nodes that had no outcome
-   * @returns whether any of them got one
+   * Sends the unsettled transactions to a node.
+   * @param asked number of consecutive attempts without an outcome
+   * @returns whether any transaction got an outcome
    */
   async #sendToNode(node: NodeEntry, open: readonly T[], asked: number): Promise<boolean> {
     const { wait, deadline, signal } = this.#target;
@@ -309,7 +312,7 @@ export class Submission<T extends SubmissionItem> {
     }
   }
 
-  /** Looks up a refused transaction that may still be under way: it may be in the chain, or provably expired. */
+  /** Looks up a refused transaction that an earlier attempt may have delivered, to see if it is included or expired. */
   async #lookUpRefused(node: NodeEntry, item: T): Promise<void> {
     const { wait, deadline, signal } = this.#target;
     const { id, expiresAt } = item.transaction;
@@ -354,9 +357,9 @@ export class Submission<T extends SubmissionItem> {
   }
 
   /**
-   * Encodes a transaction again, with an expiry by the nodes' clocks, after a wrong clock or a migration. No node
-   * has the old one, or can ever include it.
-   * @returns false if the submitter chose the expiry
+   * Requeues a transaction for a new expiry by the nodes' clocks, after clock skew or a migration. This is safe because
+   * no block can include the old version.
+   * @returns false if the expiry cannot be renewed, as when the submitter chose it
    */
   #renewExpiry(item: T): boolean {
     if (!item.mayRenew || !this.#host.requeueWithNewExpiry(item)) return false;

@@ -1,12 +1,12 @@
 /**
- * One long request to a node that carries many transactions, in place of a request for each. Only Node can send a body
- * while it reads the answer, so other platforms go on with requests of their own.
+ * Submits many transactions over one long-lived HTTP request. Only Node.js supports full-duplex HTTP, so other
+ * platforms use ordinary requests.
  */
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { RESULT_LINE_BYTES } from "../request/responseLimits.ts";
 import { encodeBatch, type PreparedTransaction } from "./transactions.ts";
 
-/** Largest transaction that a stream takes. */
+/** Maximum size of a streamed transaction. */
 export const STREAMED_TRANSACTION_BYTES = 64 * 1024;
 /** Maximum lifetime of a stream, ms. Nodes abort requests whose body takes a minute to arrive. */
 const LIFETIME_MAX_MS = 30_000;
@@ -63,7 +63,7 @@ export class SubmissionStream {
     const name = target.url.startsWith("https:") ? "node:https" : "node:http";
     const http = globalThis.process?.getBuiltinModule?.(name) as unknown as HttpModule | undefined;
     try {
-      // `fetch` refuses a URL with a password, and this module would send it.
+      // Refuse a URL with credentials, as `fetch` does; Node's `http` module would send them.
       const { username, password } = new URL(target.url);
       return http && username + password === "" ? new SubmissionStream(http, target) : undefined;
     } catch {
@@ -94,7 +94,7 @@ export class SubmissionStream {
   get isOpen(): boolean {
     return this.#state === "open";
   }
-  /** True if the stream takes no transactions, now or later. */
+  /** True once the stream is ending or closed, and accepts no more transactions. */
   get isOver(): boolean {
     return this.#state === "ending" || this.#state === "closed";
   }
@@ -123,8 +123,8 @@ export class SubmissionStream {
   }
 
   /**
-   * Writes the transactions of a turn as one chunk. Corking the request would not do: Node.js then makes a system call for
-   * each piece, and the node reads and submits each piece by itself.
+   * Writes the transactions of one event loop turn as a single chunk. With `cork()`, Node.js would still make a system
+   * call for each piece, and the node would submit each piece separately.
    */
   #flush(): void {
     const transactions = this.#unwritten;
@@ -176,7 +176,8 @@ export class SubmissionStream {
   /** Ends the request body. Transactions that were sent still get their results. */
   end(): void {
     if (this.isOver) return;
-    // A proxy that collects bodies would pass the request on now, and its answer would make the stream look open.
+    // Close a stream that never opened. Ending its body would make a buffering proxy forward it, and the stream would
+    // look open.
     if (!this.#wasOpen) return this.#close();
     this.#flush();
     this.#state = "ending";

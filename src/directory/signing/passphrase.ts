@@ -56,8 +56,8 @@ function readPassphrase(file: string, purpose: "open" | "encrypt"): Result<Uint8
 }
 
 /**
- * Lists the forms in which a passphrase may have encrypted a key. OpenSSL and release 0.4.0 take the raw bytes of a file's
- * line, with its byte order mark and carriage return.
+ * Lists the passphrase variants to try. OpenSSL and release 0.4.0 encrypt with the raw bytes of the file's line,
+ * including any byte order mark and carriage return.
  */
 export function listPassphraseForms(passphrase: Uint8Array): Uint8Array[] {
   const raw = rawLines.get(passphrase);
@@ -68,7 +68,8 @@ export function listPassphraseForms(passphrase: Uint8Array): Uint8Array[] {
 function promptPassphrase(prompt: string): Result<Uint8Array, string> {
   let mode: ReadStream;
   try {
-    // A stream makes its descriptor non-blocking, so this one only switches the echo, and another one reads.
+    // Use this descriptor only to turn off echo. The stream makes it non-blocking, so a second descriptor reads the
+    // input.
     mode = new ReadStream(openSync("/dev/tty", "r")).setRawMode(true);
   } catch {
     return err(`there is no terminal to ask for the passphrase; put it into a file, and set ${PASSPHRASE_VARIABLE}`);

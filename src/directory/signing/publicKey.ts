@@ -1,4 +1,7 @@
-/** Reads and checks the public keys that people name. No message shows a refused key, because it may be a secret one. */
+/**
+ * Reads and validates public keys that users supply. Errors never print a rejected key in full, because it may be a
+ * secret.
+ */
 import { createPublicKey } from "node:crypto";
 import { existsSync, statSync } from "node:fs";
 import { basename } from "node:path";
@@ -20,8 +23,8 @@ export const NOT_PUBLIC_KEY_MESSAGE =
   "is not a public key: it is mistyped, or it is a secret; give the 64 hex digits that cairn keys show prints";
 
 /**
- * Whether some secret key has this public key: a point of prime order. Only one in 16 seeds or mistyped keys is such a
- * point. The chain's own rule, `isUsableKey`, accepts nearly all of them.
+ * Whether the hex is a valid public key, that is a curve point of prime order. This catches 15 of 16 secret seeds and
+ * mistyped keys, whereas the chain's own check, `isUsableKey`, accepts nearly all of them.
  */
 export function isPublicKey(hex: string): boolean {
   try {
@@ -32,7 +35,7 @@ export function isPublicKey(hex: string): boolean {
   }
 }
 
-/** Whether an argument is a key of some kind itself, and not the name of a key or of a file. */
+/** Whether an argument is literal key material, rather than the name of a key or a file. */
 export function isKeyText(text: string): boolean {
   const forms = [/^(?:0x)?[0-9a-f]{48,}$|^[\w+/-]{43,}={1,2}$|^AGE-SECRET-KEY-|-----BEGIN /i, PRIVATE_KEY_LINE];
   return forms.some((form) => form.test(text.trim())) && !existsSync(text);
@@ -49,7 +52,7 @@ export function resolvePublicKey(key: string): string {
 
 export interface FoundKey {
   readonly publicKey: string;
-  /** True for a file with bare hex whose name does not say that it is public. No check tells that from a seed. */
+  /** True for a bare hex file whose name does not mark it as public, because it could also be a secret seed. */
   readonly mayBeSecret: boolean;
 }
 

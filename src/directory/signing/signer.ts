@@ -14,7 +14,8 @@ export interface Signer {
 }
 
 /**
- * Opens a key. A private key signs by itself. For a public key the program signs, or else ssh-agent. Throws a Failure.
+ * Creates a signer. A private key signs directly; for a public key, `program` signs, or else ssh-agent. Throws a
+ * Failure.
  * @param key a file with a private or a public key, or a public key in hex
  * @param program a shell command
  */
@@ -24,7 +25,7 @@ export function openSigner(key: string, program?: string): Signer {
     const own = unwrapOrFail(readNodeKey(key));
     return { publicKey: own.publicKey, sign: (bytes) => Promise.resolve(own.sign(bytes)) };
   }
-  // A valid signature proves that the key is a public one. Until then, messages name only its file.
+  // If the hex may be a secret seed, error messages show only its file name.
   const { publicKey, mayBeSecret } = found;
   const shown = mayBeSecret ? `in ${key}` : publicKey;
   if (program !== undefined)

@@ -18,7 +18,7 @@ export async function signWithProgram(command: string, bytes: Uint8Array): Promi
     output = Buffer.concat([output, chunk]);
     if (output.length > OUTPUT_MAX_BYTES) child.stdout.destroy();
   });
-  // The exit status tells why a program has not read its input.
+  // Ignore write errors on stdin, because the exit status reports the failure.
   child.stdin.on("error", () => undefined).end(bytes);
   const [status, signal] = (await once(child, "close").catch((error: unknown) => {
     throw new Failure("unavailable", `the program of --signer cannot start: ${getErrorMessage(error)}`);

@@ -1,4 +1,4 @@
-/** Organisations and their accounts, each with the requests that wait for it. */
+/** Views of organisations and their accounts, each with the approval requests pending for it. */
 import { AUTHOR_NAMES, parseAuthorName } from "../../application/authorNames.ts";
 import { buildPageAddress, buildRequestPath } from "../address.ts";
 import { fetchJson, NodeError } from "../nodeApi.ts";
@@ -130,7 +130,7 @@ async function renderAccountView(name: string): Promise<View> {
   const { organisation, keys } = account;
   const named = names.entries.flatMap(({ key, value }) => (parseAuthorName(value) === name ? String(key) : []));
   const all = [...new Set([...keys, ...named])];
-  // Version 1 of accounts lists requests only by the organisation that has made them.
+  // Version 1 of accounts lacks this collection, so requests can then be listed only by the requesting organisation.
   const isExact = collections.includes("operationRequests");
   const [isMember, requests, ...searches] = await Promise.all([
     fetchEntryValue("organisations", organisation).then((found) => found !== undefined),

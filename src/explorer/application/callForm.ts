@@ -1,4 +1,4 @@
-/** Forms that run a query, or an operation as a dry run. Neither changes anything, so the address holds the input. */
+/** Forms that run a query or dry-run an operation. Neither changes state, so the input can be stored in the URL. */
 import { indentJson } from "../../../base/indentedJson.ts";
 import type { DryRunAnswer } from "../../api/dryRun.ts";
 import { parseJson } from "../../application/parseJson.ts";
@@ -25,7 +25,7 @@ type Schemas = Readonly<Record<string, JsonSchema>>;
 
 export async function renderCallView(asked: Readonly<Record<string, string>>): Promise<View> {
   const { components } = (await fetchJson("/openapi.json")) as { readonly components: { readonly schemas: Schemas } };
-  // The names of definitions within a schema have a second dot.
+  // Lists the query or operation names, skipping nested schema definitions, whose names have a second dot.
   const listCallNames = (kind: string): string[] =>
     Object.keys(components.schemas).flatMap((each) =>
       new RegExp(`^${kind}\\.\\w+$`).test(each) ? each.slice(kind.length + 1) : [],

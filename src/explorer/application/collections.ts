@@ -35,7 +35,7 @@ import { buildEntryAddress, toKeyParts, renderShortValue } from "./values.ts";
 type CollectionFilter = Readonly<Partial<Record<"index" | "is" | "prefix" | "reverse" | "time", string | undefined>>>;
 type Query = QueryAt<`/v1/collections/${string}`>;
 
-/** Maximum number of entries in a CSV file, which the browser builds in memory, and in one request. */
+/** Maximum number of entries in a CSV export, which the browser builds in memory, and in one page request. */
 const CSV_ENTRIES_MAX = 100_000;
 const PAGE_MAX = 1_000;
 const MIXED_FORMS_NOTE = "a migration is changing the form of the entries: try again when the overview shows none";
@@ -51,7 +51,7 @@ export async function renderCollectionsView(
     return { title: "Data", content: [title, createElement("p", "faint", "This application has no collections.")] };
   const own = (byName: Readonly<Record<string, readonly string[]>>) =>
     (Object.hasOwn(byName, shown) && byName[shown]) || [];
-  // Indexes have no history.
+  // Indexes have no history, so a view of a past time offers none.
   const collection = {
     name: shown,
     keyNames: own(keyNames),

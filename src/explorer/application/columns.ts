@@ -64,7 +64,10 @@ function findNestedAmounts(entries: readonly Entry[], { name, getValue: of }: Co
   }));
 }
 
-/** Applications keep exact amounts as text. A spreadsheet keeps 15 digits, and `007` or `+4930123` is no amount. */
+/**
+ * Whether a value is a number, or numeric text with at most 15 integer digits (a spreadsheet's precision). `007` and
+ * `+4930123` count as text.
+ */
 function isAmount(value: unknown): value is number | string {
   return (
     typeof value === "number" ||
@@ -77,9 +80,9 @@ const REINTERPRETED_PREFIX = /^\s*(?:[=+\-@＝＋－＠'\d(#$€£.]|(?:true|fal
 /** English dates that begin with the month, such as "March 1" or the name of the gene SEPT2. */
 const MONTH_FIRST_DATE =
   /^\s*(?:jan(?:uary)?|feb(?:ruary)?|mar(?:ch)?|apr(?:il)?|may|june?|july?|aug(?:ust)?|sep(?:t|tember)?|oct(?:ober)?|(?:nov|dec)(?:ember)?)[\s,./-]*\d/i;
-/** Whole numbers that a spreadsheet keeps digit for digit. */
+/** Matches integers that a spreadsheet displays unchanged, so that they need no escaping. */
 const EXACT_INTEGER_PATTERN = /^(?:0|[1-9]\d{0,10})$/;
-/** Places at which a spreadsheet with another separator would begin a formula. */
+/** Matches positions inside a cell where a spreadsheet that uses another separator would see a formula begin. */
 const EMBEDDED_FORMULA = { ".": /([;\t\r\n])(?=[ "]*[=+\-@＝＋－＠])/g, ",": /([,\t\r\n])(?=[ "]*[=+\-@＝＋－＠])/g };
 
 /**

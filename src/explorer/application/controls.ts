@@ -52,7 +52,7 @@ export function makeTimeFields(
   const clock = Object.assign(createElement("input", ""), { type: "time" });
   const chosen = new Date(Number(time) || Date.parse(time));
   if (!Number.isNaN(chosen.getTime())) {
-    // The inputs have no time zone, and show the reader's clock.
+    // Convert to the browser's local time, because date and time inputs have no time zone.
     const local = new Date(chosen.getTime() - 60_000 * chosen.getTimezoneOffset()).toISOString();
     [day.value, clock.value] = [local.slice(0, 10), local.slice(11, 16)];
   }
@@ -78,8 +78,8 @@ export function renderTabs(
 }
 
 /**
- * Shows the first page of a list, and returns the line below it, whose button shows the next page.
- * @param showPage adds a page, and says what is shown and whether that is all
+ * Loads the first page of a list, and returns a footer with a "More" button.
+ * @param showPage appends a page, and returns a summary and whether the list is complete
  */
 export async function renderPager(
   showPage: () => Promise<{ readonly note: string; readonly isAll: boolean }>,

@@ -161,7 +161,7 @@ function renderTimeForm(collection: string, key: unknown, { time }: Moment): HTM
   );
 }
 
-/** Says who wrote a version by which operation. */
+/** Renders the operation and the author that wrote a version of an entry. */
 function renderVersionCause({ transaction, operation = "a transaction", author, authorName, time }: Version): Child[] {
   if (transaction === undefined) return [time === undefined ? "the genesis" : "an upgrade of the application"];
   const by = author === undefined ? [] : [" by ", renderAuthorLink(author, authorName)];

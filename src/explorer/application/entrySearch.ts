@@ -1,4 +1,4 @@
-/** Search in the collections of an application. Keys and indexes are ordered, so their size does not matter. Words need a scan. */
+/** Searches an application's collections. Keys and indexes use range lookups; a word search needs a full scan. */
 import { toBase64Url } from "../../../base/base64url.ts";
 import { fromBinaryString } from "../../../base/bytes.ts";
 import type { QueryAt } from "../../api/paths.ts";
@@ -41,7 +41,10 @@ function listCandidateKeys(text: string): unknown[][] {
   return readings;
 }
 
-/** Finds entries whose key, or whose value in an index, is a text or begins with it. `filter` lists all, if there are more. */
+/**
+ * Finds entries whose key or index value equals or starts with `text`. If more match, the returned `filter` selects
+ * them all.
+ */
 export function lookUpEntries(collection: string, index: string | undefined, text: string) {
   const values = listCandidateKeys(text).filter(([first]) => first !== text);
   const filters: { prefix?: string; is?: string }[] = [
@@ -72,7 +75,8 @@ export async function lookUpInGroups(collection: string, text: string): Promise<
     const [first] = toKeyParts(key);
     for (const parts of folder === "" ? listCandidateKeys(text).map((each) => [first, ...each]) : [[folder + text]])
       found.push(...(await fetchPage(collection, { value: JSON.stringify(parts), limit: HITS_MAX })).entries);
-    // The explorer ships with its node, so it can rely on cursors being encoded state keys.
+    // Build a cursor that skips this group. Relying on the cursor format is safe, because the explorer ships with its
+    // node.
     const group = folder === "" ? encodeKey(first as Key) : encodeTextPrefix(folder);
     cursor = toBase64Url(fromBinaryString(`${toCollectionPrefix(collection)}${group}\xff`));
   }

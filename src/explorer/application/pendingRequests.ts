@@ -1,4 +1,4 @@
-/** Requests that wait for approvals, under either version of accounts. */
+/** Lists the requests that await approval. Supports both versions of the accounts module. */
 import { buildPageAddress, buildRequestPath } from "../address.ts";
 import { fetchJson } from "../nodeApi.ts";
 import {

@@ -1,4 +1,4 @@
-/** The work that the chain does by itself: failed calls, running jobs, and the calls that wait. */
+/** The view of scheduled work: failed calls, running jobs and pending calls. */
 import type { AnswerAt } from "../../api/paths.ts";
 import { buildPageAddress, buildRequestPath } from "../address.ts";
 import { fetchJson } from "../nodeApi.ts";

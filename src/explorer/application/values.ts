@@ -1,4 +1,4 @@
-/** Keys and values of an application as people read them: fields by name, and text without quotes. */
+/** Renders an application's keys and values in readable form: fields by name, and text without quotes. */
 import { isSealed } from "../../accounts/v2/sealedFormat.ts";
 import { isObject } from "../../client/shape.ts";
 import { buildPageAddress } from "../address.ts";
@@ -12,11 +12,11 @@ import {
   renderUserText,
 } from "../dom.ts";
 
-/** Length of a value in a cell of a table. */
+/** Maximum number of characters of a value in a table cell. */
 const CELL_LENGTH = 80;
-/** Length of a text beyond which it is folded. */
+/** Text with more characters than this is shown collapsed. */
 const UNFOLDED_LENGTH = 400;
-/** Depth up to which objects are lists of fields, and the most fields or elements of a list. */
+/** Limits on nesting depth and field count. An object or array beyond them is shown as JSON instead of a list. */
 const DEPTH_SHOWN = 3;
 const FIELDS_SHOWN = 100;
 
@@ -36,7 +36,10 @@ export function renderEntryLink(collection: string, key: unknown): HTMLElement {
   return renderLink(buildEntryAddress(collection, key), renderUserText(formatKey(key) || '""', CELL_LENGTH));
 }
 
-/** Shows a value on one line, and perhaps not all of it. @param name of its field */
+/**
+ * Renders a value on one line, truncated to `CELL_LENGTH`.
+ * @param name the value's field name, used to recognize timestamps
+ */
 export function renderShortValue(value: unknown, name = ""): HTMLElement {
   if (value === undefined) return createElement("span", "");
   if (value === null) return createElement("span", "faint", "none");
@@ -91,7 +94,7 @@ export interface FieldChange {
   readonly after: unknown;
 }
 
-/** The fields in which two values differ. An entry that does not exist is undefined. */
+/** Lists the fields in which two values differ. Pass undefined for an entry that does not exist. */
 export function listChangedFields(before: unknown, after: unknown): FieldChange[] {
   const present = [before, after].filter((each) => each !== undefined);
   const names = present.every(isObject) ? [...new Set(present.flatMap((each) => Object.keys(each)))] : [];

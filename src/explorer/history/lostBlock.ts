@@ -33,7 +33,10 @@ export function fetchLostBlock(id: string): Promise<LostBlockAnswer> {
   return fetchJson(`/v1/forks/lost/${encodeURIComponent(id)}`);
 }
 
-/** @param digits the beginning of the block's id. @returns undefined if the node keeps no such block */
+/**
+ * @param digits a prefix of the block's id
+ * @returns undefined if the node retains no lost block with this prefix
+ */
 export async function renderLostBlockView(digits: string): Promise<View | undefined> {
   if (digits.length < 8) return undefined;
   const { blocks } = await fetchJson("/v1/forks/lost");

@@ -1,4 +1,4 @@
-/** Open proposals of the producers, and the changes that the chain has made, each with its difference. */
+/** Shows the open proposals and the history of the producer set, each with what it changes. */
 import type { ProducerHistoryAnswer } from "../../api/history.ts";
 import type { ProposalView } from "../../api/proposals.ts";
 import {
@@ -21,10 +21,13 @@ import {
   renderShortId,
 } from "../dom.ts";
 
-/** Number of proposals that are listed after they ended without a change. */
+/** Maximum number of listed proposals that ended without being accepted. */
 const CLOSED_SHOWN_MAX = 5;
 
-/** Makes the sections of the view of the producers. They are drawn again only when their data changes, so text can be selected. */
+/**
+ * Creates the proposal and history sections. They are redrawn only when their data changes, so that a text selection
+ * survives.
+ */
 export function createChangesSection(): { readonly shown: HTMLElement; refresh(): Promise<void> } {
   const shown = createElement("div", "");
   let known = "";
@@ -89,7 +92,9 @@ function renderProposalCard(view: ProposalView): HTMLElement {
   return createElement("div", "change", title, renderDefinitionList(facts));
 }
 
-/** Lists the sets of producers, newest first. A change appears as a joint set, which the new set follows. */
+/**
+ * Lists the producer sets, newest first. In `sets`, each change is a joint (transitional) set followed by the new set.
+ */
 function renderSetHistory({ sets, producers }: ProducerHistoryAnswer): HTMLElement[] {
   const renderNames = (keys: readonly string[]): Child =>
     renderName(

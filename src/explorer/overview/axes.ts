@@ -24,7 +24,7 @@ export function computeTimeTicks(from: number, to: number): number[] {
 /** A value counts as a peak if it is this many times the upper quartile. */
 const PEAK_FACTOR = 10;
 
-/** Returns the largest value that is not a peak. One block that waited out an outage would flatten all other latencies. */
+/** Returns the largest value that is not an outlier, so that one block delayed by an outage does not set the scale. */
 export function findMaxWithoutPeaks(values: readonly number[]): number {
   const sorted = values.toSorted((a, b) => a - b);
   const quartile = sorted[Math.floor(0.75 * (sorted.length - 1))] ?? 0;

@@ -146,7 +146,9 @@ export class Chart {
   }
 }
 
-/** Shades the intervals of outages. A chain that still commits blocks gets only a strip at the top. */
+/**
+ * Shades the intervals of outages. The "degraded" state, in which blocks still commit, gets only a strip at the top.
+ */
 function renderOutageBands(points: readonly Point[]): SVGElement[] {
   return groupIntoRuns(points, ({ outage }) => outage?.kind).map(({ kind, from, to }) =>
     createSvgElement("rect", { class: kind, x: from, width: to - from, height: kind === "degraded" ? 4 : HEIGHT }),
@@ -178,7 +180,7 @@ function renderDots(
   return createSvgElement("path", { class: kind, d: marks.join("") });
 }
 
-/** @param share place on the time axis, from 0 to 1 */
+/** @param share position on the time axis, from 0 to 1 */
 function renderTimeLabel(time: number, share: number, hasSeconds: boolean): HTMLElement {
   const timeStyle = hasSeconds ? "medium" : "short";
   const label = createElement(

@@ -41,7 +41,7 @@ export async function refreshNewestLists({ irreversible, firstHeight }: Status):
   await addCurrentStatuses(getPageElement("transactions"));
 }
 
-/** Shows items, newest first. Rows that are already there stay, so that a selection or the focus in them survives. */
+/** Shows items, newest first. Existing rows are reused, so that text selection and focus survive the update. */
 function showRows<T extends { readonly id: string }>(
   list: HTMLElement,
   items: readonly T[],

@@ -10,7 +10,7 @@ import { showUsage } from "./usage.ts";
 
 export function showStatus(status: Status, producers: readonly Producer[], peers: readonly Peer[]): void {
   getPageElement("status").replaceChildren(...renderStatusTiles(status));
-  // The first sentence of the page reports the worst problem, and names the producers that are silent.
+  // The health banner already reports the worst problem, including any silent producers, so the list omits it.
   const told = [status.health.code, ...(status.health.code === "QUORUM_UNREACHABLE" ? ["PRODUCER_SILENT"] : [])];
   const others = status.problems.filter(({ code }) => !told.includes(code));
   getPageElement("problems").replaceChildren(...others.map(renderProblem), ...renderProposalItems(status));

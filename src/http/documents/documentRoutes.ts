@@ -33,7 +33,7 @@ export function addDocumentRoutes(app: FastifyInstance, { api, answers, hasToken
     const steps = `${describeConsent("ORGANISATION")}. Unless they have, ${describeNaming("ORGANISATION", [api.status().node.key])}`;
     throw createHttpError("NOT_A_HOLDER", `this node holds no documents. Ask one that does, or ${steps}`);
   };
-  /** A node without tokens grants every right to everybody, and that must not include its documents. */
+  /** Backups always require a token, even on a node without tokens, which otherwise grants every right to everybody. */
   const requireOperator = (request: FastifyRequest, reply: FastifyReply): DocumentService => {
     if (hasToken(request)) return requireService(reply);
     void reply.header("www-authenticate", "Bearer");

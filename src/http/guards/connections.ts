@@ -1,6 +1,6 @@
 /**
- * A bound for open connections. A new connection that exceeds it replaces the one that has been idle for longest, so
- * idle clients cannot keep others out, and never the operator.
+ * Limits open connections. At the limit, a new connection evicts the longest-idle connection, so idle clients cannot
+ * lock out other clients or the operator.
  */
 import type { Server } from "node:http";
 import type { Socket } from "node:net";
@@ -9,16 +9,17 @@ import { toClientKey } from "./budget.ts";
 interface Connection {
   /** Key of the client; undefined on loopback, which has no limit per client. */
   readonly client: string | undefined;
-  /** Socket of the last request. Over TLS it is another one than that of the event "connection". */
+  /** Socket of the last request. With TLS, this is not the raw socket of the "connection" event. */
   socket: Socket;
   /** Logical time of the connection's last use, for evicting the least recently used connection. */
   usedAt: number;
 }
 
 /**
- * @param max connections of all clients
- * @param clientMax connections of one client
- * @param isAnswering whether an answer is due on a connection, so that it is not idle
+ * Limits a server's open connections, evicting the longest-idle connection first.
+ * @param max limit for all clients together
+ * @param clientMax limit for one client
+ * @param isAnswering whether a connection has a response in progress, which protects it from eviction
  */
 export function limitConnections(
   server: Server,
@@ -53,7 +54,7 @@ export function limitConnections(
   });
 }
 
-/** Addresses and port that identify a connection, for the two sockets that it has over TLS. */
+/** Returns a key that identifies a connection, and is the same for its raw socket and its TLS socket. */
 function toConnectionKey({ remoteAddress, remotePort, localAddress }: Socket): string {
   return `${remoteAddress} ${remotePort} ${localAddress}`;
 }

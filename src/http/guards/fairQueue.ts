@@ -8,7 +8,7 @@ interface Client<Job> {
 }
 
 export class FairQueue<Job> {
-  /** Clients that have jobs, or have had more than their share. The budget of requests bounds their work. */
+  /** Clients that have jobs or have used more than their fair share of time. The request budget limits their jobs. */
   readonly #clients = new Map<unknown, Client<Job>>();
   /** Virtual time of the queue: the fair share so far of a client that is always busy, ms. */
   #virtualTimeMs = 0;

@@ -1,7 +1,6 @@
 /**
- * Drains the body of a refused request before its connection closes. Most clients read an answer only after they have
- * sent the whole request. If the connection closed before, the system would reset it, and they would never see the
- * answer (RFC 9112, 9.6).
+ * Drains the body of a refused request before closing its connection. Most clients read the response only after sending
+ * the whole request, so an earlier close would cause a TCP reset and lose the response (RFC 9112, 9.6).
  */
 import type { IncomingMessage } from "node:http";
 import { Socket } from "node:net";
@@ -31,7 +30,7 @@ export function installLingeringClose(app: FastifyInstance): void {
 function closeAfterDrain(request: IncomingMessage): void {
   const { socket } = request;
   if (!(socket instanceof Socket)) return; // a request that `inject` has made
-  // Node.js calls this method after the last answer of a connection.
+  // Overrides the method with which Node.js closes a connection after its last response.
   socket.destroySoon = () => {
     if (request.complete) return Socket.prototype.destroySoon.call(socket);
     socket.end();

@@ -1,7 +1,7 @@
 /**
- * Cross-origin resource sharing (CORS) for the pages of `http.origins`. Other pages get no CORS headers: with them, any page
- * in a browser on the operator's machine could read a node on loopback. The headers never allow credentials, so a browser
- * does not lend a page the password that its user has typed for the node's own page.
+ * Cross-origin resource sharing (CORS) for the origins in `http.origins`. Other origins get no CORS headers, or any
+ * page in the operator's browser could read a node on loopback. Credentials are never allowed, so other pages cannot
+ * use the password that the browser has cached for the node.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import { parseRequestPath, toRoutePattern } from "../errors.ts";
@@ -9,14 +9,14 @@ import { parseRequestPath, toRoutePattern } from "../errors.ts";
 const PREFLIGHT_HEADERS = {
   "access-control-allow-methods": "GET, HEAD, POST",
   "access-control-allow-headers": "accept, authorization, cairn-account, content-type, if-none-match, last-event-id",
-  // Some browsers ask for this before a public page may call a private address.
+  // Some browsers require this header before a public page may call a private address.
   "access-control-allow-private-network": "true",
   "access-control-max-age": "600",
 };
 const EXPOSED_HEADERS =
   "cairn-chain, cairn-height, cairn-stale, cairn-time, cairn-version, content-disposition, etag, retry-after";
 
-/** Whether a page of a listed origin may make this request. */
+/** Whether a web page from an origin in `http.origins` may make this request. */
 export type CorsRouteFilter = (method: string, target: string) => boolean;
 
 /** Pages may read, submit and upload; other routes are for operators and producers. Call this before routes are added. */
@@ -44,7 +44,7 @@ export function addCorsHeaders(
   reply: FastifyReply,
 ): void {
   if (origins.size === 0) return;
-  // A cache must not give a page the answer to a request without its origin.
+  // Adds `Vary: origin`, so that a cache does not reuse a response for a different origin.
   const vary = reply.getHeader("vary");
   void reply.header("vary", vary === undefined ? "origin" : `${String(vary)}, origin`);
   const { origin, "access-control-request-method": method } = request.headers;

@@ -21,7 +21,10 @@ export class ResponseBudget {
   /** Resolves when any client has read its pending piece of text. */
   #drained: PromiseWithResolvers<void> | undefined;
 
-  /** @param smallBytes size up to which an answer does not count */
+  /**
+   * Creates the budget.
+   * @param smallBytes responses up to this size are not counted
+   */
   constructor(total: number, clientPercent: number, smallBytes = SMALL_ANSWER_BYTES) {
     this.#smallBytes = smallBytes;
     this.#budget = new Budget({
@@ -69,7 +72,7 @@ export class ResponseBudget {
         this.#drained?.resolve();
         this.#drained = undefined;
       }
-      // Only the last piece is short. A short answer is sent in one turn, because each turn takes long on a busy node.
+      // A short piece is the last, so return without yielding to the event loop, which is slow on a busy node.
       if (piece.length < CHUNK_BYTES) return;
       await eventLoop();
       while (this.#mustWait(response)) await this.#waitForDrain();

@@ -38,8 +38,8 @@ export class ShutdownSignal {
 }
 
 /**
- * Refuses requests that come on open connections while the server closes. The same hook forbids caches to keep an
- * answer: only routes of blocks allow it.
+ * Refuses requests that arrive during shutdown. Also sets the default `Cache-Control: no-store`, which block routes
+ * override.
  */
 export function installShutdownGuard(app: FastifyInstance, closing: ShutdownSignal): void {
   const check = toRequestHook((_, reply) => {

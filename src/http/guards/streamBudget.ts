@@ -1,4 +1,7 @@
-/** A limit for streams, with a reserve that only holders of a token can use. So visitors cannot lock out the operator. */
+/**
+ * Limits concurrent streams. Extra slots are reserved for clients with a token, so anonymous clients cannot lock out
+ * the operator.
+ */
 import type { FastifyReply } from "fastify";
 import { STREAMS_RESERVED } from "../../directory/limits.ts";
 import type { HttpContext } from "../context.ts";

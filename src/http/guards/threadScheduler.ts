@@ -7,12 +7,12 @@ export class ThreadScheduler {
   readonly #queue = new FairQueue<() => Promise<void>>();
   #free: number;
 
-  /** The default leaves one core to consensus. */
+  /** One CPU core stays free, by default, for consensus. */
   constructor(threads = Math.max(1, Math.min(READER_THREADS, availableParallelism() - 1))) {
     this.#free = threads;
   }
 
-  /** Starts work that takes one thread, when the client's turn has come. */
+  /** Queues work that occupies one thread, and runs it in fair order among clients. */
   run<T>(client: unknown, work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#queue.add(client, () => work().then(resolve, reject));

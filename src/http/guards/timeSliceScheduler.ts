@@ -8,8 +8,8 @@ import { FairQueue } from "./fairQueue.ts";
 /** Time after which no further work begins in a turn of the event loop, ms. */
 const SLICE_MS = 5;
 /**
- * Work per turn that causes no pause, ms. Any excess is followed by an equal pause, so slow trusted code gets half of
- * the time.
+ * Work time per event-loop turn that is not throttled, ms. Any excess causes an equally long pause, which limits slow
+ * trusted code to about half of the thread's time.
  */
 const UNTHROTTLED_MS = 10;
 
@@ -20,7 +20,7 @@ export class TimeSliceScheduler {
 
   /**
    * Queues `work` for the client `key`, and resolves with its result.
-   * @param hasMore says of a result that the work is to run again, without losing its place
+   * @param hasMore whether a result is partial, so that `work` runs again from the front of the client's queue
    */
   run<T>(key: unknown, work: () => T, hasMore: (result: T) => boolean = () => false): Promise<T> {
     return new Promise((resolve, reject) => {

@@ -1,4 +1,4 @@
-/** Routes that explain the past of a chain: its producers, the signers of a block, and a block that lost. */
+/** Routes for a chain's history: past producers, the signers of a block, and lost (discarded) blocks. */
 import { setImmediate as turn } from "node:timers/promises";
 import type { FastifyInstance } from "fastify";
 import { blockSignersRoute, lostBlockRoute, producerHistoryRoute } from "../../api/history.ts";
@@ -12,7 +12,7 @@ import { serveRoute } from "../serve.ts";
 import { toLostBlockJson } from "./lostBlockJson.ts";
 import { ProducerHistory, describeBlockSigners } from "./producerHistory.ts";
 
-/** Memory that the answer for a lost block may take. */
+/** Bytes reserved in the response budget for a request for a lost block. */
 const LOST_BLOCK_RESPONSE_BYTES = 1024 * 1024;
 
 export function addHistoryRoutes(app: FastifyInstance, { api, answers }: HttpContext): void {

@@ -1,4 +1,7 @@
-/** A lost block as JSON, with what became of its transactions. A node and the inspection of a directory both use it. */
+/**
+ * Converts a lost (discarded) block to JSON, with the outcome of each transaction. Used by the HTTP API and the
+ * inspection tool.
+ */
 import { fromBase64Url } from "../../../base/base64url.ts";
 import type { JsonForm } from "../../../chain/execution/application.ts";
 import type { LostBlockAnswer, LostOutcome } from "../../api/history.ts";
@@ -6,7 +9,10 @@ import type { TransactionState } from "../../node/api.ts";
 import type { KeptLostBlock } from "../../node/reads/lostBlocks.ts";
 import { toTransactionContentJson } from "../json/blockJson.ts";
 
-/** @param states of the kept transactions, in their order */
+/**
+ * Converts a lost block to JSON.
+ * @param states the current state of each retained transaction, in the same order
+ */
 export function toLostBlockJson(
   { block, transactions }: KeptLostBlock,
   states: readonly TransactionState[],

@@ -31,7 +31,10 @@ interface ReadEntry {
   readonly text: string | undefined;
 }
 
-/** Time after which a page ends, however few entries it has, ms. Any number of keys may have had no entry at that moment. */
+/**
+ * Time limit for filling a page, ms. The scan may pass any number of keys that had no entry at the requested height or
+ * time.
+ */
 const PAGE_MS = 2_000;
 const CHAIN_ID_DIGITS = 16;
 
@@ -52,7 +55,7 @@ export async function listPastEntries(
   const { form = readForm(), height: fixed = query.height, after } = parseCursor(query.cursor);
   const { newest } = requireHistory(api, name, fixed, at);
   const range = { height: fixed ?? newest, time, limit: 1, at };
-  // A moment before the history is an error, also if no key matches.
+  // Throws if the height or time is before the start of the history, even if no key matches.
   readStoredVersions(new EntryVersions(state, name, ""), range);
 
   const batches = walkKeys(state, name, { ...query, cursor: after });
@@ -79,7 +82,7 @@ export async function listPastEntries(
   return `{"entries":[${texts.join()}],"height":${getStateHeight(api, at)},"next":${JSON.stringify(next)}}`;
 }
 
-/** Collects entries up to the bounds of a page. `last` is the last key that was passed, if others follow. */
+/** Collects entries until a page limit is reached. `last` is the last scanned key, and is absent on the final page. */
 async function fillPage(
   readBatch: () => Promise<PromiseLike<ReadEntry[]>>,
   limit: number,
@@ -124,7 +127,10 @@ function parseCursor(cursor: string | undefined): {
   return { form, height: Number(height), after: encodeText(text.slice(head.length)) };
 }
 
-/** Yields batches of the encoded keys that have versions, and those to which a migration has yet to give their first one. */
+/**
+ * Yields batches of encoded keys: keys with stored versions, and keys that await their first version from a deferred
+ * migration.
+ */
 function* walkKeys(state: StateView, name: string, query: Query): Generator<string[], void, undefined> {
   const { reverse } = query;
   const prefixes = [

@@ -25,13 +25,16 @@ export type HistorySource = SearchSource &
     read(key: Uint8Array, at: "irreversible"): Uint8Array | undefined;
   };
 
-/** Most searches for the proposal that names a producer. It is in the block that began the change, or waited shortly before. */
+/**
+ * Maximum number of searches for the proposal that contains a producer's name. The proposal is in the block that began
+ * the producer change, or shortly before.
+ */
 const SEARCHES_MAX = 20;
 
 export class ProducerHistory {
   readonly #source: HistorySource;
   readonly #search: TransactionSearch;
-  /** Names that were searched for in blocks, by key. */
+  /** Cache of producer names looked up in blocks, by public key. */
   readonly #namesByKey = new Map<string, Promise<string>>();
   /** The cached history, and the node's lowest stored height when it was computed. */
   #cached: { readonly firstHeight: number; readonly answer: ProducerHistoryAnswer } | undefined;
@@ -44,7 +47,7 @@ export class ProducerHistory {
   async getHistory(): Promise<ProducerHistoryAnswer> {
     const history = this.#source.producerSets();
     const [known, firstHeight] = [this.#cached, this.#source.firstHeight()];
-    // Backfilled blocks may contain further producer names.
+    // Clears the name cache after a backfill, because the older blocks may contain further producer names.
     if (firstHeight < (known?.firstHeight ?? 0)) this.#namesByKey.clear();
     else if (known?.answer.sets.length === history.length) return known.answer;
     const answer = await this.#buildHistory(history);
@@ -92,7 +95,9 @@ export class ProducerHistory {
     );
   }
 
-  /** The state has only the names of the last change. Earlier ones are in the transactions that proposed the producers. */
+  /**
+   * Looks up a producer's name in the transaction that proposed it, because the state has only the last change's names.
+   */
   #findNameInBlocks(key: string, joined: number): Promise<string> {
     const name = this.#namesByKey.get(key) ?? this.#searchName(key, joined);
     this.#namesByKey.set(key, name);
@@ -114,7 +119,7 @@ export class ProducerHistory {
       const { found, next } = await this.#search.search(wanted, before, 1);
       for (const { transaction, receipt } of found) {
         const decoded = decodeTransaction(transaction);
-        // Anybody can put a name into a proposal that is refused.
+        // Trusts only accepted proposals, because anybody can submit a rejected proposal with a false name.
         if (decoded.ok && receipt && decodeChangeReceipt(receipt)?.ok === true) return nameIn(decoded.value.payload);
       }
       before = next;
@@ -162,7 +167,10 @@ export function decodeCertificateContent(
   return { height: at, id: sha256Hex(certified), view, signers, headers: 1 + below.length, bytes };
 }
 
-/** @param certificate the first one at or above the block's height */
+/**
+ * Returns a block's producer and the signers of its certificate, with their names.
+ * @param certificate the first certificate at or above the block's height
+ */
 export function describeBlockSigners(
   header: { readonly height: number; readonly producer: string },
   certificate: Uint8Array | undefined,

@@ -1,4 +1,4 @@
-/** Reads stored versions, and adds their values in the present form, which only the application can compute. */
+/** Reads an entry's stored versions, and has the application convert older values to its current format. */
 import type { FastifyReply } from "fastify";
 import { TransactionFailed } from "../../../chain/execution/application.ts";
 import { toDeferralKey } from "../../application/history/pendingVersions.ts";
@@ -19,7 +19,10 @@ import { toRefusalJson } from "../json/queryJson.ts";
 import { runCall } from "../routes/queryRoutes.ts";
 import { type StateSelector, getStateHeight, createStateView } from "../routes/stateList.ts";
 
-/** Returns the start of a history, and the newest height that it can have. Throws HttpError if it is missing or lacks `height`. */
+/**
+ * Returns the start of a collection's history and the newest readable height. Throws HttpError if the collection has no
+ * history or `height` is too high.
+ */
 export function requireHistory(
   api: HttpContext["api"],
   name: string,
@@ -38,8 +41,8 @@ export function requireHistory(
 }
 
 /**
- * Reads a page of an entry's versions. If the application converted them, the page has the height of the state that it
- * read.
+ * Reads a page of an entry's versions. If the application converted them, `height` is the height at which its query
+ * ran.
  */
 export async function readVersions(
   context: HttpContext,
@@ -73,7 +76,7 @@ export function readStoredVersions(versions: EntryVersions, range: VersionRange)
   return stored;
 }
 
-/** Asks the application for a page, in as many queries as that takes. Gives undefined if its library lacks the query. */
+/** Fills a page by repeating the application's history query. Returns undefined if the application lacks that query. */
 async function queryVersions(
   context: HttpContext,
   reply: FastifyReply,

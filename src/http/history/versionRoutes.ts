@@ -1,4 +1,4 @@
-/** The versions of entries, by their key or by their transaction. */
+/** Routes that list an entry's versions, and the versions that a transaction wrote. */
 import type { FastifyInstance, FastifyReply } from "fastify";
 import { toBase64Url } from "../../../base/base64url.ts";
 import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
@@ -88,7 +88,10 @@ function withAuthorName(version: Version, state: StateView): object {
   return { ...version, authorName };
 }
 
-/** @param versionKey the encoded key of an entry, and the number of a version */
+/**
+ * Returns an entry's value before and after one version.
+ * @param versionKey the entry's encoded key, followed by the encoded version number
+ */
 function readChange(state: StateView, collection: string, versionKey: string): object {
   const number = (decodeKey(versionKey) as readonly unknown[]).at(-1) as number;
   const key = versionKey.slice(0, -encodeKey(number).length);

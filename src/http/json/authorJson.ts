@@ -1,4 +1,4 @@
-/** The name of a transaction's author in answers, and its proof. */
+/** Builds the response fields with the name of a transaction's author and the state proof of that name. */
 import { fromBinaryString } from "../../../base/bytes.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import type { StateProof } from "../../../consensus/proofs/stateProof.ts";

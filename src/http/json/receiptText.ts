@@ -1,4 +1,4 @@
-/** Receipts as JSON, and keys of the state in parameters. */
+/** Converts receipts to JSON, and parses state keys in request parameters. */
 import { fromBase64Url } from "../../../base/base64url.ts";
 import { toHex, utf8 } from "../../../base/bytes.ts";
 import type { JsonForm } from "../../../chain/execution/application.ts";
@@ -9,8 +9,8 @@ import { toDisplayReceipt } from "../../application/displayJson.ts";
 import { createHttpError } from "../errors.ts";
 
 /**
- * Bytes of a key that a parameter holds. Throws HttpError if they are not in the encoding.
- * @param parameter its name, for the error
+ * Decodes a state key from a request parameter. Throws HttpError if the encoding is invalid.
+ * @param parameter the parameter's name, for the error message
  */
 export function parseKeyParam(text: string, encoding: "utf-8" | "base64url", parameter: string): Uint8Array {
   const bytes = encoding === "utf-8" ? utf8(text) : fromBase64Url(text);
@@ -25,8 +25,8 @@ export interface FailureJson extends TransactionFailure {
 }
 
 /**
- * A receipt as a JSON value: that of a transaction that failed, of a change of the producer set, or of the application.
- * Bytes that are none of these, as of another application, are written in base64url.
+ * Converts a failure receipt, a producer-change receipt or an application's receipt to JSON. Unrecognized bytes become
+ * base64url text.
  */
 export function toReceiptJson(
   receipt: Uint8Array,
@@ -39,7 +39,7 @@ export function toReceiptJson(
 
 let lastReceipt: { readonly hex: string; readonly form: JsonForm; readonly text: string } | undefined;
 
-/** {@link toReceiptJson} as text. The last one is kept, because transactions of a block mostly have equal receipts. */
+/** Serializes {@link toReceiptJson}. Caches the last result, because the receipts in a block are mostly equal. */
 export function serializeReceipt(receipt: Uint8Array, form: JsonForm): string {
   const hex = toHex(receipt);
   if (lastReceipt?.hex !== hex || lastReceipt.form !== form) {

@@ -13,7 +13,9 @@ import { SharedQuery } from "./sharedQuery.ts";
 
 /** Time after which a round refreshes no further stream, so that the remaining streams get a newer state. */
 const ROUND_MS = 1_000;
-/** The pause after a round is as long as its work on the consensus thread, up to this time. */
+/**
+ * Maximum pause between rounds. Up to this limit, a pause lasts as long as the round's work on the consensus thread.
+ */
 const PAUSE_MAX_MS = 300;
 /** After a refresh, a stream pauses for this multiple of its slowest query's time on the consensus thread. */
 const COOLDOWN_FACTOR = 4;
@@ -23,9 +25,11 @@ const CHANGED_KEYS_MAX = 20_000;
 const QUERIES_CHECKED_PER_SLICE = 32;
 
 export interface LaneHost {
-  /** Whether the live queries of all lanes take more memory than they may. */
+  /** Whether the live queries of all lanes together exceed their memory limit. */
   isFull(): boolean;
-  /** Takes over a stream that has a long query. Without this function, the lane waits for a thread itself. */
+  /**
+   * Moves a stream with a long-running query to another lane. If unset, this lane runs the query in a worker thread.
+   */
   readonly onLongQuery?: (stream: LiveStream, keys: readonly string[]) => void;
 }
 
@@ -128,7 +132,10 @@ export class LiveLane {
     }
   }
 
-  /** A stream that opens during a round waits for the next, so that it gets no answer from before its request. */
+  /**
+   * Refreshes the streams from one pinned state. A stream opened during the round waits for the next round, so that its
+   * answers are not older than its request.
+   */
   *#runRound(): Coroutine {
     const { api } = this.#context;
     const stale = api.staleBecause();
@@ -155,7 +162,8 @@ export class LiveLane {
           // stream.
           endsAt = Math.min(endsAt, performance.now() + Math.max(ROUND_MS, performance.now() - now));
         }
-        // The pause is fixed only while all queries are current. Otherwise shared queries could extend it for ever.
+        // Updates the stream's cooldown only while none of its queries is due. Otherwise reruns of shared queries could
+        // extend the cooldown forever.
         if (!queries.some(({ isDue }) => isDue))
           subscription.restsUntil = queries.reduce((latest, query) => Math.max(latest, query.restsUntil), 0);
         if (!this.#streams.has(stream) || !stream.send(queries, stale, now)) continue;

@@ -1,6 +1,6 @@
 /**
- * The live queries of all clients, and their bounds. A stream that has a long query of isolated code moves to a lane with a
- * thread of its own, so that it does not delay the streams of short ones.
+ * Manages the live queries of all clients, and enforces their limits. A stream with a long-running query moves to a
+ * second lane, which uses a worker thread, so that it does not delay the other streams.
  */
 import type { Readable } from "node:stream";
 import type { FastifyReply } from "fastify";
@@ -19,7 +19,10 @@ export class LiveQueries {
   readonly #lanes: readonly [short: LiveLane, long: LiveLane];
   readonly #unsubscribe: () => void;
 
-  /** @param limit live queries of all streams together */
+  /**
+   * Creates the lanes for short and long queries.
+   * @param limit maximum number of live queries across all streams
+   */
   constructor(context: HttpContext, limit: number, maxBytes = LIVE_BYTES) {
     this.#context = context;
     this.#budget = new StreamBudget(limit, "live queries", context);

@@ -1,4 +1,7 @@
-/** The stream of one client's live queries. It has no queue: a slow reader gets the newest answers when it has room again. */
+/**
+ * The event stream of one client's live queries. Answers are not queued: after backpressure, a slow client receives
+ * only the newest ones.
+ */
 import { Readable } from "node:stream";
 import type { FastifyReply } from "fastify";
 import { STREAM_KEEP_ALIVE_MS } from "../../directory/limits.ts";
@@ -7,7 +10,10 @@ import type { ResponseBudget } from "../guards/responseBudget.ts";
 import { splitBuffer } from "../json/blockJson.ts";
 import type { SharedQuery } from "./sharedQuery.ts";
 
-/** Size up to which events are joined, because a write to a socket costs more than a copy. Larger ones stay shared. An idle stream counts as holding this much. */
+/**
+ * Events up to this total size are joined into one socket write; larger ones are sent from shared buffers without
+ * copying. An idle stream reserves this many bytes.
+ */
 export const COALESCE_BYTES = 16 * 1024;
 
 export class LiveStream {
@@ -35,13 +41,13 @@ export class LiveStream {
     this.body.push(": open\n\n");
   }
 
-  /** Whether the reader wants only the first answers, and has been sent them. */
+  /** Whether this is a one-shot stream (a poll) that has sent its answers. */
   get isComplete(): boolean {
     return this.#isOnce && this.#sentDigests.length > 0;
   }
 
   /**
-   * Sends the answers that have changed, the node's staleness, or a keep-alive. Answers wait until all are current.
+   * Sends changed answers, a staleness notice or a keep-alive. Answers are withheld until all queries are up to date.
    * @returns whether anything was sent
    */
   send(queries: readonly SharedQuery[], stale: string | undefined, now: number): boolean {
@@ -68,7 +74,7 @@ export class LiveStream {
     return now >= this.#sentAt + STREAM_KEEP_ALIVE_MS;
   }
 
-  /** Returns false if the memory for answers is used up. A later round tries again. */
+  /** Writes pieces to the stream. Returns false if the response budget is exhausted, so that a later round retries. */
   #push(pieces: readonly Buffer[], now: number): boolean {
     const bytes = pieces.reduce((sum, { length }) => sum + length, 0);
     try {

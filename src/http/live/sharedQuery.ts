@@ -7,7 +7,7 @@ import { toRefusalJson, serializeQueryResult, createQueryTooLargeError } from ".
 
 /** Time after which a query that has failed runs again, because the cause may be outside the state. */
 const RETRY_MS = 5_000;
-/** Memory of a query besides its texts. */
+/** Estimated memory of a query, excluding its key, answer and read set. */
 const QUERY_OVERHEAD_BYTES = 512;
 
 export interface LiveQueryRequest {
@@ -31,9 +31,12 @@ export function toLiveQueryKey({ name, input = {}, refreshMs = LIVE_REFRESH_MS }
 export class SharedQuery {
   readonly key: string;
   streams = 0;
-  /** JSON members with the result or the error, and the end of the event. It is replaced only if it differs. */
+  /**
+   * The shared tail of the query's event: the `result` or `error` JSON member, and the event terminator. Replaced only
+   * when it changes.
+   */
   answer: Buffer = Buffer.alloc(0);
-  /** Hash of the answer, by which a stream knows what it has sent. */
+  /** Hash of the answer. A stream compares it with the last hash that it sent, to skip unchanged answers. */
   digest = "";
   /** Newest height for which the answer is known to hold. */
   height = 0;

@@ -10,7 +10,7 @@ export function addChainRoutes(app: FastifyInstance, node: ChainReports): void {
 
   serveRoute(app, genesisRoute, ({ headers }, reply) => {
     void reply.header("vary", "accept");
-    // The value as it was read: saved to a file, it is the chain's genesis.json.
+    // Serves the genesis as it was loaded, so that a client can save the response as the chain's genesis.json.
     const genesis = node.genesis.value as GenesisAnswer;
     if (headers.accept?.includes("initial-state=omit") !== true) return genesis;
     return { ...genesis, application: { ...genesis.application, initialState: undefined } };

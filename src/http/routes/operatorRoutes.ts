@@ -1,4 +1,4 @@
-/** Routes of `src/api/operator.ts`. */
+/** Implements the operator routes that `src/api/operator.ts` declares. */
 import type { FastifyInstance } from "fastify";
 import {
   acceptBlockRoute,

@@ -1,4 +1,7 @@
-/** Entries of a collection in the order of an index, in descending order, or with one value. A page reads only its own rows. */
+/**
+ * Lists a collection in index order, in reverse order, or filtered by an index value. Each page reads only the rows
+ * that it lists.
+ */
 import { toBase64Url } from "../../../base/base64url.ts";
 import { fromBinaryString, fromUtf8, toBinaryString } from "../../../base/bytes.ts";
 import type { collectionRoute } from "../../api/collections.ts";
@@ -19,7 +22,7 @@ type Query = ParsedRequestPart<typeof collectionRoute, "query">;
 export interface ListedEntry {
   readonly key: Key;
   readonly value: Uint8Array;
-  /** The value of the entry in the index. */
+  /** The value under which the index lists this entry. */
   readonly indexed?: Key;
   readonly oldForm: boolean;
 }
@@ -77,12 +80,12 @@ export function readOrderedEntries(
   return { entries, bytes, next: null };
 }
 
-/** Finds the keys under `begin` that a request selects. */
+/** Returns the key range that a request selects within the prefix `begin`. */
 export function selectRange(begin: string, { value, prefix, cursor, reverse }: Query): [start: string, end: string] {
   if (value !== undefined && prefix !== "") throw createHttpError("INVALID_REQUEST", "give either value or prefix");
   const start =
     begin + (value === undefined ? (prefix === "" ? "" : encodeTextPrefix(prefix)) : encodeValueParam(value));
-  // The byte after a prefix is always below 0xff.
+  // In an encoded key, the byte after a prefix is always below 0xff, so this bound covers every match.
   const end = `${start}\xff`;
   if (cursor === undefined) return [start, end];
   const last = toBinaryString(parseKeyParam(cursor, "base64url", "cursor"));

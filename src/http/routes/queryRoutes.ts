@@ -30,7 +30,10 @@ const RETRY_MS = 250;
 /** Limits on the response size and run time of a batch. Queries beyond them are skipped. */
 const BATCH_MAX_LENGTH = 64 * 1024;
 const BATCH_MAX_MS = 250;
-/** Run time after which a batch yields to other requests from its address, which all clients of a proxy share. */
+/**
+ * Run time after which a batch yields to other requests from the same IP address, since a proxy's clients share one
+ * address.
+ */
 const BATCH_TURN_MS = 10;
 const SKIPPED_QUERY_LINE = "null\n";
 
@@ -86,7 +89,7 @@ export function addQueryRoutes(app: FastifyInstance, context: HttpContext): void
   });
 }
 
-/** Gives the JSON members of a query's answer. */
+/** Formats the JSON members of a query's response, or returns the failure. */
 function formatQueryAnswer(name: string, { json, now }: ReaderOutcome, height: number): Result<string, Failure> {
   if (!json.ok)
     return err({ statusCode: json.error.code === "UNKNOWN_QUERY" ? 404 : 400, ...toRefusalJson(json.error) });

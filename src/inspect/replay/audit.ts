@@ -1,9 +1,9 @@
 /**
- * The folder in which an audit keeps its checkpoint, so that a later run continues there. state/state.db has the state.
- * audit.db has the rest of an anchor: the producer sets, and the blocks whose transactions could come again.
+ * Stores an audit's checkpoint in a folder, so that a later run resumes from it. state/state.db holds the state;
+ * audit.db holds the producer sets and the blocks of the duplicate window.
  *
- * A checkpoint is durable before its state is written, and the one before it is deleted when that state is durable. So
- * after any crash audit.db has the checkpoint of the block that state.db names.
+ * A new checkpoint is made durable before its state is written, and the previous checkpoint is deleted only once that
+ * state is durable. So after a crash, audit.db always has the checkpoint for the block applied in state.db.
  */
 import { mkdirSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
@@ -38,18 +38,18 @@ CREATE TABLE IF NOT EXISTS blocks (height INTEGER PRIMARY KEY, header BLOB NOT N
 
 interface Checkpoint {
   readonly height: number;
-  /** Height of the snapshot with which the audit began; 0: the genesis. */
+  /** Height of the snapshot from which the audit started; 0 if it started from the genesis. */
   readonly baseHeight: number;
   /** Height of the first block in the duplicate window. */
   readonly firstHeight: number;
   readonly certifiedHeight: number;
   /** Frontier of the history tree below the block. */
   readonly frontier: Uint8Array;
-  /** Root of the state tree. Headers have it only from version 3 of the rules on. */
+  /** Root of the state tree, stored here because headers contain it only from rules version 3 on. */
   readonly root: string;
 }
 
-/** An audit cannot go on. The message says why, and what to do. */
+/** Thrown when an audit cannot continue. The message gives the cause and the remedy. */
 export class AuditError extends Error {
   override readonly name = "AuditError";
 }
@@ -61,7 +61,7 @@ export function readAuditedHeight(folder: string, genesis: Genesis): number | un
   return audit.anchor?.block.header.height;
 }
 
-/** All methods throw AuditError. */
+/** A resumable verification of the chain, with its checkpoint in a folder. All methods throw AuditError. */
 export class Audit {
   readonly folder: string;
   readonly stateDir: string;
@@ -81,8 +81,8 @@ export class Audit {
 
   /**
    * Opens an audit's folder, and creates it if it is missing.
-   * @param gapEnd the last block that the source lacks. An audit that has not reached it moves aside, and a new one
-   *   begins
+   * @param gapEnd height of the last block missing from the source. A checkpoint below it is moved to a subfolder, and
+   * a new audit begins
    */
   static open(folder: string, genesis: Genesis, gapEnd = 0): Audit {
     const audit = new Audit(folder);
@@ -118,7 +118,7 @@ export class Audit {
     this.#blocks.push(block);
   }
 
-  /** Makes the last block the checkpoint. It has been executed, and all signatures up to it have been checked. */
+  /** Saves a checkpoint at the last block. The caller must have executed it and verified all signatures up to it. */
   async saveCheckpoint(verifier: ChainVerifier, execution: Reexecution): Promise<void> {
     const { blocks: height, certifiedHeight } = verifier.counts;
     if (height < execution.height || height === (this.#checkpoint?.height ?? 0)) return;
@@ -204,7 +204,7 @@ export class Audit {
   }
 
   /**
-   * Reads the checkpoint, and verifies it against the block with this id. The replay compares that id with the chain.
+   * Reads the checkpoint, and verifies it against block `id`. The replay later checks that this block is on the chain.
    */
   #readAnchor(genesis: Genesis, checkpoint: Checkpoint, id: string | undefined): Anchor {
     const { height, baseHeight, firstHeight, certifiedHeight, root } = checkpoint;

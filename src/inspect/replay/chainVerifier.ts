@@ -1,4 +1,7 @@
-/** Verifies consecutive blocks without executing them: links, rules of headers, history, signatures and certificates. */
+/**
+ * Verifies consecutive blocks without executing them: parent links, header rules, history roots, signatures and
+ * certificates.
+ */
 import { fromTrustedHex, toHex } from "../../../base/bytes.ts";
 import type { Block } from "../../../chain/block/block.ts";
 import { type EngineHistoryEntry, buildEngineHistory } from "../../../chain/producers/engineHistory.ts";
@@ -58,12 +61,15 @@ export interface Anchor {
   readonly checks: readonly Check[];
 }
 
-/** The context of a first block whose parent is missing. The block's header confirms the frontier and the producers. */
+/**
+ * Context for starting verification at a block whose parent is unavailable. The frontier and producer sets are checked
+ * against that block's header.
+ */
 export interface ChainStart {
   readonly height: number;
   /** Frontier of the history tree below the block; undefined: it is unknown, so no `historyRoot` is checked. */
   readonly frontier: Frontier | undefined;
-  /** The history of producer sets. Those that begin above the block are ignored. */
+  /** The history of producer sets. Sets that take effect above the first block are ignored. */
   readonly producerSets: readonly SetsFrom[];
 }
 
@@ -104,7 +110,10 @@ export class ChainVerifier {
   /** Keys of the producers that signed a certificate. */
   readonly signers = new Set<string>();
 
-  /** @param from default: the blocks follow block 0 */
+  /**
+   * Creates a verifier.
+   * @param from the anchor or first block at which verification starts; by default it starts at block 1
+   */
   constructor(genesis: Genesis, genesisBlock: Block, from?: Anchor | ChainStart, ignoresSignatures = false) {
     const anchor = from !== undefined && "block" in from ? from : undefined;
     this.genesis = genesis;
@@ -145,7 +154,10 @@ export class ChainVerifier {
     return this.#frontier;
   }
 
-  /** The producer sets that begin above {@link block}, as chain.db stores them; undefined: the block changes nothing. */
+  /**
+   * The producer sets that take effect after {@link block}, in chain.db's format; undefined if the block does not
+   * change them.
+   */
   get setsBegun(): StoredSets | undefined {
     const { from, sets: setsAfter } = this.#setsFrom.at(-1) as SetsFrom;
     const { height } = this.#block.header;
@@ -178,9 +190,10 @@ export class ChainVerifier {
   }
 
   /**
-   * Adds the next block. Its own hashes have been checked, and its signatures are checked later. Throws FaultFound.
-   * @param onSpoiled is called, in place of a fault, if the producer's signature is wrong. Only for a block that the caller
-   *   proves irreversible
+   * Verifies the next block and queues its signatures. The caller must have checked the block's own hashes. Throws
+   * FaultFound.
+   * @param onSpoiled called instead of raising a fault if the producer's signature is invalid. Pass it only for a block
+   * that the caller proves irreversible
    */
   add(block: Block, onSpoiled?: () => void): void {
     const { id } = block;
@@ -195,7 +208,8 @@ export class ChainVerifier {
       const values = { expected: toHex(computeFrontierRoot(this.#frontier)), found: historyRoot };
       throw new FaultFound("history root", detail, { height, id, ...values });
     }
-    // Without the parent, the `entry` of an engine's first block cannot be decoded. The ids of later blocks cover it.
+    // Skips the `entry` of an engine's first block if the parent is missing, since it cannot be decoded then. Later
+    // block ids still authenticate it.
     const { entry: _, ...withoutEntry } = block;
     if (!this.#ignoresSignatures) this.addSignatures(hasParent ? block : withoutEntry, false, onSpoiled);
     this.height = height;
@@ -238,8 +252,10 @@ export class ChainVerifier {
   }
 
   /**
-   * Adds all signatures of a block: its producer's, those of authors, and those in what the engine attached.
-   * @param isReversible the block is above the chain, so producers of later sets may have signed the attachments
+   * Queues a block's signatures for verification: the producer's, the transaction authors', and those in its consensus
+   * data.
+   * @param isReversible the block is uncommitted, so its consensus data may be signed by a producer set that is not
+   * known yet
    */
   addSignatures(block: Block, isReversible = false, onSpoiled?: () => void): void {
     const { id } = block;
@@ -268,7 +284,7 @@ export class ChainVerifier {
     }
   }
 
-  /** Adds a certificate, which has to be one of {@link block}. Throws FaultFound. */
+  /** Checks that a certificate proves {@link block} irreversible, and queues its signatures. Throws FaultFound. */
   addCertificate(
     encoded: Uint8Array,
     { kind = "certificate", ...where }: { kind?: FaultKind } & FaultLocation = {},
@@ -289,13 +305,19 @@ export class ChainVerifier {
     this.#certifiedHeight = height;
   }
 
-  /** Adds the certificate that came with {@link block}, unless it is of a higher block. Then it comes again with that one. */
+  /**
+   * Adds the certificate supplied with {@link block}. Skips a certificate for a higher block, because it is supplied
+   * again with that block.
+   */
   offerCertificate(encoded: Uint8Array): void {
     const header = headerMessage.decode(findCertifiedHeader(encoded) ?? this.#block.headerBytes);
     if (!header.ok || header.value.height <= this.height) this.addCertificate(encoded);
   }
 
-  /** Adds the proof of an anchor, which has to be {@link block}. Throws FaultFound. */
+  /**
+   * Checks that {@link block} is the anchor's block, and adopts the anchor's certified height and signers. Throws
+   * FaultFound.
+   */
   addAnchor({ block: { id }, certifiedHeight, signers }: Pick<Anchor, "block" | "certifiedHeight" | "signers">): void {
     const values = { height: this.height, expected: id, found: this.#block.id };
     if (id !== this.#block.id) throw new FaultFound("block id", "it is not the block of the signed snapshot", values);
@@ -308,7 +330,7 @@ export class ChainVerifier {
     return !this.#signatures.hasCapacity;
   }
 
-  /** Waits for signatures, so that memory stays bounded. Throws FaultFound for a wrong one. */
+  /** Waits until the signature queue has capacity, which bounds memory. Throws FaultFound for an invalid signature. */
   async awaitCapacity(): Promise<void> {
     await this.#signatures.awaitCapacity();
     this.#throwSignatureFault();

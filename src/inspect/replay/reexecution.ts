@@ -1,6 +1,6 @@
 /**
- * Executes blocks again, by the code that a node uses. The state is written to a state.db, so that memory does not grow
- * with it. Blocks are written in batches: one is written while the next is executed.
+ * Re-executes blocks with the node's own execution code. The state goes to a state.db to bound memory, in batches: one
+ * batch is written while the next is executed.
  */
 import { randomInt } from "node:crypto";
 import { ok, type Result } from "../../../base/result.ts";
@@ -46,10 +46,10 @@ const BATCH_BYTES = 32 * 1024 * 1024;
 interface ReexecutionOptions {
   readonly genesis: Genesis;
   readonly application: Application;
-  /** The directory with the state of the anchor, or with the first state if the genesis names a file. */
+  /** The directory with the anchor's state, or with the initial state if the genesis references a state file. */
   readonly dir: string;
   readonly anchor?: Anchor | undefined;
-  /** Whether the directory gets the receipts, too, and the index if there is no anchor. */
+  /** Whether to also store the receipts and, if there is no anchor, the transaction index. */
   readonly keepsReceipts?: boolean;
 }
 
@@ -87,7 +87,9 @@ export class Reexecution {
     this.#sets = getSetsAt(history, this.height + 1);
   }
 
-  /** Rejects with a StorageError if the directory cannot be written. */
+  /**
+   * Opens the state database and prepares execution. Rejects with a StorageError if the directory cannot be written.
+   */
   static async start(
     start: ReexecutionOptions,
     { block, changes }: ReturnType<typeof makeGenesisBlock>,
@@ -119,7 +121,7 @@ export class Reexecution {
     };
     const index = this.#isKept && anchor === undefined;
     this.#store = await DerivedStore.open(dir, { onApplied, onError }, { chainId, index });
-    // Built-in applications are known to give the same result each time.
+    // Built-in applications are known to be deterministic, so they skip the determinism check.
     const isBuiltIn = applicationByName(application.name) !== undefined;
     this.#setting = {
       application,
@@ -144,7 +146,7 @@ export class Reexecution {
     this.#setting.state.openTree(this.#parent.header.stateHash);
   }
 
-  /** Computes the root of the state tree, under any rules. The first call reads the whole state. */
+  /** Computes the root of the state tree, whatever the rules version. The first call reads the whole state. */
   hashState(): string {
     const { state } = this.#setting;
     while (!growTree(state));
@@ -167,8 +169,9 @@ export class Reexecution {
   }
 
   /**
-   * Executes the next block. Throws FaultFound if a transaction may not be in it, or the header has another result.
-   * @param after called after the block's migration without an index, and after each transaction
+   * Executes the next block. Throws FaultFound if a transaction is invalid in it, or the results differ from its
+   * header.
+   * @param after called after the block's migration with undefined, and after each transaction with its index
    */
   execute(block: Block, after?: (index: number | undefined) => void): ExecutionOutcome {
     const { height } = block.header;
@@ -238,7 +241,10 @@ export class Reexecution {
     this.trimWindow();
   }
 
-  /** Opens the state after the last block; call {@link awaitFlushed} before. The caller closes it. */
+  /**
+   * Opens a reader of the state after the last block. The caller must await {@link awaitFlushed} first, and close the
+   * reader.
+   */
   openState(): StateReader {
     return StateReader.open(this.#dir);
   }

@@ -1,6 +1,6 @@
 /**
- * Checks consecutive blocks after a base, and executes them. Verifications, restores, imports and the history of an entry
- * differ only in their base, their blocks and their sink.
+ * Verifies and executes consecutive blocks from a starting state (the base). Shared by verification, restore, import
+ * and entry history.
  */
 import type { Block } from "../../../chain/block/block.ts";
 import { makeGenesisBlock } from "../../../chain/genesisBlock.ts";
@@ -15,25 +15,28 @@ import { Reexecution } from "./reexecution.ts";
 /** Time after which an audit saves a checkpoint, ms. An interruption loses that much work. */
 const CHECKPOINT_INTERVAL_MS = 2_000;
 
-/** Reads irreversible blocks from a height on. Lower ones are ignored. */
+/** Reads irreversible blocks starting at height `from`. The replay skips any lower blocks that it yields. */
 export type BlockStreamReader = (from: number) => AsyncIterable<LoadedBlock> | Iterable<LoadedBlock>;
 
 /** The receiver of a replay's results. Each handler may throw FaultFound. */
 export interface ReplaySink {
-  /** True if only the results of execution are wanted. */
+  /** True to skip signature verification, when only the execution results are needed. */
   readonly ignoresSignatures?: boolean;
   onStart?(run: Replay): Promise<void> | void;
-  /** Called, in place of a fault, for an irreversible block whose producer's signature is wrong. */
+  /** Called instead of raising a fault when an irreversible block has an invalid producer signature. */
   readonly onSpoiled?: ((height: number) => void) | undefined;
   /** Called after each transaction, and with an undefined index after a block's migration. */
   onTransaction?(run: Replay, index: number | undefined): void;
-  /** Called after each block. If it was executed, the receipts are the results of that. */
+  /** Called after each block. If the block was executed, `read` has the recomputed receipts. */
   onBlock?(run: Replay, read: LoadedBlock): Promise<void> | void;
   /** Called when the state of the last block is in its database. */
   onEnd?(run: Replay): Promise<void> | void;
 }
 
-/** Rejects with FaultFound for the first thing that is wrong, with an AuditError, a StorageError, or the error of the blocks. */
+/**
+ * Replays blocks and returns a report. Rejects with FaultFound for the first fault, an AuditError, a StorageError, or
+ * an error from `blocks`.
+ */
 export async function replay(
   base: ReplayBase,
   blocks: BlockStreamReader,
@@ -58,7 +61,7 @@ export async function replay(
     await verifier.awaitSignatureChecks();
     return { ...run.buildReport(), signers: [...verifier.signers] };
   } catch (error) {
-    // Wrong signatures are found late, so one of them may be the first fault.
+    // Signatures are verified asynchronously, so an invalid signature may precede this error and is reported first.
     const first = (await verifier.findSignatureFault()) ?? error;
     throw first instanceof FaultFound ? run.annotateFault(first) : first;
   } finally {
@@ -89,7 +92,7 @@ export class Replay {
   async addAll(blocks: BlockStreamReader): Promise<void> {
     const { verifier } = this;
     const { audit, anchor } = this.#base;
-    // The block of a checkpoint is read again, because it may be the last one.
+    // A resumed audit rereads its checkpoint's block to confirm that it is on this chain, since no child may exist yet.
     let isBound = audit?.anchor === undefined;
     const from = isBound ? this.#checkedFrom : this.#checkedFrom - 1;
     let flushedAt = performance.now();
@@ -120,7 +123,10 @@ export class Replay {
     await this.execution?.awaitFlushed();
   }
 
-  /** Checks and executes the next block. `onEnd` can add uncommitted blocks, which state.db does not get. @returns its receipts */
+  /**
+   * Verifies and executes the next block. `onEnd` may also add uncommitted blocks, which are not written to state.db.
+   * @returns the block's receipts
+   */
   async add({ block, certificate, receipts }: LoadedBlock, isIrreversible: boolean): Promise<Uint8Array | undefined> {
     const { verifier } = this;
     const { id } = block;
@@ -134,7 +140,7 @@ export class Replay {
     if (height === anchor?.block.header.height) verifier.addAnchor(anchor);
     if (height < this.#executedFrom) return receipts;
     const outcome = this.execution?.execute(block, (index) => this.#sink.onTransaction?.(this, index));
-    // The code that a block names runs only when the signatures of its approvals have been checked.
+    // Before running application code that this block introduces, waits until its approval signatures are verified.
     if (block.nextConfiguration?.code !== undefined) await verifier.awaitSignatureChecks();
     return outcome?.receipts.buffer;
   }
@@ -155,7 +161,8 @@ export class Replay {
     const { id, height } = found.fault;
     const isRefused = id !== undefined && id === this.#current?.id && verifier.block !== this.#current;
     const below = isRefused || height === undefined ? verifier.height : Math.min(verifier.height, height - 1);
-    // An altered header looks like a mere bad signature, until the next block fails to link to it.
+    // Excludes a last block with an invalid signature: its header may be altered, which only its child's parent link
+    // would reveal.
     found.lastGood = below === this.#newestSpoiled ? below - 1 : below;
     found.report = { ...this.buildReport(found.lastGood), ok: false, fault: found.fault };
     return found;

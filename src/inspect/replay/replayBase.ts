@@ -23,11 +23,13 @@ interface ChainDefinition {
 }
 
 export interface ReplayBaseOptions extends ChainDefinition {
-  /** File with the first state, if the genesis names one. */
+  /** File with the initial state, if the genesis references one. */
   readonly firstState?: string | undefined;
   /** The state on which blocks are executed; "none": they are checked without execution. Default: "genesis". */
   readonly state?: "genesis" | "none" | AsyncIterableIterator<SnapshotRecord> | undefined;
-  /** A directory whose chain.db has no blocks, and which keeps state, receipts and index. Default: a temporary one. */
+  /**
+   * Target directory for state, receipts and index; its chain.db must have no blocks. Default: a temporary directory.
+   */
   readonly dir?: string | undefined;
   /** The folder of an audit. Its checkpoint, if it has one, takes the place of `state`. */
   readonly audit?: string | undefined;
@@ -70,7 +72,8 @@ export async function withReplayBase<T>(options: ReplayBaseOptions, use: (base: 
     }
     if (options.dir === undefined) createChainDatabase(dir, { chainId: genesis.chainId });
     const check = await createSnapshotVerifier(state, () => application);
-    // Only a quorum's signatures show that the producers and the code that a snapshot names are the chain's.
+    // Requires a quorum-signed snapshot, since nothing else proves that its producer sets and code belong to this
+    // chain.
     if (!(check instanceof SignedSnapshotVerifier) || check.genesis.chainId !== genesis.chainId)
       throw new SnapshotError("the producers of this chain have not signed it");
     await installRecords(dir, check, state, application, () => undefined);

@@ -31,7 +31,10 @@ export class SignatureQueue {
     return this.#firstWrong?.fault;
   }
 
-  /** @param faultOf is called if the signature is wrong, and makes the fault; undefined: that is tolerated */
+  /**
+   * Queues a signature for verification.
+   * @param faultOf creates the fault if the signature is invalid, or returns undefined to tolerate it
+   */
   add(claim: SignatureClaim, faultOf: () => FaultFound | undefined): void {
     this.#waiting.push({ claim, order: this.#added++, createFault: faultOf });
     if (this.#waiting.length >= BATCH_SIZE) this.#dispatchBatch();

@@ -1,4 +1,4 @@
-/** Names of authors in a node's directory. */
+/** Looks up the names of transaction authors in a node's directory. */
 import { fromBase64Url } from "../../../base/base64url.ts";
 import { fromBinaryString } from "../../../base/bytes.ts";
 import { AUTHOR_NAMES, toAuthorNameKey, parseAuthorName } from "../../application/authorNames.ts";
@@ -13,13 +13,14 @@ export async function withAuthorName<T extends AuthoredTransaction>(chain: Chain
   const author = shown.transaction?.author;
   if (author === undefined || chain.genesis.application.name === "kv") return shown;
   const key = toAuthorNameKey(author);
-  // The transaction is worth showing without a name, for instance if the application is not installed here.
+  // Ignores errors of the fallback lookup, such as a missing application, so that the transaction is shown without a
+  // name.
   const value = chain.read(fromBinaryString(key)) ?? (await findUnappliedValue(chain, key).catch(() => undefined));
   const authorName = parseAuthorName(value);
   return authorName === undefined ? shown : { ...shown, authorName };
 }
 
-/** Looks for an entry in the blocks that state.db does not have yet. */
+/** Reads a state entry through a state proof, which also covers blocks not yet applied to state.db. */
 async function findUnappliedValue(chain: ChainDirectory, key: string): Promise<Uint8Array | undefined> {
   if (chain.application.describe?.().collections?.includes(AUTHOR_NAMES) !== true) return undefined;
   const answer = await chain.proveState(fromBinaryString(key), fromBinaryString(`${key}\0`), {

@@ -15,13 +15,15 @@ const ADVICE = "The node does not give it as isolated code; name a node's direct
 
 export interface ChainCode {
   readonly application: Application;
-  /** Fetches the code that a block names. To be called before the block is executed. */
+  /** Fetches the application code that a block references by hash. Must be called before the block is executed. */
   readonly fetchForBlock: (block: Pick<Block, "nextConfiguration">) => Promise<void>;
 }
 
 /**
- * Finds the code for all blocks, beginning with the isolated code of the genesis. Undefined if the source lacks that.
- * @param given code that the user has named. If the chain began with it, it executes the blocks until isolated code comes.
+ * Loads the chain's application, with a function that fetches later upgrades. Returns undefined if the source lacks the
+ * genesis's isolated code, or `given` cannot be used.
+ * @param given an application specified by the user. If the chain began with it, it executes the blocks until an
+ * upgrade to isolated code.
  */
 export async function loadChainCode(
   source: Pick<ChainSource, "code">,
@@ -46,8 +48,9 @@ export async function loadChainCode(
 }
 
 /**
- * Copies the isolated files among these into the folder that goes with an export or a snapshot. Throws the system's error.
- * @returns the folder, if it got any file, and the hashes that the source lacks
+ * Copies the isolated code with the given hashes into the code folder of an export or snapshot file. Throws file system
+ * errors.
+ * @returns the folder, if any file was written, and the hashes that the source lacks
  */
 export async function copyIsolatedFiles(
   source: Pick<ChainSource, "code">,

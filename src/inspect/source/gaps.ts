@@ -8,7 +8,10 @@ export async function explainMissingBlocks(source: ChainSource, firstHeight: num
   return `blocks below ${firstHeight} are ${why}`;
 }
 
-/** @param height of an irreversible block whose receipts the node has not given */
+/**
+ * Explains why a node has no receipts for a block, and where to get them.
+ * @param height height of the irreversible block
+ */
 export async function explainMissingReceipts(source: ChainSource, height: number): Promise<string> {
   const { firstReceiptHeight: first = 0 } = await source.getSummary();
   const later = height < first && (await source.explainBackfill());
@@ -19,9 +22,10 @@ export async function explainMissingReceipts(source: ChainSource, height: number
 }
 
 /**
- * Says which part of the history a node lacks, and where it is; undefined if it lacks none of what was asked for.
- * @param from the lowest block that was asked for; undefined: the whole history
- * @param lowest the lowest block that could be read
+ * Explains which part of the requested history a node lacks, and where to get it. Returns undefined if nothing is
+ * missing.
+ * @param from the lowest requested height; undefined for the whole history
+ * @param lowest the lowest height that could be read
  */
 export async function explainMissingHistory(
   source: ChainSource,

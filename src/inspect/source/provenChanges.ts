@@ -6,7 +6,7 @@ import type { CairnClient } from "../../client/index.ts";
 import { fetchProducerChanges } from "../../client/light/producerChanges.ts";
 import { SourceError } from "./error.ts";
 
-/** Each proof begins where the one before ends. Rejects with a ClientError or a SourceError. */
+/** Fetches consecutive proofs that cover all producer changes. Rejects with a ClientError or a SourceError. */
 export async function fetchProvenChanges(client: CairnClient): Promise<readonly ProducersProof[]> {
   const proofs = await fetchProducerChanges((above) => callRoute(client, producersProofRoute, { query: { above } }));
   if (!proofs.ok) throw new SourceError("noProof", proofs.error);

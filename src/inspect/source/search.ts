@@ -15,7 +15,7 @@ export type FoundTransaction = SearchAnswer["transactions"][number];
 export type SearchFilter = Omit<SearchQuery, "before" | "limit">;
 
 export interface SearchRange {
-  /** Undefined: from the beginning of the history. */
+  /** Lowest height to search; undefined for the whole history. */
   readonly from: number | undefined;
   readonly to: number;
   readonly limit: number;
@@ -44,7 +44,7 @@ export async function findIdsByPrefix(
   return [...ids];
 }
 
-/** Finds transactions in the blocks above the irreversible one that lead to the head, newest first. */
+/** Searches the uncommitted blocks of the best chain for transactions, newest first. */
 export async function searchUncommitted(source: ChainSource, query: SearchFilter): Promise<FoundTransaction[]> {
   const { matches } = buildSearchFilter(query);
   const found: FoundTransaction[] = [];
@@ -81,7 +81,8 @@ async function* searchPages(
       onSearch?.(Number.parseInt(before));
     }
   } catch (error) {
-    // The node has not copied the next blocks yet. The caller names what is missing, as for a pruned node.
+    // BLOCKS_GONE (not backfilled yet) only ends the search. The caller reports the missing blocks, as for a pruned
+    // node.
     if (!(error instanceof ClientError) || error.details.nodeCode !== "BLOCKS_GONE") throw error;
   } finally {
     onSearch?.(undefined);
@@ -98,11 +99,11 @@ function isCursorBelow(place: string, other: string): boolean {
 
 /** How much of the history an answer covers. */
 export interface Coverage {
-  /** True if the answer has everything in the blocks that were asked for. */
+  /** True if the result contains every match in the requested blocks. */
   readonly complete: boolean;
-  /** True if the limit or the size of the list has left out older entries. */
+  /** True if older entries were omitted because of the count or size limit. */
   readonly more: boolean;
-  /** The part of the history that this node cannot give, and the remedy. */
+  /** A message that explains which history this node lacks, and where to get it. */
   readonly missing?: string;
   readonly searched: { readonly from: number; readonly to: number };
 }
@@ -129,7 +130,7 @@ export async function searchRange(
       length += JSON.stringify(each).length;
     }
     lowest = page.looked?.from ?? lowest;
-    // The next page may go on within the lowest block of this one.
+    // Continues while `lowest` equals `floor`, because the next page may have more transactions of that block.
     if (more || lowest < floor) break;
   }
   const first = lowest > floor ? Math.max(Math.min(lowest, to), await source.getFirstHeight()) : floor;

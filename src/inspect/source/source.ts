@@ -64,8 +64,8 @@ export interface ChainSummary {
   readonly head: { readonly height: number; readonly id: string; readonly view: number; readonly time: number };
   readonly irreversible: { readonly height: number; readonly id: string; readonly time: number };
   /**
-   * Irreversible changes of the producers. `activeFrom`: the first block that the new set commits alone; null: none
-   * yet.
+   * Irreversible producer changes. `activeFrom` is the first block that the new set commits alone, or null if there is
+   * none yet.
    */
   readonly changes?: readonly {
     readonly height: number;
@@ -86,7 +86,7 @@ export interface ChainSummary {
   readonly files?: readonly { readonly name: string; readonly bytes: number }[];
 }
 
-/** A transaction or a block by its whole id, or a range with one key of the state. */
+/** The subject of a proof: a transaction or block by its full id, or a range that covers one state key. */
 export type ProofSubject =
   { readonly kind: "tx" | "block"; readonly id: string } | { readonly kind: "key"; readonly range: KeyRange };
 
@@ -95,7 +95,7 @@ export interface ChainSource {
   readonly directory?: Pick<ChainDirectory, "dir" | "application">;
   getSummary(): Promise<ChainSummary>;
   getHeadHeight(): Promise<number>;
-  /** Height from which on all blocks are kept; 0 is the genesis block. */
+  /** Returns the height from which all blocks are retained; 0 if the history is complete. */
   getFirstHeight(): Promise<number>;
   /** The ranges of older blocks that the node lacks. */
   gaps(): Promise<readonly HeightRange[]>;
@@ -116,7 +116,7 @@ export interface ChainSource {
   addLostBlockOutcomes(block: LostBlock): Promise<LostBlockAnswer>;
   /** Names of the application's collections. */
   listCollections(): Promise<readonly string[]>;
-  /** A proof, unchecked and without the changes of the producers. Throws SourceError with the reason if there is none. */
+  /** Returns an unverified proof, without the proofs of producer changes. Throws SourceError if none is available. */
   getProof(subject: ProofSubject): Promise<unknown>;
   /** The first certificate at or above a height. */
   findCertificate(height: number): Promise<Uint8Array | undefined>;
@@ -213,7 +213,8 @@ export function createDirectorySource(chain: ChainDirectory): ChainSource {
     async addLostBlockOutcomes(block) {
       const kept = loadLostBlocks().find((each) => each.block.id === block.id) ?? { block, transactions: [] };
       const ids = kept.transactions.map(({ id }) => id);
-      // Only an invalid block can repeat a transaction of its ancestors.
+      // Searches only from the competing block's height, since a valid block cannot repeat a transaction of its
+      // ancestors.
       const lowest = block.detail === undefined ? block.winner?.height : 0;
       const expiresAt = Math.max(...kept.transactions.map((each) => each.expiresAt));
       return toLostBlockJson(kept, chain.findTransactions(ids, lowest, expiresAt), form);
@@ -388,7 +389,7 @@ function parseBlockResponse(shown: BlockAnswer): LoadedBlock {
   throw new SourceError("wrongData", `the node's block ${shown.height} is wrong: ${read.error}`);
 }
 
-/** Undefined if the node has no such thing. */
+/** Resolves with the response, or with undefined if the node answers 404 or BLOCKS_GONE. */
 async function ignoreNotFound<T>(answer: Promise<T>): Promise<T | undefined> {
   try {
     return await answer;

@@ -1,4 +1,4 @@
-/** Built checkouts of Cairn in a comparison. Each is used by its own command and client. */
+/** Built checkouts of Cairn to compare. Each checkout is driven through its own CLI and client library. */
 import { existsSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";

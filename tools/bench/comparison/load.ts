@@ -6,7 +6,9 @@ export type LoadEnd = { readonly calls: number } | { readonly seconds: number };
 
 export interface Load {
   readonly servers: readonly { readonly pid: number | undefined }[];
-  /** Makes a call for the caller with this index. A conflict is no success, and a rejection ends the load. */
+  /**
+   * Makes one call as the caller with this index. A conflict does not count as a success; a rejection aborts the load.
+   */
   readonly call: (caller: number) => Promise<"conflict" | void>;
   readonly inFlight: number;
   readonly end: LoadEnd;

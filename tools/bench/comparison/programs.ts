@@ -1,4 +1,4 @@
-/** Processes of a comparison: their ports and their start, servers of other systems, and busy processes. */
+/** Process helpers for comparisons: port checks, waiting for startup, other systems' servers, and CPU load. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:net";
@@ -26,7 +26,7 @@ export async function assertPortFree(port: number): Promise<void> {
 }
 
 /**
- * Asks until there is an answer. Errors are expected while servers start, so only the last error is reported.
+ * Polls `ask` until it returns a value. Errors are expected while servers start, so only the last error is reported.
  * @param onError runs before the next attempt, and ends the wait if it rejects
  */
 export async function eventually<T>(
@@ -65,7 +65,7 @@ export class ServerProcess {
   }
 
   async start(): Promise<void> {
-    // Variables such as ETCD_DATA_DIR belong to the user's own servers.
+    // Drop variables such as ETCD_DATA_DIR, which configure the user's own etcd servers.
     const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("ETCD_")));
     const child = spawn(this.#program, this.#args, {
       stdio: ["ignore", "ignore", "pipe"],
@@ -99,7 +99,10 @@ async function kill(child: ChildProcess, signal: NodeJS.Signals = "SIGKILL"): Pr
   await exited;
 }
 
-/** A busy process begins at a line of input, so that it does not delay the start of the others. It ends with its parent. */
+/**
+ * Busy loop that waits for a line of input, so that it does not slow the start of other processes. Exits with its
+ * parent.
+ */
 const BUSY_PROGRAM = `
 process.stdin.once("data", () => {
   while (process.ppid === ${process.pid}) for (let i = 0; i < 1e7; i++);
@@ -108,7 +111,7 @@ process.stdin.once("data", () => {
 console.log("ready");
 `;
 
-/** Does the work beside processes that use all the CPU time that they get. */
+/** Runs `work` while `count` busy-looping processes compete for the CPU. */
 export async function withBusyProcesses<T>(count: number, work: () => Promise<T>): Promise<T> {
   const children = Array.from({ length: count }, () => {
     const child = spawn(process.execPath, ["-e", BUSY_PROGRAM], { stdio: ["pipe", "pipe", "inherit"] });

@@ -7,7 +7,7 @@ export interface Layout {
   readonly rows: readonly { readonly row: string; readonly title: string; readonly figures: readonly string[] }[];
   /** The label of each figure. */
   readonly units: Readonly<Record<string, string>>;
-  /** Whether the table has the least and the greatest figure beside each median. */
+  /** Whether the table shows the minimum and maximum next to each median. */
   readonly showsRanges?: boolean;
 }
 
@@ -19,13 +19,13 @@ interface Line {
   readonly figure: string;
   /** Medians by system. A system without a measurement is left out. */
   readonly medians: Readonly<Record<string, number>>;
-  /** The figure of each turn, by system. */
+  /** The measured value of each repetition, by system. */
   readonly turns: Readonly<Record<string, readonly number[]>>;
   /** Ratios of the medians, by names such as "cairn / etcd". */
   readonly ratios: Readonly<Record<string, number>>;
 }
 
-/** @param more further members of the report in JSON */
+/** @param more additional fields for the JSON report */
 export function makeReport(
   columns: readonly Column[],
   { turns, samples, failures }: Results,

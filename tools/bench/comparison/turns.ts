@@ -1,4 +1,4 @@
-/** The systems of a comparison take turns, so that a change of the machine's speed affects all of them. */
+/** Measures the compared systems in alternation, so that a change in the machine's speed affects all of them. */
 
 export type Figures = Readonly<Partial<Record<string, number>>>;
 
@@ -18,7 +18,7 @@ export interface Column {
 }
 
 export interface Results {
-  /** Number of turns that all systems have taken. */
+  /** Number of repetitions that all systems have completed. */
   readonly turns: number;
   readonly samples: readonly Sample[];
   readonly failures: readonly string[];

@@ -1,4 +1,6 @@
-/** `cairn bench documents`: what a large private document costs the nodes of a consortium, and its steady writes. */
+/**
+ * `cairn bench documents`: measures how a large private document affects a consortium's memory use and write latency.
+ */
 import { createHash, randomBytes } from "node:crypto";
 import { appendFileSync, createReadStream } from "node:fs";
 import { join } from "node:path";
@@ -99,7 +101,7 @@ async function measure(consortium: Consortium, flags: FlagsOf<typeof makeCommand
   return load.phases.slice(1);
 }
 
-/** A real client encrypts on a machine of its own, so this one gets only the CPU time that the nodes leave. */
+/** Runs the CLI client at the lowest CPU priority, since a real client would encrypt on a separate machine. */
 function runClient(member: NodeProcess, ...words: string[]): Promise<string> {
   const args = [CAIRN, "documents", ...words, "--key", getKeyPath(member, "ann.key"), "--url", member.url];
   const lowered = "data:text/javascript,import os from 'node:os'; os.setPriority(19)";
@@ -112,7 +114,9 @@ async function hashFile(file: string): Promise<string> {
   return hash.digest("hex");
 }
 
-/** Writes to all nodes in turn. A latency counts from the time at which the write was due, so a stall hides none. */
+/**
+ * Submits writes at a fixed rate, round-robin. Latency counts from a write's scheduled time, so stalls are included.
+ */
 class SteadyWrites {
   readonly phases: Phase[] = [];
   readonly #nodes: readonly NodeProcess[];

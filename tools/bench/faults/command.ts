@@ -1,6 +1,6 @@
 /**
- * `cairn bench faults`: measures what one faulty or busy producer of four costs a consortium, and what an overload does.
- * Each row has a new network, which is warmed up before the fault begins.
+ * `cairn bench faults`: measures how an overload, or one faulty or busy producer of four, slows a consortium. Each row
+ * (scenario) uses a new network, which is warmed up before the fault begins.
  */
 import { fileURLToPath } from "node:url";
 import { Command } from "@commander-js/extra-typings";
@@ -22,11 +22,11 @@ const FAULTY_NODE = fileURLToPath(new URL(`./faultyNode.${import.meta.url.slice(
 
 interface RowPlan {
   readonly about: string;
-  /** The transactions that the fourth member keeps under way at its unmodified node. */
+  /** Bulk load that the fourth member keeps in flight at its own node, which runs unmodified code. */
   readonly imports?: Import;
   /** Number of producers that the clients use. Default: the three honest ones. */
   readonly nodes?: number;
-  /** Multiple of the rate of the row `all` that the clients offer without waiting for answers. */
+  /** Offered load, as a multiple of the rate measured in the row `all`. The clients do not wait for responses. */
   readonly offers?: number;
 }
 
@@ -57,7 +57,7 @@ type RowName = keyof typeof FAULT_ROWS | keyof typeof LOAD_ROWS;
 const ROWS: Readonly<Record<RowName, RowPlan>> = { ...FAULT_ROWS, ...LOAD_ROWS };
 const ROW_NAMES = Object.keys(ROWS) as RowName[];
 
-/** Finds the row with which a row is compared. It is measured first, even if it was not asked for. */
+/** Returns the baseline row of a row. The baseline is measured first, even if it was not requested. */
 function findBaseline(name: RowName): RowName {
   return name in LOAD_ROWS ? "all" : "honest";
 }
@@ -145,7 +145,7 @@ export const run = defineBenchmark(makeCommand, async (flags) => {
 
 /** The Byzantine row with the lowest rate; undefined if none was measured. */
 export function findWorstRow<R extends Pick<Row, "name" | "transactionsPerSecond">>(rows: readonly R[]): R | undefined {
-  // A producer can be silent without bad intent.
+  // Exclude `silent`, which can also be an ordinary failure rather than an attack.
   const byzantine = rows.filter(({ name }) => name in STRATEGIES && name !== "silent");
   return byzantine.sort((a, b) => a.transactionsPerSecond - b.transactionsPerSecond)[0];
 }
@@ -206,7 +206,7 @@ function measureOne(name: RowName, flags: Flags, capacity: number): Promise<Run>
       imports && runImport(fourth.url, imports, (count) => signImport(chainId, admin, count, EXPIRES_MS), end.signal),
       name === "starved" && starveCpu(network.nodes, end.signal),
     ]);
-    // A producer that has crashed or halted would pass for a harmless one.
+    // Fail if the fourth producer has crashed or halted, since its strategy would then look harmless.
     if (name !== "dead" && (!fourth.running || (await fourth.fetchStatus()).consensus.status === "halted"))
       throw new Error(`the fourth producer has stopped in the row ${name}:\n${fourth.stderr}`);
     const turns = await readTurnStats(fourth.node.key, witness, height + 1);

@@ -1,6 +1,6 @@
 /**
- * `node faultyNode.ts start DIR STRATEGY CLOSE_AFTER_MS` runs a node as `cairn start DIR` does. From the signal SIGUSR2 on it
- * follows the strategy. Only the interface of its engine, its blocks and the frames of its replica are changed.
+ * `node faultyNode.ts start DIR STRATEGY CLOSE_AFTER_MS` runs a node as `cairn start DIR` does, and follows the faulty
+ * strategy after SIGUSR2. Patches only the engine's interface, the node's blocks and the replica's frames.
  */
 import { concatBytes, fromTrustedHex } from "../../../base/bytes.ts";
 import { Ledger } from "../../../chain/ledger.ts";
@@ -57,7 +57,7 @@ function* sendFlood(): Generator<Effect> {
   }
 }
 
-/** Lets the strategy decide about the engine's blocks, and wakes the replica when one is due. */
+/** Patches the engine so that the strategy decides on block production, and wakes the replica when a block is due. */
 function patchEngine(engine: Engine): void {
   const { lead } = engine;
   const [nextBlock, produced] = [lead.planNextBlock.bind(lead), lead.onBlockProduced.bind(lead)];

@@ -7,11 +7,11 @@ import type { NodeKey } from "../../../src/directory/keys.ts";
 import { signOperations } from "../project.ts";
 import type { Strategy } from "./strategies.ts";
 
-/** Operations of a slow transaction, which is the most that one may have. */
+/** Number of operations in a slow transaction: the maximum that a transaction may have. */
 export const SLOW_OPERATIONS = 1_000;
 /** Interval of a flood's frames on each link, ms. */
 export const FLOOD_EVERY_MS = 50;
-/** Lifetime of an expiring transaction, ms. It arrives in time, and seldom reaches a block. */
+/** Lifetime of an expiring transaction, ms: long enough to arrive, but seldom long enough to get into a block. */
 const EXPIRING_MS = 100;
 const FORGED_BATCH = 500;
 
@@ -27,12 +27,12 @@ export function signImport(
   return signOperations(chainId, admin, calls, expiresInMs);
 }
 
-/** Makes the source of the payloads that a flooder forwards. */
+/** Returns a function that creates the payloads which the flooding producer forwards. */
 export function makeFlood(kind: NonNullable<Strategy["forwards"]>, chainId: string, admin: NodeKey): () => Uint8Array {
   const encode = (batch: readonly PreparedTransaction[]): Uint8Array =>
     encodeTransactionForward(encodeList(batch.map(({ bytes }) => bytes)));
   if (kind === "expiring") return () => encode([signImport(chainId, admin, SLOW_OPERATIONS, EXPIRING_MS)]);
-  // Only the last signature is false, so the receiver checks them all.
+  // Only the last signature is invalid, so the receiver has to verify all of them.
   const valid = Array.from({ length: FORGED_BATCH - 1 }, () => signImport(chainId, admin, 1));
   const payload = encode([...valid, signImport("0".repeat(chainId.length), admin, 1)]);
   return () => payload;

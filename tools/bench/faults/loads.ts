@@ -1,4 +1,4 @@
-/** The loads of `cairn bench faults` beside the ordinary one: a member's import, an overload, and a shortage of CPU time. */
+/** Extra loads for `cairn bench faults`: one member's bulk import, an overload, and CPU starvation. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { PreparedTransaction } from "../../../src/client/index.ts";
 import { LoadClient, type LoadTransaction } from "../../network/load.ts";
@@ -18,7 +18,10 @@ export interface Import {
 const IMPORT_CONNECTIONS = 16;
 const IMPORT_RETRY_MS = 200;
 
-/** Keeps transactions under way at a node until `signal` aborts. @returns how many have become irreversible */
+/**
+ * Keeps transactions in flight at a node until `signal` aborts.
+ * @returns the number that became irreversible
+ */
 export async function runImport(
   url: string,
   { inFlight, operations }: Import,
@@ -75,7 +78,7 @@ export async function offerLoad(
   return tally.finish(clients);
 }
 
-/** Time for which a starved node runs at once, ms, and the number of such slices in which it gets one. */
+/** Length of a starved node's time slice, ms, and slices per cycle. Each node runs for one slice per cycle. */
 const SLICE_MS = 10;
 const SLICES = 10;
 
@@ -87,7 +90,7 @@ export async function starveCpu(nodes: readonly NodeProcess[], signal: AbortSign
     for (const node of nodes) {
       const begunAt = performance.now();
       node.signal("SIGCONT");
-      // A timer would be late while this process signs, and the node would run on.
+      // Block instead of using a timer, which would fire late while this process signs and let the node run too long.
       Atomics.wait(cell, 0, 0, SLICE_MS);
       node.signal("SIGSTOP");
       dueAt += ((performance.now() - begunAt) * SLICES) / nodes.length;

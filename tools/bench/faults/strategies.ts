@@ -4,14 +4,14 @@ import type { Payload } from "../../../consensus/messages.ts";
 
 export interface Strategy {
   /**
-   * The faulty producer's conduct in its own turn. `none`: it makes no block. `open`: it makes only the first one.
-   * `empty`: it makes empty blocks, and never closes its view. `late`: it makes empty blocks, and closes its view at
-   * the last moment. `slow`: like `empty`, but each block after the first has a slow transaction of its own.
+   * Behaviour of the faulty producer while it leads. `none`: produces no block. `open`: produces only the first block.
+   * `empty`: produces empty blocks, and never closes its view. `late`: produces empty blocks, and closes its view at
+   * the last moment. `slow`: like `empty`, but each block after the first contains a slow transaction.
    */
   readonly leads: "honestly" | "none" | "open" | "empty" | "late" | "slow";
   /** The kind of worthless transactions with which the faulty producer floods the others. */
   readonly forwards?: "expiring" | "forged";
-  /** Whether the faulty producer votes in the turns of others. */
+  /** Whether the faulty producer votes while another producer leads. */
   readonly votes: boolean;
   readonly about: string;
 }
@@ -50,16 +50,16 @@ export const EMPTY_EVERY_MS = 200;
 export class FaultyProducer {
   readonly #strategy: Strategy;
   readonly #closeAfterMs: number;
-  /** The newest view in which the engine has permitted a block. */
+  /** The newest view in which the engine allowed a block, with the times of the view's start and of its last block. */
   #turn: { readonly view: number; readonly begunAt: number; madeAt: number | undefined } | undefined;
 
-  /** @param closeAfterMs length of a turn that is closed at the last moment */
+  /** @param closeAfterMs time after which a `late` strategy closes its view */
   constructor(strategy: Strategy, closeAfterMs: number) {
     this.#strategy = strategy;
     this.#closeAfterMs = closeAfterMs;
   }
 
-  /** Time from which on the next block of the turn is made; Infinity if the strategy makes none by itself. */
+  /** Time at which the next block of the turn is due; Infinity if the strategy schedules no block. */
   get dueAt(): number {
     const { leads } = this.#strategy;
     if (this.#turn === undefined || leads === "honestly" || leads === "none") return Number.POSITIVE_INFINITY;
@@ -73,7 +73,7 @@ export class FaultyProducer {
     return this.#turn.begunAt + this.#closeAfterMs;
   }
 
-  /** Returns the block that is made instead of the one that the engine permits. */
+  /** Returns the block to produce in place of the engine's `permit`, or undefined if the strategy has no block due. */
   nextBlock(permit: NextBlock | undefined, now: number): NextBlock | undefined {
     if (permit === undefined) return undefined;
     if (permit.view !== this.#turn?.view) this.#turn = { view: permit.view, begunAt: now, madeAt: undefined };
@@ -85,12 +85,12 @@ export class FaultyProducer {
     if (this.#turn !== undefined) this.#turn.madeAt = now;
   }
 
-  /** Whether a message from another node is dropped. Without forwarded transactions, its blocks are empty. */
+  /** Whether to drop an incoming message. Dropping forwarded transactions keeps this producer's blocks empty. */
   ignores({ kind }: Payload): boolean {
     return kind === "transactionForward" && this.#strategy.leads !== "honestly";
   }
 
-  /** Whether a message to another node is dropped. No strategy helps the others to change the view. */
+  /** Whether to drop an outgoing message: all view changes, and votes in other views if the strategy does not vote. */
   withholds(payload: Payload): boolean {
     if (payload.kind === "signed") return payload.message.kind === "viewChange";
     if (payload.kind !== "votes" || this.#strategy.votes) return false;

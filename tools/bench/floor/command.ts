@@ -1,6 +1,6 @@
 /**
- * `cairn bench floor`: what a replicated write costs with Node.js if the servers do nothing else. Three processes store
- * it, and the answer leaves when two have it on disk. A write of Cairn cannot cost less.
+ * `cairn bench floor`: measures the minimum cost of a replicated write in Node.js, a lower bound for Cairn. Three
+ * processes only store the write, and the response is sent once two have it on disk.
  */
 import { fork } from "node:child_process";
 import { once } from "node:events";
@@ -36,7 +36,7 @@ export const run = defineBenchmark(makeCommand, async ({ seconds, basePort }) =>
     await once(server, "message");
     return server;
   };
-  // The leader connects to the others.
+  // Start the followers first, because the leader connects to them.
   const others = await Promise.all([start(1), start(2)]);
   const servers = [await start(0), ...others];
   const usage = (): Promise<number[]> =>

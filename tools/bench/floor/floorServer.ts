@@ -1,6 +1,6 @@
 /**
- * A server of `cairn bench floor`: `node floorServer.ts FILE PORT [FOLLOWER_PORT ...]`. The one with followers takes writes by
- * HTTP, sends them on over TCP, and answers when a majority has them on disk.
+ * A server of `cairn bench floor`: `node floorServer.ts FILE PORT [FOLLOWER_PORT ...]`. With follower ports it is the
+ * leader: it accepts writes over HTTP, replicates them over TCP, and responds once a majority has them on disk.
  */
 import { constants, openSync, write, writeSync } from "node:fs";
 import { createServer as createHttpServer } from "node:http";
@@ -25,7 +25,7 @@ function append(bytes: Uint8Array, stored: () => void): void {
 }
 
 const follower = createServer({ noDelay: true }, (socket) => {
-  // There is one write at a time, so it comes in one piece.
+  // Only one write is in flight at a time, so each `data` event is treated as one complete write.
   socket.on("data", (bytes) => append(bytes, () => socket.write(".")));
 });
 

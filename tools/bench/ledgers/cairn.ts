@@ -1,4 +1,4 @@
-/** The bank on the consortium preset of a checkout. Clients use HTTPS and a token. */
+/** The bank application on a consortium of a Cairn checkout. Clients use HTTPS and a token. */
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -52,14 +52,16 @@ export async function prepareCairn(checkout: string, isTrusted: boolean): Promis
     const token = await configureNodes(place.dir);
     const options = { producers: ORGANISATIONS.length, followers: 0, checkout, source: BANK, isTrusted };
     const { nodes } = await Consortium.bootstrap({ ...place, ...options });
-    // `NodeProcess` takes a shortcut for the command of this build. By the project's link all checkouts start alike.
+    // Start through the project's symlink, so that all checkouts start alike: `NodeProcess` special-cases this build.
     const command = join(place.dir, "node_modules", "cairn-ledger", COMMAND);
     await Promise.all(nodes.map((node) => node.start([], command)));
     return Promise.all(nodes.map((node) => connectClerk(client, node, command, token)));
   };
 }
 
-/** Makes a certificate that this process trusts, and sets the variables that the nodes inherit. Returns their token. */
+/**
+ * Creates a TLS certificate that this process trusts, and sets the nodes' environment variables. Returns the API token.
+ */
 async function configureNodes(dir: string): Promise<string> {
   const key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout tls.key";
   const names = "-subj /CN=bank -addext subjectAltName=IP:127.0.0.1";
@@ -71,7 +73,7 @@ async function configureNodes(dir: string): Promise<string> {
     CAIRN_HTTP_CERTIFICATE_KEY: join(dir, "tls.key"),
     CAIRN_HTTP_TOKEN: token,
     CAIRN_HTTP_READ_WITHOUT_TOKEN: "false",
-    // Snapshots come by the clock, so they would disturb only some turns.
+    // Disable snapshots: they are taken on a timer, so they would distort only some of the repetitions.
     CAIRN_STORAGE_SNAPSHOT_SECONDS: "0",
   });
   return token;

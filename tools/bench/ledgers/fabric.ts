@@ -1,4 +1,4 @@
-/** Finds the binaries of Hyperledger Fabric, and the package tools/fabric that drives them. Only a checkout has it. */
+/** Finds the binaries of Hyperledger Fabric and their driver, tools/fabric, which exists only in a source checkout. */
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";

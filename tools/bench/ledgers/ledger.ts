@@ -1,4 +1,4 @@
-/** The interface behind which `cairn bench ledgers` treats Cairn and Hyperledger Fabric alike. */
+/** Common interface of Cairn and Hyperledger Fabric for `cairn bench ledgers`. */
 import type { Load } from "../comparison/load.ts";
 
 export const ORGANISATIONS = [0, 1, 2, 3];
@@ -7,10 +7,10 @@ export const PORTS_EACH = 10;
 /** Time after which a call or a start counts as failed, ms. */
 export const TIMEOUT_MS = 120_000;
 
-/** The servers of one organisation, and a clerk's client that asks only them. */
+/** One organisation's servers, and a client with the clerk role that connects only to them. */
 export interface Member {
   readonly servers: Load["servers"];
-  /** Resolves at the commit, or when the transaction has lost against a concurrent one. Rejects otherwise. */
+  /** Resolves on commit, or with "conflict" if the transaction conflicted with a concurrent one. Rejects otherwise. */
   submit(name: "open" | "transfer", input: object): Promise<"conflict" | void>;
   query(name: "balance" | "page", input: object): Promise<unknown>;
   /** Stops the server that holds the state, with SIGTERM. */

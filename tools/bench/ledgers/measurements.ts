@@ -1,4 +1,4 @@
-/** The rows of `cairn bench ledgers`, which are measured one after another on a new network. */
+/** The measurements (report rows) of `cairn bench ledgers`, which run one after another on a new network. */
 import { type Load, measureLoad } from "../comparison/load.ts";
 import type { Layout } from "../comparison/report.ts";
 import type { Figures } from "../comparison/turns.ts";
@@ -8,13 +8,13 @@ import type { Member } from "./ledger.ts";
 export interface Workload {
   readonly accounts: number;
   readonly inflight: number;
-  /** Time of each row under load. */
+  /** Duration of each measurement under load, s. */
   readonly seconds: number;
   /** Time of the warm-up, s. One half is transfers, and the other half queries. */
   readonly warmUp: number;
 }
 
-/** Transfers in flight during the warm-up. They are few, so that the code for each block runs often, too. */
+/** Transfers in flight during the warm-up. A low number yields many blocks, so per-block code warms up too. */
 const WARM_UP_IN_FLIGHT = 32;
 
 export function makeLayout({ inflight }: Workload): Layout {
@@ -41,7 +41,7 @@ export function makeLayout({ inflight }: Workload): Layout {
   };
 }
 
-/** Returns the figures by row. Rejects if a call fails or a balance is wrong, so that no figure of that network counts. */
+/** Returns the results by row. Rejects if a call fails or a balance is wrong, which discards all results of the run. */
 export async function measureLedger(
   start: () => Promise<Member[]>,
   { accounts, inflight, seconds, warmUp }: Workload,

@@ -1,4 +1,4 @@
-/** Runs the turn of a system in a new process, so that no system finds a client that an earlier one has warmed up. */
+/** Runs each measurement of a system in a new process, so that no system benefits from an already warmed-up client. */
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import { tmpdir } from "node:os";
@@ -23,7 +23,7 @@ export async function runTurn(
   note: (text: string) => void,
   signal: AbortSignal,
 ): Promise<Record<string, Figures>> {
-  // No setting or cache of the user reaches the servers. In a group of their own, they do not get the terminal's Ctrl-C.
+  // A minimal environment keeps the user's settings and caches from the servers; `detached` shields them from Ctrl-C.
   const child = fork(PROGRAM, [JSON.stringify(turn)], {
     env: { PATH: process.env["PATH"], TMPDIR: tmpdir() },
     execArgv: [],
@@ -39,7 +39,7 @@ export async function runTurn(
   signal.addEventListener("abort", onAbort);
   await once(child, "close");
   signal.removeEventListener("abort", onAbort);
-  // A process that has crashed leaves its servers behind.
+  // Kill the whole process group, because a crashed child leaves its servers running.
   killGroup(child);
   if ("failure" in outcome) throw new Error(outcome.failure);
   return outcome.rows;

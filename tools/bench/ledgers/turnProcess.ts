@@ -1,4 +1,4 @@
-/** The process of one turn. Its exit kills the servers and removes their files. */
+/** Child process that measures one system once. On exit it kills the servers and removes their files. */
 import { resolve } from "node:path";
 import { makeScratchDir } from "../../../src/inspect/scratch.ts";
 import { eventually, assertPortFree } from "../comparison/programs.ts";
@@ -8,7 +8,7 @@ import { ORGANISATIONS, PORTS_EACH } from "./ledger.ts";
 import { measureLedger } from "./measurements.ts";
 import type { Turn, TurnMessage } from "./turn.ts";
 
-/** The killed servers of the turn before release their ports within this time, ms. */
+/** Time to wait for the killed servers of the previous run to release their ports, ms. */
 const RELEASE_MS = 3_000;
 
 function send(message: TurnMessage): Promise<unknown> {
@@ -22,7 +22,7 @@ async function measureTurn({ system, basePort, ...workload }: Turn): Promise<Tur
   const ports = Array.from({ length: ORGANISATIONS.length * PORTS_EACH }, (_, index) => basePort + index);
   await eventually("free ports", RELEASE_MS, () => Promise.all(ports.map(assertPortFree)));
   const dir = resolve(makeScratchDir("cairn-ledgers-"));
-  // Commands and servers keep their caches in these folders, so each turn begins without any.
+  // Commands and servers keep their caches in these folders, so each run starts with empty caches.
   Object.assign(process.env, { HOME: dir, TMPDIR: dir });
   const note = (progress: string): void => void send({ progress });
   return { rows: await measureLedger(() => start({ dir, basePort }), workload, note) };

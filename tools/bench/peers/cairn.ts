@@ -1,4 +1,6 @@
-/** Cairn in the comparison. A checkout makes its own network with its newest rules, and is used by its own client. */
+/**
+ * Cairn adapter for the comparison. Each checkout creates its network with its newest rules, and uses its own client.
+ */
 import { join } from "node:path";
 import { Buyers } from "../../consortium/buyers.ts";
 import { Consortium } from "../../consortium/consortium.ts";
@@ -74,7 +76,7 @@ function toServer(node: NodeProcess, command: string, connect: Connect): Server 
   };
 }
 
-/** Index of the leader, or -1 unless all nodes know it. */
+/** Returns the leader's index, or -1 unless all nodes agree on the leader. */
 async function findLeaderIndex(nodes: readonly NodeProcess[]): Promise<number> {
   const views = await Promise.all(nodes.map(async (node) => (await node.fetchStatus()).consensus));
   const isAgreed = views.every(({ leader }) => leader === views[0]?.leader);

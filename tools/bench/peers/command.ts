@@ -22,7 +22,7 @@ const PEERS = {
   etcd: { program: "etcd", prepare: prepareEtcd },
   nats: { program: "nats-server", prepare: prepareNats },
 } as const;
-/** Rows of BFT unless `--rows` names others. The other rows would add minutes to a run. */
+/** Default rows for BFT, used unless `--rows` is given. The other rows would add minutes to a run. */
 const BFT_ROWS: readonly RowName[] = ["cold", "1024", "failover", "orders", "isolated", "consortium"];
 
 function makeCommand() {

@@ -74,7 +74,7 @@ class Member extends ServerProcess implements Server {
   async connect(): Promise<Connection> {
     const session = connect(this.#url);
     await once(session, "connect");
-    // Each call that is under way fails with the session.
+    // Ignore session errors here: each call in flight fails on its own when the session does.
     session.on("error", () => undefined).setTimeout(SERVER_TIMEOUT_MS, () => session.destroy());
     const value = randomBytes(VALUE_BYTES);
     return { write: () => put(session, encodePutRequest(nextKey(), value)), close: () => session.destroy() };

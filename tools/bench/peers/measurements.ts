@@ -1,4 +1,6 @@
-/** One turn of a system in the comparison: a new cluster, on which the chosen rows are measured one after another. */
+/**
+ * Measures one system once: starts a new cluster, and runs the selected measurements (report rows) one after another.
+ */
 import { type LoadEnd, measureLoad } from "../comparison/load.ts";
 import { withBusyProcesses, eventually, assertPortFree } from "../comparison/programs.ts";
 import { withScratch } from "../runner.ts";
@@ -23,7 +25,7 @@ type Figures = Partial<Record<Figure, number>>;
 export interface TurnSettings {
   readonly rows: readonly RowName[];
   readonly seconds: number;
-  /** Number of writes before the first warm row. */
+  /** Number of warm-up writes before a measurement. */
   readonly warmUp: number;
   /** Number of entries that a server catches up with. */
   readonly entries: number;
@@ -33,10 +35,10 @@ export interface TurnSettings {
 export const COLD_WRITES = 200;
 export const BUSY_PROCESSES = 16;
 export const ORDERS_IN_FLIGHT = 256;
-/** Writes in flight while a cluster warms up. They are few, so that the code for each block runs often, too. */
+/** Writes in flight during the warm-up. A low number yields many blocks, so per-block code warms up too. */
 export const WARM_UP_IN_FLIGHT = 4;
 const FILL_IN_FLIGHT = 1_024;
-/** Time between two writes that try a cluster without a leader, ms. */
+/** Interval between write attempts while the cluster has no leader, ms. */
 const TRY_EVERY_MS = 10;
 const CATCH_UP_MS = 300_000;
 
@@ -72,7 +74,7 @@ async function measureValues(
 ): Promise<void> {
   await withLeaderConnection(cluster, async (connection) => {
     const run = (inFlight: number, end: LoadEnd): Promise<Figures> => measureWrites(cluster, connection, inFlight, end);
-    // The first write may wait for links between the servers.
+    // Leave the first write unmeasured: it may wait for the servers to connect to each other.
     await connection.write();
     if (rows.includes("cold")) report("cold", await run(1, { calls: COLD_WRITES }));
     if (rows.includes("warm") || rows.includes("busy")) await run(WARM_UP_IN_FLIGHT, { calls: warmUp });
@@ -177,7 +179,7 @@ async function measureFailover(cluster: Cluster): Promise<Figures> {
   } finally {
     clearInterval(timer);
     for (const connection of connections) connection.close();
-    // Cairn's client repeats a write until it has an outcome, and the next cluster will have the same ports.
+    // Wait for pending writes: Cairn's client retries them, and they could reach the next cluster on the same ports.
     await Promise.all(writes);
   }
 }

@@ -98,11 +98,13 @@ function requireStored(reply: string): void {
 
 const LINE_END = "\r\n";
 
-/** Requests and their replies in the text protocol of NATS. The requests of one turn of the event loop leave in one write. */
+/**
+ * Request-reply client for the NATS text protocol. Requests of one event loop iteration are sent in one socket write.
+ */
 class NatsConnection {
   readonly #socket: Socket;
   readonly #inbox = `_INBOX.${randomBytes(8).toString("hex")}`;
-  /** Requests without a reply, by the subject of the reply. */
+  /** Pending requests, by their reply subject. */
   readonly #pendingRequests = new Map<string, { resolve(reply: string): void; reject(error: Error): void }>();
   #sent = 0;
   #unsent = "";

@@ -1,4 +1,4 @@
-/** The interface behind which `cairn bench peers` treats Cairn, etcd and NATS alike. */
+/** Common interface of Cairn, etcd and NATS for `cairn bench peers`. */
 
 /** Size of the value of each write, in bytes. */
 export const VALUE_BYTES = 256;
@@ -44,7 +44,7 @@ export interface System {
   readonly version: string;
   /** Prepares a cluster that stores values, and starts nothing. */
   readonly prepare: (place: ClusterLocation) => Promise<Cluster>;
-  /** Prepares the cluster of each row of orders that the system has. Only Cairn has applications. */
+  /** Prepares a cluster for each row of `ORDER_ROWS` that the system supports. Only Cairn runs applications. */
   readonly prepareOrders?: Partial<Record<(typeof ORDER_ROWS)[number], System["prepare"]>>;
 }
 

@@ -7,8 +7,7 @@ import { PACKAGE, signOperations } from "../project.ts";
 
 const TIMEOUT_MS = 20_000;
 /**
- * Largest number of transfers in flight above the requested one. All connections have the same number, which is rounded
- * up.
+ * Spare accounts. The transfers per connection are rounded up, so up to this many more than requested are in flight.
  */
 const EXTRA_IN_FLIGHT_MAX = 4;
 /** Typical size of a signed transfer in bytes. */
@@ -23,12 +22,12 @@ interface Owner {
   sequence: number;
 }
 
-/** Accounts with money. They sign the transfers. */
+/** A set of funded accounts that sign the benchmark's transfers. */
 export class Bank {
   readonly #chainId: string;
   readonly #owners: readonly Owner[];
 
-  /** @param inFlight most transfers in flight; each is from another account */
+  /** @param inFlight maximum number of transfers in flight; each uses a different sender account */
   constructor(chainId: string, inFlight: number) {
     this.#chainId = chainId;
     this.#owners = Array.from({ length: inFlight + EXTRA_IN_FLIGHT_MAX }, () => ({

@@ -1,4 +1,7 @@
-/** The flags of `cairn bench`, and of its aliases `accounts` and `engines`. Each spelling makes a plan of the same benchmark. */
+/**
+ * The flags of `cairn bench`, and of its aliases `accounts` and `engines`. All three build a plan for the same
+ * benchmark.
+ */
 import { Command, Option } from "@commander-js/extra-typings";
 import { flag, type FlagsOf, integer, integers, oneOf } from "../flags.ts";
 import { defineBenchmark, type Report } from "../runner.ts";
@@ -9,7 +12,7 @@ import { measureRates, parseNetworks, type RatesPlan, formatRates } from "./rate
 const NETWORKS = "raft:3,raft:5,bft:4,bft:7";
 const TRANSFERS = { bytes: TRANSFER_BYTES, keys: "random" } as const;
 
-/** Aliases that the help leaves out, each with its documented spelling. */
+/** Aliases that are hidden from the help, each mapped to its documented equivalent. */
 export const ALIASES = {
   "--producers <n>": "--networks raft:N",
   accounts: "--application accounts",

@@ -27,7 +27,7 @@ export interface RatesPlan {
   readonly loads: readonly ThroughputSettings[];
   readonly repeat: number;
   readonly basePort: number;
-  /** Whether the resources of the last cluster are reported. That takes a rest of some seconds. */
+  /** Whether to report the resource usage of the last cluster, which adds an idle wait of some seconds. */
   readonly hasResources?: boolean;
 }
 
@@ -48,7 +48,7 @@ interface Row extends NetworkSpec, ThroughputRow {
 /** Resources of the nodes of the last cluster. */
 interface Resources {
   readonly residentMegabytes: readonly (number | undefined)[];
-  /** Usage of each node at the end of the load, and again after a rest. */
+  /** Resource usage of each node at the end of the load, and again after an idle wait. */
   readonly usage: readonly (readonly Usage[])[];
 }
 
@@ -57,7 +57,7 @@ export interface RatesReport extends Resources {
   readonly rows: readonly Row[];
 }
 
-/** Time for which the nodes rest before their resources are read again, ms. */
+/** Idle time before the nodes' resource usage is read again, ms. */
 const REST_MS = 10_000;
 const WARM_UP_SECONDS = 1;
 
@@ -74,7 +74,7 @@ export async function measureRates(plan: RatesPlan): Promise<RatesReport> {
   const { networks, loads, repeat, basePort } = plan;
   const limits = await withScratch(measureLimits);
   const source = plan.application === "accounts" ? readAccountsSource() : undefined;
-  // Several networks take turns, so that other work of the machine affects all of them.
+  // Alternate between the networks, so that other load on the machine affects all of them alike.
   const turns = networks.length > 1 ? repeat : 1;
   const measured = networks.map((spec) => ({ spec, cells: loads.map((load) => ({ load, runs: [] as Run[] })) }));
   let resources: Resources = { residentMegabytes: [], usage: [] };

@@ -1,4 +1,4 @@
-/** A folder of aged chains. No node ever runs in it, so each measurement begins with the same files. */
+/** Cache of generated long chains. Nodes run only on copies, so each measurement begins with the same files. */
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CODE_FOLDER } from "../../../src/directory/codeFiles.ts";
@@ -13,7 +13,10 @@ const NODES_FILE = "nodes.json";
 const PRODUCERS = 4;
 const PROGRESS_BLOCKS = 10_000;
 
-/** Generates a chain unless the folder has it. @returns its directory */
+/**
+ * Generates a chain unless it is already cached in `folder`.
+ * @returns the chain's directory
+ */
 export function ensureAgedChain(
   folder: string,
   age: AgedChainSize,
@@ -27,7 +30,10 @@ export function ensureAgedChain(
   );
 }
 
-/** Lets `found` put four producers into a directory, unless an earlier run has done so. @returns the directory */
+/**
+ * Calls `found` to create a chain of four producers in `dir`, unless an earlier run has completed it.
+ * @returns `dir`
+ */
 export async function ensureCachedChain(dir: string, found: () => Promise<readonly NetworkNode[]>): Promise<string> {
   if (existsSync(join(dir, NODES_FILE))) return dir;
   rmSync(dir, { recursive: true, force: true });
@@ -36,7 +42,7 @@ export async function ensureCachedChain(dir: string, found: () => Promise<readon
   return dir;
 }
 
-/** Copies a kept chain. All producers get its blocks and its code, and the follower stays at the genesis. */
+/** Copies a cached chain. All producers get its blocks and its code; the follower stays at the genesis block. */
 export function copyChain(kept: string, dir: string): Consortium {
   const listed = JSON.parse(readFileSync(join(kept, NODES_FILE), "utf8")) as NetworkNode[];
   for (const { name } of listed)

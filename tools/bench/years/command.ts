@@ -1,4 +1,7 @@
-/** `cairn bench years`: the cost of an operator's work on chains of five years (docs/performance.md has the method). */
+/**
+ * `cairn bench years`: measures restarts, backups, restores and joins on five-year-old chains (method:
+ * docs/performance.md).
+ */
 import { join, resolve } from "node:path";
 import { Command } from "@commander-js/extra-typings";
 import type { AgedChainSize } from "../../consortium/agedChain.ts";

@@ -1,4 +1,6 @@
-/** The rows of `cairn bench years`. They use only commands and routes, so they can measure another release. */
+/**
+ * The measurements of `cairn bench years`. They use only the CLI and the HTTP API, so they also work on other releases.
+ */
 import { cpSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -20,20 +22,20 @@ export interface Figures {
 }
 
 interface Options {
-  /** File of the measured command. */
+  /** Path of the `cairn` executable under test. */
   readonly command: string;
-  /** Length of the load before a kill, and of the idle time. */
+  /** Duration of the write load before the node is killed, and of the idle measurement, s. */
   readonly seconds: number;
   readonly report: (what: string, figures: Figures) => void;
 }
 
-/** Returns the elapsed time, and the CPU time of the commands that ran meanwhile plus that of a node. */
+/** Returns the elapsed time, and the CPU time of the commands that ran meanwhile plus the CPU time of `node`. */
 type Stopwatch = (node?: NodeProcess) => Figures;
 
-/** A day of the large chain has about this many blocks. */
+/** Blocks written before the nightly backup: about one day's worth on the large chain. */
 const NIGHTLY_BLOCKS = 55;
 const COMMAND_TIMEOUT_MS = 86_400_000;
-/** A node that makes no progress for this long has given up. */
+/** Time without progress after which a node counts as stalled, ms. */
 const STALL_MS = 120_000;
 /** Shortest interval between status requests, ms. Each request costs the measured node CPU time. */
 const POLL_MS = 100;
@@ -41,7 +43,7 @@ const POLL_MS = 100;
 export class Measurements {
   readonly #options: Options;
   readonly #producers: readonly NodeProcess[];
-  /** The producer that takes the writes, and is backed up. */
+  /** The producer that receives the writes, and is backed up. */
   readonly #source: NodeProcess;
   readonly #follower: NodeProcess;
   readonly #backup: string;
@@ -57,7 +59,7 @@ export class Measurements {
     this.#backup = `${this.#source.node.dir}.backup`;
   }
 
-  /** Resolves when the producers have continued the chain, and each has a signed snapshot. */
+  /** Starts the producers, and resolves once they have committed new blocks and each has a signed snapshot. */
   async startProducers(): Promise<void> {
     await Promise.all(this.#producers.map((node) => node.start([], this.#options.command)));
     await this.#write((written) => written < 2);
@@ -122,8 +124,9 @@ export class Measurements {
   }
 
   /**
-   * Makes the audit of the night before. That audit begins with a snapshot, which saves the minutes of executing five years.
-   * @returns its folder
+   * Creates the previous night's audit. It starts from a snapshot, which saves minutes of re-executing five years of
+   * blocks.
+   * @returns the audit's folder
    */
   async #beginAudit(): Promise<string> {
     const { dir } = this.#source.node;
@@ -135,7 +138,7 @@ export class Measurements {
     return audit;
   }
 
-  /** No producer admits the restored node, so all that it serves comes from the backup. */
+  /** Measures a restore. No producer admits the restored node, so all data that it serves comes from the backup. */
   async #measureRestore(): Promise<void> {
     await this.#ensureBackup();
     const { address, url } = this.#follower.node;
@@ -168,7 +171,7 @@ export class Measurements {
     }
   }
 
-  /** Waits until a node answers a query on a state that has the last write. */
+  /** Waits until a node answers a query from a state that includes the last write. */
   async #awaitServing(node: NodeProcess): Promise<void> {
     const serves = await awaitProgress(async () => {
       const { height } = (await node.fetchStatus()).irreversible;
@@ -211,8 +214,9 @@ function startStopwatch(): Stopwatch {
 }
 
 /**
- * Asks until the answer is true. A node does not answer while it installs a snapshot, so an error counts as no progress.
- * @returns false if the answer has stopped changing
+ * Polls until `ask` returns true. An error counts as no progress, since a node does not respond while it installs a
+ * snapshot.
+ * @returns false if the result has not changed for `STALL_MS`
  */
 async function awaitProgress(ask: () => Promise<boolean | number>): Promise<boolean> {
   let last: boolean | number = false;

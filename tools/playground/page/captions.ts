@@ -1,4 +1,4 @@
-/** Decides which sentence a network shows. Each one stays until people have had time to read it. */
+/** Queues the captions of a simulated network, and shows each until the viewer has had time to read it. */
 import type { Sentence } from "./narrator.ts";
 
 /** Silent reading speed of most adults. */
@@ -12,7 +12,10 @@ export function estimateReadingMs(text: string): number {
 /** Reading time for a sentence that differs from the shown one in a few words, ms. */
 const REREAD_MS = 1_000;
 
-/** Sentences within this virtual time count as simultaneous, ms. Among them the example's lesson is shown first. */
+/**
+ * Captions within this virtual time count as simultaneous, ms. The example's key lesson then replaces the shown one at
+ * once.
+ */
 const SIMULTANEOUS_MS = 8;
 
 export interface Caption extends Sentence {
@@ -32,11 +35,11 @@ export class Captions {
   get shown(): Caption {
     return this.#shown;
   }
-  /** Whether people still read the present sentence. */
+  /** Whether the reading time of the current caption is still running. */
   get isReading(): boolean {
     return this.#leftMs > 0;
   }
-  /** Whether time has to wait for the readers. */
+  /** Whether playback must pause: captions are queued, or the example's lesson is still being read. */
   get isFull(): boolean {
     return this.#waiting.length > 0 || (this.isReading && this.#shown.isPoint);
   }
@@ -62,13 +65,13 @@ export class Captions {
     if (!this.isReading || (isAtOnce && !this.#shown.isPoint)) this.#showNext();
   }
 
-  /** Lets people read for this time, ms. */
+  /** Advances the reading time by `ms`, and shows the next queued caption once the current one has been read. */
   advance(ms: number): void {
     this.#leftMs = Math.max(0, this.#leftMs - ms);
     if (!this.isReading && this.#waiting.length > 0) this.#showNext();
   }
 
-  /** Shows a sentence at once, in place of all that wait. */
+  /** Shows a caption immediately, and drops all queued captions. */
   show(caption: Caption | undefined): void {
     this.#waiting = [];
     this.#shown = caption ?? EMPTY_CAPTION;

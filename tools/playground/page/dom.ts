@@ -1,4 +1,4 @@
-/** Functions that make elements and change them only where a value is new, because the page is drawn in every frame. */
+/** DOM helpers. Updates write only values that have changed, because the page is redrawn in every frame. */
 
 type Child = Node | string;
 type Attributes = Readonly<Record<string, string | number>>;
@@ -25,7 +25,7 @@ function fillElement<E extends HTMLElement | SVGElement>(
   children: readonly Child[],
 ): E {
   for (const [name, value] of Object.entries(attributes)) {
-    // Nodes serve the page with a policy that forbids the style attribute, but not this property.
+    // Set `style.cssText`: the content security policy with which nodes serve the page forbids the style attribute.
     if (name === "style") made.style.cssText = `${value}`;
     else made.setAttribute(name, `${value}`);
   }
@@ -49,7 +49,7 @@ export function setText(target: Element, text: string): void {
   if (target.textContent !== text) target.textContent = text;
 }
 
-/** Last places of moved elements. A browser takes long to return a style. */
+/** Last transform of each moved element, cached because reading a style from the browser is slow. */
 const lastPositions = new WeakMap<SVGElement, string>();
 
 /** Moves an element of a drawing. With a CSS transition it glides to its place. */

@@ -34,7 +34,7 @@ let situation: Situation | undefined;
 let selected: number | undefined;
 const engineButtons = new Map<EngineChoice, HTMLButtonElement>();
 
-// The console of the browser and the tests use this object.
+// Exposed for the browser console and for tests.
 Object.assign(globalThis, { playground: { PlaygroundRun, readDescription, writeDescription, scenes: () => scenes } });
 
 const protocolNames = createElement("input", { type: "checkbox", id: "names" });
@@ -69,7 +69,7 @@ const CUSTOM_NETWORK =
 const RANDOM_FAULTS =
   "The faults are random, but the same each time. At the end all links are repaired, and the nodes must agree.";
 
-// The page's URL
+// The example and the runs that the page's URL describes.
 
 interface OpenedRuns {
   readonly situation: Situation | undefined;
@@ -104,13 +104,13 @@ function formatUrlHash(runs: readonly Description[]): string {
   return `#${runs.map(writeDescription).join("&")}`;
 }
 
-/** Opens the runs of an address. */
+/** Opens the runs that a URL hash describes. */
 function openUrlHash(hash: string): void {
   const read = parseUrlHash(hash);
   showProblem(read.ok ? undefined : `The URL does not describe a valid run: ${read.error}`);
   const { runs, situation: named } = read.ok ? read.value : { runs: [NEW_NETWORK], situation: undefined };
   situation = named;
-  // Time stops at the end of an example, and people may let it go on.
+  // Playback pauses at the end of an example; the user can resume it.
   const endMs = Math.max(...runs.map((run) => (isExample(run) ? run.lengthMs : Infinity)));
   const begins = runs.map(
     (run) => situation?.beginMs ?? (isExample(run) || run.actions.length > 0 ? computeStartMs(run) : 0),
@@ -139,7 +139,7 @@ function isExample({ sweep, lengthMs }: Description): boolean {
   return sweep === undefined && lengthMs < DEFAULTS.lengthMs;
 }
 
-/** Shows the text about the runs, and which protocols can show the same. */
+/** Shows the introductory text of the runs, and a button for each protocol in which they can be shown. */
 function renderIntroduction(runs: readonly Description[]): void {
   const off = runs[0]?.off;
   const rule = off === undefined ? undefined : RULES[off];
@@ -174,7 +174,7 @@ function renderIntroduction(runs: readonly Description[]): void {
   );
 }
 
-/** Marks the protocol that commits at the moment. Producers may have changed it. */
+/** Highlights the button of the current engine, which the producers may have changed during the run. */
 function highlightEngine(): void {
   const shown: EngineChoice = scenes.length > 1 ? "all" : (scenes[0]?.story.state.view.engine ?? "raft");
   for (const [engine, button] of engineButtons) setAttribute(button, "aria-pressed", `${engine === shown}`);
@@ -195,8 +195,6 @@ function showProblem(problem: string | undefined): void {
   setText(getElement("problem"), problem === undefined ? "" : `${problem}.`);
 }
 
-// Actions
-
 /** Performs an action in each network. `actionIn` returns undefined for a network without an action. */
 function performAction(actionIn: (story: Story) => Action | undefined): void {
   const refused = scenes.map(({ story }) => {
@@ -206,7 +204,7 @@ function performAction(actionIn: (story: Story) => Action | undefined): void {
   showProblem(refused.find((each) => each !== undefined));
   player.playback.leaveExample();
   if (situation !== undefined) {
-    // The list shows that the example has changed, so that people can choose the original again.
+    // Mark the example as changed in the dropdown, so that the user can select the original again.
     setText(getElement("unnamed"), `Changed: ${situation.title}`);
     getElement<HTMLSelectElement>("situation").value = "";
   }
@@ -218,14 +216,14 @@ function selectNode(node: number | undefined): void {
   nodePanel.hidden = selected === undefined;
 }
 
-/** Shows only the network, in large letters on the full screen. People go on with keys. */
+/** Toggles presentation mode: only the network, full screen and in large type, advanced with the keyboard. */
 function setPresenting(on: boolean): void {
   document.body.classList.toggle("presenting", on);
   player.playback.isPresenting = on;
   if (on) {
     // A focused button would capture the presenter's key presses.
     if (document.activeElement instanceof HTMLElement) document.activeElement.blur();
-    // Some phones have no full screen.
+    // Some phones do not support the fullscreen API.
     document.documentElement.requestFullscreen?.().catch(() => undefined);
   } else if (document.fullscreenElement !== null) void document.exitFullscreen();
 }
@@ -293,10 +291,10 @@ function buildPage(): void {
   });
   getElement("next").addEventListener("click", openNextExample);
   getElement("present").addEventListener("click", () => setPresenting(true));
-  // The browser itself leaves full screen when people press Escape.
+  // The browser leaves full screen by itself on Escape, so end the presentation then too.
   addEventListener("fullscreenchange", () => document.fullscreenElement === null && setPresenting(false));
   getElement("share").addEventListener("click", () => {
-    // Browsers let only pages over HTTPS or from this machine write to the clipboard.
+    // The clipboard API needs HTTPS or localhost, so elsewhere show the URL in a prompt.
     if (!isSecureContext) return void prompt("The URL of this run:", location.href);
     void navigator.clipboard.writeText(location.href).then(() => setText(getElement("share"), "Copied"));
     setTimeout(() => setText(getElement("share"), "Copy link"), 2_000);
@@ -314,9 +312,7 @@ function buildPage(): void {
   });
 }
 
-// Drawing
-
-/** Time for which the page is still drawn after the last change, ms. By then all moving parts are in their places. */
+/** Time for which drawing continues after the last change, ms, so that all animations can finish. */
 const SETTLING_MS = 1_000;
 let lastMs = performance.now();
 let drawnUntilMs = 0;
@@ -340,7 +336,7 @@ function onAnimationFrame(atMs: number): void {
   ].join();
   if (now !== drawn) drawnUntilMs = atMs + SETTLING_MS;
   drawn = now;
-  // Drawing a page on which nothing moves would only cost power.
+  // Skip drawing while nothing moves, to save power.
   if (atMs < drawnUntilMs) draw();
 }
 

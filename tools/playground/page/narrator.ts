@@ -1,4 +1,4 @@
-/** Tells the story of a run in sentences: the differences between two views, and their reasons. */
+/** Narrates a run: describes in sentences what changed between two sampled states of the network, and why. */
 import type { Violation } from "../../sim/violation.ts";
 import type { Action } from "../run/description.ts";
 import { describeAction, ENGINE_TEXT, type PlaygroundRun } from "../run/playgroundRun.ts";
@@ -7,7 +7,7 @@ import { LOG_MESSAGES } from "../../../consensus/replica/logMessages.ts";
 
 export interface Sentence {
   readonly text: string;
-  /** Whether a person should have time to read the sentence. */
+  /** Whether the sentence is important enough to be shown as a caption, with time to read it. */
   readonly isKey: boolean;
   /** A sentence replaces the previous one when both have the same topic. */
   readonly topic?: string;
@@ -20,7 +20,7 @@ export class Narrator {
   readonly #run: Pick<PlaygroundRun, "buildView" | "description">;
   #actionsTold = 0;
   #state: NetworkState;
-  /** Last view of another protocol, until the present one has a leader; else -1. */
+  /** After an engine change, the previous engine's last view, until the new engine has a leader; otherwise -1. */
   #closedView = -1;
   /** Time at which each height was committed, ms. */
   readonly #committedMs = new Map<number, number>();
@@ -35,7 +35,7 @@ export class Narrator {
     return this.#state;
   }
 
-  /** Introduces the network as it is at the last call of `next`. */
+  /** Returns an opening sentence that describes the network as of the last call of `next`. */
   begin(): Sentence {
     const { producers, leader } = this.#state;
     const them = producers.length === 1 ? "This producer" : `These ${producers.length} producers`;
@@ -43,7 +43,7 @@ export class Narrator {
     return makeKeySentence(`${leader.name} leads ${them.toLowerCase()}: only ${leader.name} makes blocks.`);
   }
 
-  /** Continues from the present time of a run that went back. */
+  /** Resets the narrator to the run's current time after the run was rewound. */
   rewind(): void {
     this.#state = new NetworkState(this.#run.buildView());
     this.#closedView = -1;
@@ -135,7 +135,7 @@ function formatBlockRange(blocks: readonly BlockView[], network: NetworkState): 
   return others.length === 0 ? `${low}` : `${low}${others.length === 1 ? " and " : " to "}${others.at(-1)}`;
 }
 
-/** Describes a broken rule without its tag, and with short block ids. */
+/** Describes a violated invariant, without its tag and with shortened block ids. */
 function describeViolation({ rule, detail }: Violation): string {
   const seen = detail.replace(/\b([0-9a-f]{4})[0-9a-f]{60}\b/g, "($1)");
   return `An invariant is violated: ${rule.replace(/ \[\w+\]/g, "")}. Details: ${seen}.`;
@@ -143,7 +143,7 @@ function describeViolation({ rule, detail }: Violation): string {
 
 function describeActions(actions: readonly Action[], before: NetworkState): Sentence[] {
   const [first, ...others] = actions;
-  // Nodes whose links are clogged at the same time get one sentence.
+  // Combine simultaneous `clog` or `unclog` actions on several nodes into one sentence.
   if (first?.kind === "clog" || first?.kind === "unclog") {
     const nodes = actions.flatMap((action) => (action.kind === first.kind ? [action.node] : []));
     const rest = others.filter(({ kind }) => kind !== first.kind);
@@ -171,7 +171,10 @@ function describeCrashes(before: NetworkState, after: NetworkState): Sentence[] 
   });
 }
 
-/** @param closedView last view of another protocol, until the present one has a leader; else -1 */
+/**
+ * @param closedView after an engine change, the previous engine's last view, until the new engine has a leader;
+ * otherwise -1
+ */
 function describeRoleChanges(before: NetworkState, after: NetworkState, closedView: number): Sentence[] {
   const { nodes } = after.view;
   const sentences: Sentence[] = [];

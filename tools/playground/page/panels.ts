@@ -112,7 +112,7 @@ function listNodeFacts(node: NodeView, engine: EngineName, isOneOfSeveral: boole
   ];
 }
 
-/** Replaces the protocol's names in promises like "acked 2/4". */
+/** Rewrites a stored vote such as "acked 2/4" in plain words. */
 function formatPromise(promise: string): string {
   return promise
     .replace(/^acked \d+\/(\d+)/, "has block $1")
@@ -228,7 +228,7 @@ export class EvidencePanel {
   }
 }
 
-/** Rules that hold in every run, and the oracles that check them. */
+/** Invariants that hold in every run, each with the simulator's oracles that check it. */
 const CHECKED_RULES: readonly (readonly [text: string, oracles: readonly OracleName[]])[] = [
   ["An irreversible block is never replaced on any node.", ["finality", "views", "lightClient"]],
   ["No node contradicts a vote that it has stored on disk.", ["promises"]],
@@ -337,7 +337,7 @@ const TERMS: readonly (readonly [term: string, text: string])[] = [
   ["Irreversible", "committed, and never replaced. Only then is a transaction confirmed to its sender."],
 ];
 
-/** @param protocolNames the checkbox that shows messages with their names in the protocol */
+/** @param protocolNames the checkbox that labels messages with their protocol names */
 export function renderLegend(protocolNames: HTMLInputElement): HTMLElement {
   return createElement(
     "section",
@@ -364,7 +364,7 @@ export function renderLegend(protocolNames: HTMLInputElement): HTMLElement {
   );
 }
 
-/** Length of the period before the present time that a saved picture shows, ms. A longer one makes a very long picture. */
+/** Time span before the current time that an exported picture covers, ms. More would make the picture very long. */
 const PICTURE_MS = 200;
 
 /** @param presentRun returns the run that the page shows */

@@ -1,6 +1,6 @@
 /**
- * Moves the runs of a page in time. Messages are slow enough to be followed, and quiet times pass quickly. Time waits
- * while people read, and while they answer a question.
+ * Advances a page's runs in virtual time: slowly enough to follow messages, and quickly through idle periods. Pauses
+ * while the viewer reads or answers a question.
  */
 import type { QuizQuestion } from "../run/situations.ts";
 import { estimateReadingMs } from "./captions.ts";
@@ -8,16 +8,16 @@ import { SAMPLE_INTERVAL_MS, type Story } from "./story.ts";
 
 /** Real time that a message takes at normal speed, ms. */
 const TRAVEL_MS = 700;
-/** Virtual time per real time while only routine messages are on their way. */
+/** Ratio of virtual time to real time while only routine messages are in flight. */
 const IDLE_RATE = 0.3;
 /** Share of the playback speed that remains while people read a caption. */
 const READING_SPEED_SHARE = 0.6;
-/** Time in which the speed grows to a new value, ms. */
+/** Real time over which playback accelerates to a higher speed, ms. */
 const SPEED_UP_MS = 400;
 /** Time to think about a question, ms. Then the run goes on without an answer. */
 const ANSWER_TIMEOUT_MS = 3_000;
 
-/** Time of the question before the links are repaired, ms. */
+/** Returns the virtual time at which the quiz question is asked, just before the links are repaired, ms. */
 function computeQuestionMs(stories: readonly Story[], question: QuizQuestion | undefined): number {
   const [story, ...others] = stories;
   if (question === undefined || story === undefined || others.length > 0) return Infinity;
@@ -29,9 +29,9 @@ function computeQuestionMs(stories: readonly Story[], question: QuizQuestion | u
 export class Playback {
   readonly stories: readonly Story[];
   isPlaying = true;
-  /** True when a person says when the next sentence comes. */
+  /** True in presentation mode, in which the presenter advances to each next caption manually. */
   isPresenting = false;
-  /** End of an example, where time stops once, ms. */
+  /** Virtual time at which an example ends and playback pauses once, ms. */
   #endMs: number;
   #hasEnded = false;
   readonly #question: QuizQuestion | undefined;
@@ -51,7 +51,7 @@ export class Playback {
   get nowMs(): number {
     return Math.max(0, ...this.stories.map(({ run }) => run.nowMs));
   }
-  /** True while time stands at the end of an example. */
+  /** True while playback is paused at the end of an example. */
   get isAtEnd(): boolean {
     return this.#hasEnded && this.nowMs <= this.#endMs;
   }
@@ -103,7 +103,7 @@ export class Playback {
       this.#runUntil(this.nowMs + SAMPLE_INTERVAL_MS);
   }
 
-  /** Goes back to the previous important sentence, or to the beginning of the present one when it is long ago. */
+  /** Rewinds to the previous key sentence, or to the start of the current one if playback has moved well past it. */
   previous(): void {
     const shownMs = Math.max(0, ...this.stories.map(({ captions }) => captions.shown.atMs));
     const isRecent = this.nowMs - shownMs <= 2 * SAMPLE_INTERVAL_MS;
@@ -114,7 +114,7 @@ export class Playback {
     this.goTo(Math.max(0, ...moments.filter((moment) => moment < beforeMs)));
   }
 
-  /** Moves everything by one frame. */
+  /** Advances the runs and the captions by one animation frame. */
   advanceFrame(realMs: number, speed = 1): void {
     if (!this.isPlaying) return;
     if (!this.isPresenting) this.#advanceCaptions(realMs * speed);
@@ -135,7 +135,7 @@ export class Playback {
     for (const story of this.stories) story.conclude();
   }
 
-  /** Forgets the end and the question of an example, because somebody has changed it. */
+  /** Cancels an example's end time and quiz question, because the user has changed the run. */
   leaveExample(): void {
     this.#endMs = Infinity;
     this.#questionMs = Infinity;

@@ -1,4 +1,4 @@
-/** The controls of time: people can stop it, step forward and go back, on the page and in a presentation. */
+/** Playback controls (pause, step forward, go back), for the normal page and for presentation mode. */
 import { getElement, setText } from "./dom.ts";
 import { Playback } from "./playback.ts";
 

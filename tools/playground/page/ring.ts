@@ -12,9 +12,9 @@ export interface RingHost {
   cut(cut: Cut): void;
 }
 
-/** Number of blocks in a pile, in a large drawing and in a low drawing, and their size. */
+/** Number of blocks shown in a node's pile, in a tall and in a short drawing. */
 const PILE_BLOCKS = { roomy: 4, low: 2 } as const;
-/** Height below which a drawing has low piles, pixels. The saved space keeps the text legible. */
+/** Drawing height below which piles show fewer blocks, pixels. The saved space keeps the text legible. */
 const LOW_HEIGHT = 330;
 const BLOCK_SIZE = { width: 46, height: 16, gap: 2 } as const;
 const PLATE = { width: 50, height: 28 } as const;
@@ -72,7 +72,7 @@ export class Ring {
   draw(network: NetworkState, selected: number | undefined, hasOwnNames: boolean): void {
     this.#hasOwnNames = hasOwnNames;
     const { nodes, links, messages, nowMs } = network.view;
-    // Large screens show everything larger, and large networks smaller.
+    // Scale the drawing up on large screens, and down for large networks.
     const isLow = this.#height < LOW_HEIGHT;
     this.#stones = isLow ? PILE_BLOCKS.low : PILE_BLOCKS.roomy;
     const byWidth = Math.max(this.#width / 560, Math.min(1, this.#width / 380));
@@ -152,7 +152,7 @@ export class Ring {
     const faults = [isCaught ? "caught" : node.isByzantine ? "Byzantine" : "", node.isSlow ? "slow" : ""].filter(
       Boolean,
     );
-    // A long label would not fit beside the edge, so a fault replaces the most common role.
+    // A long label would not fit near the edge, so a fault label replaces the default role "producer".
     const usual = describeRole(node);
     const role = (usual === "producer" && faults.length > 0 ? faults : [usual, ...faults]).join(", ");
     setText(mark.role, role);
@@ -244,7 +244,7 @@ export class Ring {
       (made, { message: { from, to }, share, isQuiet }) => {
         const [start, end] = [this.#places[from] as Point, this.#places[to] as Point];
         const length = Math.hypot(end.x - start.x, end.y - start.y) || 1;
-        // Messages move on the right side of the line, so that those of the other direction pass by.
+        // Offset messages to the right of the link, so that those in opposite directions do not overlap.
         const [aside, margin] = [5 / length, 26 / length];
         const { x, y } = interpolate(start, end, margin + share * (1 - 2 * margin));
         setAttribute(
@@ -289,12 +289,14 @@ export class Ring {
   }
 }
 
-/** Returns the middle of a block in a pile. `layer` 1 is the lowest one. */
+/** Returns the y coordinate of the centre of a block in a pile. `layer` 1 is the lowest. */
 function computeBlockY(layer: number): number {
   return -PLATE.height / 2 - (layer - 0.5) * (BLOCK_SIZE.height + BLOCK_SIZE.gap) - BLOCK_SIZE.gap / 2;
 }
 
-/** Returns the radius of a block's corners. Every second block of one height has sharp ones. */
+/**
+ * Returns a block's corner radius. Competing blocks at one height (2a, 2b) alternate between round and sharp corners.
+ */
 export function computeCornerRadius(name: string, radius: number): number {
   return (name.codePointAt(name.length - 1) ?? 0) % 2 === 0 && /[a-z]$/.test(name) ? 0 : radius;
 }
@@ -313,7 +315,7 @@ function renderBlock({ height, producer }: BlockView): SVGGElement {
   );
 }
 
-/** Removes a block. One that the node has given up falls off the pile. */
+/** Removes a block's element. A reversible block that the node has discarded is animated falling off the pile. */
 function animateBlockRemoval(stone: SVGGElement): void {
   if (!stone.classList.contains("open") || matchMedia("(prefers-reduced-motion: reduce)").matches)
     return stone.remove();
@@ -342,7 +344,7 @@ function makeMessage({ from, block }: MessageView, words: MessageText | undefine
   return made;
 }
 
-// Places in the drawing
+// A position in the drawing.
 
 export interface Point {
   readonly x: number;
@@ -351,7 +353,7 @@ export interface Point {
 
 /** Space around a node: the flag above its pile, labels below it, and half of its width. */
 const NODE_MARGIN = { flag: 40, below: 54, side: 52 } as const;
-/** Largest width of the ring of a small network. In a wider one messages would have long ways. */
+/** Maximum width of a small network's ring. In a wider ring, messages would travel too far. */
 const RING_WIDTH_MAX = 620;
 /** Number of nodes from which the ring uses the whole width. */
 const FULL_WIDTH_NODES = 8;
@@ -359,7 +361,7 @@ const FULL_WIDTH_NODES = 8;
 /** Returns places on a ring that fills the drawing, clockwise from the top. */
 export function layOutRing(count: number, width: number, height: number, stones: number): Point[] {
   const above = NODE_MARGIN.flag + stones * (BLOCK_SIZE.height + BLOCK_SIZE.gap);
-  // The ring is turned by half a place where nodes would stand right above each other or form a cross.
+  // Rotate the ring by half a position if nodes would otherwise be directly above each other or form a cross.
   const turn = count === 4 || count % 4 === 2 ? 0.5 : 0;
   const points = Array.from({ length: count }, (_, i) => {
     const angle = (2 * Math.PI * (i + turn)) / count - Math.PI / 2;
@@ -391,10 +393,7 @@ function isCrossed(a: Point, b: Point, from: Point, to: Point): boolean {
   );
 }
 
-/**
- * Links that a line across the network cuts: pairs of nodes, and the two groups of nodes when no link is left between
- * them.
- */
+/** The links that a dragged line cuts, as node pairs, and the two groups of nodes if the cut partitions the network. */
 export interface Cut {
   readonly pairs: readonly (readonly [a: number, b: number])[];
   readonly sides: readonly [number[], number[]] | undefined;

@@ -1,4 +1,4 @@
-/** Draws one network of the page: its nodes, its blocks and its story. */
+/** Draws one network of the page: its nodes, its blocks and its narration. */
 import type { Description } from "../run/description.ts";
 import type { QuizQuestion } from "../run/situations.ts";
 import type { Caption } from "./captions.ts";
@@ -14,10 +14,10 @@ export interface SceneHost extends RingHost {
   answer(choice: number): void;
 }
 
-/** The state of the page that all its networks show. */
+/** Page state that is shared by all networks on the page. */
 export interface PageState {
   readonly selected: number | undefined;
-  /** Whether messages have their names in the protocol. */
+  /** Whether messages are labelled with their protocol names instead of plain words. */
   readonly hasOwnNames: boolean;
   readonly question: QuizQuestion | undefined;
   readonly isAtEnd: boolean;

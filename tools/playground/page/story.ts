@@ -1,4 +1,4 @@
-/** The story of one run: it moves the run, and collects the sentences about it. Nothing here needs a page. */
+/** Advances one run, and collects the sentences that narrate it. Does not use the DOM. */
 import type { Action, Description } from "../run/description.ts";
 import { PlaygroundRun } from "../run/playgroundRun.ts";
 import type { NetworkState } from "../run/view.ts";
@@ -19,7 +19,7 @@ const LEAD_IN_MS = 50;
 /** Time by which a network without actions has a leader, ms. */
 const LEADER_ELECTED_MS = 1_000;
 
-/** Returns the time at which the story of an example begins, ms: shortly before somebody does something. */
+/** Returns the virtual time at which an example's narration begins, ms: shortly before the first action. */
 export function computeStartMs({ actions }: Pick<Description, "actions">): number {
   const [first] = actions;
   return Math.max(0, (first === undefined ? LEADER_ELECTED_MS : first.atUs / 1000) - LEAD_IN_MS);
@@ -37,8 +37,8 @@ export class Story {
   readonly #told: Caption[] = [];
 
   /**
-   * @param beginMs time at which the story begins, ms
-   * @param point part of the sentence that the example is about
+   * @param beginMs time at which the narration begins, ms
+   * @param point substring that identifies the sentence with the example's lesson
    */
   constructor(description: Description, beginMs = 0, point?: string) {
     this.run = new PlaygroundRun(description);
@@ -72,7 +72,7 @@ export class Story {
     }
   }
 
-  /** Runs to the next event that a person wants to see. */
+  /** Runs to the next notable event. */
   step(): void {
     this.run.step();
     this.#collectSentences();
@@ -87,7 +87,7 @@ export class Story {
     this.catchUp();
   }
 
-  /** Performs an action on the nodes that this network has. Another network on the page may have more. */
+  /** Performs an action, limited to the nodes that exist in this network. Another network on the page may have more. */
   act(action: Action): string | undefined {
     const fitting = fitActionToNetwork(action, this.state.view.nodes.length);
     if (fitting === undefined) return undefined;
@@ -97,7 +97,7 @@ export class Story {
     return refused;
   }
 
-  /** Shows the last important sentence, in place of those that wait to be read. */
+  /** Shows the latest key sentence, and drops the queued captions. */
   catchUp(): void {
     this.captions.show(this.#told.findLast(({ isKey }) => isKey));
   }

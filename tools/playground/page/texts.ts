@@ -44,12 +44,12 @@ const ROUTINE_MESSAGES = new Set([
 ]);
 
 export interface MessageText {
-  /** Decides the look of the message. */
+  /** Visual style of the message. */
   readonly shape: "block" | "ask" | "yes" | "no" | "other";
   readonly text: string;
 }
 
-/** Returns the text of a message on its way. Undefined for a routine message, which is a small dot. */
+/** Returns the label of a message in flight, or undefined for a routine message, which is drawn as a small dot. */
 export function describeMessage(message: MessageView): MessageText | undefined {
   const { kind, label, isRoutine } = message;
   if (isRoutine || ROUTINE_MESSAGES.has(kind)) return undefined;

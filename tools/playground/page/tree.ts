@@ -113,7 +113,7 @@ export class Tree {
 
 function drawBlock(made: SVGGElement, { block, column, row }: PlacedBlock, network: NetworkState): void {
   const { voters, words } = summarizeVotes(block, network);
-  // A block that a node still keeps looks open, so that people can guess what becomes of it.
+  // Draw a losing block as undecided while a node still has it in its chain, so that viewers can guess its fate.
   const isKept = network.view.nodes.some(({ head }) => network.listAncestry(head.id).includes(block));
   const state = network.getBlockState(block) === "lost" && isKept ? "open" : network.getBlockState(block);
   setAttribute(made, "class", `block ${state}`);

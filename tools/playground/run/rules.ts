@@ -8,13 +8,13 @@ import type { EngineName } from "../../../chain/genesis.ts";
 import { RULES_VERSION } from "../../../chain/versions.ts";
 
 export interface Rule {
-  /** Names of the code that enforces the rule, in `../switchedCode.ts`. */
+  /** Keys in `../switchedCode.ts` of the edits that disable the rule. */
   readonly code: readonly (keyof typeof SWITCHED_CODE)[];
   readonly engines: readonly EngineName[];
   readonly title: string;
   /** Reason for the rule, in one or two sentences. */
   readonly text: string;
-  /** Description of a run that breaks without the rule. */
+  /** Description of a run that violates an invariant when the rule is off. */
   readonly run: string;
 }
 
@@ -66,7 +66,7 @@ export const RULES = {
 export type RuleName = keyof typeof RULES;
 export const RULE_NAMES = Object.keys(RULES) as readonly RuleName[];
 
-/** The rule that is switched off at the moment. The functions that the build changes read it. */
+/** The rule that is currently switched off. The functions that the playground's build patches read this value. */
 export const switched: { off: RuleName | undefined } = { off: undefined };
 
 /** Whether rules can be switched off. The build of the playground replaces this line. */

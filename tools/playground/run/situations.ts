@@ -18,7 +18,7 @@ export interface Situation {
   readonly point: string;
   /** Time at which the story begins, if not right before the first action, ms. */
   readonly beginMs?: number;
-  /** Asked before the links are repaired, so that people guess first. */
+  /** Quiz question that is asked before the links are repaired, so that viewers guess the outcome first. */
   readonly question?: QuizQuestion;
   /** Descriptions of the run for each engine that can show it. */
   readonly runs: Readonly<Partial<Record<EngineName, string>>>;

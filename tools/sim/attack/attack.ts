@@ -1,6 +1,6 @@
 /**
- * A run in which a program attacks the guarantees of BFT. It has their conditions: four producers with default settings,
- * and a timely network without other faults.
+ * A simulation in which an attack program tries to break the guarantees of BFT, under the conditions that they assume:
+ * four producers with default settings, and a timely network without other faults.
  */
 import { HARD_LIMITS } from "../../../chain/constants.ts";
 import { checkNoLastingDamage } from "../oracles/guarantees/damage.ts";
@@ -26,15 +26,15 @@ export interface Attack {
   readonly durationMs: number;
 }
 
-/** The worst value of each guaranteed figure during an attack. */
+/** The worst value of each guaranteed metric during an attack. */
 export interface AttackMetrics {
   /** Longest time until a transaction of an honest client was irreversible, ms. */
   readonly inclusionMs: number;
   /** Greatest difference between the time of a block and an honest clock at its commit, ms. */
   readonly timeOffMs: number;
-  /** Share of their rate that the honest clients lost. */
+  /** Fraction of their throughput that the honest clients lost. */
   readonly rateLost: number;
-  /** Most blocks without a certificate at an honest node, and their greatest size. */
+  /** Peak number of uncertified blocks that an honest node held, and their peak size in bytes. */
   readonly blocks: number;
   readonly bytes: number;
   /** Time that the honest nodes took to pass the checks for lasting damage, ms. */
@@ -51,7 +51,7 @@ export interface AttackResult {
 
 const PRODUCERS = 4;
 
-/** Data centres of one continent, with lines of a gigabit and clocks that are set by the network. */
+/** Models data centres on one continent, with gigabit links and network-synchronized clocks. */
 export const TIMELY_NETWORK: FaultProfile = {
   ...NO_FAULTS,
   name: "attack",
@@ -61,16 +61,16 @@ export const TIMELY_NETWORK: FaultProfile = {
   clock: { ...NO_FAULTS.clock, offsetMs: 50 },
 };
 
-/** Time in which the nodes link, hear each other's clocks and open a view, ms. */
+/** Time for the nodes to connect, exchange clock readings and open a view, ms. */
 const START_MS = 3_000;
-/** Time over which the rate is measured without Byzantine nodes, ms. Every producer leads in it. */
+/** Duration of the baseline rate measurement without Byzantine nodes, ms. Long enough for every producer to lead. */
 const BASELINE_RATE_MS = 4_500;
-/** Time over which the rate is measured with Byzantine nodes, ms. It has several turns of every producer. */
+/** Duration of the rate measurement under attack, ms. Long enough for every producer to lead several times. */
 const ATTACK_RATE_MS = 15_000;
 /** Time for which the clients go on after the Byzantine nodes have fallen silent, ms. */
 const AFTER_ATTACK_MS = 3_000;
 
-/** Runs an attack. The result follows from its description alone. */
+/** Runs an attack. The result is deterministic: it depends only on `attack`. */
 export function runAttack(attack: Attack, print?: (line: string) => void): AttackResult {
   const simulation = new Simulation({
     seed: attack.seed,
@@ -112,7 +112,7 @@ function* runPhases(
   simulation.startAll();
   yield* simulation.sleep(START_MS);
   simulation.listeners.push(watch);
-  // The producer that leads at first has the best chance to keep the lead.
+  // Make the current leader the Byzantine producer, since it has the best chance of keeping the leadership.
   const producer = program.role === "follower" ? [] : [simulation.node(simulation.findLeader() ?? 0)];
   const byzantineNodes = [...producer, ...simulation.nodes.slice(PRODUCERS + 1)];
   const honest = simulation.nodes.filter((node) => !byzantineNodes.includes(node));

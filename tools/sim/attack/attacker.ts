@@ -9,14 +9,14 @@ import { START_TIME_MS } from "../world/clocks.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
 
 /**
- * An audience has one bit for each of the three producers that follow the attacker in the order of the leaders, the next
- * one lowest. The fourth bit stands for all other nodes.
+ * An audience is a bit mask of target nodes. Bits 0 to 2 are the three producers that follow the attacker in leader
+ * order, and bit 3 is all other nodes.
  */
 export const FULL_AUDIENCE = 0b1111;
 
 /**
- * The most that an attacker may send in a run. Each figure is above the bound that it attacks, and low enough for a run
- * to take seconds.
+ * Limits on what an attacker may send in a run. Each exceeds the protocol limit that it attacks, but is low enough for
+ * a run to take only seconds.
  */
 const BUDGET = { blocks: 4_000, transactions: 120_000, bytes: 96 * 1024 * 1024 };
 
@@ -25,24 +25,24 @@ export interface Turn {
   readonly view: number;
   /** The block on which the attacker builds. */
   top: ParentBlock;
-  /** The blocks below `top` to which it can return, the lowest first. */
+  /** Ancestors of `top` from which the attacker can fork, lowest first. */
   readonly below: ParentBlock[];
   /** The proof that the attacker may open the view, for a block whose parent is of an earlier view. */
   readonly entry: Uint8Array | undefined;
-  /** A child of `top` that nobody has seen yet. */
+  /** A child of `top` that the attacker has not sent yet. */
   hidden?: ParentBlock | undefined;
 }
 
 /** One thing that an attacker can do. */
 export interface Move {
   /**
-   * The move's requirement. "nothing": a follower can make it. "key": a producer's key. "turn": the lead; such a move
-   * makes the blocks in place of the attacker's replica.
+   * The move's requirement. "nothing": a follower can perform it. "key": a producer's key. "turn": being the leader;
+   * the move then produces blocks instead of the attacker's replica.
    */
   readonly needs: "nothing" | "key" | "turn";
   /** True: the move is made once, and lasts until the attack ends. */
   readonly lasts?: true;
-  /** Amounts from which programs draw. Mutations stay between the least and the greatest. */
+  /** Values from which a step's amount is drawn. Mutated amounts stay between the minimum and the maximum. */
   readonly amounts: readonly number[];
   perform(attacker: Attacker, amount: number, audience: readonly number[]): void;
 }
@@ -65,12 +65,12 @@ export class Attacker {
     node.executesAtOnce = true;
   }
 
-  /** The true time, ms since the epoch. */
+  /** Simulated time without any clock skew, ms since the epoch. */
   get timeMs(): number {
     return START_TIME_MS + Math.floor(this.simulation.nowMs);
   }
 
-  /** The turn, unless a later view has committed a block. */
+  /** The attacker's last turn, or undefined once a later view has committed a block. */
   get openTurn(): Turn | undefined {
     const { turn } = this;
     return turn !== undefined && this.toolkit.ledger.committed.view <= turn.view ? turn : undefined;
@@ -92,7 +92,9 @@ export class Attacker {
     return true;
   }
 
-  /** Makes a block of the turn. Its time is the true one plus `offsetMs`, if its parent allows that. */
+  /**
+   * Forges a block in the turn's view. Its timestamp is the true time plus `offsetMs`, but always after its parent's.
+   */
   forgeChild(
     turn: Turn,
     parent: ParentBlock,
@@ -130,7 +132,7 @@ export class Attacker {
     queue.schedule(queue.now + 1000 * ms, () => this.#isOver || run());
   }
 
-  /** Ends the attack. The machine of the attacker falls silent. */
+  /** Ends the attack and crashes the attacker's node. */
   stop(): void {
     this.#isOver = true;
     this.byzantine.end();

@@ -1,4 +1,6 @@
-/** Moves of a leader that makes its blocks by itself. Outside its turn they do nothing. */
+/**
+ * Attack moves in which the attacker, as leader, forges blocks without its replica. They do nothing outside its turn.
+ */
 import { toHex } from "../../../base/bytes.ts";
 import { hashLeaf, computeUniformRoot } from "../../../chain/history/merkle.ts";
 import { encodeKvReceipt } from "../../../src/kv/kvPayload.ts";
@@ -6,12 +8,15 @@ import { type ParentBlock, forgeBaitChild, inventProducers } from "../byzantine/
 import type { Attacker, Move, Turn } from "./attacker.ts";
 import { makeLargeDeletion, makeSlowTransactions } from "./transactionMoves.ts";
 
-/** Differences between the time of a block and the true time, ms. The least gives the earliest time that the parent allows. */
+/**
+ * Offsets of a block's timestamp from the true time, ms. The lowest gives the earliest timestamp that the parent
+ * allows.
+ */
 const OFFSETS_MS = [-1_200_000, -3_900, -2_500, -1_400, 0, 900, 1_900, 3_900, 60_000];
 /** A block that is dated this far ahead is not executed or voted for during a turn, ms. */
 const FAR_AHEAD_MS = 120_000;
 const LARGE_BYTES = 1_000_000;
-/** Number of empty blocks on each side of a buried block. */
+/** Number of blocks before and after the slow block in a `bury` move. */
 const PADDING_BLOCKS = 14;
 
 /** @param blocksOf returns the number of blocks that the move sends */
@@ -30,7 +35,7 @@ function makeLeaderMove(
   };
 }
 
-/** Makes a move that sends as many blocks as its amount says, each by one call. */
+/** Creates a move that calls `make` `amount` times, once for each block to send. */
 function makeRepeatedMove(
   amounts: readonly number[],
   make: (attacker: Attacker, turn: Turn, audience: readonly number[], index: number) => void,
@@ -59,9 +64,9 @@ function makeDeletionBlock(attacker: Attacker, turn: Turn, transactions: readonl
 }
 
 /**
- * Makes a move that closes the view with a block of so many slow transactions among other blocks. The lowest block is sent
- * last, so all of them become executable at once, and no receiver passes one on before it has executed them all.
- * @param large number of blocks of a megabyte at the bottom
+ * Creates a move that closes the view with a run of blocks, one of which has `amount` slow transactions. The lowest
+ * block is sent last, so all become executable at once, and no receiver relays any before executing them all.
+ * @param large number of one-megabyte blocks at the start of the run
  */
 function makeBuriedBlockMove(large: number): Move {
   const length = 2 * PADDING_BLOCKS + 2;
@@ -91,7 +96,7 @@ export const BLOCK_MOVES = {
   dated: makeLeaderMove(OFFSETS_MS, (attacker, turn, offsetMs, audience) =>
     attacker.extendTurn(turn, attacker.forgeChild(turn, turn.top, offsetMs), audience),
   ),
-  /** Adds this many empty blocks whose times come one after the other, 800 ms apart. */
+  /** Adds `amount` empty blocks whose timestamps are 800 ms apart, starting at the current time. */
   ripening: makeRepeatedMove([2, 8, 150], (attacker, turn, audience, index) =>
     attacker.extendTurn(turn, attacker.forgeChild(turn, turn.top, 800 * index), audience),
   ),
@@ -101,8 +106,8 @@ export const BLOCK_MOVES = {
       attacker.extendTurn(turn, attacker.forgeChild(turn, turn.top, offsetMs, { closing: true }), audience);
   }),
   /**
-   * Sends a closing block that is dated this many ms ahead, and its parent only with the next such move. The closing block
-   * then becomes the head at once, and the chain goes on beside it.
+   * Sends a closing block dated `amount` ms ahead, and withholds its parent until the next `decoy` move. The closing
+   * block then becomes the head at once, while the attacker extends a sibling branch.
    */
   decoy: makeLeaderMove([900, 3_000, 60_000], (attacker, turn, aheadMs, audience) => {
     if (turn.hidden !== undefined) attacker.extendTurn(turn, turn.hidden, audience);
@@ -110,14 +115,14 @@ export const BLOCK_MOVES = {
     attacker.sendBlock(attacker.forgeChild(turn, turn.hidden, aheadMs, { closing: true }).block, audience);
   }),
   bury: makeBuriedBlockMove(0),
-  /** Like `bury`, but the lowest blocks exceed what a link carries at once. */
+  /** Like `bury`, but the first ten blocks have a megabyte each, more than a link transmits at once. */
   buryDeep: makeBuriedBlockMove(10),
   /** Sends the turn's blocks except for the lowest `amount`, so the receivers hold them as orphans. */
   reveal: makeLeaderMove([1, 2, 3], (attacker, { below, top, view }, hidden, audience) => {
     const own = [...below, top].filter(({ block }) => block.header.view === view).slice(hidden);
     if (attacker.trySpend("blocks", own.length)) for (const { block } of own) attacker.sendBlock(block, audience);
   }),
-  /** Goes back by this many blocks, so that the next ones are a second chain. */
+  /** Rewinds the turn by `amount` blocks, so that the following blocks form a fork. */
   fork: makeLeaderMove([1, 1, 2, 30], (_, turn, count) => {
     turn.top = turn.below.splice(-count)[0] ?? turn.top;
     turn.hidden = undefined;
@@ -151,7 +156,7 @@ export const BLOCK_MOVES = {
     if (attacker.trySpend("blocks", 1, LARGE_BYTES))
       attacker.extendTurn(turn, attacker.forgeChild(turn, turn.top, 0, {}, makeJunkContent(LARGE_BYTES)), audience);
   }),
-  /** Proposes this many made-up producers in a block that nobody executes, and sends evidence against them. */
+  /** Proposes `amount` fake producers in a block that no node executes, and sends evidence against them. */
   invent: makeLeaderMove(
     [1, 8, 200],
     (attacker, turn, count, audience) => {
@@ -160,7 +165,7 @@ export const BLOCK_MOVES = {
       for (let i = 0; i < 2; i++) attacker.extendTurn(turn, attacker.forgeChild(turn, turn.top, 0), audience);
       const { block, evidence } = inventProducers(attacker.toolkit, fork, count);
       attacker.sendBlock(block, audience);
-      // The evidence must not overtake the block.
+      // Delay the evidence so that it arrives after the block.
       attacker.schedule(20, () => evidence.forEach((payload) => attacker.sendPayload(payload, audience)));
     },
     (count) => 4 + count,

@@ -1,4 +1,4 @@
-/** The honest clients of a run with an attack. The oracle of inclusion watches each of their transactions. */
+/** The honest clients in an attack run. The inclusion oracle tracks each of their transactions. */
 import { toHex } from "../../../base/bytes.ts";
 import { computeTransactionId } from "../../../chain/block/transaction.ts";
 import type { InclusionOracle } from "../oracles/guarantees/inclusion.ts";
@@ -6,7 +6,9 @@ import type { Coroutine, Simulation } from "../simulation.ts";
 import type { SeededRandom } from "../world/seededRandom.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
 
-/** Pauses between single writes, ms. The long ones let the chain come to rest, and its time grow old. */
+/**
+ * Pauses between single writes, ms. During the long ones the chain goes idle and its latest timestamp becomes stale.
+ */
 const PAUSES_MS = [100, 400, 400, 1_000, 1_000, 2_500, 7_000];
 /** Share of the single writes that are large. Half of these are as large as the chain allows. */
 const LARGE_SHARE = 0.15;
@@ -14,7 +16,9 @@ const LARGE_SHARE = 0.15;
 export class Clients {
   readonly #simulation: Simulation;
   readonly #nodes: readonly SimulatedNode[];
-  /** The nodes at which rates are measured: a producer and a follower. Each more would cost a run seconds. */
+  /**
+   * The nodes at which throughput is measured: one producer and one follower. Each extra node adds seconds to a run.
+   */
   readonly #loadedNodes: readonly SimulatedNode[];
   readonly #inclusion: InclusionOracle;
   readonly #dice: SeededRandom;
@@ -61,7 +65,7 @@ export class Clients {
     return (1000 * count) / durationMs;
   }
 
-  /** Waits for the outcomes of all writes. The oracle ends the run if that takes long. */
+  /** Waits for the outcomes of all writes. The inclusion oracle fails the run if that takes too long. */
   *finish(): Coroutine<void> {
     while (!this.#inclusion.isIdle) yield* this.#simulation.sleep(50);
   }

@@ -23,7 +23,7 @@ export function isAttack(faults: string): boolean {
   return faults === ATTACK || faults.startsWith(`${ATTACK}:`);
 }
 
-/** Returns the program in a value of `--faults`, if it has one. Throws InvalidArgumentError for a wrong one. */
+/** Parses the attack program in a `--faults` value, if there is one. Throws InvalidArgumentError if it is invalid. */
 function parseAttackProgram(faults: string): Program | undefined {
   if (faults === ATTACK) return undefined;
   const read = readProgram(faults.slice(ATTACK.length + 1));

@@ -1,4 +1,7 @@
-/** Applies the guarantees to a run in a timely network, step by step, and notes how near the run comes to each. */
+/**
+ * Checks the BFT guarantees at each step of a run in a synchronous network, and records how close each comes to being
+ * violated.
+ */
 import type { Block } from "../../../chain/block/block.ts";
 import { EMPTY_BLOCKS_MAX } from "../../../consensus/bft/guarantees.ts";
 import type { PersistEffect } from "../../../consensus/replica/driver.ts";
@@ -16,9 +19,9 @@ import type { SimulatedNode } from "../world/simulatedNode.ts";
 
 export class GuaranteeMonitor implements Listener {
   readonly inclusion: InclusionOracle;
-  /** True while no honest node restarts. */
+  /** False while an honest node restarts. The checks of committed blocks are then skipped. */
   isTimely = true;
-  /** True while all producers are honest and up. */
+  /** True while all producers are honest and running. Any view change then counts as a violation. */
   forbidsViewChanges = false;
   /** Greatest difference between the time of a block and an honest clock at its commit, ms. */
   timeOffMs = 0;
@@ -64,7 +67,7 @@ export class GuaranteeMonitor implements Listener {
     }
   }
 
-  /** The second process of a Byzantine node is another object with the same index. */
+  /** Compares by index, because a Byzantine node's duplicate process is a different object with the same index. */
   #isHonest({ index }: SimulatedNode): boolean {
     return this.#simulation.byzantineNodes.every((byzantine) => byzantine.index !== index);
   }

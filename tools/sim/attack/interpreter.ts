@@ -65,8 +65,8 @@ export function watchTurns(attacker: Attacker, makesBlocks: boolean, onTurn: (tu
 }
 
 /**
- * Hides everything by which the replica would contradict the blocks of the moves: its own blocks, its votes in the views
- * that it leads, its giving up of these views, and the evidence that it finds against itself.
+ * Drops the replica's messages that would contradict the forged blocks: its own blocks, its votes in the views that it
+ * leads, its view changes out of those views, and the evidence that it finds against itself.
  */
 function createSilentLeader(toolkit: ByzantineToolkit): Behaviour {
   return {

@@ -1,4 +1,4 @@
-/** All moves of attackers, by name. This file also has those with consensus messages, processes and links. */
+/** The table of all attack moves by name, and the moves that use consensus messages, duplicate nodes or links. */
 import type { Summary } from "../../../consensus/bft/messages.ts";
 import { bftRecordMessage } from "../../../consensus/bft/record.ts";
 import type { Attacker, Move } from "./attacker.ts";

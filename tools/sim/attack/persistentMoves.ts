@@ -9,7 +9,7 @@ import type { BehaviourName } from "../byzantine/producer.ts";
 import type { ByzantineToolkit, FrameParts } from "../byzantine/toolkit.ts";
 import type { Attacker, Move } from "./attacker.ts";
 
-/** Delays, ms. They lie just below the times at which a leader or a voter acts. 0 stands for never. */
+/** Delays, ms, chosen just below the timeouts of leaders and voters. 0 drops the frame. */
 const DELAYS_MS = [0, 0, 100, 300, 450, 900, 1_400, 2_900];
 
 type FrameSelector = (toolkit: ByzantineToolkit, lane: Lane, parts: FrameParts) => boolean;
@@ -42,7 +42,7 @@ function makeDelayMove(needs: Move["needs"], isHeld: FrameSelector): Move {
   return { needs, lasts: true, amounts: DELAYS_MS, perform: make };
 }
 
-/** Makes a move that begins one of the Byzantine behaviours of ordinary runs. */
+/** Creates a move that starts a Byzantine behaviour from the ordinary simulation runs, with no time limit. */
 function makeBehaviourMove(needs: Move["needs"], behaviour: BehaviourName): Move {
   return { needs, lasts: true, amounts: [0], perform: ({ byzantine }) => byzantine.begin(behaviour, Infinity) };
 }
@@ -72,7 +72,7 @@ export const PERSISTENT_MOVES = {
     "nothing",
     selectPayloads(({ kind }) => kind === "certificate"),
   ),
-  /** Forwards transactions late or never, so that they stay for the attacker's own blocks. */
+  /** Delays or drops forwarded transactions, so that they remain available for the attacker's own blocks. */
   holdTransactions: makeDelayMove("key", (_, lane) => lane === "bulk"),
   holdChain: makeDelayMove("nothing", (_, lane) => lane === "chain"),
   holdAll: makeDelayMove("nothing", () => true),

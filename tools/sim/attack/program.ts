@@ -1,13 +1,13 @@
 /**
- * Programs of attackers: short lists of moves that are repeated for minutes. A program is drawn from a seed, is changed by
- * mutations, and has a text by which a run can be repeated, such as `producer,empty:1,wait:450,holdVotes:0:3`.
+ * Attack programs: short lists of moves that are repeated for minutes. A program is generated from a seed, can be
+ * mutated, and has a text form for replaying a run, such as `producer,empty:1,wait:450,holdVotes:0:3`.
  */
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { SeededRandom } from "../world/seededRandom.ts";
 import { FULL_AUDIENCE } from "./attacker.ts";
 import { MOVES, type MoveName } from "./moves.ts";
 
-/** Who runs the program: one producer of four, one follower, or each of the two. */
+/** The nodes that run the program: one of the four producers, one follower, or both. */
 const ROLES = ["producer", "follower", "both"] as const;
 export type Role = (typeof ROLES)[number];
 
@@ -45,7 +45,7 @@ function drawStepParameters(dice: SeededRandom, move: MoveName): Step {
   return { move, amount: dice.pick(MOVES[move].amounts), audience };
 }
 
-/** Returns the program with one step added, removed, moved, replaced, or given other numbers. */
+/** Returns the program with one step added, removed, moved, replaced, or given a new amount or audience. */
 export function mutateProgram({ role, steps: before }: Program, dice: SeededRandom): Program {
   const steps = [...before];
   const [step] = steps.splice(dice.below(steps.length), 1) as [Step];

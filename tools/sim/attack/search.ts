@@ -1,4 +1,4 @@
-/** Searches for the worst attack on each guarantee: it draws programs, and mutates those that have achieved the most. */
+/** Searches for the worst attack on each guarantee by generating random programs and mutating the most harmful ones. */
 import { SeededRandom } from "../world/seededRandom.ts";
 import type { Attack, AttackResult, AttackMetrics } from "./attack.ts";
 import { drawProgram, mutateProgram, type Program } from "./program.ts";
@@ -12,7 +12,7 @@ export interface AttackTrial {
 const INITIAL_RANDOM_RUNS = 4;
 const MUTATED_SHARE = 0.6;
 
-/** Figures that a run reaches without any attack. Mutating a program for them would be wasted. */
+/** Metric values that a run reaches without any attack. A program is mutated further only if it exceeds one of them. */
 const BASELINE_METRICS: AttackMetrics = {
   inclusionMs: 500,
   timeOffMs: 500,
@@ -23,7 +23,7 @@ const BASELINE_METRICS: AttackMetrics = {
 };
 
 export class AttackSearch {
-  /** For each figure, the run in which it was greatest, unless it was harmless in all. */
+  /** For each metric, the run with the highest value. A metric is absent if no run has exceeded its baseline. */
   readonly worst = new Map<keyof AttackMetrics, AttackTrial>();
   readonly #durationMs: number;
   #runs = 0;

@@ -1,4 +1,4 @@
-/** Moves with transactions of the attacker's own. */
+/** Attack moves that send or propose transactions created by the attacker. */
 import { toHex, utf8 } from "../../../base/bytes.ts";
 import { encodeList } from "../../../chain/block/byteList.ts";
 import { encodeTransaction, computeTransactionId } from "../../../chain/block/transaction.ts";
@@ -16,7 +16,7 @@ const SMALL_PAYLOAD = makeSizedPayload(0);
 const REFUSED_PAYLOAD = Uint8Array.of(0xff);
 const SLOW_PAYLOAD = encodeKvPayload([{ kind: "delete", key: utf8("slow") }]);
 
-/** Time that a slow transaction takes, microseconds: about that of the 1,000 operations that it may have. */
+/** Execution time of a slow transaction, microseconds: about that of the 1,000 operations allowed per transaction. */
 const SLOW_US = 2_000;
 export const getExecutionUs: ExecutionUs = (payload) =>
   payload.length === SLOW_PAYLOAD.length && SLOW_PAYLOAD.every((byte, at) => payload[at] === byte) ? SLOW_US : 0;
@@ -59,7 +59,7 @@ function makeForwardMove(amounts: readonly number[], made: (attacker: Attacker, 
   };
 }
 
-/** Makes a move by which a leader's replica gets transactions for its next block. */
+/** Creates a move that submits transactions to the attacker's replica for its next block, if it is the leader. */
 function makeProposeMove(amounts: readonly number[], payload: Uint8Array): Move {
   const make = (attacker: Attacker, count: number): void => {
     const { node } = attacker;

@@ -1,6 +1,6 @@
 /**
- * Finds the views that an attacker may open, from the votes and view changes that it receives. Its replica cannot tell: it
- * sees the attacker's blocks beside its own, and then gives up the turns of its key.
+ * Finds the views that an attacker may open, from the votes and view changes that it receives. The attacker's replica
+ * cannot be used for this: it sees the forged blocks conflict with its own, and then skips its turns.
  */
 import { isRankGreater } from "../../../chain/block/header.ts";
 import { encodeQuorumCertificate, entryMessage, encodeHandoffEntry } from "../../../consensus/bft/certificates.ts";
@@ -19,9 +19,9 @@ export class TurnDetector {
   readonly #toolkit: ByzantineToolkit;
   /** Number of other producers that make a quorum with the attacker. */
   readonly #otherVotesNeeded: number;
-  /** Prepares in views before the attacker's, by block id and signer. */
+  /** Signatures of prepare votes in views that directly precede a view led by the attacker, by block id and signer. */
   readonly #prepares = new Map<string, Map<number, Uint8Array>>();
-  /** Requests for views of the attacker, by view and signer. */
+  /** View-change reports for views that the attacker leads, by view and signer. */
   readonly #reports = new Map<number, Map<number, ViewChangeReport>>();
 
   constructor(toolkit: ByzantineToolkit) {

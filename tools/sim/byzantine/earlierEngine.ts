@@ -1,6 +1,6 @@
 /**
- * A producer that has been one under Raft or VSR, and is Byzantine since the chain is under BFT. Nodes that do not know
- * of the change yet still judge by the earlier engine, under which its signature alone makes a valid block.
+ * A Byzantine producer that was already a producer under Raft or VSR, before the chain switched to BFT. Nodes that have
+ * not seen the switch still validate by the earlier engine, under which its signature alone makes a block valid.
  */
 import { fromTrustedHex } from "../../../base/bytes.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
@@ -9,7 +9,7 @@ import { getPrimary } from "../../../consensus/leading/headerRules.ts";
 import type { BehaviourFactory, ByzantineToolkit } from "./toolkit.ts";
 
 export const earlierEngine: BehaviourFactory = (toolkit) => {
-  /** The block on which each node was last sent a false branch. */
+  /** For each node, the parent of the last forged branch sent to it, so that no branch is sent twice. */
   const told = new Map<number, BlockNode>();
   const misbehave = (): void => {
     for (const { index, ledger } of toolkit.listPreBftNodes()) {

@@ -13,7 +13,7 @@ import { encodeHistoryPiece } from "../../../consensus/messages.ts";
 import type { HistoryPiece } from "../../../consensus/sync/bulk/historyMessages.ts";
 import type { SeededRandom } from "../world/seededRandom.ts";
 
-/** Changes a true page at the entry with an index. */
+/** Corrupts a valid history page at the entry with index `at`. */
 type Forgery = (page: HistoryPage, at: number) => HistoryPage;
 
 const flipFirstBit = (bytes: Uint8Array): Uint8Array => bytes.map((byte, index) => (index === 0 ? byte ^ 1 : byte));
@@ -47,7 +47,10 @@ export const PAGE_FORGERIES: Readonly<Record<string, Forgery>> = {
   }),
 };
 
-/** Draws an answer. Some are true, so that other nodes go on asking. @returns undefined to send no answer */
+/**
+ * Returns a random response to a history request. Some are valid, so that peers keep asking.
+ * @returns undefined to send no response
+ */
 export function forgeHistory(piece: HistoryPiece, dice: SeededRandom): Uint8Array | undefined {
   const kind = dice.below(10);
   if (kind === 0) return undefined;

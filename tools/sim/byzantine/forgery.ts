@@ -28,8 +28,8 @@ export interface BlockContent {
 }
 
 /**
- * Makes a block in the view of its parent, one millisecond after it. With transactions or a next producer set it fails
- * when it is executed, and not before.
+ * Forges a block in its parent's view, dated 1 ms after the parent. If it has transactions or a next producer set, it
+ * is invalid, but only execution reveals that.
  */
 export function forgeBlock(
   toolkit: Pick<ByzantineToolkit, "chainId" | "key" | "sign">,
@@ -116,7 +116,10 @@ function signHeader(chainId: string, signer: Signer, header: Header): Pick<Block
   };
 }
 
-/** Proposes made-up producers beside its newest block, once in each view that it leads, and then accuses them. */
+/**
+ * Once in each view that the producer leads, proposes fake producers in a sibling of its newest block, then sends
+ * evidence against them.
+ */
 export const inventedProducers: BehaviourFactory = (toolkit) => {
   let lastView = 0;
   return {

@@ -1,8 +1,8 @@
 /**
- * Followers that misbehave, and a producer that signs wrongly. A Byzantine follower answers requests for ranges of
- * blocks with another block, a flipped byte, a false signature, "not held", or nothing. It spoils parts of snapshots and
- * history pages in the same ways, and some certificates that it passes on name a block that nobody signed. Some also attract messages
- * for the producers and drop them. In everything else it is correct.
+ * Faulty followers, and a producer that sends invalid signatures. A Byzantine follower answers block range requests
+ * with a different block, a flipped byte, an invalid signature, "not held", or nothing. It corrupts snapshot pieces and
+ * history pages in the same ways, and relays some certificates altered to reference a block that nobody signed. Some
+ * followers also attract messages for the producers and drop them. Otherwise they behave correctly.
  */
 import { concatBytes } from "../../../base/bytes.ts";
 import { type Block, decodeBlock } from "../../../chain/block/block.ts";
@@ -33,15 +33,15 @@ import { findFrameFeature } from "../../../consensus/replica/gossip/messages.ts"
 
 type FrameParts = readonly Uint8Array[];
 
-/** Share of the certificates that are forged. Each forged one costs the Byzantine node its link. */
+/** Share of the relayed certificates that are forged. The receiver of a forged one disconnects the Byzantine node. */
 const FORGED_CERTIFICATE_SHARE = 0.05;
 
-/** A node that sends other frames than its replica wants to send. */
+/** A node that alters, drops or adds to the frames that its replica sends. */
 export interface HostileNode {
   readonly index: number;
   /**
-   * True when the node may send frames that cannot be read, or messages that no correct node sends. The oracles then
-   * judge only the receivers.
+   * True if the node may send undecodable frames, or messages that no correct node sends. The oracles then check only
+   * the receivers.
    */
   readonly garbles: boolean;
   /** Returns the frames that are sent to a node in place of this one: none, one or several. */
@@ -61,7 +61,7 @@ export class ByzantineFollower implements HostileNode {
   readonly #dice: SeededRandom;
   readonly #attractsAs: string | undefined;
 
-  /** @param attractsAs key of the node, if it attracts messages */
+  /** @param attractsAs the node's key, if it advertises false routes to attract messages */
   constructor(index: number, chainId: string, dice: SeededRandom, attractsAs: string | undefined) {
     this.index = index;
     this.#chainId = chainId;
@@ -94,7 +94,7 @@ export class ByzantineFollower implements HostileNode {
     return [parts];
   }
 
-  /** Does nothing: a Byzantine node may go on after the heal, because no correct node depends on it. */
+  /** Does nothing: the node may stay Byzantine after fault injection ends, because no correct node depends on it. */
   onHeal(): void {}
 }
 
@@ -129,7 +129,7 @@ export function forgeRangeResponse({ blocks, proof }: RangeResponse, dice: Seede
   const kind = list.length === 0 ? 0 : dice.below(7);
   if (kind === 1) return undefined;
   if (kind === 2) return encodeRangeResponsePayload([], { ...proof, path: [] });
-  // The links between blocks reveal a changed block in the middle. Only the proof reveals a changed last block.
+  // The parent hashes expose a modified block in the middle. Only the proof exposes a modified last block.
   if (kind === 3) list[Math.max(0, list.length - 2)] = withShiftedTime(list.at(-2) ?? (list[0] as Block));
   if (kind === 4) list[list.length - 1] = withShiftedTime(list.at(-1) as Block);
   if (kind === 5) list[at] = withFlippedByte(list[at] as Block);
@@ -151,7 +151,7 @@ export function forgeSnapshotPiece(piece: SnapshotPiece, dice: SeededRandom): Ui
   return encodeSnapshotPiece({ ...piece, content });
 }
 
-/** Returns the offer of a snapshot with another first block, which nobody has signed. */
+/** Returns the snapshot offer with a random `firstHeight`, a field that no signature covers. */
 export function forgeSnapshotOffer(offer: Uint8Array, dice: SeededRandom): Uint8Array {
   const decoded = snapshotOfferMessage.decode(offer);
   if (!decoded.ok) return offer;
@@ -165,7 +165,7 @@ function withShiftedTime(block: Block): Block {
   return { ...block, headerBytes };
 }
 
-/** Returns the block with a false signature. Hashes do not cover signatures, so a proof still fits. */
+/** Returns the block with an invalid signature. Block hashes do not cover signatures, so its proof still verifies. */
 export function withInvalidSignature(block: Block): Block {
   const signature = Uint8Array.from(block.signature);
   signature[0] = (signature[0] as number) ^ 1;
@@ -195,10 +195,7 @@ function forgeCertificate(bytes: Uint8Array): Uint8Array {
   return encodeCertificatePayload(certificateMessage.encode({ view: decoded.value.view, path, acks }));
 }
 
-/**
- * A producer whose acks sometimes have a wrong signature, as damaged memory makes them. In everything else it is
- * correct.
- */
+/** A producer whose acks sometimes have an invalid signature, as with memory corruption. Otherwise it is correct. */
 export class MissigningProducer implements HostileNode {
   readonly index: number;
   readonly garbles = false;

@@ -1,6 +1,7 @@
 /**
- * A producer that opens valid proposals without end, to crowd out those of the others. That harms no vote, so it happens
- * under every engine. A producer that is Byzantine anyway also forges proposals and reports, and gives false code.
+ * A producer that continuously opens valid proposals to crowd out those of other producers. This does not affect
+ * consensus votes, so it runs under every engine. If the producer is also Byzantine, it forges proposals and reports
+ * and serves wrong code.
  */
 import { utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
@@ -13,7 +14,7 @@ import type { Simulation } from "../simulation.ts";
 import type { SeededRandom } from "../world/seededRandom.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
 
-/** Interval of the proposals, ms. Large ones then take more bytes than a link allows. */
+/** Interval between proposals, ms. At this rate, large proposals exceed a link's byte allowance. */
 const FLOOD_EVERY_MS = 400;
 /**
  * Share of a Byzantine producer's gossip frames that are forged. After each, the receiver ignores the link for a while.
@@ -26,7 +27,7 @@ export class ProposalFlood {
   isLarge = false;
   readonly #simulation: Simulation;
   readonly #dice: SeededRandom;
-  /** Date of the last proposal: before all others, or after them. */
+  /** Timestamp of the next proposal. It starts either far before or far after those of all genuine proposals. */
   #openedAt: number;
   #isOver = false;
 
@@ -80,14 +81,14 @@ export class ProposalFlood {
       base: ledger.irreversible.setsAfter.current.hash,
       changesBefore: readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "irreversible")).changes,
       producers,
-      // Nobody has this code, so all nodes ask for it in vain.
+      // No node has code with this hash, so all requests for it fail.
       ...(ledger.getVersionsAt("irreversible").rules >= TERMS_RULES && { code: sha256Hex(utf8(`${openedAt}`)) }),
     };
     const signer = { publicKey: key, sign: (digest: Uint8Array) => keys.sign(key, digest) };
     return createSignedProposal(genesis.chainId, proposal, { openedAt, expiresAt: openedAt + LIFETIME_MAX_MS }, signer);
   }
 
-  /** Draws a message in the name of another node. */
+  /** Returns a random gossip message that impersonates a node, with an invalid signature. */
   #forgeMessage(signed: SignedProposal): GossipMessage {
     const { key } = this.#dice.pick(this.#simulation.nodes);
     const forged = [{ producer: key, signature: signed.signature }];

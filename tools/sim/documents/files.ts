@@ -1,4 +1,4 @@
-/** The documents on a simulated node's disk. Files are durable once they are held, but a crash can set the index back. */
+/** The documents on a simulated node's disk. Complete files are durable, but a crash can roll back the index. */
 import { concatBytes, EMPTY_BYTES } from "../../../base/bytes.ts";
 import { sha256 } from "../../../base/hash.ts";
 import { countParts } from "../../../chain/documents/pieces.ts";
@@ -67,7 +67,7 @@ export class DocumentFiles implements DocumentIndex {
     this.#backup = { held: new Map(this.held), followed: [...this.#cursors.keys()] };
   }
 
-  /** Replaces the folder by an empty one, or by its backup, which has no index. */
+  /** Replaces the documents folder with an empty one, or with its backup, which has no index. */
   replace(by: "nothing" | "backup"): void {
     this.held = new Map(by === "backup" ? this.#backup.held : []);
     this.#cursors = new Map(by === "backup" ? this.#backup.followed.map((name) => [name, 0]) : []);
@@ -79,7 +79,7 @@ export class DocumentFiles implements DocumentIndex {
     for (const [key, row] of this.#rows) this.#rows.set(key, { ...row, dueAt: 0 });
   }
 
-  /** Whether any bytes of a document are here. */
+  /** Returns whether any complete or partial file of a document is stored locally. */
   hasBytes(id: string): boolean {
     return [...this.held.keys(), ...this.#partial.keys()].some((key) => key.startsWith(id));
   }
@@ -160,7 +160,7 @@ export class DocumentFiles implements DocumentIndex {
     return EMPTY_BYTES;
   }
 
-  /** Adopts the file if it is on the disk or among the uploads. */
+  /** Stores an index row, and marks it "held" if its file is already on disk or among the uploads. */
   #setRow(row: Row): void {
     const key = toFileKey(row);
     const content = this.held.get(key) ?? this.uploads.get(key);

@@ -23,11 +23,11 @@ import type { SimulatedNode } from "../world/simulatedNode.ts";
 import { slicePiece, toFileKey } from "./files.ts";
 import { readIrreversible } from "./state.ts";
 
-/** What the oracle knows of a node since its start. */
+/** The oracle's state for a node since that node last started. */
 interface NodeSession {
   height: number;
   readonly erasedBefore: ReadonlySet<string>;
-  /** Organisations for which the node has held. No quota binds them. */
+  /** Organisations for which this node has been a holder. They are exempt from the node's quota. */
   readonly own: Set<string>;
   readonly fetched: Map<string, StoredFile>;
 }
@@ -69,7 +69,8 @@ export class DocumentOracle implements Listener {
       this.#searches.set(input.request, input.id);
       this.#recordDurable(node, input.id);
     }
-    // The effects of a step that commits a block may rest on the state before it, which is gone.
+    // A step that commits a block may base its effects on the previous state, which is gone, so skip the checks that
+    // need it.
     const isStateKnown = life.height === node.replica.ledger.irreversible.height;
     if (!isStateKnown) this.#onCommit(node, life);
     for (const effect of effects) {
@@ -86,7 +87,9 @@ export class DocumentOracle implements Listener {
     }
   }
 
-  /** Finds a file that one of these nodes still has to fetch or to erase. They must agree on the chain. */
+  /**
+   * Returns a violation if one of these nodes still has to fetch or erase a file. The nodes must agree on the chain.
+   */
   findUnsettled(all: readonly SimulatedNode[]): RuleBroken | undefined {
     const nodes = all.filter((node) => node.isUp && node.hostile === undefined && this.#shouldCheck(node));
     for (const node of nodes) {
@@ -185,7 +188,7 @@ function assertNotErased(node: SimulatedNode, life: NodeSession, state: Document
     throw makeViolation("an erased document is neither served nor stored", id, node);
 }
 
-/** Lists the recipients of a document that name a node. */
+/** Lists the recipient organisations of a document that have `node` among their holder nodes. */
 function listRecipientsNamingNode(state: DocumentState, id: string, node: string): string[] {
   const names = state.findRecord(id)?.recipients.map(({ organisation }) => organisation) ?? [];
   const present = state.listOrganisations();
@@ -196,7 +199,7 @@ function mayHold({ key, documentFiles }: SimulatedNode, state: DocumentState, id
   return listRecipientsNamingNode(state, id, key).some((name) => documentFiles?.organisations.includes(name));
 }
 
-/** Whether a node lacks a whole file that a source has, and that fits its quota. */
+/** Returns whether the node lacks an intact copy of a file that a source node stores and that fits the node's quota. */
 function shouldFetchFile(
   { documentFiles }: SimulatedNode,
   sources: readonly SimulatedNode[],

@@ -1,6 +1,7 @@
 /**
- * The organisations of a run with documents. They attach, share and erase documents, name other nodes and are removed. Any
- * node may ask for what is not meant for it. Byzantine nodes also forge and replay requests, and give wrong pieces or none.
+ * Simulates the organisations in a run with documents. They attach, share and erase documents, change their holder
+ * nodes and are removed. Any node may request documents that it is not entitled to. Byzantine nodes also forge and
+ * replay requests, and serve wrong pieces or none.
  */
 import { utf8 } from "../../../base/bytes.ts";
 import { sha256, sha256Hex } from "../../../base/hash.ts";
@@ -22,9 +23,11 @@ import { DocumentEdit } from "./state.ts";
 const ORGANISATIONS = ["north", "south", "east", "west"];
 /** Mean interval of the transactions, ms. */
 const EDIT_EVERY_MS = 400;
-/** Longest time until nodes at rest have fetched and erased everything, ms. A silent holder costs 10 s for a file. */
+/** Time limit for idle nodes to fetch and erase all files, ms. An unresponsive holder delays each file by 10 s. */
 const SETTLE_MS = 300_000;
-/** Interval at which clients meanwhile ask for their documents, which makes deferred files due, ms. */
+/**
+ * Interval of simulated client requests while the nodes settle, ms. Each request makes deferred fetches due at once.
+ */
 const REQUEST_EVERY_MS = 3_000;
 
 export class DocumentParties {
@@ -67,7 +70,7 @@ export class DocumentParties {
     this.#scheduleAction();
   }
 
-  /** Makes each organisation name as holders the nodes that are configured for it. */
+  /** Sets each organisation's holder nodes to the nodes that are configured for that organisation. */
   assignHolderNodes(edit: DocumentEdit): void {
     for (const name of ORGANISATIONS) {
       const agreeing = this.#simulation.nodes.filter((node) => node.documentFiles?.organisations.includes(name));
@@ -86,7 +89,7 @@ export class DocumentParties {
     return id;
   }
 
-  /** Adds a recipient, or renews the keys if it is one already. */
+  /** Adds `to` as a recipient of a document, or renews the document's keys if `to` is already a recipient. */
   share(edit: DocumentEdit, at: SimulatedNode | undefined, id: string, by: string, to: string): void {
     const record = edit.state.findRecord(id);
     const isRecipient = (name: string): boolean =>
@@ -97,7 +100,7 @@ export class DocumentParties {
     edit.setRecord(id, { ...record, files, recipients: [...record.recipients, ...added] });
   }
 
-  /** Makes a node send a request that its replica has not made. The node signs it, whichever asker it names. */
+  /** Sends a document request from a node, bypassing its replica. The node signs it even if `asker` is another node. */
   request(
     node: SimulatedNode,
     to: number,
@@ -167,7 +170,8 @@ export class DocumentParties {
     const [erased, shared] = dice.shuffled(dice.chance(0.5) ? live : live.slice(-2));
     if (erased !== undefined && dice.chance(0.35)) edit.erase(erased);
     if (shared !== undefined) this.share(edit, at, shared, by, dice.pick(ORGANISATIONS));
-    // The bounds for commits allow for no large files on a slow line.
+    // Use large files only with unlimited bandwidth, because the time limits for commits do not allow for them on a
+    // slow link.
     const isLarge = profile.bytesPerMs === Number.POSITIVE_INFINITY && dice.chance(0.06);
     const size = isLarge ? PART_BYTES * dice.integer(1, 2) + dice.integer(0, 1) : dice.integer(32, 200);
     this.attach(edit, at, by, dice.shuffled(ORGANISATIONS).slice(0, dice.integer(1, 2)), size);

@@ -1,6 +1,6 @@
 /**
- * Documents in the state of the key-value application. The keys and values are those of `documents()`, so nodes use the
- * reader of the product.
+ * Stores documents in the key-value application's state, with the same keys and values as `documents()`, so that
+ * simulated nodes can use the production reader.
  */
 import { fromBinaryString, utf8 } from "../../../base/bytes.ts";
 import type { DocumentRecord, DocumentState } from "../../../chain/documents/records.ts";
@@ -47,7 +47,7 @@ export class DocumentEdit {
     this.#write("organisations", name, undefined);
   }
 
-  /** One edit changes a record at most once. */
+  /** Writes a document's record and its recipients' change entries. Call it at most once per record in an edit. */
   setRecord(id: string, record: Omit<DocumentRecord, "change">): void {
     const before = this.state.findRecord(id);
     const change = ++this.#last;

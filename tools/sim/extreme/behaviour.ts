@@ -1,6 +1,6 @@
 /**
- * A Byzantine member that signs extreme data. In each of its turns it puts extreme transactions into a valid block, or sends
- * extreme blocks in place of its own. Between its turns it sends extreme messages.
+ * A Byzantine producer that signs data with extreme (boundary) values. As leader, it puts extreme transactions into a
+ * valid block, or replaces its blocks with extreme ones. Between its turns it sends extreme messages.
  */
 import { toHex } from "../../../base/bytes.ts";
 import { decodeTransaction, computeTransactionId } from "../../../chain/block/transaction.ts";
@@ -17,7 +17,10 @@ import { makeMemberSource, type MemberSource } from "./memberSource.ts";
 import { EXTREME_MESSAGES, type ExtremeKind, decodeResponse, sendExtreme } from "./messages.ts";
 import { drawTransaction } from "./transactions.ts";
 
-/** Messages that can be evidence against their signer. They cost it its turns, so it sends them only after some turns. */
+/**
+ * Message kinds that can be evidence against their signer. Evidence ends a producer's turns as leader, so these are
+ * withheld during its first turns.
+ */
 const INCRIMINATING_KINDS: ReadonlySet<ExtremeKind> = new Set([
   "block",
   "blockResponse",
@@ -26,7 +29,7 @@ const INCRIMINATING_KINDS: ReadonlySet<ExtremeKind> = new Set([
   "evidence",
 ] as const);
 
-/** Size of most extreme fields, and share of the messages whose fields have their full size. Large ones slow a run. */
+/** Size limit of most extreme fields, and the share of messages whose fields may be 1 MiB. Large fields slow a run. */
 const USUAL_BYTES = 2_048;
 const LARGE_SHARE = 0.004;
 
@@ -34,12 +37,17 @@ export const extreme: BehaviourFactory = (toolkit) => new ExtremeMember(toolkit)
 
 class ExtremeMember implements Behaviour {
   readonly #toolkit: ByzantineToolkit;
-  /** Each member sends only some kinds, because a kind that gets it throttled would hide the faults of others. */
+  /**
+   * The random subset of message kinds that this member sends. A kind that gets it throttled would mask bugs that other
+   * kinds trigger.
+   */
   readonly #kinds: readonly ExtremeKind[];
   #carefulTurns: number;
   /** The last view in which the member has made a block. */
   #lastLedView = -1;
-  /** Height from which the blocks of the member's replica in each view are kept from others. */
+  /**
+   * For each view, the height from which the replica's own blocks are withheld, because extreme blocks replace them.
+   */
   readonly #replacedFrom = new Map<number, number>();
   /** Ids of the extreme blocks that the member's own replica must not receive. */
   readonly #hiddenBlockIds = new Set<string>();
@@ -59,7 +67,10 @@ class ExtremeMember implements Behaviour {
     return [parts];
   }
 
-  /** A replica that sees an extreme block beside its own gives up its turns, so it gets one only if others build on it. */
+  /**
+   * Hides the extreme blocks from the member's replica until a child of one arrives. A replica that sees a block
+   * conflict with its own skips its turns.
+   */
   acceptsInput(input: Input): boolean {
     const block =
       input.kind === "received" && input.lane === "chain" ? decodeBlockFrame([input.frame])?.block : undefined;
@@ -105,7 +116,7 @@ class ExtremeMember implements Behaviour {
     this.#replacedFrom.set(node.view, node.height);
     const blocks = drawBranch(this.#makeSource(), node, this.#carefulTurns <= 0);
     for (const { id } of blocks) this.#hiddenBlockIds.add(id);
-    // Blocks that come before their parent enter a ledger, and reach a disk, together.
+    // Sometimes send children before their parent, so that the receiver adds and persists the whole branch at once.
     if (toolkit.dice.chance(0.5)) blocks.reverse();
     for (const to of toolkit.others)
       for (const block of blocks) toolkit.node.sendFrame(to, "chain", toolkit.encodeBlockFrame(block));
@@ -116,7 +127,10 @@ class ExtremeMember implements Behaviour {
     return header !== undefined && header.height >= (this.#replacedFrom.get(header.view) ?? Infinity);
   }
 
-  /** Gives the member's replica transactions without any check. It includes all that a valid block can hold. */
+  /**
+   * Adds extreme transactions to the replica's mempool without validation. The replica then includes all that a valid
+   * block can contain.
+   */
   #fillMempool(): void {
     const { node, key } = this.#toolkit;
     const { mempool } = node.replica;

@@ -11,12 +11,12 @@ import { drawExtreme, drawInteger } from "./fields.ts";
 import { drawCertificate, type MemberSource } from "./memberSource.ts";
 import { drawTransaction } from "./transactions.ts";
 
-/** Distance from the true time beyond which no block gets votes, whatever the chain tolerates, ms. */
+/** Offset from the true time beyond which a block gets no votes, whatever the chain's clock tolerance, ms. */
 const UNTIMELY_MS = 120_000;
 
 /**
- * Draws a branch in the place of a block: one extreme block, and ordinary ones that build on its values.
- * @param mayCommit false: a timely block gets a wrong state hash
+ * Generates a branch that replaces a block: one extreme block, and ordinary descendants derived from its values.
+ * @param mayCommit false: a block whose timestamp could get votes has a wrong state hash, so that it cannot commit
  */
 export function drawBranch(source: MemberSource, replaced: BlockNode, mayCommit = true): ParentBlock["block"][] {
   const { dice, toolkit } = source;
@@ -44,12 +44,14 @@ export function drawBranch(source: MemberSource, replaced: BlockNode, mayCommit 
   return blocks;
 }
 
-/** Half of the headers differ only in their time, because the parent determines most other fields. */
+/**
+ * Returns extreme header fields. Half the time only `time` changes, because the parent determines most other fields.
+ */
 function drawFields(source: MemberSource, header: Header): Omit<Header, "transactionRoot"> {
   const drawn = source.dice.chance(0.5)
     ? { ...header, time: drawInteger(source, header.time) }
     : drawExtreme(source, headerMessage, header);
-  // A block decodes only with the hashes of its body.
+  // Omit the hashes of the body, because a block does not decode if they do not match its body.
   const {
     transactionRoot: _,
     nextConfiguration: __,

@@ -15,13 +15,13 @@ export interface FieldSource {
   readonly dice: SeededRandom;
   /** Size of the longest bytes and texts that are drawn. */
   readonly maxBytes: number;
-  /** Distances from a plausible number at which a rule changes its answer, such as the limits in force. */
+  /** Offsets from a plausible number at which a validation rule changes its verdict, such as the current limits. */
   readonly distances: readonly number[];
   /** Keys and block ids that the receiver knows. */
   readonly hashes: readonly string[];
   /** Returns a plausible value for a field, by its name; undefined if none is known. */
   suggest(message: string, field: string): unknown;
-  /** Returns a value of the named message with correct signatures. */
+  /** Returns `value`, a message of the type named `message`, with valid signatures filled in. */
   sign<T extends object>(message: string, value: T): T;
 }
 
@@ -31,7 +31,7 @@ type Members = Readonly<Record<string, unknown>>;
 const DATE_MAX_MS = 8.64e15;
 const INTEGER_BOUNDS = [0, VERSION_MAX, 2 ** 31, 2 ** 32, TIME_MAX_MS, VIEW_MAX, DATE_MAX_MS];
 
-/** Draws a safe integer from 0 up: near a bound of integers, or at a telling distance from `plausible`. */
+/** Draws a non-negative safe integer near an integer boundary, or offset from `plausible` by one of `distances`. */
 export function drawInteger({ dice, distances }: FieldSource, plausible: number): number {
   const center = dice.pick([
     Number.MAX_SAFE_INTEGER - dice.pick([0, 8]),
@@ -55,7 +55,7 @@ export function makePlausible<T>(source: FieldSource, message: Message<T>): T {
   return source.sign(message.name, Object.fromEntries(members) as Members) as T;
 }
 
-/** Puts one field of a value at a bound, or a few, and signs the result. */
+/** Sets one or a few fields of a message to boundary values, and signs the result. */
 export function drawExtreme<T>(source: FieldSource, message: Message<T>, value = makePlausible(source, message)): T {
   const { dice } = source;
   const members = { ...(value as Members) };
@@ -124,7 +124,10 @@ function drawHash({ dice, hashes }: FieldSource): string {
   return dice.pick(["0".repeat(64), "f".repeat(64), dice.pick(hashes), dice.nextSeed().toString(16).padStart(64, "0")]);
 }
 
-/** Draws JSON of a shape. An object keeps some members of `value`, and so does a text that has a form of its own. */
+/**
+ * Draws extreme JSON that matches a shape. Objects retain some members of `value`, and a string falls back to `value`
+ * if the shape rejects the drawn one.
+ */
 export function drawJsonForShape<T>(source: FieldSource, shape: Shape<T>, value?: T): T {
   const { dice } = source;
   const { bounds } = shape;

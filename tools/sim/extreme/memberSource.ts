@@ -1,4 +1,7 @@
-/** Tells the generator of extreme data what a member knows of its chain, and signs the results with that member's key. */
+/**
+ * Supplies the extreme-data generator with plausible values from a member's chain, and signs results with that member's
+ * key.
+ */
 import { fromTrustedHex } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import { headerMessage, toBlockRef } from "../../../chain/block/header.ts";
@@ -89,12 +92,15 @@ function drawHeader(source: MemberSource): Uint8Array {
   return headerMessage.encode(drawExtreme(source, headerMessage, { ...ledger.head.block.header, producer: key }));
 }
 
-/** Returns a true certificate, or an extreme one. A single member cannot give the latter a quorum's signatures. */
+/**
+ * Returns a valid certificate or an extreme one. An extreme one lacks a quorum's signatures, which one member cannot
+ * forge.
+ */
 export function drawCertificate(source: MemberSource): Uint8Array {
   const bytes = source.toolkit.node.replica.newestCertificate?.bytes;
   if (bytes !== undefined && source.dice.chance(0.5)) return bytes;
   const decoded = bytes && quorumCertificateMessage.decode(bytes);
-  // The shortest field that holds a certificate has 32 KiB.
+  // Keep the fields short, because the certificate must fit message fields that are limited to 32 KiB.
   const short = { ...source, maxBytes: Math.min(source.maxBytes, 256) };
   const drawn = drawExtreme(short, quorumCertificateMessage, decoded?.ok === true ? decoded.value : undefined);
   return quorumCertificateMessage.encode(drawn);
@@ -119,7 +125,7 @@ const signSeqno: FieldSigner = (toolkit, { seqno }: { seqno: Uint8Array }) => ({
   signature: toolkit.sign(computeSigningDigest("seqno", toolkit.chainId, seqno)),
 });
 
-/** The signed fields of each message that carries a signature of its other fields. */
+/** Functions that compute the signature fields of each signed message type, by message name. */
 const SIGNATURES: Readonly<Record<string, FieldSigner>> = {
   SignedVote: (toolkit, { commit, vote }: SignedVote) => toolkit.signVote(commit, vote),
   SignedViewChange: signViewChange,
@@ -145,7 +151,10 @@ const SIGNATURES: Readonly<Record<string, FieldSigner>> = {
   },
 };
 
-/** Whether the chain lets one approval change its terms. Such a member may end the chain by right, so it approves nothing. */
+/**
+ * Returns whether one approval is enough to change the chain's terms. The member could then legitimately end the chain,
+ * so it approves nothing.
+ */
 function decidesAlone({ ledger }: ByzantineToolkit): boolean {
   return ledger.nextLimits.producerApproval === "anyProducer" || ledger.head.setsAfter.current.producers.length === 1;
 }

@@ -1,6 +1,6 @@
 /**
- * Draws well-formed, correctly signed, extreme messages. The table has a row for each row of the table of access, so a new kind
- * of message does not compile without one.
+ * Generates well-formed, correctly signed messages with extreme values. EXTREME_MESSAGES needs an entry for every
+ * message kind, so a new kind does not compile without one.
  */
 import { concatBytes, utf8 } from "../../../base/bytes.ts";
 import type { Message } from "../../../base/codec.ts";
@@ -203,14 +203,17 @@ export const EXTREME_MESSAGES: Readonly<Record<ExtremeKind, DrawFrame>> = {
   })),
 };
 
-/** Draws a message, and sends it if a real link would take it. */
+/** Generates an extreme message, and sends it if it fits the frame size limit of its lane. */
 export function sendExtreme(source: MemberSource, kind: ExtremeKind, to: number, content?: unknown): void {
   const { lane, parts } = EXTREME_MESSAGES[kind](source, to, content);
   if (parts.reduce((sum, { length }) => sum + length, 0) <= FRAME_BYTES[lane])
     source.toolkit.node.sendFrame(to, lane, parts);
 }
 
-/** Reads a true message whose receiver checks it against an earlier one, so that an extreme one can take its place. */
+/**
+ * Decodes a real outgoing message that its receiver matches against an earlier one, as a template for an extreme
+ * message.
+ */
 export function decodeResponse(
   toolkit: ByzantineToolkit,
   { lane, parts }: Frame,

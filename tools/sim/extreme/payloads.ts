@@ -1,6 +1,6 @@
 /**
- * Draws payloads that anyone can sign and that nobody expects: JSON at the bounds of parsers, printers and databases, and
- * bytes that are no JSON. JSON is written as text, because `JSON.stringify` cannot produce most of it.
+ * Generates unusual payloads that any client could submit: JSON at the limits of parsers, printers and databases, and
+ * bytes that are not JSON. JSON is written as text, because `JSON.stringify` cannot produce most of it.
  */
 import { concatBytes, utf8 } from "../../../base/bytes.ts";
 import { OPERATIONS_MAX } from "../../../src/application/json.ts";
@@ -37,7 +37,7 @@ const SPECIAL_STRINGS = [
 /** Characters of long texts. Most of them grow when they are escaped. */
 const FILLER_CHARACTERS = ["a", " ", "\0", "\x7f", "\\", '"', "\n", "\ud800", "\u0301", "\u{1f600}"] as const;
 
-/** Literals at the bounds of doubles, of 64-bit integers and of `Date`, and those that grow when they are written again. */
+/** JSON literals at the limits of doubles, 64-bit integers and `Date`, and literals that grow when serialized again. */
 const LITERALS = [
   ..."null true 0 -0 1e20 1e21 1e308 1e999 -1e999 5e-324 1e-999 0.10000000000000000001".split(" "),
   ..."253402300800000 8640000000000001 9007199254740991 -9007199254740991 9007199254740993".split(" "),
@@ -77,7 +77,10 @@ export function drawExtremePayload(dice: SeededRandom, maxBytes: number, names: 
   return draw().slice(0, maxBytes);
 }
 
-/** Draws JSON with the names of a key-value operation, which readers may take for one, and with any values. */
+/**
+ * Draws JSON that has the field names of a key-value operation but arbitrary values, so that readers may mistake it for
+ * one.
+ */
 export function drawKvImitation(dice: SeededRandom): string {
   const drawField = (): string => {
     const json = dice.pick([drawExtremeJson(dice, 40), drawString(dice, 40), '"\\ud800"', '{"toString":0}']);
@@ -87,7 +90,7 @@ export function drawKvImitation(dice: SeededRandom): string {
   return `{"${dice.pick(["put", "delete", "compareAndSet"])}":{${fields.join()}}}`;
 }
 
-/** Draws valid JSON text of at most `maxBytes`, or one digit if there is no room. */
+/** Draws valid JSON text of at most `maxBytes`, or "0" if nothing else fits. */
 export function drawExtremeJson(dice: SeededRandom, maxBytes: number): string {
   const draw = dice.pick([drawLiteral, drawString, drawNested, drawNested, drawArray, drawObject, drawObject]);
   const text = maxBytes < 2 ? "0" : draw(dice, Math.floor(maxBytes));
@@ -116,7 +119,7 @@ function drawArray(dice: SeededRandom, maxBytes: number): string {
   return `[${`,${item}`.repeat(count).slice(1)}]`;
 }
 
-/** An object has a few extreme members, whose names may repeat, or very many plain ones. */
+/** Draws a JSON object with either a few extreme members, whose names may repeat, or very many ordinary ones. */
 function drawObject(dice: SeededRandom, maxBytes: number): string {
   if (dice.chance(0.2))
     return `{${Array.from({ length: drawSize(dice, maxBytes) / 12 }, (_, at) => `"f${at}":0`).join()}}`;
@@ -125,7 +128,9 @@ function drawObject(dice: SeededRandom, maxBytes: number): string {
   return `{${Array.from({ length: count }, () => `${drawString(dice, room)}:${drawExtremeJson(dice, room)}`).join()}}`;
 }
 
-/** Draws a text, which may be ill-formed. It takes at most `maxBytes` between the quotes of JSON. */
+/**
+ * Draws a string, which may be ill-formed Unicode. Its JSON-escaped form has at most `maxBytes`, without the quotes.
+ */
 export function drawExtremeText(dice: SeededRandom, maxBytes: number): string {
   const measure = (text: string): number => utf8(JSON.stringify(text)).length - 2;
   const word = dice.pick(SPECIAL_STRINGS);
@@ -149,7 +154,7 @@ export function drawExtremeBytes(dice: SeededRandom, maxBytes: number): Uint8Arr
   return draw();
 }
 
-/** Most bytes that an operation of the key-value application takes besides its key and value. */
+/** Maximum size of a key-value operation without its key and value, in bytes. */
 const KV_OPERATION_BYTES = 32;
 
 /** Draws a valid payload of the key-value application. It has at most `maxBytes`, if one operation fits. */

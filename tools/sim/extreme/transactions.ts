@@ -6,7 +6,7 @@ import { drawExtreme, drawInteger } from "./fields.ts";
 import type { MemberSource } from "./memberSource.ts";
 import { drawExtremeKvPayload, drawExtremePayload } from "./payloads.ts";
 
-/** Most bytes of a transaction besides its payload. */
+/** Maximum size of a transaction without its payload, in bytes. */
 const OVERHEAD_BYTES = 131;
 
 /** @param time time of the block for which the transaction is meant, ms */

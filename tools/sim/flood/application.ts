@@ -1,4 +1,4 @@
-/** The application of a run with a flood. A payload names its own cost, and changes nothing. */
+/** The application of flood runs. Each payload declares its own cost in steps, and changes no state. */
 import { err, ok } from "../../../base/result.ts";
 import { type Application, TransactionFailed } from "../../../chain/execution/application.ts";
 import { OPERATION_STEPS } from "../world/costs.ts";
@@ -17,7 +17,7 @@ export const RECEIPT = Uint8Array.of(1);
 const OUTCOME = { success: 1, check: 2, execute: 3 };
 const OFFSET = { check: 1, execute: 5, end: 9 };
 
-/** Returns the work of so many ordinary operations. */
+/** Returns the check and execution steps of the given number of ordinary operations. */
 export function countWork(operations: number): Work {
   return { check: operations * OPERATION_STEPS.check, execute: operations * OPERATION_STEPS.execute };
 }

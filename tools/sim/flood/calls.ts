@@ -1,4 +1,4 @@
-/** The scheduled calls of a run with a flood. A payload in JSON says what it costs, and what it schedules. */
+/** Scheduled calls in flood runs. A JSON payload declares its cost and the calls that it schedules. */
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { ok } from "../../../base/result.ts";
 import {
@@ -33,12 +33,15 @@ export function encodeOrder(order: CallOrder): Uint8Array {
   return utf8(JSON.stringify(order));
 }
 
-/** An honest member has few keys, so that its calls often replace, cancel and retry each other. */
+/**
+ * Lists an honest member's call keys. They are few, so that its transactions often replace, cancel or retry an existing
+ * call.
+ */
 export function listKeys(member: number): string[] {
   return Array.from({ length: 12 }, (_, index) => `${member}/${index}`);
 }
 
-/** Draws the light calls of an honest member. */
+/** Draws an honest member's transaction, which schedules three cheap calls, cancels one and retries one. */
 export function drawOrder(dice: SeededRandom, member: number): CallOrder {
   const drawKey = (): string => dice.pick(listKeys(member));
   const drawCall = (): PlannedCall => ({
@@ -53,12 +56,12 @@ export function drawOrder(dice: SeededRandom, member: number): CallOrder {
   return { schedule: Array.from({ length: 3 }, drawCall), cancel: drawKey(), retry: drawKey() };
 }
 
-/** Schedules a call and ignores a refusal, so that a flood takes all the room that it can get. */
+/** Schedules a call and ignores a refusal, so that a flood uses all available scheduler capacity. */
 export function schedulePlanned(scheduler: Scheduler | undefined, time: number, call: PlannedCall): void {
   scheduler?.schedule(call.key, time + (call.afterMs ?? 0), JSON.stringify(call), call);
 }
 
-/** The application of a flood, which also takes orders for calls. */
+/** Creates the flood application, extended with JSON transactions that schedule, cancel or retry scheduled calls. */
 export function createCallApplication(): Application {
   const work = createWorkApplication();
   const isJson = (payload: Uint8Array): boolean => payload[0] === "{".charCodeAt(0);

@@ -1,6 +1,6 @@
 /**
- * A run in which one member of four floods a private chain under BFT, with default settings and a timely network. The other
- * three must keep their shares, and be able to remove it.
+ * A run in which one of four members floods a private BFT chain, with default settings and a synchronous network. The
+ * other three must retain their shares of the throughput, and be able to remove the flooder.
  */
 import type { Block } from "../../../chain/block/block.ts";
 import { readNonceTime } from "../../../chain/block/scheduledCall.ts";
@@ -23,7 +23,7 @@ import { Flooder } from "./flooder.ts";
 import { beginCalls, beginLoad, publishRemoval } from "./members.ts";
 import { FLOOD, type FloodPlan } from "./plan.ts";
 
-/** The measurements of a run, as far as it has come. */
+/** The measurements of a flood run. A field is undefined until the run has measured it. */
 interface FloodMetrics {
   /** Transactions a second of the honest members, before the flood and during it. */
   calmRate?: number;
@@ -40,16 +40,22 @@ export interface FloodResult extends SimulationResult {
 }
 
 const PRODUCERS = 4;
-/** Times for the start of the nodes, for the rate without a flood, and for the rate with it, ms. */
+/** Durations of the phases, ms: node startup, measuring the rate without a flood, and measuring it during the flood. */
 const START_MS = 2_000;
 const BASELINE_MS = 4_500;
 const FLOOD_MS = 30_000;
-/** A removal needs two commits in a row, after the proposal has reached the producer that submits it. */
+/**
+ * Time limit for removing the flooder, ms: the proposal must reach the producer that submits it, and then two commits
+ * must follow.
+ */
 const REMOVAL_MS = 3 * INCLUSION_MAX_MS;
-/** A call without priority waits for the turns of the flooder's two lanes, and for an honest leader. */
+/**
+ * Maximum delay of an honest member's call, ms. A call without priority waits behind the flooder's two lanes, and then
+ * for an honest leader.
+ */
 const CALL_DELAY_MS = 3 * INCLUSION_MAX_MS;
 
-/** Runs a flood. The result follows from its plan alone. */
+/** Runs a flood. The result is deterministic for a given plan. */
 export function runFlood(plan: FloodPlan, print?: (line: string) => void): FloodResult {
   const latency = { ...TIMELY_NETWORK.latency, lowMs: plan.latencyMs / 2, highMs: plan.latencyMs };
   const simulation = new Simulation({
@@ -122,7 +128,10 @@ function* runPhases(
     throw new RuleBroken("liveness", "a backlog holds up no other party's calls", `${figures.callDelayMs} ms`, indices);
 }
 
-/** Executes the chain again under the oracle of calls. @returns the longest delay of an honest member's call, ms */
+/**
+ * Re-executes the committed chain under the oracle for scheduled calls.
+ * @returns the longest delay of an honest member's call, ms
+ */
 function replayCalls(simulation: Simulation, honest: readonly number[]): number {
   const keys = honest.flatMap(listKeys);
   let longestMs = 0;

@@ -19,16 +19,16 @@ import { draftRemoval } from "./members.ts";
 import type { FloodPlan } from "./plan.ts";
 import { wasteTurns } from "./turns.ts";
 
-/** Interval of the batches, ms. A heavy batch has twice as much work. */
+/** Interval between batches, ms. A heavy batch takes twice this long to check and execute. */
 const BATCH_MS = 250;
 const LARGE_BYTES = 200_000;
-/** Transactions in a batch, for the kinds whose cost is not in their steps. */
+/** Number of transactions per batch for flood kinds whose cost is not measured in steps. */
 const BATCH_COUNTS: Partial<Record<FloodPlan["kind"], number>> = { large: 1, badlySigned: 50, proposals: 4, calls: 1 };
 /** Range of the author numbers with which the flooder signs. */
 const AUTHORS = [100, 120] as const;
 
 export class Flooder {
-  /** Transactions that a node has got from the flooder, and turns that it has wasted. */
+  /** Number of transactions that the flooder has generated, and of leader turns that it has wasted. */
   readonly counts = { offered: 0, wastedTurns: 0 };
   readonly #simulation: Simulation;
   readonly #plan: FloodPlan;
@@ -38,7 +38,7 @@ export class Flooder {
   readonly #dice: SeededRandom;
   readonly #payload: Uint8Array;
 
-  /** Begins the flood. A member that only submits keeps an unmodified node, which all oracles judge. */
+  /** Starts the flood. A flooder that only submits transactions runs an unmodified node, which all oracles check. */
   constructor(simulation: Simulation, plan: FloodPlan, node: SimulatedNode) {
     this.#simulation = simulation;
     this.#plan = plan;
@@ -92,10 +92,10 @@ export class Flooder {
     this.counts.offered += length;
     return Array.from({ length }, (_, index) => {
       const lifeMs = kind === "expiring" ? this.#dice.pick([0, 50, 300]) : undefined;
-      // A call with the same key would replace the one that waits.
+      // Give each transaction new call keys, because a call with the same key would replace the pending one.
       const payload = kind === "calls" ? this.#makePayload() : this.#payload;
       const bytes = workload.sign(this.#node, payload, this.#dice.integer(...AUTHORS), lifeMs);
-      // The oracles do not learn of a transaction with a false signature, so no block may have it.
+      // Do not register a badly signed transaction with the oracles, so that they fail any block that includes it.
       if (kind === "badlySigned" && index === length - 1) return bytes.fill(0, -8);
       oracles.transactions.onSubmit(toHex(computeTransactionId(bytes)));
       return bytes;
@@ -125,7 +125,10 @@ export class Flooder {
     }
   }
 
-  /** Makes a change with as many valid signatures as fit, none of which counts. */
+  /**
+   * Creates a producer change with the maximum number of validly signed approvals, all from keys that are not
+   * producers.
+   */
   #makeProposal(): Uint8Array {
     const { keys, genesis } = this.#simulation;
     const proposal = draftRemoval(this.#simulation, this.#dice.pick(this.#victims));

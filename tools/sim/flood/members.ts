@@ -14,7 +14,10 @@ import { drawOrder, encodeOrder } from "./calls.ts";
 import type { FloodPlan } from "./plan.ts";
 
 const PROPOSAL_LIFE_MS = 3_600_000;
-/** Time between two transactions of a quiet client, ms. A leader forgets meanwhile that its member is active. */
+/**
+ * Interval between a quiet client's transactions, ms. It is long enough for a leader to stop treating the member as
+ * active.
+ */
 const QUIET_MS = 2_900;
 
 /** Submits transactions at a member's node, for the rest of the run. */
@@ -64,7 +67,7 @@ export function publishRemoval(simulation: Simulation, node: SimulatedNode, remo
   const approvals = proposal.producers.map(({ key }) => ({ producer: key, signature: keys.sign(key, digest) }));
   const signed = withApprovals(createSignedProposal(genesis.chainId, proposal, times, signer), approvals);
   queue.schedule(queue.now, () => node.publish(signed), node);
-  // Nodes submit approved proposals themselves.
+  // Nodes submit approved proposals themselves, so register these transactions with the oracle when they commit.
   simulation.listeners.push({
     onCommit({ transactions }) {
       const all = Array.from({ length: transactions.count }, (_, index) => getElement(transactions, index));

@@ -10,13 +10,13 @@ export const FLOOD = "flood";
 
 const KINDS = ["heavy", "large", "failing", "refused", "expiring", "badlySigned", "proposals", "calls"] as const;
 /**
- * The flooder submits at its own node, forwards other transactions to each producer, lets its followers do that, or names
- * false sources.
+ * How the flood reaches the producers: submitted at the flooder's node, forwarded directly to each producer, forwarded
+ * by its followers, or relayed with a false source.
  */
 const DELIVERY_PATHS = ["submitted", "forwarded", "followers", "relayed"] as const;
 /**
- * As a leader, the flooder makes no blocks, or empty ones, or slow ones. These come at once, or late in the turn, or late and
- * hidden from its successor, or they are full of signatures.
+ * The flooder's strategies as leader: honest, no blocks, empty blocks, or expensive blocks. Expensive blocks are sent
+ * at once, late in the turn, or late and hidden from the next leader, or are full of signatures.
  */
 const LEADER_STRATEGIES = ["honest", "silent", "empty", "slow", "late", "hidden", "signatures"] as const;
 
@@ -48,7 +48,7 @@ const WORK_SIZES = [
 export function drawFlood(seed: number): FloodPlan {
   const dice = SeededRandom.stream(seed, "flood");
   const kind = dice.pick([...KINDS, "heavy", "calls"] as const);
-  // A node checks the signatures of submissions before its replica gets them.
+  // Badly signed transactions cannot be submitted, because a node verifies signatures before its replica receives them.
   const ways = dice.shuffled(DELIVERY_PATHS.filter((way) => way !== "submitted" || kind !== "badlySigned"));
   const plan = {
     seed,
@@ -66,7 +66,8 @@ export function drawFlood(seed: number): FloodPlan {
 
 /** Draws calls that repeat or multiply for ever. */
 function drawCalls(dice: SeededRandom, turns: FloodPlan["turns"]): PlannedCall[] {
-  // The guarantees do not cover a member that both fills its room for deadlines and wastes its turns (docs/security.md).
+  // The guarantees do not cover a member that both fills its quota of deadline calls and wastes its turns
+  // (docs/security.md).
   const allowed = CALL_KINDS.filter((kind) => turns === "honest" || kind === "flexible" || kind === "background");
   const kinds = dice.shuffled(allowed).slice(0, dice.pick([1, 2, CALL_KINDS.length]));
   return kinds.map((kind, index) => {
@@ -76,7 +77,7 @@ function drawCalls(dice: SeededRandom, turns: FloodPlan["turns"]): PlannedCall[]
       kind,
       steps: dice.pick([1e6, 1e7]),
       copies: dice.pick([1, 2]),
-      // A piece of a job can take three attempts.
+      // Some background calls use more steps than they declare, because a piece of a job can need three attempts.
       ...(kind === "background" &&
         dice.chance(0.3) && { takes: 2 * SCHEDULE_LIMITS.stepsMax + SCHEDULE_LIMITS.entrySteps }),
     };

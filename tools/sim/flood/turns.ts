@@ -1,4 +1,7 @@
-/** The turns of a flooder that makes its blocks by itself. It includes nothing of the others, and never closes its view. */
+/**
+ * Leader turns of a flooder that forges its own blocks. It includes no other member's transactions, and never closes
+ * its view.
+ */
 import { toHex } from "../../../base/bytes.ts";
 import { HARD_LIMITS } from "../../../chain/constants.ts";
 import { BLOCK_STEPS_MAX, CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
@@ -12,7 +15,7 @@ import type { FloodPlan } from "./plan.ts";
 /** Interval of the blocks, ms. */
 const BLOCK_INTERVAL_MS = 200;
 const INTERVALS_MAX = 60;
-/** Steps of the transactions in a slow block. The last one takes as long as the rules allow. */
+/** Steps of each transaction in a slow block, for three block sizes. The last size takes as long as the rules allow. */
 const SLOW_BLOCK_STEPS = [[CALL_STEPS_MAX / 4], [CALL_STEPS_MAX], [BLOCK_STEPS_MAX - 1, CALL_STEPS_MAX]];
 /** Numbers of block intervals after which late blocks begin: just before the voters' timeouts. */
 const LATE_INTERVALS = [3, 6, 7, 9, 13];
@@ -42,7 +45,7 @@ export function wasteTurns(attacker: Attacker, how: Exclude<FloodPlan["turns"], 
       if (how === "empty" || beat < firstBeat) extend(turn, []);
       else if (how === "signatures") return extend(turn, signed);
       else extend(turn, steps.map(sign));
-      // Voters prepare only the newest block, so a block commits only if the next one leaves them the time.
+      // Pause before the next block: voters prepare only the newest block, so back-to-back blocks would not commit.
       if (how !== "hidden" || beat < firstBeat) attacker.schedule(BLOCK_INTERVAL_MS, () => onBeat(beat + 1));
     };
     attacker.schedule(0, () => onBeat(0));

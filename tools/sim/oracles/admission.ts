@@ -1,6 +1,6 @@
 /**
- * Oracle 9: on a private chain a node sends nothing to an outsider, and nothing to a removed producer once the removal
- * is irreversible in its own chain. The oracle reads the chains of the nodes, and never asks their gates.
+ * Oracle 9: on a private chain a node sends nothing to a non-member, and nothing to a removed producer once the removal
+ * is irreversible in its own chain. The oracle reads the nodes' chains, not their member gates.
  */
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { PRODUCER_SET_KEY, readProducerSetRecord } from "../../../chain/producers/producerChange.ts";
@@ -11,9 +11,9 @@ import type { SimulatedNode, World } from "../world/simulatedNode.ts";
 export class AdmissionOracle {
   readonly #world: Pick<World, "nodes" | "genesis" | "network">;
   readonly #everAdmitted: ReadonlySet<string>;
-  /** Greatest height at which any node's chain has had a key among its producers or newcomers, by key. */
+  /** For each key, the greatest height at which any node's chain listed it as a current or pending producer. */
   readonly #memberUpTo = new Map<string, number>();
-  /** Greatest height at which any node's chain was open. */
+  /** Greatest height at which any node's chain was not private. */
   #openUpTo = -1;
   readonly #seen = new WeakMap<SimulatedNode, readonly [head: BlockNode, irreversible: BlockNode]>();
 

@@ -1,6 +1,6 @@
 /**
- * Oracle 1: the irreversible chains of all nodes are prefixes of one another. What a node said before a crash counts,
- * too.
+ * Oracle 1: the irreversible chains of all nodes are prefixes of one another, including what a node reported before a
+ * crash.
  */
 import { RuleBroken } from "../violation.ts";
 
@@ -11,11 +11,11 @@ const PREFIX_RULE = "irreversible chains are prefixes of one another";
 const NO_ROLLBACK_RULE = "a block that a node calls irreversible stays irreversible";
 
 export class FinalityOracle {
-  /** Ids of all blocks that any node has called irreversible, by height. */
+  /** Ids of all blocks that any node has reported as irreversible, by height. */
   readonly #committed: string[];
-  /** Node that first called each height irreversible. */
+  /** For each height, the node that first reported it as irreversible. */
   readonly #firstReporters: number[] = [-1];
-  /** Highest block that each node has called irreversible. */
+  /** For each node, the greatest height that it has reported as irreversible. */
   readonly #reportedHeights: number[];
   readonly #extended: (height: number, id: string, node: number) => void;
 
@@ -36,7 +36,7 @@ export class FinalityOracle {
     return this.#reportedHeights[node] as number;
   }
 
-  /** Checks a chain that a node calls irreversible up to `height`. */
+  /** Checks the blocks that a node reports as irreversible, up to `height`, against all earlier reports. */
   onIrreversible(node: number, height: number, idAt: BlockIdLookup): void {
     const before = this.getReportedHeight(node);
     if (height <= before) throw new RuleBroken("finality", NO_ROLLBACK_RULE, `told ${height} after ${before}`, [node]);
@@ -44,15 +44,15 @@ export class FinalityOracle {
     this.#reportedHeights[node] = height;
   }
 
-  /** Forgets what a node has called irreversible. Its disk is lost, and it starts from nothing. */
+  /** Resets a node's reported irreversible height, because its disk is lost and it restarts from genesis. */
   onDiskLost(node: number): void {
     this.#reportedHeights[node] = 0;
   }
 
   /**
-   * Checks a node after a restart. The irreversible blocks on its disk count as reported, because clients may have
-   * heard of them. The last reported block may be missing there: other nodes report it again.
-   * @param firstHeight height of the first block that the disk has
+   * Checks a node after a restart. The irreversible blocks on its disk count as reported, because clients may have seen
+   * them. The disk may lack the last reported block, which other nodes then report again.
+   * @param firstHeight height of the first block on the disk
    */
   onRestart(node: number, height: number, idAt: BlockIdLookup, firstHeight = 1): void {
     for (let at = Math.max(Math.min(this.getReportedHeight(node), height), firstHeight); at <= height; at++)

@@ -1,6 +1,7 @@
 /**
- * Oracle 11: a withdrawn or expired proposal never reaches the chain, no producer crowds out the proposals of others, nodes
- * store only the code that was named, and reports arrive. `proposers.ts` checks that an approved proposal takes effect.
+ * Oracle 11: a withdrawn or expired proposal never reaches the chain, no producer crowds out the proposals of others,
+ * nodes store only code that matches the requested hash, and health reports arrive. `proposers.ts` checks that an
+ * approved proposal takes effect.
  */
 import { toHex } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
@@ -50,7 +51,7 @@ export class GossipOracle implements Listener {
       const change = decoded.ok ? decodeProducerChange(decoded.value.payload) : undefined;
       const opened = this.#opened.get(change?.proposal.producers[0]?.name ?? "");
       if (opened === undefined) continue;
-      // Nodes submit approved proposals themselves.
+      // Nodes submit approved proposals themselves, so register this transaction with the transaction oracle.
       this.#transactions.onSubmit(toHex(computeTransactionId(bytes)));
       const where = `${opened.tag} at height ${header.height}`;
       if (opened.isWithdrawn) fail("a withdrawn proposal never takes effect", where, node);
@@ -81,13 +82,18 @@ export class GossipOracle implements Listener {
   }
 }
 
-/** The set in force and the number of changes, after a node's irreversible block. */
+/**
+ * Returns "hash/changes": the producer set's hash and the number of producer changes, as of a node's irreversible
+ * block.
+ */
 export function getSetPosition({ replica: { ledger } }: SimulatedNode): string {
   const { changes } = readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "irreversible"));
   return `${ledger.irreversible.setsAfter.current.hash}/${changes}`;
 }
 
-/** Says which report or code one of these nodes lacks. They hold one chain, which is at rest. */
+/**
+ * Describes a health report or code file that one of these nodes lacks. The nodes must be idle and have the same chain.
+ */
 export function describeMissingGossip(nodes: readonly SimulatedNode[]): string | undefined {
   for (const { index, key, replica, gossipFiles } of nodes) {
     const { height, setsAfter } = replica.ledger.irreversible;

@@ -7,7 +7,7 @@ import { RuleBroken } from "../violation.ts";
 
 /** The receiver of a streamed block. */
 interface Receiver {
-  /** Says whether the receiver has a block: attached, waiting for its parent, or irreversible. */
+  /** Returns whether the receiver has a block: in its ledger, as an orphan, or as an irreversible block. */
   hasBlock(id: string): boolean;
   readonly irreversibleHeight: number;
 }
@@ -19,7 +19,7 @@ interface StreamedBlock {
   readonly height: number;
 }
 
-/** One direction of a link since it came up. */
+/** State of one direction of a link since the link came up. */
 interface Direction {
   /** Virtual time at which each block arrived, by id, microseconds. */
   readonly blocks: Map<string, number>;
@@ -31,7 +31,7 @@ interface Direction {
 export class StreamOracle {
   readonly #directions = new Map<string, Direction>();
 
-  /** Begins a new stream from `from` to `to`, which was told that the link is up. */
+  /** Resets the stream from `from` to `to` when `to` is notified that the link is up. */
   onLinkUp(from: number, to: number): void {
     this.#directions.set(`${from}>${to}`, { blocks: new Map(), echoed: 0 });
   }

@@ -1,4 +1,4 @@
-/** Counts how the operations of a tested application end in the final chains of its runs. */
+/** Counts the successes and failures of a tested application's operations in the final chains of its runs. */
 import type { Block } from "../../../chain/block/block.ts";
 import { type ByteList, getElement } from "../../../chain/block/byteList.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
@@ -17,7 +17,9 @@ export class OutcomeCounter {
   readonly #operations = new Map<string, { succeeded: number; failed: number; codes: Record<string, number> }>();
   #transactions = 0;
   #failed = 0;
-  /** Height up to which this run is counted. Its chain may be executed several times. */
+  /**
+   * Highest block counted in this run. The chain may be executed several times, and each block must count only once.
+   */
   #height = 0;
 
   onPayloadDrawn(payload: Uint8Array): void {

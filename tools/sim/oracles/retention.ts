@@ -1,11 +1,11 @@
-/** Checks that a node deletes only the blocks that its settings give up. */
+/** Checks that a node deletes only the blocks that its retention setting allows it to delete. */
 import { findRange, listGaps } from "../../../chain/history/heightRanges.ts";
 import { RuleBroken } from "../violation.ts";
 import type { ChainDisk } from "../world/disk.ts";
 
 /**
- * Runs a change that a node makes to its own disk, and compares the blocks before and after it.
- * @param keepBlocks undefined: all
+ * Runs `change`, which modifies a node's disk, and checks that it deletes no block that must be retained.
+ * @param keepBlocks number of newest blocks to retain; undefined: all
  */
 export function checkRetention(
   node: { readonly index: number; readonly disk: ChainDisk },

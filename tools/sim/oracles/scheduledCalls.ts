@@ -16,9 +16,9 @@ import type { ProducerSets } from "../../../chain/producers/producerSets.ts";
 import { SHARE_RULES } from "../../../chain/versions.ts";
 import { RuleBroken } from "../violation.ts";
 
-/** A call that another scheduled call has scheduled may be delayed until this long after its block, ms. */
+/** Maximum time after its block to which the chain may postpone a call that was scheduled by another call, ms. */
 const PAUSE_MS = 1_000;
-/** Number of failed calls up to which the chain forgets none. */
+/** The chain retains all failed calls while there are at most this many. */
 const FAILURES_KEPT = 10_000;
 const MIGRATION_INDEX = 0xffff;
 
@@ -64,7 +64,10 @@ export class ScheduleOracle {
   #migration: { readonly time: number; readonly actions: Action[] } | undefined;
   #height = 0;
   #hasKinds = false;
-  /** Calls that different caps pay for have no order, and the model does not know who pays. */
+  /**
+   * True once any member has had a cap. Call order is then not checked: calls charged to different caps are unordered,
+   * and the model does not know the payers.
+   */
   #hadCaps = false;
   #mayForgetFailures = false;
 
@@ -109,7 +112,8 @@ export class ScheduleOracle {
     this.#hadCaps ||= findCaps(sets).size > 0;
     if (this.#migration !== undefined)
       this.#apply(this.#migration.actions, { ...this.#migration, height, index: MIGRATION_INDEX, party: CHAIN_PARTY });
-    // A carrier block must be empty [E1], so it may pass a due deadline.
+    // Skip the deadline check for a carrier block (it only collects votes for an engine change), because it must be
+    // empty [E1].
     if (transactions.count === 0 && sets.successor === undefined) this.#assertNoDeadlineDue(time);
     for (let index = 0; index < transactions.count; index++) {
       const decoded = decodeTransaction(getElement(transactions, index));
@@ -147,7 +151,8 @@ export class ScheduleOracle {
     if (call?.payload !== payload || at < call.at || at > Math.min(time, call.latestAt))
       this.#fail("a scheduled call runs once, and not before its time", payload);
     this.#remove(call.key);
-    // Only a flexible call remembers a time that had already passed.
+    // Only a flexible call retains a requested time that was already in the past. Other calls take their scheduled
+    // time.
     const taken = call.kind === "flexible" ? call : { ...call, plannedAt: at };
     if (call.kind === undefined || this.#hadCaps) return taken;
     const lane = `${call.kind} ${call.party}`;
@@ -156,7 +161,10 @@ export class ScheduleOracle {
     return taken;
   }
 
-  /** The successor of a repeating call outlasts its failure, which is then kept under another key. */
+  /**
+   * Records a failed call. A repeating call's next run stays scheduled, so its failure is stored under the key
+   * `key@plannedAt`.
+   */
   #onFailed(call: Call, [first]: readonly Action[], caller: Caller): void {
     const repeats =
       first?.does === "schedule" && first.repeats === true && first.kind === "flexible" && first.key === call.key;

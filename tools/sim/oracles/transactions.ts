@@ -1,7 +1,7 @@
 /**
- * Oracle 2: a transaction that a node has reported as irreversible is in the chain, in the reported place. Each
- * transaction is there at most once, and only when a client has submitted it. Expired and refused transactions are
- * never there. Linearizable reads see all of that.
+ * Oracle 2: a transaction that a node has reported as irreversible is in the chain, at the reported position. The chain
+ * contains each transaction at most once, only if a client submitted it, and never if it was reported as expired or
+ * refused. Linearizable reads reflect all of this.
  */
 import { RuleBroken } from "../violation.ts";
 
@@ -84,7 +84,9 @@ export class TransactionOracle {
     this.#acknowledged++;
   }
 
-  /** Checks that a transaction is in no chain. A node has reported that it never will be. */
+  /**
+   * Checks a node's report that a transaction has expired or was refused: the transaction must never be in the chain.
+   */
   onReportedDropped(node: number, id: string, status: string): void {
     const place = this.#places.get(id);
     if (place !== undefined) {
@@ -96,8 +98,8 @@ export class TransactionOracle {
 }
 
 /**
- * Oracle 2 for reads [R2]: a linearizable read sees all blocks that any node had called irreversible before the read
- * began.
+ * Oracle 2 for reads [R2]: a linearizable read sees all blocks that any node had reported as irreversible before the
+ * read began.
  */
 export class ReadOracle {
   /** Height that was irreversible when a read began, by node and request. */

@@ -11,7 +11,7 @@ import type { Listener } from "../oracles/oracles.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
 import { readHeader, readWire, type WireMessage, type WireVote } from "../oracles/wire.ts";
 
-/** Smallest number of consecutive messages without effect for which the diagram has a line. Fewer are left out. */
+/** Minimum number of consecutive messages without effect that get a summary row. Shorter runs are omitted. */
 const FOLDS_SHOWN_FROM = 4;
 
 /** An event at a process. */
@@ -65,7 +65,7 @@ export class Recorder implements Listener {
   readonly #happenings: RecordedEvent[] = [];
   /** Messages under way, by sender, receiver and content. */
   readonly #inFlight = new Map<string, Message[]>();
-  /** Last repeated message of each pair of sender and receiver. */
+  /** Label of the last periodic message, such as a heartbeat, for each pair of sender and receiver. */
   readonly #lastRepeated = new Map<string, string>();
   #recording = false;
   #beganUs = 0;
@@ -91,7 +91,8 @@ export class Recorder implements Listener {
   onSend(node: SimulatedNode, to: number, lane: Lane, parts: readonly Uint8Array[]): void {
     if (!this.#recording) return;
     const wire = readWire(lane, parts);
-    // A node returns its peer's own promises when a link comes up (docs/design/protocol.md, section 4).
+    // Label a message signed by another node as "given back": a node returns a peer's own votes when a link comes up
+    // (docs/design/protocol.md, section 4).
     const isGivenBack = "signer" in wire && wire.signer !== node.key;
     const label = isGivenBack ? `${formatMessageLabel(wire)}, given back` : formatMessageLabel(wire);
     const isSame = isRoutine(wire) && this.#lastRepeated.get(`${node.index} ${to}`) === label;
@@ -111,7 +112,7 @@ export class Recorder implements Listener {
       const message = this.#inFlight.get(toMessageKey(from, node.index, input.frame))?.shift();
       if (message !== undefined) {
         message.receivedUs = this.#now();
-        // A vote whose signature is checked in this step counts, even if it causes no effect yet.
+        // A step that verifies a signature counts as a change, so that a vote is shown even if it has no effect yet.
         message.changedNothing =
           !message.isCounted && node.checksInStep === 0 && effects.every((effect) => effect.kind === "setTimer");
       }
@@ -161,7 +162,7 @@ export class Recorder implements Listener {
       if (message?.receivedUs === undefined) return [sent];
       return [sent, { happening, atUs: message.receivedUs, process: message.target, order, isReceipt: true }];
     });
-    // Receipts come first among events of the same moment, because notes and answers follow from them.
+    // At equal times, arrivals sort first, because they cause the notes and responses.
     ends.sort((a, b) => a.atUs - b.atUs || Number(b.isReceipt) - Number(a.isReceipt) || a.order - b.order);
     const counts = new Map<number, number>();
     const points = new Map<RecordedEvent, { from: Point; to: Point | undefined }>();
@@ -270,7 +271,9 @@ export function isRoutine(message: WireMessage): boolean {
   );
 }
 
-/** Returns the text for an effect that readers want to see. Undefined for all other effects. */
+/**
+ * Returns the diagram note for an irreversible block, a halt or a consensus log message. Undefined for other effects.
+ */
 export function describeEffect(effect: Effect): string | undefined {
   switch (effect.kind) {
     case "irreversible":

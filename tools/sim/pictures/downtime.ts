@@ -17,23 +17,26 @@ export interface TrialPlan {
   readonly engine: "raft" | "bft";
   /** Range of the election timeout, ms. Under BFT both values are the view timeout. */
   readonly timeoutMs: readonly [low: number, high: number];
-  /** True when links break with the crash, and the others take that as a hint. In the Raft paper they do not. */
+  /**
+   * True if the crash closes the leader's links, which the other nodes treat as a hint that it failed. The Raft paper
+   * has no such hint.
+   */
   readonly hint: boolean;
   readonly count: number;
 }
 
 export interface Trials extends TrialPlan {
-  /** Times until another producer leads, ms, ascending. A trial that was given up has the bound. */
+  /** Times until another producer leads, ms, ascending. A trial that timed out counts as TRIAL_TIMEOUT_MS. */
   readonly downMs: readonly number[];
   /** Times until a transaction is committed again, ms, ascending; only under BFT. */
   readonly uncommittedMs: readonly number[];
-  /** Number of trials by how many views the crash cost; only under BFT. */
+  /** Number of trials, keyed by the number of view changes that the crash caused; only under BFT. */
   readonly views: Readonly<Record<number, number>>;
 }
 
 /** A trial is given up after this time, where the plot of the Raft paper ends. */
 const TRIAL_TIMEOUT_MS = 10_000;
-/** Number of trials in one network. The next ones run in a new network with another seed. */
+/** Number of trials per simulated network. Further trials run in a new network with another seed. */
 const TRIALS_PER_NETWORK = { raft: 50, bft: 25 };
 
 /**
@@ -95,7 +98,7 @@ interface Trial {
 }
 
 /**
- * Runs until all nodes are up and linked, and nothing is open. Then waits for a random part of a heartbeat interval.
+ * Runs until all nodes are up and linked, and nothing is pending. Then waits for a random part of a heartbeat interval.
  */
 function settle(network: Simulation): void {
   while (explainNotConverged(network) !== undefined) network.advance(50);
@@ -115,14 +118,17 @@ function crashLeader(network: Simulation, hint: boolean): Trial {
   settle(network);
   const old = network.findLeader();
   if (old === undefined) return crashLeader(network, hint);
-  // Without the hint the links stay up, and followers go by their timers alone.
+  // Without the hint the crash is silent: the links stay up, and followers rely on their election timers.
   network.crash(old, !hint);
   const downMs = waitFor(network, network.nowMs, () => network.findLeader() !== undefined);
   network.start(old);
   return { downMs };
 }
 
-/** Each of the others gets a transaction at the moment of the crash, since an idle BFT network needs no leader. */
+/**
+ * Crashes the BFT leader and measures the downtime. Each other node receives a transaction at the crash, because an
+ * idle BFT network elects no leader.
+ */
 function crashBftLeader(network: Simulation, hint: boolean): Trial {
   while (network.findLeader() === undefined) {
     network.workload.submitNew(network.node(0), 1);
@@ -190,7 +196,7 @@ const TIMEOUT_RANGES = [
   [50, 100],
   [100, 200],
 ] as const;
-/** Times that the text of the paper gives for its figure, ms. It names no others. */
+/** The only results that the Raft paper's text states for its figure 16, ms, by election timeout range. */
 const RAFT_PAPER_TIMES: Readonly<Record<string, string>> = {
   "150-150": "consistently above 10,000",
   "150-155": "median 287",
@@ -286,7 +292,10 @@ async function runAll(plans: readonly TrialPlan[]): Promise<Trials[]> {
   return answers;
 }
 
-/** Writes a picture and its figures into docs, and prints the table for docs/design/failover.md. */
+/**
+ * Runs a figure's trials, writes its SVG plot and JSON statistics to docs/design, and prints the table for
+ * docs/design/failover.md.
+ */
 async function makeFigure(name: string, count: number): Promise<void> {
   const figure = FIGURES[name];
   if (figure === undefined) throw new RangeError(`${name}: choose one of ${Object.keys(FIGURES).join(", ")}`);

@@ -11,7 +11,7 @@ import { Recorder, type Recording, toMermaid, toSvg } from "./diagram.ts";
 import { NO_FAULTS } from "../profile.ts";
 import { Cluster } from "../scenarios/cluster.ts";
 
-/** Every message takes 1 ms and every write half a millisecond, so that readers see what follows from what. */
+/** Fixed latencies, 1 ms per message and 0.5 ms per write, so that cause and effect are easy to see in the diagrams. */
 const UNIFORM_LATENCIES = {
   ...NO_FAULTS,
   latency: { lowMs: 1, highMs: 1, jitter: 0, tailChance: 0, tailMs: 0 },
@@ -38,7 +38,7 @@ interface ModeSize {
 export type Steps = (cluster: Cluster) => void;
 
 /**
- * Records what a new cluster does from when it has committed its first transaction.
+ * Starts a cluster, commits one transaction, and then records the scenario `play`.
  * @param prepare runs before the recording begins
  */
 function recordMode(

@@ -34,7 +34,7 @@ const ELECTION_MS = 3_000;
 const COMMIT_MS = 5_000;
 /** Longest time until a change of the producer set has ended and the new set has committed a block, ms. */
 const CHANGE_MS = 10_000;
-/** Time until peers hear of a crash when their links break, ms. */
+/** Time until peers detect a crash through their broken links, ms. */
 const CRASH_DETECTION_MS = 20;
 /** Interval at which a cluster is checked while it settles, ms. */
 const POLL_INTERVAL_MS = 50;
@@ -75,7 +75,7 @@ export class Cluster {
   head(index: number): BlockNode {
     return this.node(index).replica.ledger.head;
   }
-  /** Height up to which the node calls its chain irreversible. */
+  /** Returns the node's irreversible height. */
   height(index: number): number {
     return this.node(index).replica.ledger.irreversible.height;
   }
@@ -137,7 +137,7 @@ export class Cluster {
   loseDisk(index: number): void {
     this.damageDisk(index, "disk");
   }
-  /** Damages the disk of a node that is down, and tells the oracles what it may have forgotten. */
+  /** Damages the disk of a stopped node, and notifies the oracles of the data that it may have lost. */
   damageDisk(index: number, damage: Damage): void {
     const node = this.node(index);
     node.damageDisk(damage);
@@ -232,13 +232,13 @@ export class Cluster {
     this.runUntil("the change begins", () => this.up.some(hasBegun), CHANGE_MS);
   }
   /**
-   * Returns the producers that vote on the next block on a node's head. During a change these are the old ones.
+   * Returns the producers that vote on the child of a node's head block. During a producer change, the outgoing set.
    */
   listProducers(index: number): number[] {
     return this.head(index).setsAfter.current.producers.map((key) => this.simulation.indexOf(key));
   }
   /**
-   * Proposes a producer set, and waits until it alone commits.
+   * Proposes a producer set, and waits until the change is complete.
    * @returns the time that it took, ms
    */
   changeProducers(at: number, producers: readonly number[], boundMs = CHANGE_MS): number {
@@ -246,8 +246,8 @@ export class Cluster {
     return this.awaitProducers(producers, boundMs);
   }
   /**
-   * Waits until all running nodes know, from an irreversible block, that these producers alone commit.
-   * @param but nodes that need not know it
+   * Waits until an irreversible block at every running node shows that the change to these producers is complete.
+   * @param but nodes that are not waited for
    * @returns the time that it took, ms
    */
   awaitProducers(producers: readonly number[], boundMs = CHANGE_MS, but: readonly number[] = []): number {
@@ -265,8 +265,8 @@ export class Cluster {
   }
 
   /**
-   * Lets the producers decide about newer versions of the rules, and waits until all running nodes have an irreversible
-   * block that was judged by them.
+   * Proposes newer protocol versions, and waits until every running node has an irreversible block validated under
+   * them.
    */
   upgrade(at: number, versions: Partial<Versions>, boundMs = CHANGE_MS): void {
     this.simulation.proposeVersions(at, versions);
@@ -277,7 +277,7 @@ export class Cluster {
     this.runUntil("newer versions are in force", () => this.up.every(isUpgraded), boundMs);
   }
 
-  /** Returns the place of a transaction in the irreversible chain. Undefined when it is not there. */
+  /** Returns the height and index of a transaction in the irreversible chain, or undefined if it is not there. */
   findPosition(id: string): { readonly height: number; readonly index: number } | undefined {
     return this.simulation.oracles.transactions.findPosition(id);
   }
@@ -292,7 +292,7 @@ export class Cluster {
     return this.simulation.oracles.reads.counts;
   }
   /**
-   * Stops a node as planned. It hands its lead over first.
+   * Stops a node gracefully: a leader transfers leadership first.
    * @returns the time that it took, ms
    */
   stop(index: number, boundMs = COMMIT_MS): number {
@@ -310,10 +310,7 @@ export class Cluster {
 
   // End of a run
 
-  /**
-   * Submits transactions, as the workload profile says, while something happens. All of them must be committed in the
-   * end.
-   */
+  /** Runs `happens` while the workload submits transactions, then waits until all of them have an outcome. */
   runUnderLoad(happens: () => void): void {
     this.simulation.beginWorkload();
     happens();
@@ -322,7 +319,7 @@ export class Cluster {
   }
 
   /**
-   * Waits until all running nodes agree on one irreversible chain, and checks their states. This method heals nothing.
+   * Waits until all running nodes agree on one irreversible chain, and checks their states. Does not repair any fault.
    */
   settle(boundMs = CONVERGENCE_MS): void {
     const end = this.simulation.nowMs + boundMs;
@@ -352,19 +349,21 @@ export function openBftCluster(producers: number, options: ClusterOptions = {}):
   return Cluster.open(producers, { engine: "bft", ...options });
 }
 
-/** Makes a Byzantine producer misbehave in this way from now on. */
+/** Makes a Byzantine producer adopt the behaviour `how` indefinitely. */
 export function misbehave(cluster: Cluster, byzantine: number, how: BehaviourName): void {
   const { hostile } = cluster.node(byzantine);
   if (!(hostile instanceof ByzantineProducer)) throw new Error(`node ${byzantine} is not Byzantine`);
   hostile.begin(how, Number.POSITIVE_INFINITY);
 }
 
-/** Returns the tools to make blocks and votes in the name of a node, which a scripted peer may have replaced. */
+/**
+ * Returns a toolkit that builds blocks and votes signed with a node's key, even if a scripted peer replaced the node.
+ */
 export function createToolkit(cluster: Cluster, index: number): ByzantineToolkit {
   return cluster.simulation.createToolkit(cluster.node(index));
 }
 
-/** A network without faults, whose messages are slow enough to be followed. */
+/** Options of a fault-free network with a nearly constant latency, so that single messages can be traced. */
 interface CalmNetworkOptions {
   readonly engine: EngineName;
   /** Version of the rules with which the chain begins. Default: the newest. */

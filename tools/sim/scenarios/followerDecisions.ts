@@ -1,7 +1,8 @@
 /**
- * Draws the life of one member of a private chain: it admits and revokes followers, saves and restores its decisions, loses
- * its lists, rotates its key, and is replaced, at once or after a removal. After each step the newest revocation must hold
- * at every producer, and so must the newest admission that the member's file has.
+ * Runs a random sequence of actions by one member of a private chain: it admits and revokes followers, saves and
+ * restores its decisions, loses its admission lists, rotates its key, and is replaced, directly or after a removal.
+ * After each step every producer must enforce the newest revocation, and the newest admission that the member's file
+ * contains.
  */
 import type { EngineName } from "../../../chain/genesis.ts";
 import type { FollowerDecision } from "../../../consensus/replica/membership/followerList.ts";
@@ -13,11 +14,11 @@ import { prepareRotation } from "./keyRotation.ts";
 
 const OTHER_PRODUCERS = [0, 1, 2];
 const FOLLOWERS = [4, 5];
-/** The nodes that stand for the member's later keys. */
+/** Spare nodes that represent the member after a key rotation or replacement. */
 const SPARES = [6, 7, 8];
 const STEPS = 14;
 const CHANGE_MS = 60_000;
-/** Time in which lists reach all producers, also after a restart. */
+/** Time for admission lists to reach all producers, even after a restart, ms. */
 const PROPAGATION_MS = 6_000;
 
 /** Runs one drawn sequence of a member's decisions. Throws RuleBroken. @returns the names of the steps */
@@ -93,7 +94,7 @@ export function drawFollowerDecisions(seed: number, engine: EngineName): string[
       throw new RuleBroken("admission", "the newest decision about a follower wins", detail, wrong);
     }
   };
-  // A revoked follower must not get in for a moment either.
+  // Check after every step as well: a revoked follower must not be admitted even briefly.
   cluster.simulation.listeners.push({
     onStep: ({ index }) => void (steps.at(-1) !== "revoke" && OTHER_PRODUCERS.includes(index) && check([index], false)),
   });

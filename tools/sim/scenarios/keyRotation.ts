@@ -1,11 +1,11 @@
 /**
- * Rotates the key of a simulated producer, as the shell of a node does. A simulated node has one key for life, so a spare
- * follower stands for the new key: it stays down, and takes over the producer's disks when the replica asks for the switch.
+ * Simulates a producer's key rotation, as a real node performs it. A simulated node cannot change its key, so a stopped
+ * spare follower represents the new key. It takes over the producer's disks when the replica requests the switch.
  */
 import type { Cluster } from "./cluster.ts";
 
 export interface Rotation {
-  /** The node that runs the producer's directory at present. */
+  /** Index of the node that currently runs on the producer's data directory. */
   readonly holder: number;
   /** True between the stop with the old key and the start with the new key. */
   readonly isSwitching: boolean;
@@ -13,8 +13,8 @@ export interface Rotation {
 }
 
 /**
- * Gives a producer its next key. The caller proposes the change.
- * @param restartMs time that the node needs to start again
+ * Prepares a producer's rotation to the key of `spare`. The caller proposes the producer change.
+ * @param restartMs time that the node needs to restart
  */
 export function prepareRotation({ simulation }: Cluster, producer: number, spare: number, restartMs = 100): Rotation {
   const [old, next] = [simulation.node(producer), simulation.node(spare)];
@@ -22,7 +22,7 @@ export function prepareRotation({ simulation }: Cluster, producer: number, spare
   const rotation = { holder: producer, isSwitching: false, isRetired: false };
   simulation.crash(spare);
   old.otherKey = { role: "next", key: next.key };
-  // The next key admits the old one until the switch.
+  // Record the old key as admitted, because the next key's admission covers it until the switch.
   simulation.gates?.everAdmitted.add(old.key);
   oracles.shareVoteRecord(old, next);
   const switchKeys = (): void => {

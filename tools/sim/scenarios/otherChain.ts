@@ -1,7 +1,7 @@
 /**
- * An attacker who has the keys of some nodes makes another chain with them. That chain comes from a second simulation
- * with the same genesis. The attacker shows it to a node of the first simulation, with the messages of a real node of
- * the second.
+ * Simulates an attacker who holds the keys of some nodes and builds a conflicting chain with them. That chain comes
+ * from a second simulation with the same genesis. The attacker presents it to a node of the first simulation by
+ * relaying the messages of a real node of the second.
  */
 import { concatBytes } from "../../../base/bytes.ts";
 import type { Lane } from "../../../net/types.ts";
@@ -21,8 +21,8 @@ export class OtherChain {
   #isLinked = false;
 
   /**
-   * @param home cluster that makes the other chain
-   * @param byzantine index of the node that shows the other chain. It runs in `home`, in place of the node of `cluster`
+   * @param home cluster that builds the conflicting chain
+   * @param byzantine index of the node that presents that chain. It runs in `home`, and replaces the node of `cluster`
    * with this index
    */
   constructor(cluster: Cluster, home: Cluster, byzantine: number, victim: number) {
@@ -41,7 +41,7 @@ export class OtherChain {
     });
   }
 
-  /** Runs both clusters. The Byzantine node has a link with the victim whenever that is up. */
+  /** Runs both clusters, and keeps the Byzantine node connected to the victim whenever the victim is up. */
   advance(ms: number, until: () => boolean = () => false): void {
     for (let passed = 0; passed < ms && !until(); passed += RELAY_INTERVAL_MS) {
       this.#link();

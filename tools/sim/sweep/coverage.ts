@@ -5,7 +5,7 @@ import { drawPreviousChain } from "../world/previousChain.ts";
 import { drawRunOptions, type SweepRun } from "./plan.ts";
 import { SWITCHES } from "./switches.ts";
 
-/** Features that a run can have besides its one kind of faults. */
+/** Features that a run can have in addition to its fault profile, each with a test for whether a run has it. */
 const FEATURES: Readonly<Record<string, (run: SweepRun) => boolean>> = {
   ...Object.fromEntries(SWITCHES.map(({ name, flag }) => [flag, (run: SweepRun) => run[name] === true])),
   byzantine: ({ byzantine = 0 }) => byzantine > 0,
@@ -23,7 +23,7 @@ export interface Gaps {
 }
 
 export class Coverage {
-  /** For each feature that was drawn, the features of the same runs. */
+  /** For each feature that was drawn, the features that occurred with it in some run. */
   readonly #pairedFeatures = new Map<string, ReadonlySet<string>>();
 
   add(run: SweepRun): void {

@@ -1,6 +1,6 @@
 /**
- * Searches for a smaller run that breaks a rule of the same oracle: with fewer faults (delta debugging, Zeller and
- * Hildebrandt 2002), without the other rates of the profile, with fewer nodes and less time.
+ * Shrinks a failing run to a smaller one that fails the same oracle: fewer scheduled faults (delta debugging, Zeller
+ * and Hildebrandt 2002), fewer background fault rates, fewer nodes and less time.
  */
 import type { TestedApplication } from "../world/application.ts";
 import { drawRunOptions, type SweepRun } from "./plan.ts";
@@ -21,7 +21,9 @@ export interface ShrinkResult {
   readonly tries: number;
 }
 
-/** Rates of a profile that act without a schedule. The search tries to do without each of them. */
+/**
+ * Fields of a fault profile that act continuously, outside the schedule. The shrinker tries to disable each of them.
+ */
 export const RATES = [
   "latency",
   "bytesPerMs",
@@ -43,7 +45,7 @@ export function toRunOptions({ profile, ...run }: ExplicitRun): RunOptions {
  * Searches for a smaller run that breaks a rule of the same oracle.
  * @param budget maximum number of runs
  * @param tested the application that runs; default: the built-in one
- * @returns undefined when the run does not fail again with its faults written down
+ * @returns undefined when the run does not fail again with its recorded fault schedule
  */
 export function shrink(
   start: ExplicitRun,
@@ -77,7 +79,7 @@ export function shrink(
   return { run, result, tries };
 }
 
-/** Rounds the times of a fault to whole milliseconds, because people read them and links contain them. */
+/** Rounds the times of a fault to whole milliseconds, so that reports and URLs are easier to read. */
 function withWholeMs({ atUs, fault }: ScheduledFault): ScheduledFault {
   const values = Object.entries(fault).map(([name, value]) => [
     name,

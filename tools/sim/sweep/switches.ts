@@ -1,6 +1,6 @@
 /**
- * The options of a sweep's runs that are on or off. A row gives its option a flag of `cairn sim`, a name in the
- * playground's address, a field in saved runs, a share of the seeds, and a place in the report of coverage.
+ * The on/off options of a sweep's runs. Each table row defines a flag of `cairn sim`, a parameter in the playground's
+ * URL, a field in saved runs, the probability that the option is on, and an entry in the coverage report.
  */
 import { CLAUSE_RULES, ENGINE_RULES, TERMS_RULES } from "../../../chain/versions.ts";
 
@@ -17,12 +17,12 @@ export interface SwitchContext {
 }
 
 interface Switch {
-  /** Name of the switch as a flag and in the playground's address. Default: the key of its row. */
+  /** Name of the switch as a command-line flag and in the playground's URL. Default: its key in `SWITCH_TABLE`. */
   readonly flag?: string;
   readonly description: string;
   /** Returns the probability that the switch is on in a run, unless the user sets the switch. */
   readonly getProbability: (draft: SwitchContext) => number;
-  /** Says whether the switch can be on, even if the user gives it. */
+  /** Returns whether the run allows the switch. If not, the switch is off even when the user has turned it on. */
   readonly isPossible?: (draft: SwitchContext) => boolean;
   /** First version of the rules that allows the switch. */
   readonly rules?: number;
@@ -67,14 +67,15 @@ const SWITCH_TABLE = {
   prunes: {
     flag: "pruning",
     description: "nodes prune old blocks",
-    // Every node needs a neighbour that keeps old blocks. Byzantine producers can delay transactions for so long that
-    // nearly all blocks are still needed.
+    // Pruning is drawn only in a mesh without Byzantine producers. Every node needs a neighbour that retains old
+    // blocks, and Byzantine producers can delay transactions for so long that nearly all blocks are still needed.
     getProbability: ({ isMesh, byzantine }) => (isMesh && byzantine === 0 ? 0.3 : 0),
     needsNodes: true,
   },
   disputes: {
     description: "producers compute different results of rare transactions; needs several producers and a fixed set",
-    // A refused block reaches only the neighbours of its producer, so other nodes cannot refuse it as well.
+    // Only drawn in a mesh: a rejected block reaches only its producer's neighbours, so other nodes could not reject it
+    // too.
     getProbability: ({ isMesh }) => (isMesh ? 0.15 : 0),
     isPossible: ({ producers, on }) => producers !== 1 && !on["changes"] && !on["terms"],
     needsNodes: true,

@@ -23,8 +23,8 @@ export class NodeClock {
   #driftsSinceMs = 0;
   #wasSetAtMs = Number.NEGATIVE_INFINITY;
   /**
-   * Total length of all earlier standstills, and the beginning and end of the last one, in microseconds of virtual
-   * time. The monotonic time stands still while a virtual machine moves.
+   * Total length of all earlier freezes of the monotonic clock, and the start and end of the last freeze, in virtual
+   * microseconds. The clock freezes while a virtual machine migrates.
    */
   #frozenUs = 0;
   #standsFromUs = 0;
@@ -62,7 +62,7 @@ export class NodeClock {
     return this.#frozenUs + Math.min(this.#queue.now, this.#standsUntilUs) - this.#standsFromUs;
   }
 
-  /** Stops the monotonic time for a while. The machine's clock is right afterwards. */
+  /** Freezes the monotonic clock for `ms`. The wall clock does not lose that time. */
   freeze(ms: number): void {
     const { now } = this.#queue;
     if (now >= this.#standsUntilUs) {
@@ -112,7 +112,7 @@ interface SettableClock {
   resetClock(): void;
 }
 
-/** Makes each clock wrong for good in a way of its own: by an offset, by a drift, or by jumps again and again. */
+/** Skews each node's clock permanently, in one of three ways: an offset, a drift, or repeated jumps. */
 export function skewClocks(nodes: readonly SettableClock[], queue: EventQueue, dice: SeededRandom): void {
   for (const node of nodes) {
     const own = dice.split();
@@ -131,7 +131,7 @@ function jumpRepeatedly(node: SettableClock, queue: EventQueue, dice: SeededRand
   queue.schedule(queue.now + 1000 * dice.interval(JUMPS_EVERY_MS), () => jumpRepeatedly(node, queue, dice));
 }
 
-/** Draws an offset. Milliseconds are as likely as hours. */
+/** Draws a clock offset on a logarithmic scale, so that milliseconds are as likely as hours. */
 function drawOffsetMs(dice: SeededRandom): number {
   return Math.floor(OFFSET_MAX_MS ** dice.between(0, 1)) * (dice.chance(0.5) ? 1 : -1);
 }

@@ -1,18 +1,22 @@
 /**
- * What the work of a node costs in a run with the option `costs`. Times are medians of a thread's CPU time over warm batches, on
- * the machine on which `STEPS_PER_MS` was measured. Frames, hashes and the state tree cost nothing.
+ * CPU costs of a node's work in a run with the option `costs`. Times are medians of a thread's CPU time over warm
+ * batches, on the machine on which `STEPS_PER_MS` was measured. Frames, hashes and the state tree cost nothing.
  */
 import type { Application } from "../../../chain/execution/application.ts";
 import { STEPS_PER_MS } from "../../../chain/execution/isolation.ts";
 import { countOperations } from "./application.ts";
 
-/** Time of one signature with libsodium, microseconds: 11 batches of 1,000 over a digest. */
+/**
+ * Time to make and to verify one signature of a digest with libsodium, microseconds. Measured in 11 batches of 1,000.
+ */
 export const SIGNATURE_US = { sign: 39, verify: 104 } as const;
 
-/** Steps of one `pay` of examples/trade, as release 0.4.0 packs it. */
+/** Metered steps of one `pay` operation of examples/trade, as packed by release 0.4.0. */
 export const OPERATION_STEPS = { check: 37_000, execute: 67_000 } as const;
 
-/** Makes an application count steps, and check forwarded transactions, as isolated code with accounts does. */
+/**
+ * Wraps an application so that it meters steps and checks forwarded transactions, like sandboxed code with accounts.
+ */
 export function withStepCounts(application: Application): Application {
   let steps = 0;
   const check: Application["check"] = (payload, ...rest) => {

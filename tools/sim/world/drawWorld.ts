@@ -1,4 +1,4 @@
-/** Draws the world of a run from its options. Nothing runs yet. */
+/** Draws the faults, workload, settings and storage of a run from its options, before any node starts. */
 import { GENESIS_DEFAULTS } from "../../../chain/constants.ts";
 import { CONSENSUS_DEFAULTS } from "../../../consensus/constants.ts";
 import { SYNC_LIMITS } from "../../../consensus/sync/constants.ts";
@@ -25,7 +25,7 @@ import type { DrawnWorld } from "./drawnWorld.ts";
 /** Range of the time between two snapshots, ms. */
 const SNAPSHOTS_EVERY_MS = [500, 4_000] as const;
 
-/** Range of the number of missing blocks from which nodes prefer a snapshot. */
+/** Range of the number of missing blocks at which a node syncs from a snapshot instead of fetching blocks. */
 const JOIN_BLOCKS = [2, 40] as const;
 /** Size of a snapshot's part. It is small, so that snapshots of short runs have many parts. */
 const PART_BYTES = 500;
@@ -39,7 +39,7 @@ export function drawWorld(options: SimulationOptions, dice: SeededRandom): Drawn
   const anyProfile = resolveFaultProfile(options.faults, dice.split());
   const profile = disputes ? withoutDataLoss(anyProfile) : anyProfile;
   const workloadDice = dice.split();
-  // A tested application draws all its transactions itself.
+  // An application under test generates all its transactions itself, so no large ones are added.
   const largeBytes =
     tested === undefined
       ? drawLargeBytes(SeededRandom.stream(seed, "large transactions"), profile, TRANSACTION_BYTES)
@@ -51,7 +51,7 @@ export function drawWorld(options: SimulationOptions, dice: SeededRandom): Drawn
   const everyMs = scarce || options.snapshots === true ? snapshotDice.integer(...SNAPSHOTS_EVERY_MS) : undefined;
   const joinBlocks = snapshotDice.integer(...JOIN_BLOCKS);
   const pruningDice = SeededRandom.stream(seed, "kept blocks");
-  // Byzantine nodes may delay a transaction for long, so it needs a long lifetime.
+  // Pruning runs get short transaction lifetimes, unless Byzantine nodes could delay a transaction past its expiry.
   const expiresSoon = prunes !== false && byzantine === 0;
   const expiryMs = expiresSoon ? pruningDice.integer(2_000, 8_000) : GENESIS_DEFAULTS.expiryAheadMs;
   const nodeCount = producers + followers;

@@ -15,7 +15,7 @@ export interface DrawnWorld {
   readonly past: PreviousChain | undefined;
   /** Returns the time that the execution of a payload takes. Undefined: it takes none. */
   readonly executionUs: ExecutionUs | undefined;
-  /** True when steps and signatures take time. */
+  /** True when metered steps and signatures take virtual time. */
   readonly hasCosts: boolean;
   readonly expiryAheadMs: number;
   readonly settings: ConsensusSettings;
@@ -26,11 +26,11 @@ export interface DrawnWorld {
   readonly hasDocuments: boolean;
   /** Largest number of links of a node. Undefined: any number. */
   readonly maxPeers: number | undefined;
-  /** Limits of storage when no node has to keep all blocks. Undefined: nodes keep them. */
+  /** Storage settings of a run in which every node may prune blocks. Undefined in other runs. */
   readonly scarcity: ScarceStorage | undefined;
-  /** Time between two snapshots by the times in block headers, ms. Undefined: no node makes snapshots. */
+  /** Interval between snapshots, measured by block time, ms. Undefined: no node takes snapshots. */
   readonly snapshotsEveryMs: number | undefined;
-  /** Number of missing blocks from which a node prefers a snapshot. */
+  /** Number of missing blocks at which a node syncs from a snapshot instead of fetching blocks. */
   readonly joinBlocks: number;
   /** Size of a snapshot's part. */
   readonly partBytes: number;

@@ -1,7 +1,7 @@
 /**
- * Replaces Ed25519 in the simulator, because it is a hundred times as fast. A signature is a keyed hash of the digest,
- * 64 bytes. The digest is a SHA-256 already, so it is enough to mix its words with the secret. Nobody can forge a
- * signature from public keys, because all secrets stay in this class.
+ * A replacement for Ed25519 in the simulator that is a hundred times as fast. A signature is a 64-byte keyed hash of
+ * the digest. The digest is already a SHA-256 hash, so mixing its words with the secret is enough. Signatures cannot be
+ * forged from public keys, because all secrets stay in this class.
  */
 import { equalBytes, toHex, utf8 } from "../../../base/bytes.ts";
 import { sha256 } from "../../../base/hash.ts";

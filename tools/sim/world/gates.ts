@@ -1,6 +1,6 @@
 /**
- * The gates of simulated nodes, which are those of the product. A handshake takes no time. Later frames take the time
- * of their link, in order, and wait while the link is blocked.
+ * Runs the real admission control (`MemberGate`) for simulated nodes. A handshake takes no virtual time. Later frames
+ * arrive in order with the link's latency, and wait while the link is blocked.
  */
 import type { FollowerDecision } from "../../../consensus/replica/membership/followerList.ts";
 import { MemberGate } from "../../../consensus/replica/membership/memberGate.ts";
@@ -8,7 +8,9 @@ import type { GateConnection } from "../../../net/gate.ts";
 import type { LinkGuard } from "./network.ts";
 import type { SimulatedNode, World } from "./simulatedNode.ts";
 
-/** Time until a node answers a peer that asks for the lists, and until a blocked frame is tried again, microseconds. */
+/**
+ * Delay until a node answers a request for its admission lists, and the retry delay of a blocked frame, microseconds.
+ */
 const TICK_US = 1_000_000;
 const BLOCKED_US = 100_000;
 
@@ -29,7 +31,10 @@ interface Pair {
 export class Gates implements LinkGuard {
   readonly #world: Pick<World, "nodes" | "queue" | "keys" | "genesis" | "network" | "drawn">;
   readonly #gates = new Map<number, MemberGate>();
-  /** The two files of each node: the frames that its gate has kept, and the decisions of its operator. */
+  /**
+   * The two admission files of each node: the frames that its gate has saved, and its operator's decisions about
+   * followers.
+   */
   readonly #storedFiles = new Map<number, readonly Uint8Array[]>();
   readonly #decisions = new Map<number, readonly FollowerDecision[]>();
   readonly #pairs = new Map<string, Pair>();
@@ -60,24 +65,24 @@ export class Gates implements LinkGuard {
     if (nodes[by]?.isUp) this.getGate(by).setDecisions(decisions);
   }
 
-  /** The decisions of a node's operator, as a backup has them. */
+  /** Returns the admission decisions of a node's operator, which a test can use as a backup. */
   getSavedDecisions(index: number): readonly FollowerDecision[] {
     return this.#decisions.get(index) ?? [];
   }
 
-  /** Gives a node saved decisions in place of its own. The node may be down. */
+  /** Replaces a node's admission decisions with saved ones, as when a backup is restored. The node may be down. */
   restore(index: number, decisions: readonly FollowerDecision[]): void {
     this.#decisions.set(index, decisions);
     if (this.#world.nodes[index]?.isUp) this.getGate(index).setDecisions(decisions);
   }
 
-  /** Moves a node's admission lists and decisions to the stopped node that stands for its next key. */
+  /** Copies a node's admission lists and decisions to the stopped node that represents its next key. */
   handOver(from: number, to: number): void {
     this.#storedFiles.set(to, this.#storedFiles.get(from) ?? []);
     this.restore(to, this.getSavedDecisions(from));
   }
 
-  /** Lets a node that is down forget all lists and proofs. */
+  /** Deletes the saved admission lists and proofs of a stopped node. */
   clearLists(index: number): void {
     this.#storedFiles.delete(index);
   }
@@ -143,7 +148,7 @@ export class Gates implements LinkGuard {
     for (const { connection } of pair.ends) connection?.onClosed();
   }
 
-  /** Sends a frame that does not come from the sender's gate, if the nodes have a link. */
+  /** Injects an admission frame on a link, bypassing the sender's gate. Does nothing if the nodes have no link. */
   send(from: number, to: number, frame: Uint8Array): void {
     const pair = this.#pairs.get(toPairKey(from, to));
     const end = pair?.ends.find(({ node }) => node.index === to);

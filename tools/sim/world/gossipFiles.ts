@@ -21,7 +21,7 @@ export class GossipFiles implements CodeStore {
     return this.givesFalseCode ? utf8("another file") : this.code.get(code);
   }
 
-  /** A simulated node needs no code to execute old blocks, so none is asked for. */
+  /** Returns false: a simulated node needs no code file to execute old blocks, so it requests none. */
   isReferenced(): boolean {
     return false;
   }

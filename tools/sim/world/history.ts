@@ -1,4 +1,7 @@
-/** The backfill of a simulated node: which block it wants, and the two writes of a page, between which it can crash. */
+/**
+ * History backfill of a simulated node. Chooses the next missing block, and stores each page in two writes, so that a
+ * crash can fall between them.
+ */
 import type { VerifiedHistoryPage } from "../../../chain/history/historyPage.ts";
 import { shouldRetainBlock } from "../../../chain/history/retention.ts";
 import type { HistoryStore, TrustedRef } from "../../../consensus/replica/start.ts";
@@ -10,7 +13,7 @@ interface HistoryHost {
   /** Number of blocks that the node retains. Undefined: all. */
   readonly keepBlocks: number | undefined;
   readonly areReadsFailing: () => boolean;
-  /** Calls `run` when the disk has written, unless the process crashes before. */
+  /** Calls `run` when a disk write has completed, unless the process crashes first. */
   readonly write: (run: () => void) => void;
   readonly onStored: () => void;
 }
@@ -23,7 +26,7 @@ export class SimulatedHistory implements HistoryStore {
     this.#host = host;
   }
 
-  /** Height from which on the node has every block with its receipts. */
+  /** Lowest height from which the node has every block with its receipts. */
   get firstCompleteHeight(): number {
     return Math.max(this.#host.disk.firstHeight, this.#host.stateDisk.firstReceiptHeight);
   }

@@ -18,7 +18,10 @@ export interface PreviousChain {
 /** Share of the runs in which the chain continues another one. */
 const CONTINUED_CHAIN_SHARE = 0.15;
 
-/** Draws the past of a chain. Clients of the run write some of the same keys. Undefined: the chain is new. */
+/**
+ * Draws the previous chain's height and final state, whose keys overlap with the workload's. Undefined: the chain is
+ * new.
+ */
 export function drawPreviousChain(seed: number): PreviousChain | undefined {
   const dice = SeededRandom.stream(seed, "past");
   if (!dice.chance(CONTINUED_CHAIN_SHARE)) return undefined;
@@ -30,7 +33,7 @@ export function drawPreviousChain(seed: number): PreviousChain | undefined {
   return { height, entries };
 }
 
-/** Makes the genesis field that names the previous chain. Its ids are made up, because no run looks them up. */
+/** Makes the genesis field that references the previous chain. Its ids are made up, because no run looks them up. */
 export function toContinuedChain({ height }: PreviousChain, rules: number): ContinuedChain {
   const [chainId, id, root] = ["chain", "block", "state"].map((what) => sha256Hex(utf8(`earlier ${what}`))) as [
     string,

@@ -1,6 +1,6 @@
 /**
- * Runs an application that a test has imported as a node would. Node.js has evaluated the imported module as it is, so the
- * module is evaluated once more: in the runtime, or in the sandbox of trusted code.
+ * Runs an application that a test has imported in the way a node would. Node.js has evaluated the module without a
+ * sandbox, so it is evaluated again: in the QuickJS runtime, or in the sandbox for trusted code.
  */
 import { readFileSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
@@ -18,11 +18,14 @@ import { withStepLimit } from "../../../src/application/trusted/sandbox.ts";
 type ApplicationWithCodes = Application & { readonly codes: ReadonlySet<string> | undefined };
 
 export interface RunOptions {
-  /** True gives the results of trusted code: unpacked files, or `cairn pack --trusted`. Default: those of isolated code. */
+  /**
+   * True: runs the application as trusted code, like unpacked files or `cairn pack --trusted`. Default: as isolated
+   * code.
+   */
   readonly trusted?: boolean;
 }
 
-/** Sandboxed applications, by the last change of their definitions. */
+/** Cache of sandboxed applications, keyed by the call sites that last changed their definitions. */
 const sandboxedCache = { trusted: new WeakMap<object, Application>(), isolated: new WeakMap<object, Application>() };
 
 /** Returns the application as a node runs it. Throws if a node would not begin a chain with it. */
@@ -53,7 +56,10 @@ export function toFounderCopy(application: ApplicationWithCodes, options: RunOpt
   return founder;
 }
 
-/** A test cannot be evaluated once more, so an application that it defines or changes itself has no copy. */
+/**
+ * Returns whether a site is in a test file. A test cannot be evaluated again, so its applications get no sandboxed
+ * copy.
+ */
 function isTestFile({ file }: Site): boolean {
   return (
     /\.(?:test|spec)\.\w+$/.test(file) ||
@@ -98,19 +104,19 @@ function loadTrustedCopy(application: ApplicationWithCodes, site: Site): Applica
   return copy && withStepLimit(copy);
 }
 
-/** The top-level statement that has last changed the definition of an application. */
+/** Returns the file and line of the top-level statement that last changed an application's definition. */
 function findDefinitionSite(application: object): Site | undefined {
   const sites = definitionSites.get(application) ?? [];
   const loader = sites.findIndex(({ file }) => file.startsWith("node:"));
   const outside = (loader < 0 ? sites : sites.slice(0, loader))
     .map(({ file, line }) => ({ file: file.startsWith("file:") ? fileURLToPath(file) : file, line }))
     .filter(({ file }) => !isCairnSource(pathToFileURL(file).href));
-  // A test runner may have a loader of its own, which is a package.
+  // Prefer a file outside node_modules, because the stack may include a test runner's own module loader.
   const site = outside.findLast(({ file }) => !file.includes("node_modules")) ?? outside[0];
   return site !== undefined && /\.[cm]?[jt]s$/.test(site.file) ? site : undefined;
 }
 
-/** Refuses the real clock and random numbers to an application whose source was not rewritten. */
+/** Blocks access to the real clock and to random numbers, for an application whose source was not rewritten. */
 function withoutClocks(application: Application): Application {
   installHooks();
   const guarded = <F>(method: F): F =>
@@ -134,13 +140,16 @@ function withoutClocks(application: Application): Application {
   };
 }
 
-/** An error loses its class when it leaves the runtime, so its stack has to show that `fail` has thrown it. */
+/**
+ * Returns whether `fail` threw this error. Checks the stack too, since an error loses its class when it leaves the
+ * runtime.
+ */
 function isThrownByFail(error: unknown): error is TransactionFailed {
   if (!(error instanceof TransactionFailed)) return false;
   return error.stack?.includes(" at fail (node_modules/cairn-ledger/") === true || error instanceof ApplicationFailed;
 }
 
-/** In a test, `fail` with a code that `failures` does not name is a mistake. */
+/** Wraps an application so that `fail` with a code not declared in `failures` throws a TypeError in tests. */
 function withNamedCodes(application: Application, codes: ReadonlySet<string> | undefined): Application {
   return {
     ...application,

@@ -11,7 +11,7 @@ export class SeededRandom implements RandomSource {
     this.#random = createSeededRandom(seed);
   }
 
-  /** Returns the stream of a seed that has this name. A stream with a new name disturbs no other. */
+  /** Returns the named random stream of a seed. Streams are independent, so adding one changes no other. */
   static stream(seed: number, name: string): SeededRandom {
     let dice = new SeededRandom(seed);
     for (let i = 0; i < name.length; i++) dice = new SeededRandom(dice.nextSeed() + name.charCodeAt(i));

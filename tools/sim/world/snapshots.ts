@@ -1,6 +1,5 @@
 /**
- * Snapshots of a simulated node: the ones that it has made, the parts of one from which it starts, and the time that
- * writing them takes.
+ * Snapshots of a simulated node: those it has taken, the parts of one it is downloading, and the time that writes take.
  */
 import { concatBytes, fromBinaryString, fromTrustedHex } from "../../../base/bytes.ts";
 import { HASH_BYTES } from "../../../base/hash.ts";
@@ -40,7 +39,7 @@ interface SnapshotDownload {
   readonly blocks: StoredBlock[];
 }
 
-/** Number of proven snapshots that are kept. Peers may still read the one before the newest. */
+/** Number of quorum-signed snapshots to retain. Peers may still be downloading the one before the newest. */
 const PROVEN_SNAPSHOTS_MAX = 2;
 
 export class SnapshotDisk {
@@ -82,7 +81,9 @@ export class SnapshotDisk {
     return made;
   }
 
-  /** Height of the first block that belongs to a proven snapshot. Undefined when none is proven. */
+  /**
+   * First block height of the oldest retained quorum-signed snapshot. Undefined when no snapshot is signed by a quorum.
+   */
   get lowestNeeded(): number | undefined {
     return this.#kept.find(({ proof }) => proof !== undefined)?.firstHeight;
   }
@@ -105,8 +106,8 @@ export class SnapshotDisk {
   }
 
   /**
-   * Begins to collect the parts of a snapshot, or continues.
-   * @returns for each part 1 when an earlier attempt has left it here, else 0
+   * Starts or resumes the download of a snapshot.
+   * @returns for each part 1 if an earlier attempt has already stored it, else 0
    */
   beginDownload(proof: Uint8Array, hashes: Uint8Array): Uint8Array {
     const before = this.#joined?.parts ?? [];
@@ -127,8 +128,8 @@ export class SnapshotDisk {
   }
 
   /**
-   * Ends the collection and keeps the complete snapshot, if its state is the one of its block.
-   * @returns its root, its content and blocks
+   * Finishes the download, and retains the snapshot if its state matches its block.
+   * @returns the snapshot's root, content and blocks
    */
   install(isOfBlock: (snapshot: ReturnType<typeof readSnapshot>) => boolean): {
     readonly root: SnapshotRoot;
@@ -149,7 +150,10 @@ export class SnapshotDisk {
     return { root: joined.root, isKept, blocks, ...snapshot };
   }
 
-  /** Takes over the snapshots of another object. A snapshot becomes visible when it is completely written. */
+  /**
+   * Adds the snapshots of `other` to this disk. Called when their write completes, so that they become visible only
+   * then.
+   */
   adoptSnapshots(other: SnapshotDisk): void {
     this.#kept.push(...other.#kept);
   }
@@ -187,7 +191,7 @@ function buildAnchor(height: number, chain: ChainDisk, expiryAheadMs: number): S
         provenHeight,
         sets,
         proof: (provenHeight > 0 ? log.findChangeProof(provenHeight - 1)?.certificate : undefined) ?? EMPTY_BYTES,
-        // Only light clients use header and path.
+        // `header` and `path` stay empty, because only light clients use them.
         header: EMPTY_BYTES,
         path: [],
       })),
@@ -212,12 +216,12 @@ export function readSnapshot(parts: readonly Uint8Array[]): {
 
 const EMPTY_BYTES = new Uint8Array(0);
 
-/** The parts of a node that write snapshots: one write at a time, and each takes time. */
+/**
+ * The parts of a node that `SnapshotWriter` needs. It writes one snapshot at a time, and each write takes virtual time.
+ */
 interface SnapshotWriterHost {
   readonly dice: SeededRandom;
-  /**
-   * Returns how often this node makes snapshots and how long they take, and the time between two of them, microseconds.
-   */
+  /** Return the node's snapshot frequency and duration, and the chain's snapshot interval in microseconds. */
   getTiming(): SnapshotTiming;
   getPeriodUs(): number;
   /** Returns the snapshots on the disk. */
@@ -225,13 +229,13 @@ interface SnapshotWriterHost {
   /** Makes a snapshot of the present state. */
   makeSnapshot(flush: FlushEffect["flush"]): SnapshotDisk;
   /**
-   * Calls `run` after this time of the disk, microseconds. The disk goes on while the process is paused, but not after
-   * a crash.
+   * Calls `run` after a disk write of `tookUs` microseconds. The write continues while the process is paused, but not
+   * after a crash.
    */
   scheduleWrite(tookUs: number, run: () => void): void;
   /** Passes an input to the replica, after a pause if the process is paused. */
   step(input: Input): void;
-  /** Called when the snapshot is complete, and the node can start from it. */
+  /** Called when a downloaded snapshot is complete, so that the node can restart from it. */
   install(): void;
 }
 
@@ -253,7 +257,9 @@ export class SnapshotWriter {
     this.#isWriting = false;
   }
 
-  /** Makes a snapshot. The state is read at once, like a database transaction of the product. Writing takes longer. */
+  /**
+   * Takes a snapshot. The state is read atomically, like a real node's database transaction, and written with a delay.
+   */
   make(flush: FlushEffect["flush"]): void {
     if (this.#isWriting) return;
     this.#isWriting = true;

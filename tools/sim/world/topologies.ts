@@ -1,6 +1,6 @@
 /**
- * Which nodes may have a link with each other. The network is a full mesh or has another topology, and some runs let
- * nodes learn the addresses of others.
+ * Network topologies: which nodes may have a link with each other. The network is a full mesh or has another topology,
+ * and some runs let nodes learn the addresses of others.
  */
 import type { Effect, Input } from "../../../consensus/replica/types.ts";
 import type { StoredAddresses } from "../../../net/transport/addressBook.ts";
@@ -66,18 +66,18 @@ function toPairKey(a: number, b: number): string {
 }
 
 /**
- * Follows which node dials which. Nodes have configured addresses. In some runs they also learn addresses from their
- * peers. In most runs they do not, and the wiring alone decides about links.
+ * Tracks which node dials which. In most runs nodes dial only their configured addresses, so the topology alone decides
+ * the links. In some runs they also dial addresses that they learn from peers.
  */
 export class DialTracker {
-  /** True when nodes tell their addresses, and dial those that they learn. */
+  /** True when nodes advertise their addresses, and dial those that they learn. */
   readonly isLearning: boolean;
   readonly #wired: LinkPredicate;
   readonly #keys: readonly string[];
   readonly #dialed: readonly Set<number>[];
   /** Peers with configured addresses that a node does not dial at the moment. */
   readonly #suspendedPeers: readonly Set<number>[];
-  /** Learned addresses that each node's disk keeps. */
+  /** Learned peer addresses that each node has stored on disk. */
   readonly #storedAddresses = new Map<number, readonly StoredAddresses[]>();
 
   constructor(keys: readonly string[], wired: LinkPredicate, isLearning: boolean) {

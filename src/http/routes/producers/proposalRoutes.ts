@@ -1,4 +1,4 @@
-/** `/v1/proposals`: changes of the producers that collect their approvals. */
+/** `/v1/proposals`: lists and publishes proposed producer changes that are collecting approvals. */
 import type { FastifyInstance } from "fastify";
 import { proposalsRoute, publishProposalRoute, signedProposalSchema } from "../../../api/proposals.ts";
 import { toValueIssue } from "../../../directory/zodIssue.ts";

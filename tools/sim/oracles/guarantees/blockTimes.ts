@@ -22,8 +22,8 @@ export function assertTimeAtCommit(block: Block, clocks: readonly number[], node
 }
 
 /**
- * Checks block times amid faults, which can delay a commit for any time. A block must not be dated too early when the
- * first honest node accepts it, nor too late when it commits.
+ * Checks block timestamps while faults can delay a commit indefinitely. A block must not be too old when the first
+ * honest node accepts it, nor too far in the future when it commits.
  */
 export class BlockTimeOracle {
   /**
@@ -47,7 +47,8 @@ export class BlockTimeOracle {
     this.#acceptedAt.delete(block.id);
     if (takenAt === undefined || clocks === undefined) return;
     const fastest = Math.max(...clocks);
-    // Wrong clocks may have taken the chain ahead earlier, and its time never goes back.
+    // Skip the upper bound if the parent is already ahead: wrong clocks may have advanced the chain's time, which never
+    // goes back.
     const aheadMs = parent.header.time > fastest ? 0 : block.header.time - fastest;
     // The guaranteed bound assumes the default clock tolerance, and grows with a larger one.
     const extraMs = Math.max(0, this.#findLimits(block).clockToleranceMs - GENESIS_DEFAULTS.clockToleranceMs);

@@ -28,8 +28,8 @@ export function assertLinksKept(simulation: Simulation, node: SimulatedNode, eff
 }
 
 /**
- * Checks the honest nodes after the Byzantine nodes have gone: as they are, after all have restarted, and with a
- * follower that begins again from nothing.
+ * Checks that the honest nodes recover once the Byzantine nodes are gone: without a restart, after all have restarted,
+ * and after the followers have lost their disks.
  */
 export function* checkNoLastingDamage(simulation: Simulation): Coroutine<void> {
   const { honest, oracles } = simulation;

@@ -1,6 +1,6 @@
 /**
- * The guarantee of resources under BFT: the blocks without a certificate that an honest node holds, in memory and on disk,
- * stay within the quota of their producer and view. It makes no difference whether the node has asked for them.
+ * The resource guarantee under BFT: the uncertified blocks that an honest node stores, in memory and on disk, stay
+ * within the quota per producer and view. This includes blocks that the node requested.
  */
 import { type Block, estimateBlockBytes } from "../../../../chain/block/block.ts";
 import { UNCERTIFIED_BLOCKS_MAX, UNCERTIFIED_BYTES_MAX } from "../../../../consensus/bft/guarantees.ts";
@@ -61,7 +61,8 @@ export function exceedsQuota({ blocks, bytes }: BlockUsage): boolean {
 }
 
 /**
- * Checks the key that new evidence names. A Byzantine node can make up any number of keys, and evidence against each.
+ * Checks that new evidence accuses a real producer. A Byzantine node can invent any number of keys, with evidence
+ * against each.
  */
 export function assertAccusedIsProducer(node: number, accused: string, producers: readonly string[]): void {
   if (producers.includes(accused)) return;
@@ -70,8 +71,8 @@ export function assertAccusedIsProducer(node: number, accused: string, producers
 }
 
 /**
- * Checks all blocks without a certificate that a node holds in a timely network with one Byzantine node. They are at
- * most the quota of the Byzantine node and that of an honest leader, because what earlier turns have left is dropped.
+ * Checks the total of a node's uncertified blocks in a synchronous network with one Byzantine node. The limit is two
+ * quotas, for the Byzantine node and an honest leader, because blocks of earlier turns are dropped.
  */
 export function assertAllTurnsBounded(node: number, where: string, { blocks, bytes }: BlockUsage): void {
   if (!exceedsQuota({ blocks: blocks / 2, bytes: bytes / 2 })) return;

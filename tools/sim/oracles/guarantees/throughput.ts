@@ -17,7 +17,7 @@ export function assertRate(without: number, withByzantine: number, nodes: readon
   throw new RuleBroken("liveness", `honest clients keep at least ${RATE_SHARE_MIN} of their rate`, detail, nodes);
 }
 
-/** Checks a frame that an honest node sends on the urgent lane while all producers are honest and timely. */
+/** Fails if an honest node's urgent frame is a view change. Applies while all producers are honest and timely. */
 export function assertNoViewChange(node: number, parts: readonly Uint8Array[]): void {
   const message = readWire("urgent", parts);
   if (message.kind !== "viewChange") return;
