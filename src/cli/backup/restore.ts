@@ -295,7 +295,7 @@ async function replay(log: OpenLog, dir: string | undefined): Promise<ReplayResu
   const shortened = {
     ...log,
     blocks,
-    // After a read error, ignore the snapshot's proof: its block may lie beyond the last readable one.
+    // After a read error, ignore the snapshot's proof: its block may be beyond the last readable one.
     get proven() {
       return damage === undefined ? log.proven : undefined;
     },
