@@ -124,8 +124,8 @@ test(
 
       const why = "lacks version 2 of the application, which is in force";
       await poll("the follower is told", 60_000, async () => follower?.stderr.includes(why) || undefined);
-      expect((await follower!.status()).head.height).toBeLessThan(height);
-      await follower!.end("SIGTERM");
+      expect((await follower!.fetchStatus()).head.height).toBeLessThan(height);
+      await follower!.stop("SIGTERM");
       writeFileSync(settings, readFileSync(settings, "utf8").replace("old.ts", "application.ts"));
       await follower!.start();
       await network.awaitConvergence();
