@@ -44,8 +44,9 @@ export class StreamOracle {
   /**
    * Checks a block that `from` streams to `to`.
    * @param seenUs virtual time up to which `from` has checked all arrived blocks, microseconds
+   * @param hasUnread whether frames still wait in the inbox of `from`. It cannot know which blocks they contain
    */
-  onBlockSent(from: number, to: number, id: string, seenUs: number): void {
+  onBlockSent(from: number, to: number, id: string, seenUs: number, hasUnread = (): boolean => false): void {
     const back = this.#getDirection(to, from);
     if (back.echoed === 0) {
       const detail = `${from} streams to ${to}, which has echoed none of its hellos`;
@@ -55,7 +56,7 @@ export class StreamOracle {
       ]);
     }
     const arrivedUs = back.blocks.get(id);
-    if (arrivedUs !== undefined && arrivedUs < seenUs) {
+    if (arrivedUs !== undefined && arrivedUs < seenUs && !hasUnread()) {
       throw new RuleBroken(
         "sync",
         "a block is not sent back to the peer that sent it [H3]",
