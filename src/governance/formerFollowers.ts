@@ -40,7 +40,7 @@ export function planHandover(dir: string, producer: string | undefined, choice: 
       ? selectAdmissionsToKeep(known, signed)
       : selectAdmissionsToDrop(
           known,
-          producer === undefined ? mergeDecisions(signed, listInheritedDecisions(known)) : signed,
+          producer === undefined ? mergeDecisions(signed, listInheritedAdmissions(known)) : signed,
         );
   const { height } = known;
   const keys = chosen.map(({ key }) => key);
@@ -92,7 +92,7 @@ function selectAdmissionsToDrop(known: AdmissionState, former: readonly Follower
 }
 
 /** The decisions in `followers.json` from before the directory's key became a producer. */
-function listInheritedDecisions({ self, history, inFile }: AdmissionState): FollowerDecision[] {
+function listInheritedAdmissions({ self, history, inFile }: AdmissionState): FollowerDecision[] {
   const joined = history.find(({ sets }) => isMember(sets, self))?.from ?? 0;
   return inFile.filter(({ height = 0 }) => height + 1 < joined);
 }

@@ -124,7 +124,7 @@ export class ProducerMonitor {
   /**
    * True if the notice is newer than the last one and its time is close to this node's clock. Others may be replays.
    */
-  isNewNotice({ signer, at }: Notice): boolean {
+  isFreshLivenessNotice({ signer, at }: Notice): boolean {
     const announcedAt = this.#watched.get(signer)?.announcedAt;
     if (announcedAt === undefined) return false;
     if (this.#core.commonTime.agreed === undefined) return at > announcedAt;
@@ -136,7 +136,7 @@ export class ProducerMonitor {
 
   /** Applies a verified notice. @returns whether it was new */
   onNotice(notice: Notice): boolean {
-    if (!this.isNewNotice(notice)) return false;
+    if (!this.isFreshLivenessNotice(notice)) return false;
     const { kind, signer, at } = notice;
     const watched = this.#watched.get(signer) as MonitoredProducer;
     watched.announcedAt = at;

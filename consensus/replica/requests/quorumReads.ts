@@ -80,7 +80,7 @@ export class QuorumReads {
   }
 
   /** Removes and returns the reads that can be served from the irreversible state. */
-  drainReadable(): Read[] {
+  drainConfirmedReads(): Read[] {
     const newest = this.#requests.at(-1);
     if (newest === undefined) return [];
     const own = this.#engine().bft?.readHeight;

@@ -20,7 +20,7 @@ import {
   isMember,
   type ProducerLookup,
   type ProducerSets,
-  getSetsAfterIrreversible,
+  getChildSetsOfIrreversible,
   getSetsAt,
   type SetsFrom,
   startsEngine,
@@ -215,7 +215,7 @@ export class ChainVerifier {
     this.height = height;
     this.frontierBelow = this.#frontier;
     this.#block = block;
-    const following = getSetsAfterIrreversible(sets, block.header, block.nextConfiguration);
+    const following = getChildSetsOfIrreversible(sets, block.header, block.nextConfiguration);
     if (following !== sets) this.#setsFrom.push({ from: height + 1, sets: following });
     if (startsEngine({ sets, setsAfter: following })) {
       const { engine = this.genesis.engine } = following.current;

@@ -20,7 +20,7 @@ import type { makeGenesisBlock } from "../../../chain/genesisBlock.ts";
 import { getWindowExtensionMs } from "../../../chain/producers/clauses.ts";
 import {
   type ProducerSets,
-  getSetsAfterIrreversible,
+  getChildSetsOfIrreversible,
   getSetsAt,
   makeInitialSetsHistory,
 } from "../../../chain/producers/producerSets.ts";
@@ -210,7 +210,7 @@ export class Reexecution {
     if (hashAttachment(outcome.bill) !== block.header.billHash)
       fail("header rule", "executed again, the block has another bill than its header says");
     this.#setsBefore = this.#sets;
-    this.#sets = getSetsAfterIrreversible(this.#sets, block.header, block.nextConfiguration);
+    this.#sets = getChildSetsOfIrreversible(this.#sets, block.header, block.nextConfiguration);
     this.#parent = block;
     this.#undos.push(outcome.undo);
     if (this.#isKept)

@@ -9,7 +9,7 @@ import {
   type ProducerSets,
   computeQuorumSize,
   computeChildSets,
-  getSetsAfterIrreversible,
+  getChildSetsOfIrreversible,
   makeSingleSet,
 } from "../../../chain/producers/producerSets.ts";
 import { ENGINE_RULES } from "../../../chain/versions.ts";
@@ -61,7 +61,7 @@ describe("a change of the engine", () => {
     const after = computeChildSets(joint, ending, undefined);
     expect([after.hash, after.successor]).toEqual([joint.hash, makeSingleSet(next)]);
     expect(computeChildSets(after, { height: 3, irreversibleHeight: 1 }, undefined)).toBe(after);
-    expect(getSetsAfterIrreversible(joint, ending, undefined)).toEqual(makeSingleSet(next));
+    expect(getChildSetsOfIrreversible(joint, ending, undefined)).toEqual(makeSingleSet(next));
   });
 
   it("The first block of the new engine proves that its parent is irreversible [E2]", () => {

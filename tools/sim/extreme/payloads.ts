@@ -92,7 +92,7 @@ export function drawKvImitation(dice: SeededRandom): string {
 
 /** Draws valid JSON text of at most `maxBytes`, or "0" if nothing else fits. */
 export function drawExtremeJson(dice: SeededRandom, maxBytes: number): string {
-  const draw = dice.pick([drawLiteral, drawString, drawNested, drawNested, drawArray, drawObject, drawObject]);
+  const draw = dice.pick([drawLiteral, drawString, drawNestedJson, drawNestedJson, drawArray, drawObject, drawObject]);
   const text = maxBytes < 2 ? "0" : draw(dice, Math.floor(maxBytes));
   return utf8(text).length <= maxBytes ? text : "0";
 }
@@ -105,7 +105,7 @@ function drawString(dice: SeededRandom, maxBytes: number): string {
   return JSON.stringify(drawExtremeText(dice, maxBytes - 2));
 }
 
-function drawNested(dice: SeededRandom, maxBytes: number): string {
+function drawNestedJson(dice: SeededRandom, maxBytes: number): string {
   const [open, close] = dice.chance(0.6) ? ["[", "]"] : [`{${JSON.stringify(dice.pick(SPECIAL_STRINGS))}:`, "}"];
   const levelBytes = utf8(open).length + 1;
   const depth = Math.min(dice.pick(DEPTHS), Math.floor((maxBytes - 1) / levelBytes));

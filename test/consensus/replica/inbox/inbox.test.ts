@@ -157,7 +157,7 @@ class Node {
     ledger: this.ledger,
     effects: this.effects,
     mempool: { count: 1, get: (id) => (this.knownTransactions.has(id) ? {} : undefined) },
-    commonTime: { isNewNotice: () => false },
+    commonTime: { isFreshLivenessNotice: () => false },
     engine: this.engine,
     transport: this.transport,
     lateAttachments: { markUnchecked: ({ id }) => void this.unchecked.push(id) },

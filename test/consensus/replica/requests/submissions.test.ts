@@ -546,7 +546,7 @@ describe("The block producer and the mempool", () => {
         },
         { links: { onOwnMessage: nothing, activateAll: nothing } },
         { onBlockAdded: nothing },
-        { markAwaited: nothing, onProduced: nothing },
+        { markForImmediateBroadcast: nothing, onProduced: nothing },
         { getConnections: () => new Map() },
         () => ({ lead: { planNextBlock: () => made.permit, onBlockProduced: nothing } }),
       ),
