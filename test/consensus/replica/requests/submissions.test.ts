@@ -313,6 +313,17 @@ describe("Forwarding to the leader", () => {
     expect(forwarded()).toEqual([[idOf(put(1))]]);
   });
 
+  it("Postponed transactions are no backlog that keeps other submitters out", () => {
+    const { submissions, mempool } = makeNode({}, { maxBytes: 1e8, maxCount: 1e6 }, true);
+    const soon = (n: number) => put(n, START_TIME + 100);
+    let count = 0;
+    while (submissions.submit([soon(count)])[0].status === "accepted") count++;
+    expect(mempool.count).toBeLessThan(1e5);
+    for (const entry of [...mempool.listLocal()]) mempool.postpone(entry);
+    submissions.forward();
+    expect(submissions.submit([soon(count)])).toMatchObject([{ status: "accepted" }]);
+  });
+
   it("Under BFT a node keeps no forwarded transaction that is far too early, and its own is not work", () => {
     const { submissions, mempool, genesis } = makeNode({}, undefined, true);
     const early = START_TIME + genesis.limits.expiryAheadMs + 900;
