@@ -10,9 +10,9 @@ import { getMaxFaults } from "./rules.ts";
 const OVERRUN_TOLERANCE = { ofLength: 1.25, ofOthers: 1.1 };
 /**
  * Penalty factor for overrun time. Above 1, because skipping a leader happens only later and costs the others a view
- * change.
+ * change. A flooding member also takes its share of the others' turns, so a lower factor leaves them under half their rate.
  */
-const PENALTY_FACTOR = 2;
+const PENALTY_FACTOR = 6;
 /**
  * Maximum number of turns that a leader can be skipped for. Bounded because a network stall is also charged to the
  * current leader.
