@@ -24,9 +24,9 @@ const WORST: readonly (readonly [what: string, seed: number, program: string, le
     "hides a slow block, and evicts its descendants",
     2,
     `${WITHHOLDING},bury:580:6,reveal:2:1,vote:1,wait:170,orphans:1030:1,wait:10000`,
-    { rateLost: 0.4 },
+    { rateLost: 0.35 },
   ],
-  ["hides a slow block above large ones", 2, `${WITHHOLDING},buryDeep:500:6,vote:1,wait:10000`, { rateLost: 0.4 }],
+  ["hides a slow block above large ones", 2, `${WITHHOLDING},buryDeep:500:6,vote:1,wait:10000`, { rateLost: 0.35 }],
   ["accuses made-up producers", 1, "producer,invent:200,wait:3000", {}],
   ["runs its key on two nodes", 1, "producer,twins:20000", {}],
   [
