@@ -319,7 +319,7 @@ describe("Forwarding to the leader", () => {
     let count = 0;
     while (submissions.submit([soon(count)])[0].status === "accepted") count++;
     expect(mempool.count).toBeLessThan(1e5);
-    for (const entry of [...mempool.listLocal()]) mempool.postpone(entry);
+    for (const entry of mempool.listLocal()) mempool.postpone(entry);
     submissions.forward();
     expect(submissions.submit([soon(count)])).toMatchObject([{ status: "accepted" }]);
   });
