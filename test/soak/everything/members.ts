@@ -1,4 +1,4 @@
-/** What the members of a consortium do at the same time. Each piece of work rejects if it goes wrong. */
+/** The concurrent activities of the members of a consortium. Each one rejects if it goes wrong. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
