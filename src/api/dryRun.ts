@@ -86,8 +86,5 @@ export const dryRunRoute = route({
     "NO_LEADER",
     "NO_QUORUM",
     "BEHIND",
-    "TRANSACTION_JSON_INVALID",
-    "NOT_AN_OPERATION",
-    "OPERATION_COUNT",
   ],
 });

@@ -28,7 +28,7 @@ export const liveRoute = route({
   right: "read",
   isLasting: true,
   notForKv: true,
-  operationId: "live",
+  operationId: "liveQueries",
   tag: "application",
   summary: "Answers of queries as server-sent events, at first and whenever they change",
   description:

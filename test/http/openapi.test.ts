@@ -24,8 +24,8 @@ describe("The OpenAPI document", () => {
         expect(contract.fault(schema, example), `${path} ${name}`).toBeUndefined();
       }
     }
-    const ids = contract.operations.map(({ operationId }) => operationId);
-    expect(new Set(ids).size).toBe(ids.length);
+    const ids = new Map(operations.map(({ method, path, operationId }) => [`${method} ${path}`, operationId]));
+    expect([...new Set(ids.values())]).toEqual([...ids.values()]);
   });
 
   test("Every body and every answer has an example that is valid by its schema", () => {
