@@ -17,7 +17,7 @@ import type { CairnClient } from "../client.ts";
 import { HttpCaller } from "../request/httpRequest.ts";
 import { isSameNode, NodePool } from "../request/nodePool.ts";
 import { newSalt } from "../salt.ts";
-import { IDENTITY_PATTERN, readIdentities } from "../sealed/identities.ts";
+import { INVALID_IDENTITY_MESSAGE, readIdentities } from "../sealed/identities.ts";
 import type { EncryptionKeys } from "../sealed/index.ts";
 import { isHeight, isId, isListOf, isText, listOf, objectWith, orAbsent, orNull, parseJson } from "../shape.ts";
 import type { Signer } from "../submit/signer.ts";
@@ -161,7 +161,7 @@ export class DocumentClient {
     this.#holders = new Holders(selectOwnNodes(client.caller, ownNodes), signer);
     this.#keys = keys;
     if (identities.length > 0)
-      this.#decrypter = readIdentities([identities].flat()) ?? refuseArgument(IDENTITY_PATTERN);
+      this.#decrypter = readIdentities([identities].flat()) ?? refuseArgument(INVALID_IDENTITY_MESSAGE);
   }
 
   /** Encrypts a file and uploads it to your node. No other organisation gets it until an operation attaches the reference. */

@@ -1,7 +1,7 @@
 /** Reads the secret keys of an organisation, which open its sealed values and its documents. */
 import { Decrypter } from "age-encryption";
 
-export const IDENTITY_PATTERN =
+export const INVALID_IDENTITY_MESSAGE =
   "an identity is a secret key of age, which begins with AGE-SECRET-KEY- and ends with a checksum; copy it whole";
 
 /** @param identities keys, or texts of key files @returns undefined if one of them is not valid */

@@ -19,7 +19,7 @@ import { findJsonLoss } from "../../application/jsonLoss.ts";
 import { type Schema, validate } from "../../application/schema.ts";
 import { newSalt } from "../salt.ts";
 import { isObject, isText, parseJson } from "../shape.ts";
-import { IDENTITY_PATTERN, readIdentities } from "./identities.ts";
+import { INVALID_IDENTITY_MESSAGE, readIdentities } from "./identities.ts";
 
 export { type Disclosure, isDisclosureOf, type Sealed } from "../../accounts/v2/sealedFormat.ts";
 
@@ -148,7 +148,7 @@ export async function unseal<T>(
 ): Promise<Disclosure<T>> {
   if (!isSealed(sealed)) throw new SealError("INVALID_ARGUMENT", "this is no sealed value");
   const decrypter = readIdentities([identities].flat());
-  if (decrypter === undefined) throw new SealError("INVALID_ARGUMENT", IDENTITY_PATTERN);
+  if (decrypter === undefined) throw new SealError("INVALID_ARGUMENT", INVALID_IDENTITY_MESSAGE);
   const content = parseJson(await decryptSealed(sealed, decrypter));
   const { value, salt } = isObject(content) ? content : {};
   if (
