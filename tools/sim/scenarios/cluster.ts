@@ -4,8 +4,8 @@
  * the run.
  *
  *     const cluster = Cluster.open(3);
- *     cluster.cutOff(cluster.leader);
- *     cluster.elect();
+ *     cluster.isolate(cluster.leader);
+ *     cluster.awaitLeader();
  *     cluster.heal();
  *     cluster.settle();
  */

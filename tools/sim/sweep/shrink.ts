@@ -37,8 +37,8 @@ export const RATES = [
 export type Rate = (typeof RATES)[number];
 
 /** Returns the options with which {@link runSimulation} repeats a run. */
-export function toRunOptions({ profile, ...run }: ExplicitRun): RunOptions {
-  return { ...run, ...drawRunOptions(run), faults: profile };
+export function toRunOptions({ profile, ...run }: ExplicitRun, tested?: TestedApplication): RunOptions {
+  return { ...run, ...drawRunOptions(run, tested), faults: profile };
 }
 
 /**
@@ -58,7 +58,7 @@ export function shrink(
   const fails = (run: ExplicitRun): boolean => {
     if (tries >= budget) return false;
     tries++;
-    const result = runSimulation({ ...toRunOptions(run), tested });
+    const result = runSimulation(toRunOptions(run, tested));
     if (result.violation?.oracle !== oracle) return false;
     best = { run, result };
     return true;
