@@ -65,8 +65,8 @@ export interface Message<T> {
   /** @throws RangeError when the value is out of its bounds */
   encode(value: T): Uint8Array;
   /**
-   * Encodes like {@link Message.encode}, prefixed with the byte `kind`. The result is part of a shared slab, so use it
-   * only for short-lived messages.
+   * Encodes like {@link Message.encode}, prefixed with the byte `kind`. The result is a view of a large shared buffer
+   * and keeps that buffer in memory, so use it only for short-lived messages.
    */
   encodeAs(kind: number, value: T): Uint8Array;
   decode(bytes: Uint8Array): Result<T, DecodeError>;
@@ -234,7 +234,7 @@ const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 export function text(number: number, maxBytes: number): Field<string> {
   return scalar<string>(number, { kind: "string", maxBytes }, "", {
     write: (writer, value) => {
-      // A lone surrogate would be encoded as U+FFFD and come back as another text.
+      // Rejects lone surrogates: UTF-8 encoding replaces them with U+FFFD, so the decoded text would differ.
       if (!value.isWellFormed()) throw new RangeError("not well-formed Unicode");
       writeBytes(writer, utf8(value), 0, maxBytes);
     },

@@ -1,6 +1,6 @@
 /**
  * Indents JSON for display, with a size limit. Without the limit, a megabyte of deeply nested input could grow to
- * hundreds.
+ * hundreds of megabytes.
  */
 
 /** Limits of the indentation's size: a fixed number of characters, plus a multiple of the compact text's length. */

@@ -4,7 +4,10 @@ const [QUOTE, BACKSLASH, COLON, OPEN_OBJECT, CLOSE_OBJECT] = [0x22, 0x5c, 0x3a, 
 /** Maximum length of a member name in an error message. */
 const NAME_MAX_CHARACTERS = 60;
 
-/** Error for a JSON object with two members of the same name. The message is worded to follow the file's name. */
+/**
+ * Error for a JSON object with two members of the same name. The message has no subject: the caller prefixes the file's
+ * name.
+ */
 export class RepeatedName extends Error {
   override readonly name = "RepeatedName";
   constructor(member: string, line: number, firstLine: number) {

@@ -10,7 +10,7 @@
  */
 import { utf8 } from "./bytes.ts";
 
-/** Largest piece that is cut from a slab. Longer arrays get memory of their own. */
+/** Largest array that is allocated from a slab (a large shared buffer). Longer arrays are allocated separately. */
 const SLAB_ALLOCATION_MAX_BYTES = 4 * 1024;
 const SLAB_BYTES = 64 * 1024;
 /** Longest text that a loop copies faster than a call of `TextEncoder` does. */
@@ -19,7 +19,9 @@ const encoder = new TextEncoder();
 /** Largest scratch array that is kept for reuse. */
 const SCRATCH_BYTES = 1024 * 1024;
 
-/** Allocator of short arrays: cuts them from slabs of 64 KiB. A slab is freed when none of its pieces is in use. */
+/**
+ * Allocates short arrays as views of shared 64 KiB buffers (slabs). A slab is freed once none of its views is in use.
+ */
 export class SlabAllocator {
   #slab = new Uint8Array(0);
   #used = 0;
@@ -40,7 +42,7 @@ export class SlabAllocator {
   encodeUtf8(text: string): Uint8Array {
     if (text.length > SLAB_ALLOCATION_MAX_BYTES) return utf8(text);
     const bytes = this.allocate(text.length);
-    // Only ASCII fits into as many bytes as it has characters.
+    // The buffer has one byte per character, so only ASCII text fits. Other text is encoded again with `utf8`.
     if (text.length > LOOP_COPY_MAX_CHARACTERS)
       return encoder.encodeInto(text, bytes).read === text.length ? bytes : utf8(text);
     for (let i = 0; i < bytes.length; i++) {

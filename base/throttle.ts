@@ -20,14 +20,19 @@ export class Throttle<To, News> {
     return earliest;
   }
 
-  /** @param isUrgent sends at once, without a pause */
+  /**
+   * Sends a value, or delays it until the throttle interval has passed.
+   * @param isUrgent sends at once, ignoring the interval
+   */
   send(to: To, news: News, now: number, isUrgent = false): void {
     const told = this.#told.get(to);
     if (told !== undefined && !isUrgent && now < told.at + this.#pauseMs) told.waiting = news;
     else this.#sendNow(to, news, now);
   }
 
-  /** Delays a value by the pause even if nothing was sent recently, so that it can still be withdrawn. */
+  /**
+   * Delays a value by the throttle interval even if nothing was sent recently, so that `withdraw` can still cancel it.
+   */
   defer(to: To, news: News, now: number): void {
     const told = this.#told.get(to);
     this.#told.set(to, { at: told?.waiting === undefined ? now : told.at, waiting: news });

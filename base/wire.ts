@@ -50,7 +50,7 @@ export class WireReader {
   /** Reads a length and returns a view of that many bytes. */
   readBytes(minBytes: number, maxBytes: number): Uint8Array {
     const start = this.#skipLengthDelimited(minBytes, maxBytes);
-    // The view is a plain Uint8Array, not a Buffer.
+    // Returns a plain Uint8Array view, not a Buffer.
     const { buffer, byteOffset } = this.#bytes;
     return new Uint8Array(buffer, byteOffset + start, this.at - start);
   }

@@ -34,7 +34,10 @@ export const LIMIT_RANGES = {
   executionBytes: [1, 1024 * 1024 * 1024],
 } as const;
 
-/** Maximum size of all attachments of a body together. Certificates with 200 signatures need a quarter of it. */
+/**
+ * Maximum total size of the fields that follow a block's transactions. Certificates with 200 signatures need a quarter
+ * of this size.
+ */
 export const ATTACHMENTS_MAX_BYTES = 128 * 1024;
 
 /** Maximum size of an encoded block beyond its transactions: header, signature, field tags and attachments. */

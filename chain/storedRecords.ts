@@ -34,7 +34,10 @@ export interface StoredCertificate {
 export interface StoredIrreversible {
   readonly height: number;
   readonly id: string;
-  /** Certificate of exactly this block; empty if the signed header of a later one proves it, and for the genesis block. */
+  /**
+   * Certificate of exactly this block; empty for the genesis block, or if a later block's signed header proves that
+   * this block is irreversible.
+   */
   readonly certificate: Uint8Array;
   /** Encoded frontier of the history tree over the ids of all blocks up to and including this one. */
   readonly frontier: Uint8Array;
@@ -55,15 +58,15 @@ export function toStoredSets({
   block,
   setsAfter,
 }: Pick<BlockNode, "height" | "block" | "setsAfter">): StoredSets {
-  // The block is irreversible, so if it is an engine's last, the next engine's sets follow.
+  // The block is irreversible, so if it is a consensus engine's last block, store the next engine's producer sets.
   const following = setsAfter.successor ?? setsAfter;
   const provenHeight = following.next === undefined ? block.header.irreversibleHeight : 0;
   return { from: height + 1, provenHeight, sets: encodeProducerSets(following) };
 }
 
 /**
- * Stored proof of a producer's misbehaviour (docs/design/protocol.md, section 7). One is retained per producer and
- * kind.
+ * Stored proof of a producer's misbehaviour (docs/design/protocol.md, section 7). Only one proof is retained per
+ * producer and kind.
  */
 export interface StoredEvidence {
   /** Key of the accused producer, lower-case hex. */
@@ -76,28 +79,33 @@ export interface StoredEvidence {
 /** Records a new last irreversible block. Branches that do not descend from it are deleted. */
 export interface IrreversibleWrite extends StoredIrreversible {
   /**
-   * If `certificate` is empty: the newest certificate of an earlier block, unless already stored. Block proofs need a
-   * certificate.
+   * The newest certificate of an earlier block, which block proofs need. Set only if `certificate` is empty and the
+   * earlier certificate is not stored yet.
    */
   readonly below?: StoredCertificate;
   /** Changes of the producer sets since the last irreversible block that was written, ascending. */
   readonly producerSets?: readonly StoredSets[];
 }
 
-/** One atomic write. Writes complete in order, and the core gets `token` back when this one is on disk. */
+/**
+ * One atomic write to chain.db. Writes complete in order, and the replica receives `token` back once the write is on
+ * disk.
+ */
 export interface ChainWrite {
   readonly token: number;
   readonly blocks: readonly StoredBlock[];
   /** Whether `blocks` overwrite intact stored copies. Otherwise they overwrite only damaged copies. */
   readonly replaces?: true;
-  /** The whole vote record, replacing the one before. Stored with a checksum. */
+  /**
+   * The producer's whole vote record (Raft's persistent state), replacing the previous record. Stored with a checksum.
+   */
   readonly record?: Uint8Array;
   readonly irreversible?: IrreversibleWrite;
   /** Evidence to store. It replaces earlier evidence of the same producer and kind. */
   readonly evidence?: readonly StoredEvidence[];
   /**
-   * Deletes irreversible blocks and certificates below this height. Only heights that `state.db` holds durably
-   * (`DerivedStore.makeDurable`) may go: they cannot be replayed any more. Prune in small steps.
+   * Deletes irreversible blocks and certificates below this height. Deleted blocks cannot be replayed, so `state.db`
+   * must hold their results durably (`DerivedStore.makeDurable`). Prune in small steps.
    */
   readonly firstHeight?: number;
   /**

@@ -38,7 +38,7 @@ export function findRuleViolation(
 export type BlockClaim = SignatureClaim & { readonly transaction?: number; readonly isVoucher?: true };
 
 /**
- * Lists the signatures to verify in a block: the producer's, the vouchers' and the transactions'.
+ * Lists the signatures to verify in a block: the producer's, the payers' (in vouchers) and the transactions'.
  * @param rules rules version of the block; undefined if not known yet
  * @param isChecked whether the signatures of the transaction at this index are already verified
  */
@@ -60,7 +60,7 @@ export function listBlockClaims(
   return claims;
 }
 
-/** Whether the signature in a copy of a block is not its producer's. The body is not needed. */
+/** Whether a copy of a block lacks a valid signature of its producer. The body is not needed. */
 export function hasInvalidSignature(
   chainId: string,
   { headerBytes, signature }: Pick<Block, "headerBytes" | "signature">,

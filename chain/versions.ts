@@ -19,8 +19,8 @@ export const RULES_VERSION = 7;
 export const ENGINE_RULES = 4;
 
 /**
- * First rules version in which the empty carrier blocks of an engine switch replace each other under BFT, instead of
- * stacking [E1].
+ * First rules version in which BFT's empty blocks during an engine switch replace each other, instead of building on
+ * each other [E1].
  */
 export const CARRIER_RULES = 5;
 
@@ -33,7 +33,10 @@ export const EXPIRY_RULES = 5;
 /** First rules version in which a chain can be private, and can reference its application code by hash. */
 export const TERMS_RULES = 5;
 
-/** First rules version in which an application gets only allow-listed built-ins, and its source keeps its meaning. */
+/**
+ * First rules version in which an application gets only allow-listed JavaScript built-ins, and its source keeps its
+ * meaning.
+ */
 export const SANDBOX_RULES = 5;
 
 /** First rules version in which the application code that a chain references can run in the isolated runtime. */
@@ -41,7 +44,7 @@ export const ISOLATION_RULES = 6;
 /** First rules version in which a genesis can reference a file with its initial state. */
 export const STATE_FILE_RULES = 6;
 
-/** First rules version with clauses: governance keys, changed limits and barred nodes. */
+/** First rules version with further governed settings (clauses): governance keys, changed limits and banned nodes. */
 export const CLAUSE_RULES = 6;
 
 /** First rules version in which an application can schedule calls [Q1]. */
@@ -56,7 +59,10 @@ export const SHARE_RULES = 7;
 /** First rules version in which the producers can set a member's cap (quota). */
 export const CAP_RULES = 7;
 
-/** First rules by which BFT producers take a vote in place of an announcement, and leave long pauses out of a turn. */
+/**
+ * First rules version in which a BFT producer's vote also serves as its announcement of the block, and long idle pauses
+ * do not count towards a leader's time limit.
+ */
 export const QUIET_RULES = 7;
 
 /**
@@ -94,7 +100,10 @@ export function findMissingVersion(known: Versions, inForce: Versions): MissingV
   return known[of] < inForce[of] ? { code: "VERSION_MISSING", of, version: inForce[of] } : undefined;
 }
 
-/** @param who name of the program */
+/**
+ * Formats the error message for a rules or application version that the program lacks.
+ * @param who name of the program
+ */
 export function describeMissingVersion(who: string, { of, version }: MissingVersion): string {
   return of === "rules"
     ? `${who} lacks version ${version} of the rules of the chain, which is in force: install a newer release`

@@ -1,6 +1,6 @@
 /** Limits and default settings of consensus. */
 
-/** Default and maximum of `windowBlocks`. */
+/** Default and maximum number of uncommitted blocks that a leader has in flight (`windowBlocks`). */
 export const WINDOW_BLOCKS = 64;
 
 /** Settings that an operator can change. All engines use them. */
@@ -8,9 +8,12 @@ export interface ConsensusSettings {
   readonly heartbeatMs: number;
   /** Minimum election timeout, ms. Each timeout is drawn at random, up to (1 + electionSpread) times the minimum. */
   readonly electionTimeoutMs: number;
-  /** BFT: time without progress after which the leader is suspected, and length of a leader's turn, ms. */
+  /**
+   * BFT: time without progress after which the leader is suspected, and also the working time for which one producer
+   * leads, ms.
+   */
   readonly viewTimeoutMs: number;
-  /** BFT: number of own blocks, and time of work in ms, after which a leader ends its turn early. */
+  /** BFT: a leader ends its view early after producing this many blocks, or after working for this many ms. */
   readonly tenureBlocks: number;
   readonly tenureMs: number;
   /**
@@ -62,8 +65,9 @@ export const LEADER_SILENCE_TIMEOUTS = 2;
 export const LEADER_SILENCE_TIMEOUTS_MAX = 10;
 
 /**
- * An idle leader sends only every third heartbeat, but at least one in each election timeout. It is idle some time
- * after its last block or read. Followers assume idleness earlier, so they never expect a skipped heartbeat.
+ * An idle leader sends only every third heartbeat, but at least one per election timeout. It counts as idle
+ * `IDLE_AFTER_MS` after its last block or read. Followers assume idleness earlier, so they never expect a skipped
+ * heartbeat.
  */
 export const IDLE_HEARTBEATS = 3;
 export const IDLE_AFTER_MS = 3_000;
@@ -81,8 +85,8 @@ export const LEADER_STALL_TIMEOUTS = 20;
 export const READ_ROUND_INTERVAL_MS = 2;
 
 /**
- * BFT: maximum increase of the timestamp between two blocks while the chain's time is ahead of the clocks, ms. Limits
- * how far a Byzantine leader can advance the time with voters that were offline when the last block was prepared.
+ * BFT: maximum increase of the timestamp between two blocks while block times are ahead of the clocks, ms. Limits how
+ * far a Byzantine leader can advance the time by using voters that were offline when the last block was prepared.
  */
 export const AHEAD_TIME_STEP_MAX_MS = 250;
 
@@ -92,7 +96,13 @@ export const FORWARD_RETRY_MS = 2_000;
 /** Maximum size of the transactions in one forwarded message. */
 export const FORWARD_MAX_BYTES = 256 * 1024;
 
-/** Maximum number of votes per signer that are kept because their block has not arrived: eight windows in two phases. */
+/**
+ * Maximum number of buffered votes per signer whose block has not arrived: a prepare and a commit for eight times
+ * `WINDOW_BLOCKS` blocks.
+ */
 export const EARLY_VOTES_MAX = 1_024;
-/** Time that an early vote is kept, ms. After that its block has arrived, or the vote is sent again with the block. */
+/**
+ * Time for which a vote that arrived before its block is buffered, ms. If the block arrives later, the vote is resent
+ * with it.
+ */
 export const EARLY_VOTE_TTL_MS = 10_000;

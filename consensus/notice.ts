@@ -6,7 +6,7 @@ import { type Decoded, type Message, message, nested, uint } from "../base/codec
 import { clockReadingMessage } from "./clockReading.ts";
 
 const NOTICE_FIELDS = {
-  /** Time of signing, ms. It grows from notice to notice. */
+  /** Time of signing, ms. Each new announcement of a node has a greater value. */
   at: uint(1),
   clock: nested(2, clockReadingMessage),
 };

@@ -24,7 +24,7 @@ export type HaltReason =
       /** Roots of this node's snapshot and of the quorum's. */
       readonly own: string;
       readonly other: string;
-      /** First part of the snapshot that differs; undefined if no peer has sent its hashes. */
+      /** Index of the first snapshot chunk that differs; undefined if no peer has sent its chunk hashes. */
       readonly part: number | undefined;
     }
   | { readonly code: "TRUSTED_BLOCK_DIFFERS"; readonly height: number; readonly own: string; readonly other: string }

@@ -17,11 +17,11 @@ export interface GateLink {
   readonly hasGate: boolean;
   /** True if the peer requests admission proofs in pages. Releases up to 0.4.0 do not. */
   readonly hasPages: boolean;
-  /** True if either node withholds its Init message, because it considers the chain private. */
+  /** True if either node sends only a redacted handshake (Init) message, because it considers the chain private. */
   readonly isVeiled: boolean;
-  /** Sends a frame to the peer's gate. Frames arrive in order, or the connection ends. */
+  /** Sends a frame of the admission protocol to the peer. Frames arrive in order, or the connection ends. */
   send(frame: Uint8Array): void;
-  /** Sends this node's full Init message, if it was withheld. */
+  /** Sends this node's full handshake (Init) message, if only a redacted one was sent so far. */
   sendFullInit(): void;
   /** Admits the peer, so that the connection becomes a link. */
   admit(): void;
@@ -34,7 +34,7 @@ export interface GateConnection {
 }
 
 export interface Gate {
-  /** True if this node withholds its Init message until the peer is admitted. */
+  /** True if this node withholds its full handshake (Init) message until the peer is admitted. */
   readonly isPrivate: boolean;
   /** Starts the admission check of a connection. The functions of `link` may be called before this returns. */
   connect(link: GateLink): GateConnection;

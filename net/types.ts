@@ -1,18 +1,18 @@
 /**
- * Types that the links, the transport and the replica share: identity of a peer, lanes of a link, and reasons to close
- * it. Everything else about links is in `net/link`, which the deterministic core may not import.
+ * Types that the links, the transport and the replica share: a peer's identity, a link's streams (lanes), and reasons
+ * to close a link. Everything else about links is in `net/link`, which the deterministic core may not import.
  */
 
 export type { PeerKey } from "../base/key.ts";
 
 /**
- * Lanes of a link, the most urgent first. Messages of one lane arrive in order; different lanes are not ordered against
- * each other.
+ * The streams (lanes) of a link, the most urgent first. Messages on one stream arrive in order; different streams are
+ * not ordered against each other.
  */
 export const LANES = ["urgent", "chain", "bulk"] as const;
 export type Lane = (typeof LANES)[number];
 
-/** Maximum size of a frame on each lane. */
+/** Maximum frame size on each of a link's streams (lanes). */
 export const FRAME_BYTES = { urgent: 256 * 1024, chain: 6 * 1024 * 1024, bulk: 6 * 1024 * 1024 } as const;
 
 /** Reasons to close a link, for either side. Metrics and logs use these names. */

@@ -9,11 +9,14 @@ import { HARD_LIMITS, PRODUCERS_MAX, SIGNATURE_BYTES } from "../constants.ts";
 import { type SignatureClaim, computeSigningDigest } from "./signing.ts";
 
 /**
- * Maximum number of transactions per voucher. A block stores all ids of a voucher, even if it contains only one of the
- * transactions.
+ * Maximum number of transactions per voucher (a node's signed statement that it pays for them). A block stores all ids
+ * of a voucher, even if it contains only one of the transactions.
  */
 export const VOUCHER_IDS_MAX = 16;
-/** Maximum number of vouchers per block. Together they use at most 42 KiB of the block's attachments. */
+/**
+ * Maximum number of vouchers (signed statements of who pays for transactions) per block. Together they use at most 42
+ * KiB of the block's attachments.
+ */
 export const BILL_VOUCHERS_MAX = 64;
 
 /** A node's signed statement that it has submitted these transactions, and pays for them. */
@@ -24,21 +27,21 @@ export const voucherMessage = message("Voucher", {
 });
 export type Voucher = Decoded<typeof voucherMessage>;
 
-/** The vouchers at the end of a frame of forwarded transactions. */
+/** The vouchers (signed statements of who pays) that end a network frame of forwarded transactions. */
 export const voucherListMessage = message("VoucherList", {
   vouchers: repeated(nested(2, voucherMessage), HARD_LIMITS.blockTransactions),
 });
 
-/** Placeholder for a forwarded transaction without a voucher. */
+/** Placeholder for a forwarded transaction that has no voucher, that is, no signed statement of who pays for it. */
 export const NO_VOUCHER: Voucher = { signer: "", ids: [], signature: new Uint8Array(0) };
 
 export const redeemedVoucherMessage = message("RedeemedVoucher", {
   voucher: nested(1, voucherMessage),
-  /** Bit i is set if the signer pays for the i-th id in this block. */
+  /** Bitmask: bit i is set if the voucher's signer pays, in this block, for the i-th transaction id of the voucher. */
   paid: uint(2),
 });
 
-/** Steps and bytes of an account's cap (quota) that are used up at the block's time. */
+/** The execution steps (gas) and bytes of its quota that an account has used, as of the block's time. */
 export const capUseMessage = message("CapUse", { account: uint(1), steps: uint(2), bytes: uint(3) });
 
 export const billMessage = message("Bill", {
@@ -49,7 +52,10 @@ export type Bill = Decoded<typeof billMessage>;
 
 const EMPTY_BILL: Bill = { vouchers: [], uses: [] };
 
-/** Decodes a block's bill. Invalid bytes give an empty bill, and the block then fails the check of `billHash`. */
+/**
+ * Decodes a block's billing record. Invalid bytes give an empty record, and the block then fails the check of
+ * `billHash`.
+ */
 export function readBill(encoded: Uint8Array | undefined): Bill {
   const decoded = encoded && billMessage.decode(encoded);
   return decoded?.ok === true ? decoded.value : EMPTY_BILL;

@@ -184,7 +184,10 @@ export function toBlockClaim(chainId: string, block: Pick<Block, "id" | "header"
   };
 }
 
-/** Size of a body without its attachments, in bytes. The genesis limits this size. */
+/**
+ * Size of the transactions in a block body, without the attachments that follow them, in bytes. The genesis limits this
+ * size.
+ */
 export function countTransactionBytes({ body, ...attachments }: Pick<Block, "body"> & Attachments): number {
   return encodeAttachments(attachments).reduce(
     (left, [, bytes]) => left - countDelimitedBytes(bytes.length),

@@ -38,7 +38,9 @@ export const headerMessage = message("Header", {
    */
   entryHash: optional(hash(14)),
   proofHash: optional(hash(15)),
-  /** Hash of the bill in the body, only on a chain with caps. */
+  /**
+   * Hash of the body's billing record, which lists who pays for the transactions. Present only on a chain with quotas.
+   */
   billHash: optional(hash(16)),
 });
 export type Header = Decoded<typeof headerMessage>;
@@ -58,7 +60,7 @@ export interface BlockRef extends BlockRank {
 
 export const refMessage = message("BlockRef", { view: uint(1), height: uint(2), id: hash(3) });
 
-/** Copies the reference out of a larger object. */
+/** Copies only the view, height and id out of a larger object. */
 export function toBlockRef({ view, height, id }: BlockRef): BlockRef {
   return { view, height, id };
 }

@@ -1,6 +1,7 @@
 /**
- * Verifies a document's file piece by piece, without a key. Piece 0 is the list of the parts' hashes, and piece n is part n.
- * A file of one part needs no piece 0.
+ * Verifies the downloaded pieces of a document's file by hash, without a decryption key. A file is split into
+ * fixed-size parts: piece 0 is the list of the parts' hashes, and piece n is part n. A file of one part needs no piece
+ * 0.
  */
 import { equalBytes } from "../../base/bytes.ts";
 import { HASH_BYTES, sha256, sha256Hex } from "../../base/hash.ts";
@@ -10,7 +11,10 @@ export function countParts(bytes: number): number {
   return Math.ceil(bytes / PART_BYTES);
 }
 
-/** @param list the verified piece 0, without which no part of a file of several parts is accepted */
+/**
+ * Checks a downloaded piece of a file against the file's root hash.
+ * @param list the verified list of part hashes (piece 0); required if the file has several parts
+ */
 export function isValidPiece(file: FileReference, piece: number, data: Uint8Array, list?: Uint8Array): boolean {
   const parts = countParts(file.bytes);
   if (piece === 0) return data.length === parts * HASH_BYTES && sha256Hex(data) === file.root;

@@ -29,7 +29,7 @@ export interface DocumentReference {
   readonly id: string;
   readonly by: string;
   readonly about: string;
-  /** The recipients are distinct, and include `by`. */
+  /** The distinct recipient organisations, including `by`. */
   readonly to: readonly string[];
   /** The salted hash of `by`, `about` and the content. */
   readonly hash: string;
@@ -61,7 +61,7 @@ export interface DocumentRecord {
   readonly about: string;
   readonly hash: string;
   readonly size: number;
-  /** The body, and then the key files. An erased document has none. */
+  /** The encrypted body, followed by the key files that decrypt it. Empty for an erased document. */
   readonly files: readonly (FileReference & { readonly by: string; readonly audience?: string })[];
   /** The recipient organisations, each with the index of the key file that granted it access. */
   readonly recipients: readonly { readonly organisation: string; readonly file: number }[];

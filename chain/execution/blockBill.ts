@@ -24,11 +24,17 @@ export class BlockBill {
   readonly #sets: ProducerSets;
   readonly #caps: Caps;
   readonly #accounts: ReadonlyMap<number, CapAccount>;
-  /** For each cap account, the time from the block's start until it is below its cap again, ms. */
+  /** For each quota account, the time from the block's start until its usage is below the quota again, ms. */
   readonly waitsMs: ReadonlyMap<number, number>;
-  /** The vouchers in a received block's bill, keyed by the ids of the transactions that they pay for. */
+  /**
+   * The vouchers (signed statements of who pays) in a received block, keyed by the ids of the transactions that they
+   * pay for.
+   */
   readonly #declaredVouchers = new Map<string, Voucher>();
-  /** The vouchers used so far, each with a bit mask of the transactions that it pays for. */
+  /**
+   * The vouchers (signed statements of who pays) used in this block so far, each with a bitmask of the transactions
+   * that it pays for.
+   */
   readonly #redeemedVouchers = new Map<Voucher, number>();
 
   constructor(
@@ -45,7 +51,10 @@ export class BlockBill {
       for (const [bit, id] of voucher.ids.entries()) if (paid & (1 << bit)) this.#declaredVouchers.set(id, voucher);
   }
 
-  /** Checks a submitted transaction's voucher and its payer's cap; undefined if the transaction may run. */
+  /**
+   * Checks that a submitted transaction's voucher is valid and that its payer has quota left; undefined if the
+   * transaction may run.
+   */
   findRefusal(id: string, voucher = this.#declaredVouchers.get(id)): BillRefusal | undefined {
     if (voucher !== undefined && !(isMember(this.#sets, voucher.signer) && voucher.ids.includes(id)))
       return { code: "NOT_VOUCHED", detail: "no producer has signed its voucher" };
@@ -62,18 +71,24 @@ export class BlockBill {
     return undefined;
   }
 
-  /** Records the voucher of an executed transaction in the bill, if the bill requires the voucher. */
+  /**
+   * Adds an executed transaction's voucher (the signed statement of who pays) to the block's billing record, if it is
+   * required there.
+   */
   redeem(id: string, voucher = this.#declaredVouchers.get(id)): void {
     if (this.#isVoucherRequired(voucher))
       this.#redeemedVouchers.set(voucher, (this.#redeemedVouchers.get(voucher) ?? 0) | (1 << voucher.ids.indexOf(id)));
   }
 
-  /** The account that pays for a submitted transaction; undefined if its payer has no cap. */
+  /** Finds the quota account that pays for a submitted transaction; undefined if the payer has no quota. */
   findAccount(id: string, voucher = this.#declaredVouchers.get(id)): number | undefined {
     return this.#caps.get(voucher?.signer ?? this.#producer)?.account;
   }
 
-  /** Whether the bill must include a voucher. It need not if signer and producer have the same cap, or none. */
+  /**
+   * Whether the block must include this voucher: only if its signer and the block's producer are under different
+   * quotas.
+   */
   #isVoucherRequired(voucher: Voucher | undefined): voucher is Voucher {
     return voucher !== undefined && this.#caps.get(voucher.signer) !== this.#caps.get(this.#producer);
   }
@@ -82,7 +97,7 @@ export class BlockBill {
     this.#accounts.get(account)?.charge(cost);
   }
 
-  /** Encodes the bill; undefined if it is empty. */
+  /** Encodes the block's billing record (vouchers and quota usage); undefined if it is empty. */
   encode(): Uint8Array | undefined {
     const vouchers = [...this.#redeemedVouchers].map(([voucher, paid]) => ({ voucher, paid }));
     const uses = [...this.#accounts].flatMap(([account, { used }]) =>

@@ -14,9 +14,12 @@ import { encodeCallTransaction } from "./schedule.ts";
 
 export interface ScheduleContext extends SchedulerContext {
   readonly parentTime: number;
-  /** The pacing state of scheduled calls after the parent block. */
+  /** State of the rate limiter for scheduled calls after the parent block. */
   readonly pace: CallPace;
-  /** False if substitute code executes the block. Its step counts differ, so no rule may depend on them. */
+  /**
+   * False if other code than the chain references executes the block. Its step counts differ, so no rule may depend on
+   * them.
+   */
   readonly knowsSteps: boolean;
   /** Number of transactions that the duplicate window allows in the block. Enforced from rules version 7 on. */
   readonly windowRoom: number;
@@ -24,15 +27,15 @@ export interface ScheduleContext extends SchedulerContext {
   readonly countWindowTransactions: () => number;
 }
 
-/** The leader's load, by which it defers calls without priority to a later block. */
+/** The leader's current load, which decides whether it defers scheduled calls without priority to a later block. */
 export interface LeaderLoad {
   /** Whether the block has used up its execution time. */
   readonly isLate?: boolean;
-  /** Whether submitted transactions wait. */
+  /** Whether submitted transactions are waiting for a block. */
   readonly othersWait?: boolean;
   /** Number of the block's ancestors that are not committed. */
   readonly uncommitted?: number;
-  /** Minimum pause after each of the chain's own calls, ms. */
+  /** Minimum pause after each call that the chain itself scheduled (through a migration), ms. */
   readonly chainRestMs?: number;
 }
 
@@ -44,12 +47,15 @@ export class BlockSchedule {
    * Maximum number of calls without priority in the block. Leaves at least half of the block to submitted transactions.
    */
   readonly #blockCallsMax: number;
-  /** The calls without priority that the block has run so far: the tier of each, and their steps. */
+  /**
+   * The scheduled calls without priority that the block has run so far: the tier of each call, and the steps used per
+   * tier.
+   */
   readonly #tiers: PacedTier[] = [];
   readonly #steps = { chain: 0, parties: 0 };
   /** Whether a submitted transaction is in the block, so that no call may follow. */
   #isCallPhaseOver = false;
-  /** The running transaction's index, its scheduled call if it is one, and the cap account that pays for it. */
+  /** The running transaction's index, its scheduled call (if any), and the quota account that pays for it. */
   #index = 0;
   #running: NextCall | undefined;
   #account: number | undefined;
@@ -87,8 +93,8 @@ export class BlockSchedule {
     const { state, time, knowsSteps, limits, countWindowTransactions: windowCount, hasShares } = this.#setting;
     const due = findDueCalls(state, time);
     if (due[0]?.tier === "priority") return due;
-    // Before rules version 7, stop at a half-full duplicate window, or repeating calls would take every slot that
-    // becomes free.
+    // Before rules version 7, calls without priority stop once the duplicate window is half full. Otherwise repeating
+    // calls would fill it and lock out submitted transactions.
     if (!hasShares && 2 * (windowCount() + 1) > limits.duplicateWindowCount) return [];
     const hasSteps = this.#pacedSteps < SCHEDULE_LIMITS.blockSteps || !knowsSteps;
     return this.#tiers.length < this.#blockCallsMax && hasSteps ? due : [];
@@ -120,21 +126,23 @@ export class BlockSchedule {
     if (load === undefined || !hasShares || allowed[0]?.tier === "priority") return allowed[0];
     const { isLate = false, othersWait = false, uncommitted = 0, chainRestMs } = load;
     const { last, chainDoneAt } = pace;
-    // Step counts underestimate slow machines, so paced calls also wait until their previous block is committed.
+    // Step counts underestimate the time on slow machines, so rate-limited calls also wait until the last block with
+    // such calls is committed.
     const isInFlight = last !== undefined && last.height >= height - uncommitted && pace.owedSteps > 0;
     if (isLate || isInFlight || this.#pacedSteps >= PACED_BLOCK_STEPS) return undefined;
     const paceNow = { ...this.computePace(0, othersWait), last, chainDoneAt };
     const ready = allowed.filter(({ tier }) => findResumeTime(paceNow, tier, chainRestMs) <= time);
-    // Alternate which tier goes first in a block, because a single call can fill the block.
+    // Alternate between the chain's calls and the parties' calls as the first in a block, because a single call can
+    // fill the block.
     return ready.find(({ tier }) => tier !== last?.tier) ?? ready[0];
   }
 
-  /** The call that must come before a submitted transaction; undefined if there is none [Q3]. */
+  /** Finds the scheduled call that must run before any submitted transaction; undefined if there is none [Q3]. */
   findRequiredCall(): NextCall | undefined {
     const [next] = this.#listAllowedCalls();
     if (this.#setting.hasShares) return next?.tier === "priority" ? next : undefined;
-    // Substitute code cannot tell whether earlier calls have reached the block's step limit, so it requires only the
-    // first call.
+    // Only the code that the chain references can tell whether earlier calls reached the block's step limit. With other
+    // code, only the first call is required.
     return this.#setting.knowsSteps || this.#tiers.length === 0 ? next : undefined;
   }
 
@@ -183,7 +191,7 @@ export class BlockSchedule {
   }
 
   /**
-   * Computes the pacing state of calls without priority, as if the block ended here.
+   * Computes the rate limiter's state for calls without priority, as if the block ended here.
    * @param otherSteps steps of the block's other transactions
    * @param othersWait whether submitted transactions will follow
    */

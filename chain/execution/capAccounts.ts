@@ -12,7 +12,7 @@ export interface Cost {
   readonly bytes: number;
 }
 
-/** The leaky buckets of a cap. Each holds the allowance of one period. */
+/** The two leaky buckets of a quota. The size of each bucket is the allowance for one period. */
 const BUCKETS = [
   { unit: "steps", limit: "stepsPerSecond", periodMs: 1_000 },
   { unit: "bytes", limit: "bytesPerDay", periodMs: 86_400_000 },
@@ -33,8 +33,8 @@ export class CapAccount {
   }
 
   /**
-   * Returns the time until the cap allows a transaction, ms; Infinity under a cap of zero.
-   * @param before cost of the transactions queued ahead of it
+   * Returns the time until the quota allows another transaction, ms; Infinity for a quota of zero.
+   * @param before cost of the transactions queued ahead
    */
   computeWaitMs(before = NO_COST): number {
     let waitMs = 0;
@@ -47,7 +47,10 @@ export class CapAccount {
   }
 }
 
-/** Restores the cap accounts from a block's bill, drained up to `time` (ms). `sets` are that block's producer sets. */
+/**
+ * Restores the quota usage that a block records, and drains the leaky buckets up to `time` (ms). `sets` are that
+ * block's producer sets.
+ */
 export function restoreCapAccounts(
   caps: Caps,
   { block: { header, bill }, sets }: { readonly block: Block; readonly sets: ProducerSets },
@@ -57,7 +60,7 @@ export function restoreCapAccounts(
   const before = new Set([...findCaps(sets).values()].map(encodeCap));
   for (const use of readBill(bill).uses) {
     const account = accounts.get(use.account);
-    // Reset the usage when a cap changes. Under a lowered cap, the earlier usage could take years to drain.
+    // Reset the usage when a quota changes. Under a lowered quota, the earlier usage could take years to drain.
     if (account === undefined || !before.has(encodeCap(account.cap))) continue;
     for (const { unit, limit, periodMs } of BUCKETS) {
       const drained = countAccrued(account.cap[limit] ?? 0, periodMs, header.time, Math.max(header.time, time));

@@ -11,7 +11,7 @@ import {
 } from "../versions.ts";
 import type { Application } from "./application.ts";
 
-/** Versions and terms of the genesis. */
+/** The initial versions and governance settings (terms) from the genesis. */
 interface GenesisTerms {
   readonly versions: Versions;
   readonly terms?: Terms | undefined;
@@ -45,8 +45,8 @@ export function resolveApplication(
 /**
  * Whether all producers of a block are sure to agree on the result of a scheduled call. This is required because no
  * leader can skip a due call [Q6].
- * @param application the code that executes the block. If it is a substitute, the original code is assumed to be
- * isolated
+ * @param application the code that executes the block. If the chain references other code, that code is assumed to be
+ * sandboxed
  */
 export function canAgreeOnCalls(application: Application, sets: ProducerSets, first: GenesisTerms): boolean {
   if (sets.members.length === 1 || application.standsForIsolated === true) return true;
@@ -61,7 +61,7 @@ export type MissingRequirement =
       readonly code: "CODE_MISSING";
       /** Hash of the code that the chain references; undefined if it references none. */
       readonly hash: string | undefined;
-      /** Why the application cannot be loaded; undefined if later code is installed in its place. */
+      /** Why the application cannot be loaded; undefined if newer code is installed instead of the referenced code. */
       readonly detail: string | undefined;
     };
 
@@ -95,7 +95,10 @@ export function findMissingVotingCode(
   return isNamed ? undefined : { code: "CODE_MISSING", hash, detail: undefined };
 }
 
-/** Returns a hint for a result mismatch if substitute code has executed the block; otherwise an empty string. */
+/**
+ * Returns a hint for a result-mismatch error if other code than the chain references has executed the block; otherwise
+ * an empty string.
+ */
 export function describeSubstituteCode(
   application: Application,
   sets: CurrentProducerSet,
@@ -106,7 +109,10 @@ export function describeSubstituteCode(
   return `; the chain names the application code ${hash} for this block, and other code has executed it`;
 }
 
-/** @param who name of the program */
+/**
+ * Formats the error message for a missing version or missing application code.
+ * @param who name of the program
+ */
 export function describeMissingRequirement(who: string, lack: MissingRequirement): string {
   if (lack.code === "VERSION_MISSING") return describeMissingVersion(who, lack);
   return (

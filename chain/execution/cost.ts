@@ -1,4 +1,7 @@
-/** The cost of a transaction, in steps: those of isolated code, and fees for the work that every node does around it. */
+/**
+ * The cost of a transaction in steps (gas): the steps of its sandboxed code, plus fees for its size, its signature and
+ * its handling.
+ */
 import { hasSignatureField } from "../block/transaction.ts";
 
 /**

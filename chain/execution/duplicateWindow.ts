@@ -19,7 +19,10 @@ const SHRINK_THRESHOLD = 1 / 8;
 
 export interface WindowBlock {
   readonly height: number;
-  /** Header time plus `keptLongerMs` of the block's configuration, ms. */
+  /**
+   * Time from which the block's ids age, ms: the header time plus the window extension (`keptLongerMs`) of its
+   * configuration.
+   */
   readonly time: number;
   /** Transaction ids in the order of the block, 32 bytes each. */
   readonly ids: Uint8Array;
@@ -257,8 +260,8 @@ export class DuplicateWindow {
       ((bytes[at + 5] as number) << 8) |
       ((bytes[at + 6] as number) << 16) |
       ((bytes[at + 7] as number) << 24);
-    // Two rounds and the finalizer of MurmurHash3. The seed enters each: a plain XOR would leave collisions as they
-    // are.
+    // Two rounds and the finalizer of MurmurHash3. The seed is mixed into each round, because a single XOR would not
+    // change which ids collide.
     let hash = Math.imul(low ^ this.#seedLow, 0x85ebca6b);
     hash = Math.imul(hash ^ (hash >>> 15) ^ high ^ this.#seedHigh, 0xc2b2ae35);
     hash = Math.imul(hash ^ (hash >>> 13) ^ this.#seedLow, 0x27d4eb2f);

@@ -20,7 +20,7 @@ export class EarlyMigration {
   #parent: string | undefined;
 
   constructor(setting: ExecutionEnvironment) {
-    // A failed migration is reported when the real block repeats it.
+    // Do not report a failed migration here: it is reported when the real block repeats the migration.
     this.#setting = { ...setting, unprepared: undefined };
   }
 
@@ -34,7 +34,7 @@ export class EarlyMigration {
     return endsVersion(tip, versions) && tip.id !== this.#parent && preparations !== undefined;
   }
 
-  /** Advances the migration on top of the executed tip. */
+  /** Runs the next batch of the migration on top of the newest executed block. */
   advance({ id, height, view, block, sets, setsAfter }: BlockNode): void {
     const parentTime = block.header.time;
     const place = { height: height + 1, time: parentTime + 1, parentTime, view, parent: id };

@@ -111,7 +111,10 @@ function readFailedCall(state: StateView, place: unknown): FailedCall | undefine
   return typeof place === "string" ? parseFailedCall(state.get(CALLS_PREFIX + place)) : undefined;
 }
 
-/** Parses and validates a failed call, because an application with raw keys can write anything under its key. */
+/**
+ * Parses a failed call's record and validates it, because an application with raw key access could have written
+ * anything there.
+ */
 function parseFailedCall(value: Uint8Array | undefined): FailedCall | undefined {
   const call = Object(parseRecord(value)) as FailedCall;
   const { key, payload, party, code, message, id, steps, height, index, time } = call;

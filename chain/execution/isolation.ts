@@ -9,7 +9,7 @@ export const RUNTIME_HASH = "089a8e0ebbad70ce6438e79ca53f3438a9165b48e8032f90704
 /** Step limit of a transaction, a query, a check, or a migration from one `yield` to the next. */
 export const CALL_STEPS_MAX = 100_000_000;
 
-/** Steps after which no further transaction may begin in a block [U6]. */
+/** Once a block's transactions have used this many execution steps, no further transaction may begin in it [U6]. */
 export const BLOCK_STEPS_MAX = CALL_STEPS_MAX / 2;
 
 /** Step limit of a whole migration. */

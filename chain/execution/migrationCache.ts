@@ -40,7 +40,8 @@ export class MigrationCache {
   progress: { readonly version: number; yields: number; error?: unknown } | undefined;
 
   /**
-   * Removes and returns the cached migration with this key. The block caches it again when it is interrupted or done.
+   * Removes and returns the cached migration with this key. The caller caches it again when the migration is
+   * interrupted or done.
    */
   remove(key: string): CachedMigration | undefined {
     const kept = this.#kept;
@@ -78,7 +79,7 @@ export function* runMigration(
     if (count > budget.executionOperations) throw new BudgetExceeded(`more than ${count - 1} steps`);
     yield;
   }
-  // The application may have caught BudgetExceeded.
+  // Check the budget again, because the application may have caught BudgetExceeded.
   if (access.exceeded !== undefined) throw new BudgetExceeded(access.exceeded);
 }
 

@@ -3,7 +3,7 @@
  * catch an exhausted budget, so a failed call is retried with fewer entries, and fails permanently only if its first
  * entry fails.
  *
- * The limit counts state accesses, because these are the same for trusted and substitute code. The step limit affects
+ * The limit counts state accesses, because these are the same whichever code executes the call. The step limit affects
  * only expensive entries, and is checked only when the entry count is a power of two, so that small differences in
  * steps rarely matter.
  */
@@ -40,8 +40,8 @@ export class PieceSize implements PieceControl {
   }
 
   /**
-   * Attempts the call at most three times: at full size, with about half the entries, and with one. In a migration, a
-   * single entry gets a whole transaction's step limit, since a transaction wrote the entry.
+   * Attempts the call at most three times: at full size, with about half the entries, and with one entry. In a
+   * migration, a single entry gets a whole transaction's step limit, because writing the entry may have needed as much.
    * @param attempt executes the call, and undoes its changes if it fails
    * @returns the last receipt
    */

@@ -22,7 +22,10 @@ export { CHAIN_PARTY, SCHEDULE_PREFIX } from "./calls/records.ts";
 
 const COUNTS_KEY = `${SCHEDULE_PREFIX}n`;
 
-/** Length of a period, from rules 7 on. Each period has its own capacity for calls with priority [Q5]. */
+/**
+ * Length of the time periods into which the schedule is divided, from rules 7 on. Each period has its own capacity for
+ * priority calls [Q5].
+ */
 export const PERIOD_SECONDS = 5;
 
 const QUEUES = [0, 1, 2] as const;
@@ -44,15 +47,17 @@ export interface WaitingCall {
   /** Step limit of the call. */
   readonly steps: number;
   /**
-   * Steps that the call has reserved in its period: its limit, or more on a chain with small blocks. 0 means no
-   * priority [Q5].
+   * Execution steps reserved for the call in the period in which it is due: its limit, or more on a chain with small
+   * blocks. 0 means no priority [Q5].
    */
   readonly booked: number;
   /** The party whose quota of scheduling capacity the call uses [Q5]. */
   readonly party: string;
   /** Number of storage slots that the call uses, from rules 7 on [Q5]. */
   readonly places?: number | undefined;
-  /** Cap account that pays for the call, inherited from the submitted transaction that it descends from [M3]. */
+  /**
+   * Quota account that pays for the call, inherited from the submitted transaction that the call descends from [M3].
+   */
   readonly account?: number | undefined;
   /** See {@link RunningCall}. `plannedAt` is absent if it equals the time in the nonce. */
   readonly plannedAt?: number | undefined;
@@ -77,8 +82,8 @@ export function getCallQueue({ kind, credit = 0 }: Pick<WaitingCall, "kind" | "c
 }
 
 /**
- * Whether a call has reserved capacity in its period. A flexible one still waits for the earlier calls of its lane
- * [Q7].
+ * Whether a call has priority, that is, reserved capacity at its due time. A flexible call still waits for earlier
+ * calls in its party's queue [Q7].
  */
 export function hasPriority(call: WaitingCall): boolean {
   return call.kind === "flexible" ? call.booked > 0 : getCallQueue(call) === 0;
@@ -132,7 +137,7 @@ export function parseQueueEntry(place: string, value: Uint8Array | undefined): W
     : undefined;
 }
 
-/** Adds a call with an unused key to its queue. `enqueueCall` also adds it to its lane. */
+/** Adds a call with an unused key to its queue. Use `enqueueCall` to also add it to the round robin between parties. */
 export function addCall(state: StateAccess, call: WaitingCall): void {
   const { key, payload, kind, credit, steps, booked, party, places, account, plannedAt, hasRepeated } = call;
   const queue = getCallQueue(call);

@@ -10,7 +10,10 @@ const BURST_SHARE = 1 / 8;
  */
 const WINDOW_INTERVALS = 60;
 
-/** The amount that a steady rate yields between two times, ms. Rounding loses nothing, however short the intervals are. */
+/**
+ * Returns how much accrues between two times (ms) at `amount` per `periodMs`. Rounding errors do not add up, however
+ * short the intervals are.
+ */
 export function countAccrued(amount: number, periodMs: number, from: number, to: number): number {
   const countUntil = (time: number): bigint => (BigInt(amount) * BigInt(Math.floor(time))) / BigInt(periodMs);
   return Number(countUntil(to) - countUntil(from));

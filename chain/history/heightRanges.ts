@@ -1,4 +1,7 @@
-/** Computes which blocks a node lacks. It has all blocks from a first height on, and archived ranges of older ones. */
+/**
+ * Computes which blocks a node lacks. A node stores all blocks from some first height on, plus archived ranges of older
+ * blocks.
+ */
 
 /** Heights of consecutive blocks. Both ends are included. */
 export interface HeightRange {

@@ -277,7 +277,10 @@ export interface Frontier {
 
 export const EMPTY_FRONTIER: Frontier = { size: 0, peaks: [] };
 
-/** Adds a leaf. The new frontier shares peaks with the old one, and computes one hash on average. */
+/**
+ * Returns the frontier with one more leaf. Shares subtree roots with the old frontier, and computes one hash on
+ * average.
+ */
 export function appendLeaf(frontier: Frontier, leaf: Uint8Array): Frontier {
   let kept = frontier.peaks.length;
   let peak = leaf;
@@ -310,7 +313,7 @@ export function encodeFrontier(frontier: Frontier): Uint8Array {
   return frontierMessage.encode(frontier);
 }
 
-/** Decodes a frontier. Refuses a wrong number of peaks. */
+/** Decodes a Merkle frontier. Rejects it if the number of subtree roots (peaks) does not match its size. */
 export function decodeFrontier(bytes: Uint8Array): Result<Frontier, DecodeError> {
   const decoded = frontierMessage.decode(bytes);
   return decoded.ok ? toFrontier(decoded.value) : decoded;
@@ -359,8 +362,8 @@ function countOnes(value: number): number {
 }
 
 /**
- * Extracts the frontier of all leaves before `index` from that leaf's inclusion proof. The proof's left siblings are
- * the peaks.
+ * Extracts the frontier of all leaves before `index` from that leaf's inclusion proof: the proof's left siblings are
+ * the frontier's subtree roots.
  */
 export function extractFrontier(index: number, treeSize: number, proof: readonly Uint8Array[]): Frontier {
   const path = new ProofCursor(index, treeSize - 1);

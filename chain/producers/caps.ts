@@ -2,25 +2,25 @@
 import { CLAUSE, parseClauses, listClausesByPrefix } from "./clauses.ts";
 import type { ProducerSets } from "./producerSets.ts";
 
-/** A member's cap. A null leaves that resource unlimited. */
+/** A member's quota of execution steps and bytes. Null leaves that resource unlimited. */
 export interface Cap {
-  /** Id of the account that tracks the member's usage. It stays the same when the member's key or cap changes. */
+  /** Id of the account that tracks the member's usage. The id stays the same when the member's key or quota changes. */
   readonly account: number;
   readonly stepsPerSecond: number | null;
   readonly bytesPerDay: number | null;
 }
 
-/** Caps by the keys of their producers. */
+/** Quotas, keyed by the producer's node key. */
 export type Caps = ReadonlyMap<string, Cap>;
 
-/** Maximum value of a number in a cap, low enough that sums stay safe integers. */
+/** Maximum value of a number in a quota, low enough that sums stay safe integers. */
 export const CAP_MAX = 10 ** 15;
 
 export function encodeCap({ account, stepsPerSecond, bytesPerDay }: Cap): string {
   return [account, stepsPerSecond, bytesPerDay].join(",");
 }
 
-/** Decodes the value of a clause; undefined if it is no cap. */
+/** Decodes a quota from its text form `ACCOUNT,STEPS,BYTES`; undefined for invalid text. */
 export function decodeCap(text: string): Cap | undefined {
   const numbers = text.split(",").map((each) => (each === "" ? null : Number(each)));
   if (numbers.some((each) => each !== null && !(Number.isInteger(each) && each >= 0 && each <= CAP_MAX)))
@@ -43,7 +43,8 @@ export function readCaps(clauses: string | undefined): Map<string, Cap> {
 const CAPS_CACHE = new WeakMap<ProducerSets, Caps>();
 
 /**
- * Returns the caps for blocks under these producer sets. During a key rotation, the old and the new key share one cap.
+ * Returns the members' quotas for blocks under these producer sets. During a key rotation, the old and the new key
+ * share one quota.
  */
 export function findCaps(sets: ProducerSets): Caps {
   const known = CAPS_CACHE.get(sets);

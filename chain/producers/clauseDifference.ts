@@ -4,13 +4,13 @@ import { CLAUSE, type Clauses, parseClauses, getGovernanceKey, listClausesByPref
 import type { ProducerEntry } from "./producerChange.ts";
 import type { Terms } from "./terms.ts";
 
-/** The changes between two sets of clauses. A field is absent if it does not change. */
+/** The changes between two versions of the governed settings (clauses). A field is absent if it does not change. */
 export interface ClauseDifference {
   /** Changed governance keys. Null means that the producer has none. */
   readonly governanceKeys?: readonly (ValueChange & { readonly producer: ProducerEntry })[];
-  /** Changed limits, as clause text. Null stands for the genesis value if the caller did not supply the limits. */
+  /** Changed chain limits, as text. Null stands for the genesis value if the caller did not supply the limits. */
   readonly limits?: readonly (ValueChange & { readonly name: string })[];
-  /** Changed caps. Null means that the producer has none. */
+  /** Changed quotas. Null means that the producer has no quota. */
   readonly caps?: readonly (ValueChange<Cap> & { readonly producer: ProducerEntry })[];
   readonly barred?: readonly string[];
   readonly unbarred?: readonly string[];
@@ -29,8 +29,8 @@ interface ComparedClauses {
 }
 
 /**
- * Lists the changes between two sets of clauses.
- * @param newKeys producers that rotate their node key, and are expected to retain their governance key and cap
+ * Lists the changes between two versions of the governed settings (clauses).
+ * @param newKeys producers that rotate their node key, and are expected to retain their governance key and quota
  */
 export function diffClauses(
   before: ComparedClauses,

@@ -1,4 +1,7 @@
-/** Validates the clauses of a proposal, and derives the clause `keptLongerMs`. */
+/**
+ * Validates the governed settings (clauses) of a proposal, and derives the setting `keptLongerMs`, which extends the
+ * duplicate window.
+ */
 import { countDelimitedBytes } from "../block/scan.ts";
 import { LIMIT_RANGES } from "../constants.ts";
 import { type ChainLimits, PRODUCER_APPROVALS } from "../genesis.ts";
@@ -21,22 +24,27 @@ import type { Terms } from "./terms.ts";
  * again.
  */
 const LIMIT_MINIMUMS: Readonly<Record<string, number>> = {
-  // At least 2, because scheduled calls may use half of each block, and at least one transaction.
+  // At least 2, because scheduled calls may use only half of a block, and that half must fit one transaction.
   blockTransactions: 2,
-  // Must stay large, because a full duplicate window also blocks proposals.
+  // The duplicate window must stay large, because a full window refuses all transactions, including proposals.
   duplicateWindowCount: 100_000,
-  // Clients and commands set an expiry of 30 s, and their clocks differ a little.
+  // Must exceed the 30 s expiry that clients and commands set, with a margin for clock skew.
   expiryAheadMs: 40_000,
   transactionBytes: 128 * 1024,
 };
 
-/** Maximum size of the proposed clauses. It leaves room for the clause `keptLongerMs`, which the chain adds. */
+/**
+ * Maximum size of the proposed settings (clauses). Leaves space for the setting `keptLongerMs`, which the chain adds.
+ */
 const PROPOSED_CLAUSES_MAX_BYTES = CLAUSES_MAX_BYTES - 32;
 
 const isKey = (text: string): boolean => /^[0-9a-f]{64}$/.test(text);
 const isCount = (text: string): boolean => Number.isSafeInteger(parseLimitValue(text));
 
-/** Validators by kind of clause. Each returns an error text, or a false value for a valid clause. */
+/**
+ * Validators for each kind of governed setting (clause). Each returns an error text, or a falsy value if the setting is
+ * valid.
+ */
 const CLAUSE_KINDS: Readonly<
   Record<string, (subject: string, value: string, first: ChainLimits) => string | false | undefined>
 > = {
@@ -66,7 +74,7 @@ function findLimitError(name: string, text: string, first: ChainLimits): string 
 }
 
 /**
- * Says why a set of producers cannot have these clauses; undefined if it can.
+ * Validates the governed settings (clauses) for a producer set. Returns an error text, or undefined if they are valid.
  * @param first limits of the genesis
  */
 export function findClausesError(text: string, producers: readonly string[], first: ChainLimits): string | undefined {
@@ -85,7 +93,7 @@ export function findClausesError(text: string, producers: readonly string[], fir
   const barred = producers.find((key) => clauses.has(CLAUSE.barred + key));
   if (barred !== undefined) return `the producer ${barred} would be barred`;
   const caps = readCaps(text);
-  // Reject a cap for a non-producer, so that a proposal that replaces a capped key must move or remove the cap
+  // Reject a quota for a non-producer, so that a proposal that replaces a producer's key must move or remove its quota
   // explicitly.
   const outsider = [...caps.keys()].find((key) => !producers.includes(key));
   if (outsider !== undefined) return `${outsider} would have a cap without being a producer`;
@@ -109,7 +117,7 @@ export function hasNonProducerGovernanceKey(text: string, producers: readonly st
   return listClausesByPrefix(parseClauses(text), CLAUSE.governanceKey).some(([key]) => !producers.includes(key));
 }
 
-/** Sets the clause of {@link getWindowExtensionMs} in approved clauses, replacing any proposed value. */
+/** Sets `keptLongerMs` (see {@link getWindowExtensionMs}) in the approved settings, replacing any proposed value. */
 export function withWindowExtension(decided: string, before: Terms, first: ChainLimits): string {
   const { expiryAheadMs } = limitsUnder({ clauses: decided }, { limits: first });
   const longerMs = Math.max(getWindowExtensionMs(before), expiryAheadMs - first.expiryAheadMs);

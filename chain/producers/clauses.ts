@@ -12,13 +12,13 @@ export type Clauses = ReadonlyMap<string, string>;
 export const CLAUSE = {
   /** Bans a node key from connecting on a private chain. The value is empty. */
   barred: "barred/",
-  /** The cap of the producer with this node key (`caps.ts`). */
+  /** The quota of the producer with this node key (`caps.ts`). */
   cap: "cap/",
   /** The governance key of the producer with this node key. */
   governanceKey: "governanceKey/",
   /** See {@link getWindowExtensionMs}. The chain sets this clause itself. */
   keptLongerMs: "keptLongerMs",
-  /** A limit that replaces the one of the genesis. */
+  /** A chain limit that overrides the value in the genesis. */
   limit: "limit/",
   /**
    * A counter that changes the configuration's hash when a proposal changes only names or addresses, which are not
@@ -27,7 +27,7 @@ export const CLAUSE = {
   revision: "revision",
 } as const;
 
-/** The terms in the genesis, which apply until the producers change them. */
+/** The governance settings (terms) in the genesis, which apply until the producers change them. */
 interface GenesisTerms {
   readonly terms?: Terms | undefined;
 }
@@ -49,12 +49,12 @@ export function parseClauses(text = ""): Clauses {
   return parseCache.clauses;
 }
 
-/** The clauses that are in force under a configuration. */
+/** Returns the governed settings (clauses) that apply under a configuration, falling back to those of the genesis. */
 export function getClausesInForce(configuration: Terms, { terms }: GenesisTerms): Clauses {
   return parseClauses(configuration.clauses ?? terms?.clauses);
 }
 
-/** Subjects and values of the clauses whose names begin with a prefix. */
+/** Lists the settings whose names begin with a prefix, as pairs of the rest of the name and the value. */
 export function listClausesByPrefix(clauses: Clauses, prefix: string): [subject: string, value: string][] {
   return [...clauses].flatMap(([name, value]) => (name.startsWith(prefix) ? [[name.slice(prefix.length), value]] : []));
 }
@@ -76,7 +76,10 @@ export function parseLimitValue(text: string): boolean | number | string {
 
 const LIMITS_CACHE = new WeakMap<Terms, { readonly first: ChainLimits; readonly limits: ChainLimits }>();
 
-/** The limits that are in force under a configuration. A genesis has no clauses about limits. */
+/**
+ * Returns the chain limits under a configuration: the genesis limits, overridden by the configuration's `limit/`
+ * settings.
+ */
 export function limitsUnder(configuration: Terms, { limits: first }: { readonly limits: ChainLimits }): ChainLimits {
   if (configuration.clauses === undefined) return first;
   const known = LIMITS_CACHE.get(configuration);

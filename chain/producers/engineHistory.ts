@@ -1,4 +1,4 @@
-/** Which engine committed which blocks of a chain. */
+/** Records which consensus engine committed which blocks of a chain. */
 import type { EngineName } from "./engineName.ts";
 import type { SetsFrom } from "./producerSets.ts";
 
@@ -9,6 +9,7 @@ export interface EngineHistoryEntry {
 }
 
 /**
+ * Lists the heights at which the consensus engine changes.
  * @param first engine of the genesis
  * @param history producer sets of the irreversible chain, from block 0 on
  */

@@ -23,7 +23,7 @@ export interface GovernedSettings {
 /** Number of producers that may fail while the chain still commits blocks. */
 export interface FaultTolerance {
   readonly crashed: number;
-  /** Number of producers that may be Byzantine. These are included in `crashed`. */
+  /** Number of producers that may be Byzantine. They count towards `crashed`, and are not additional to it. */
   readonly lying: number;
 }
 
@@ -50,7 +50,7 @@ export interface ProducerDifference extends ClauseDifference {
   readonly code?: ValueChange<string | null>;
   readonly private?: ValueChange<boolean>;
   readonly tolerates: ValueChange<FaultTolerance & { readonly producers: number }>;
-  /** True if the change does not wait for all new producers. */
+  /** True if the change may begin before all new producers have confirmed it. */
   readonly force?: boolean;
   /** True if the proposal cancels a pending change whose new producers have not all confirmed it. */
   readonly cancelsWaiting?: boolean;

@@ -1,20 +1,21 @@
 /**
- * The terms of a chain: which nodes may connect, which application code they run, and its clauses. The genesis sets the
- * initial terms, and producers change them by proposals. Messages, files and API responses all use these field names.
+ * A chain's governance settings, called terms: which nodes may connect, which application code they run, and further
+ * settings (clauses). The genesis sets the initial values, and producers change them by proposals. Messages, files and
+ * API responses all use these field names.
  */
 export interface Terms {
   /** True if only admitted nodes may connect. */
   readonly private?: boolean | undefined;
   /** SHA-256 of the packed application, hex. */
   readonly code?: string | undefined;
-  /** Text of all other terms (`clauses.ts`). */
+  /** All other governance settings, as lines of `NAME=VALUE` (`clauses.ts`). */
   readonly clauses?: string | undefined;
 }
 
-/** Terms without fields that are undefined. */
+/** The governance settings ({@link Terms}) without fields that are undefined. */
 export type PresentTerms = { readonly [Name in keyof Terms]?: NonNullable<Terms[Name]> };
 
-/** Copies the terms that are present out of a larger object. */
+/** Copies only the defined governance settings (`private`, `code`, `clauses`) out of a larger object. */
 export function pickTerms({ private: isPrivate, code, clauses }: Terms): PresentTerms {
   return {
     ...(isPrivate !== undefined && { private: isPrivate }),
@@ -28,8 +29,8 @@ export function hasTerms(terms: Terms): boolean {
 }
 
 /**
- * Terms that are in force under a producer set.
- * @param first terms of the genesis
+ * Returns the governance settings under a configuration, with the genesis values as defaults.
+ * @param first settings of the genesis
  */
 export function getTermsInForce(configuration: Terms, first: Terms = {}): PresentTerms & { readonly private: boolean } {
   const terms = { ...pickTerms(first), ...pickTerms(configuration) };
@@ -37,8 +38,8 @@ export function getTermsInForce(configuration: Terms, first: Terms = {}): Presen
 }
 
 /**
- * Returns the terms to store in the next configuration. Omits terms that have never changed, so that equal
- * configurations have equal hashes.
+ * Returns the governance settings to store in the next configuration. Omits settings that have never changed, so that
+ * equal configurations have equal hashes.
  */
 export function computeNextTerms(configuration: Terms, first: Terms | undefined, wanted: Terms): Terms {
   const now = getTermsInForce(configuration, first);

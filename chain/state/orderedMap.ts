@@ -9,8 +9,8 @@
  */
 const RUN_KEYS_MAX = 512;
 /**
- * A group drops its sorted index after this many changes per key without a range read, because sorting again is
- * cheaper.
+ * A key group drops its sorted index after this many changes per key without a range read, because sorting again is
+ * cheaper than updating the index.
  */
 const CHANGES_BEFORE_INDEX_DROP = 4;
 const LAST_GROUP = 0xff;

@@ -12,7 +12,7 @@ import { getMaxFaults } from "./rules.ts";
 export class BlockTimes {
   readonly #host: BftHost;
   readonly #isJudged: (node: BlockNode) => boolean;
-  /** Time at which a block that was ahead of the clocks was last accepted, ms. */
+  /** Time at which this producer last accepted a block dated in the future, ms. */
   #aheadAcceptedAt = 0;
 
   /** @param isJudged whether a quorum or this producer has accepted the time of a block before */
@@ -42,8 +42,9 @@ export class BlockTimes {
   }
 
   /**
-   * Whether a block opens its view on a parent that is neither certified nor prepared by this producer. That parent
-   * would commit with an unchecked timestamp. An honest leader builds on a certified block.
+   * Whether a view's first block has a parent that is neither certified nor prepared by this producer. Such a block
+   * gets no vote, because its parent would commit with an unchecked timestamp. An honest leader builds on a certified
+   * block.
    */
   #hasUnvotedParent(node: BlockNode): boolean {
     return node.parent !== undefined && opensAboveReports(node) && !this.#isJudged(node.parent);
@@ -51,7 +52,7 @@ export class BlockTimes {
 
   /**
    * Whether a block's timestamp is older than network delay explains. If more leaders in a row have failed than can be
-   * Byzantine, the clocks may disagree. Then each further view doubles the allowance, so that the chain goes on.
+   * Byzantine, the clocks may disagree, so each further failed view doubles the tolerance to preserve liveness.
    */
   #isLate(node: BlockNode, timeoutMs: number): boolean {
     if (node.block.header.producer === this.#host.self) return false;
@@ -74,7 +75,10 @@ export class BlockTimes {
   }
 }
 
-/** Whether a block opens its view on a parent above the highest block reported in its timeout certificate. */
+/**
+ * Whether a view's first block has a parent above the highest block that the view changes in its timeout certificate
+ * report.
+ */
 export function opensAboveReports({ block: { entry }, height }: BlockNode): boolean {
   const reported = entry && findReportedBlock(entry);
   return reported !== undefined && height - 1 > reported.height;

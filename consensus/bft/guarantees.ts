@@ -20,5 +20,7 @@ export const RATE_SHARE_MIN = 0.5;
 export const UNCERTIFIED_BLOCKS_MAX = 128;
 export const UNCERTIFIED_BYTES_MAX = 64 * 1024 * 1024;
 
-/** Maximum number of empty blocks that producers vote for in one leader's turn, besides the closing block. */
+/**
+ * Maximum number of empty blocks that producers vote for while one leader leads, not counting the view's last block.
+ */
 export const EMPTY_BLOCKS_MAX = 32;

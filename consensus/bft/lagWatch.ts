@@ -1,16 +1,23 @@
 /**
- * Notices that another producer falls behind. A quorum commits without it, so nothing else slows a migration down to its speed,
- * and its clients would wait ever longer (docs/design/protocol.md, section 4, "Scheduled calls").
+ * Detects that another producer falls behind, so that the leader can slow down a state migration. A quorum commits
+ * without the slow producer, so its clients would otherwise wait ever longer (docs/design/protocol.md, section 4,
+ * "Scheduled calls").
  */
 
-/** Delay from which a producer lags, as a share of the network's timeout. */
+/** A producer counts as lagging once it is behind by this fraction of the commit timeout. */
 const LAG_TIMEOUTS = 1 / 4;
-/** Longest pause between two pieces, ms. A Byzantine producer can cause it at will, so it leaves the migration a fair pace. */
+/**
+ * Longest pause between two batches of a migration, ms. Bounded because a Byzantine producer can trigger the pause at
+ * will.
+ */
 const REST_MAX_MS = 500;
-/** Time in which the pause fades, ms. A sudden end would let a slow producer fall far behind before it reports again. */
+/**
+ * Time over which the migration's pause shrinks to zero, ms. Ending it at once would let a slow producer fall far
+ * behind before it reports again.
+ */
 const FADE_MS = 15_000;
 
-/** A height that was irreversible here from a time on, ms. */
+/** This node's irreversible height, and the time at which it was reached, ms. */
 interface Sample {
   readonly height: number;
   readonly at: number;
@@ -19,7 +26,9 @@ interface Sample {
 export class LagWatch {
   readonly #now: () => number;
   readonly #getNetworkMs: () => number;
-  /** The last two samples, the newer one first. They are at least the delay of a lag apart. */
+  /**
+   * The last two samples of the irreversible height, newest first. They are at least the lag threshold apart in time.
+   */
   #samples: readonly Sample[] = [];
   #laggedAt = Number.NEGATIVE_INFINITY;
 
@@ -28,7 +37,7 @@ export class LagWatch {
     this.#getNetworkMs = getNetworkMs;
   }
 
-  /** Pause after each piece of a migration, in whole ms. */
+  /** Pause after each batch of a migration, in whole ms; 0 unless a producer has lagged recently. */
   get restMs(): number {
     return Math.round(REST_MAX_MS * Math.max(0, 1 - (this.#now() - this.#laggedAt) / FADE_MS));
   }

@@ -35,8 +35,8 @@ export class BftLeadership implements EngineLeadership {
   }
 
   /**
-   * Refuses a read index, because BFT trusts no single producer's answer. Only a node that has missed the switch to BFT
-   * asks.
+   * Refuses a read index request, because BFT trusts no single producer's answer. Only a node that has missed the
+   * switch to BFT sends such requests.
    */
   requestReadIndex(read: number): void {
     this.#host.onReadIndex([read], undefined);
@@ -61,10 +61,10 @@ export class BftLeadership implements EngineLeadership {
     const { head } = ledger;
     const parent = this.#chooseParent(head);
     const irreversible = this.#findIrreversibleProof(parent);
-    // Produce nothing without the parent's commit certificate, which an engine's first block needs [E2]. A node that
-    // synced by ranges may lack it.
+    // Produce nothing until the parent's commit certificate is known, which an engine's first block must contain [E2].
+    // A node that caught up by fetching block ranges may lack it.
     if (startsEngine(head) && irreversible.height < head.height) return undefined;
-    // Close the view at once if this block can complete a producer change.
+    // If this block can complete a producer change, make it the last block of the view.
     const ends = endsChange(head.setsAfter, irreversible.height);
     const isFull = this.#views.isOutOfTime();
     const mustClose = this.#isLeaving || ends || isFull;
@@ -78,14 +78,15 @@ export class BftLeadership implements EngineLeadership {
     if (this.#isWindowFull) return undefined;
     const closesNow = mustClose || this.#views.isInTheWay;
     const closing = closesNow || this.#views.isTurnOver();
-    // With uncommitted transactions, produce the closing block at once, as they use up the turn. An idle leader closes
-    // with its next transaction.
+    // If transactions are uncommitted, produce the view's last block at once, because waiting counts against the
+    // leader's time limit. An idle leader ends its view with the next transaction.
     const isInFlight = head.height > ledger.committed.height && head.block.transactions.count > 0;
     return { view, opening: closesNow || (closing && isInFlight), closing, isFull, irreversible };
   }
 
   /**
-   * Whether the uncommitted blocks have reached the configured window, or half of the voters' byte quota for a leader.
+   * Whether the leader must wait for commits: its uncommitted blocks have reached `windowBlocks`, or half of the
+   * uncertified bytes that voters accept.
    */
   get #isWindowFull(): boolean {
     const { ledger, settings } = this.#host;
@@ -101,9 +102,9 @@ export class BftLeadership implements EngineLeadership {
   }
 
   /**
-   * Chooses the next block's parent. Normally the head; during an engine switch the old engine's last block, so that a
-   * new empty carrier block replaces earlier ones [E1]. Earlier rules forbid that, so carriers are stacked until they
-   * fill a certificate.
+   * Chooses the next block's parent: normally the head. During an engine switch it is the old engine's last block, so
+   * that a new empty block replaces the earlier empty blocks [E1]. Older rules forbid that, so empty blocks extend each
+   * other until their headers fill a certificate.
    */
   #chooseParent(head: BlockNode): BlockNode {
     const last = findCommitTarget(head);
@@ -112,7 +113,7 @@ export class BftLeadership implements EngineLeadership {
     return isKnown || head.height - last.height >= ANCESTOR_HEADERS_MAX ? last : head;
   }
 
-  /** The height that the next block can declare irreversible, with its proof [S9]. */
+  /** Finds the height that the next block can declare irreversible, and the commit certificate that proves it [S9]. */
   #findIrreversibleProof(head: BlockNode): NonNullable<NextBlock["irreversible"]> {
     const said = head.block.header.irreversibleHeight;
     const proof = this.#host.getFinalityProof();

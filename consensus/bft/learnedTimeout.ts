@@ -1,6 +1,6 @@
 /**
  * Adapts the view timeout to the measured time from a block's arrival to its commit. A Byzantine leader can inflate
- * that time, so each sample is capped at the latency that more than f leaders had in their last turn.
+ * that time, so each sample is capped at the (f + 1)th highest of the leaders' latest latencies.
  */
 import type { BlockRef } from "../../chain/block/header.ts";
 import type { Configuration } from "../../chain/producers/configuration.ts";

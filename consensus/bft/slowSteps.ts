@@ -1,22 +1,22 @@
 /**
- * Estimates how long one slow transaction can keep an honest leader silent, from this node's own slow processing steps
- * (docs/design/protocol.md, section 7, "Slow blocks"). A leader chooses its blocks, so they extend only the other
- * leaders' time [B15].
+ * Estimates how long one slow transaction can keep an honest leader silent, from the times for which such work blocked
+ * this node (docs/design/protocol.md, section 7, "Slow blocks"). A leader's slow blocks extend only the other leaders'
+ * time limits, because it chooses its blocks itself [B15].
  */
 import type { Header } from "../../chain/block/header.ts";
 import type { Configuration } from "../../chain/producers/configuration.ts";
 import { getMaxFaults } from "./rules.ts";
 
-/** Number of views for which a slow step is remembered. */
+/** Number of views for which a measured slow execution is retained. */
 const RETAINED_VIEWS = 64;
 /**
- * Upper bound for a recorded slow step, ms. Even on a twelfth of a CPU core, isolated code reaches its step limit in
- * this time.
+ * Upper bound for a recorded slow execution, ms. Even on a twelfth of a CPU core, sandboxed code reaches its step limit
+ * within this time.
  */
 const STEP_MAX_MS = 15_000;
 
 export class SlowSteps {
-  /** The longest step for the blocks of each recent view. */
+  /** For each recent view, its leader and the longest uninterrupted execution for its blocks, ms. */
   readonly #byView = new Map<number, { readonly leader: string; readonly ms: number }>();
 
   record({ view, producer }: Pick<Header, "view" | "producer">, ms: number): void {
@@ -28,7 +28,7 @@ export class SlowSteps {
     for (const view of this.#byView.keys()) if (view <= current - RETAINED_VIEWS) this.#byView.delete(view);
   }
 
-  /** Finds the longest step of a view, ms; 0 if it had no slow one. */
+  /** Returns the longest uninterrupted execution recorded for a view, ms; 0 if the view had no slow execution. */
   findLongestMs(view: number): number {
     return this.#byView.get(view)?.ms ?? 0;
   }
@@ -42,8 +42,8 @@ export class SlowSteps {
   }
 
   /**
-   * Estimates how long an honest leader may be silent, ms. If more than f leaders of the last round were slow, slow
-   * transactions are normal, and their time is doubled for a check followed by an execution.
+   * Estimates how long an honest leader may be silent, ms. If more than f leaders of the last rotation were slow, slow
+   * transactions count as normal, and their time is doubled to cover both the check and the execution.
    * @param judged the current leader, whose own blocks are ignored
    */
   estimateSilenceMs(current: number, judged: string, set: Configuration): number {

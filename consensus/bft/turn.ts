@@ -1,38 +1,42 @@
 /**
- * Tracks a BFT leader's turn (docs/design/protocol.md, section 7, "Turns"). The leader closes its view after working
- * for one view timeout, however many blocks it made. Voters measure the turn by their own clocks, and no block extends
- * it [B12].
+ * Tracks a BFT leader's turn, the time for which it may lead one view (docs/design/protocol.md, section 7, "Turns").
+ * The leader ends its view after working for one view timeout, however many blocks it made. Voters measure the turn by
+ * their own clocks, and no block extends it [B12].
  */
 import type { Block } from "../../chain/block/block.ts";
 import type { ConsensusSettings } from "../constants.ts";
 import { EMPTY_BLOCKS_MAX } from "./guarantees.ts";
 
 /**
- * Part of each idle period that counts towards a turn, as a fraction of the view timeout. A leader thus gains nothing
- * by withholding a transaction, which voters receive within {@link REBROADCAST_DELAY_SHARE}. The leader counts the sum
- * of both, so it never measures a shorter turn than the voters.
+ * How much of each idle period counts against the leader's time limit, as a fraction of the view timeout. So a leader
+ * gains nothing by withholding a transaction, which voters receive within {@link REBROADCAST_DELAY_SHARE}. The leader
+ * counts the sum of both fractions, so it never measures less time than the voters.
  */
 const VOTER_PAUSE_SHARE = 0.15;
 export const REBROADCAST_DELAY_SHARE = 0.1;
 const LEADER_PAUSE_SHARE = VOTER_PAUSE_SHARE + REBROADCAST_DELAY_SHARE;
 /**
- * Length from which a pause shows that no transaction was pending, as a fraction of the view timeout. The leader's
- * threshold is higher, because it may receive a transaction only when it is resent.
+ * Pause length from which the chain counts as idle, as a fraction of the view timeout. The leader's threshold is
+ * higher, because it may receive a transaction only when the transaction is resent.
  */
 const VOTER_IDLE_SHARE = 0.17;
 const LEADER_IDLE_SHARE = 0.29;
 /**
- * Time that a long pause adds to a turn, as a fraction of the view timeout. At this cost a Byzantine leader can delay
- * each write by two resends, so a lower value would let it cut a client's throughput by more than half.
+ * Time that a long idle pause counts against the leader's time limit, as a fraction of the view timeout. A Byzantine
+ * leader can delay each write by two resends at this cost, so a lower value would let it cut a client's throughput by
+ * more than half.
  */
 const IDLE_CHARGE_SHARE = 0.075;
 
-/** Factor by which a turn may be longer for the voters. The closing block needs time to reach them. */
+/**
+ * Factor by which voters allow a leader more time than it allows itself, because the view's last block needs time to
+ * reach them.
+ */
 export const VOTER_GRACE_FACTOR = 1.5;
 /**
- * Factor by which voters extend a turn once the closing block is certified, to give that block time to commit. An
- * honest successor opens its view with that certificate, so a Byzantine leader gains this time only if its successor
- * fails, too.
+ * Factor by which voters extend the leader's time limit once the view's last block is certified, so that the block can
+ * commit. An honest next leader opens its view with that certificate, so a Byzantine leader gains this time only if the
+ * next leader fails, too.
  */
 export const CLOSING_GRACE_FACTOR = 1.25;
 
@@ -43,18 +47,24 @@ export class Turn {
   readonly #isIdleFree: () => boolean;
   #view = -1;
   #isOwn = false;
-  /** Time of work in this turn, ms. */
+  /** Time counted so far against the current leader's time limit, ms. */
   #usedMs = 0;
   #blocks = 0;
   #emptyBlocks = 0;
-  /** Time up to which the work is counted, ms. */
+  /** Time up to which elapsed time has been added to `#usedMs`, ms. */
   #countedAt = 0;
   /** Length of the current pause, ms; undefined while there is work. */
   #pausedMs: number | undefined;
-  /** A voter's counters from before the current work began. They are restored if the work ends without a block. */
+  /**
+   * A voter's counters from before work became pending. They are restored if the pending work disappears without a
+   * block.
+   */
   #savedCounters: { readonly usedMs: number; readonly pausedMs: number } | undefined;
 
-  /** @param isIdleFree whether a long pause adds only `IDLE_CHARGE_SHARE` of the view timeout to the turn */
+  /**
+   * @param isIdleFree whether a long idle pause counts only as `IDLE_CHARGE_SHARE` of the view timeout against the
+   * leader's time limit
+   */
   constructor(settings: TurnSettings, isIdleFree = (): boolean => false) {
     this.#isIdleFree = isIdleFree;
     this.#settings = settings;
@@ -64,7 +74,7 @@ export class Turn {
     return this.#usedMs;
   }
 
-  /** Adds the time since the last call to the turn. A new view starts a new turn. */
+  /** Counts the time since the last call against the leader's time limit. A new view resets the count. */
   addElapsed(view: number, isOwn: boolean, now: number): void {
     const passedMs = Math.max(0, now - this.#countedAt);
     this.#countedAt += passedMs;
@@ -81,7 +91,7 @@ export class Turn {
     }
   }
 
-  /** Returns the part of a pause that counts as work, ms. */
+  /** Returns how much of an idle pause counts against the leader's time limit, ms. */
   #countPause(pausedMs: number): number {
     if (this.#isIdle(pausedMs)) return IDLE_CHARGE_SHARE * this.#settings.viewTimeoutMs;
     return Math.min(pausedMs, this.#countedPauseMs);
@@ -94,7 +104,10 @@ export class Turn {
     );
   }
 
-  /** Sets whether work is pending, which decides how the following time counts towards the turn. */
+  /**
+   * Sets whether work is pending, which decides whether the following time counts fully against the leader's time
+   * limit.
+   */
   setHasWork(hasWork: boolean): void {
     const before = this.#savedCounters;
     if (hasWork) {
@@ -121,21 +134,23 @@ export class Turn {
     if (transactions.count === 0) this.#emptyBlocks++;
   }
 
-  /** Whether the current pause has stopped counting as work. */
+  /**
+   * Whether the current idle pause is so long that further idle time does not count against the leader's time limit.
+   */
   get isResting(): boolean {
     return (this.#pausedMs ?? 0) >= this.#countedPauseMs;
   }
 
   /**
-   * Whether the turn is over. The leader then closes its view, and a voter wants a view change.
-   * @param turnMs length of a turn on this network
+   * Whether the leader's time is up. The leader then ends its view, and a voter wants a view change.
+   * @param turnMs time for which a leader may lead on this network
    */
   isOver(turnMs: number): boolean {
     const isFull = this.#blocks > this.#settings.tenureBlocks || 2 * this.#emptyBlocks >= EMPTY_BLOCKS_MAX;
     return (this.#isOwn && isFull) || this.#usedMs >= this.#computeLimitMs(turnMs);
   }
 
-  /** Time at which the turn is over, ms; Infinity during a pause, or if it is over already. */
+  /** Returns the time at which the leader's time is up, ms; Infinity during an idle pause, or if it is up already. */
   computeEndTime(turnMs: number): number {
     const leftMs = this.#computeLimitMs(turnMs) - this.#usedMs;
     return this.#pausedMs === undefined && leftMs > 0
@@ -143,7 +158,9 @@ export class Turn {
       : Number.POSITIVE_INFINITY;
   }
 
-  /** Returns the turn's time limit. Settings can shorten a leader's own turn, but cannot extend it. */
+  /**
+   * Returns the leader's time limit, ms. Settings can shorten the limit for this node as leader, but cannot extend it.
+   */
   #computeLimitMs(turnMs: number): number {
     return this.#isOwn ? Math.min(this.#settings.tenureMs, turnMs) : VOTER_GRACE_FACTOR * turnMs;
   }

@@ -1,7 +1,7 @@
 /**
- * Limits the duration of a BFT leader's turn, however slow its blocks are to execute (docs/design/protocol.md, section
- * 7, "Slow blocks"). An honest leader has time for one slow transaction per turn, and a Byzantine leader gains no time
- * by including more [B15].
+ * Limits how long a BFT producer may lead one view (its turn), however slow its blocks are to execute
+ * (docs/design/protocol.md, section 7, "Slow blocks"). An honest leader has time for one slow transaction per turn, and
+ * a Byzantine leader gains no time by including more [B15].
  */
 import type { Header } from "../../chain/block/header.ts";
 import { CALL_STEPS_MAX, STEPS_PER_MS } from "../../chain/execution/isolation.ts";
@@ -13,11 +13,14 @@ import { getMaxFaults } from "./rules.ts";
 import { SlowSteps } from "./slowSteps.ts";
 import { CLOSING_GRACE_FACTOR, type Turn, VOTER_GRACE_FACTOR } from "./turn.ts";
 
-/** Time allowances for a slow transaction, ms: to start within the turn, to propagate its block, and to commit. */
+/**
+ * Time allowed for a slow transaction to start after the view begins, for its block to propagate, and for the block to
+ * commit, ms.
+ */
 const START_ALLOWANCE_MS = 450;
 const PROPAGATION_ALLOWANCE_MS = 200;
 const COMMIT_ALLOWANCE_MS = 400;
-/** Expected duration of a transaction that reaches the step limit of isolated code, ms. */
+/** Expected duration of a transaction that runs until its execution step limit, ms. */
 const LONGEST_CALL_MS = CALL_STEPS_MAX / STEPS_PER_MS;
 
 export class TurnLimit {
@@ -32,11 +35,11 @@ export class TurnLimit {
   #view = -1;
   #leader = "";
   #owesTurn = false;
-  /** Whether a slow step has ended the turn early. */
+  /** Whether a slow block execution has ended the leader's time early. */
   #isEndedEarly = false;
   /** Expected longest silence of the leader, estimated from the slow blocks of other leaders, ms. */
   #expectedSilenceMs = 0;
-  /** Time until which a slow closing block may still commit after the turn has expired, ms. */
+  /** Time until which a view's slow last block may still commit after the leader's time is up, ms. */
   #graceUntil = 0;
 
   /** @param certified returns the highest certified block */
@@ -49,8 +52,8 @@ export class TurnLimit {
   }
 
   /**
-   * Adds the time since the last call to the turn. A new view starts a new turn, and charges its leader for an earlier
-   * overrun.
+   * Counts the time since the last call against the leader's time limit. A new view resets the count, and applies any
+   * penalty for its leader's earlier overruns.
    */
   addElapsed(view: number, leader: string): void {
     const { self } = this.#host;
@@ -64,18 +67,21 @@ export class TurnLimit {
       this.#graceUntil = 0;
       this.#isEndedEarly = false;
       this.#estimateSilence();
-      // Leader and voters execute a block in sequence, so the delay of slow machines is allowed twice.
+      // The voters execute a block only after the leader has, so the extra delay of slow machines is allowed twice.
       const turnMs = this.#pacemaker.usualTurnMs + 2 * Math.max(0, this.#expectedSilenceMs - LONGEST_CALL_MS);
       this.#owesTurn = this.#overdrafts.settleLastTurn(leader, turnMs, this.#certified().setsAfter.current);
     }
     this.#turn.addElapsed(view, leader === self, now);
   }
 
-  /** Charges a slow step to the turn at once, because the next step may execute a block before it reads the clock. */
+  /**
+   * Counts a slow execution against the leader's time limit at once, because the node may execute another block before
+   * it next reads the clock.
+   */
   onSlowStep(ms: number, executed: Header | undefined): void {
     const endedAt = this.#host.now() + ms;
-    // A voter attributes only block execution to the leader, because any member can cause other work, such as signature
-    // checks.
+    // A voter attributes only block execution to the leader, because any member can cause other slow work, such as
+    // signature checks.
     const cause = executed ?? (this.#isOwn ? { view: this.#view, producer: this.#leader } : undefined);
     if (cause !== undefined) this.#slowSteps.record(cause, ms);
     this.#estimateSilence();
@@ -83,8 +89,8 @@ export class TurnLimit {
     if (isHead && executed.closing && !this.#isSpent) this.#graceUntil = endedAt + this.#scale * COMMIT_ALLOWANCE_MS;
     if (this.isSlow) this.#turn.setHasWork(true);
     this.#turn.addElapsed(this.#view, this.#isOwn, endedAt);
-    // End the turn early for an executed block that is not the head. Nodes relay only executed blocks, so a producer
-    // that the leader skipped needs the execution time again.
+    // If the executed block is not the head, end the leader's time early by the execution time. Nodes relay only
+    // executed blocks, so a producer that got the block by relay needs that time again.
     if (executed?.view === this.#view && !isHead)
       this.#isEndedEarly ||= this.#turn.isOver(this.#turnMs - ms / VOTER_GRACE_FACTOR);
   }
@@ -101,32 +107,32 @@ export class TurnLimit {
   }
 
   /**
-   * Time without a commit that is allowed for a slow transaction, ms. A leader also waits while the voters execute its
-   * blocks.
+   * Time without a commit that is allowed for a slow transaction, ms. A leader also allows for the time in which the
+   * voters execute its blocks.
    */
   get silenceMs(): number {
     return Math.max(this.#slowMs, this.#isOwn ? this.#slowSteps.longestMs : 0) + this.#scale * COMMIT_ALLOWANCE_MS;
   }
 
   /**
-   * Whether this turn has had a slow step. If so, the other producers may be in this view but too busy to send
-   * messages.
+   * Whether the current view has had a slow execution. If so, the other producers may be in this view but too busy to
+   * send messages.
    */
   get isSlow(): boolean {
     return this.#slowSteps.findLongestMs(this.#view) > 0;
   }
 
   /**
-   * Whether another producer's turn is over. A closing block stops the turn's clock only when it commits, because a
-   * Byzantine leader can delay that commit once one voter has left the view [B12].
+   * Whether another producer's time as leader is up. The view's last block stops the clock only when it commits,
+   * because a Byzantine leader can delay that commit once one voter has left the view [B12].
    */
   isTurnExpired(view: number): boolean {
     return view === this.#view && this.#isSpent && this.#host.now() >= this.#graceUntil;
   }
 
   /**
-   * Whether the remaining blocks of an expired turn stay unexecuted. This applies only to leaders that have made slow
-   * blocks.
+   * Whether to leave the leader's remaining blocks unexecuted because its time is up. Applies only to leaders that have
+   * made slow blocks.
    */
   shouldDeferBlocks(view: number): boolean {
     return view === this.#view && this.#isSpent && this.#slowSteps.has(this.#leader);
@@ -138,15 +144,15 @@ export class TurnLimit {
   }
 
   /**
-   * Whether the leader is skipped as a penalty for overrunning earlier turns. After 2f views without a commit, no
-   * leader is skipped.
+   * Whether the leader is skipped as a penalty for exceeding its time limit earlier. After 2f views without a commit,
+   * no leader is skipped.
    */
   get isOwed(): boolean {
     const { view, setsAfter } = this.#host.ledger.committed;
     return this.#owesTurn && this.#view - view <= 2 * getMaxFaults(setsAfter.current);
   }
 
-  /** Whether enough of the turn is left for a transaction that reaches the step limit. */
+  /** Whether the leader has enough time left in its view for a transaction that runs until its step limit. */
   get isEarly(): boolean {
     return (
       this.#turn.usedMs <=
@@ -154,7 +160,10 @@ export class TurnLimit {
     );
   }
 
-  /** Whether this leader has had a slow step, and another one would end after the voters consider its turn expired. */
+  /**
+   * Whether this leader has had a slow execution, and a further slow execution would end after the voters consider its
+   * time up.
+   */
   get isOutOfTime(): boolean {
     if (this.#slowSteps.findLongestMs(this.#view) < PROPAGATION_ALLOWANCE_MS) return false;
     const limitMs = Math.max(this.#slowMs + this.#scale * START_ALLOWANCE_MS, this.#pacemaker.usualTurnMs);
@@ -169,7 +178,10 @@ export class TurnLimit {
     return !this.#isOwn && (this.isOwed || this.#isEndedEarly || this.#turn.isOver(this.#turnMs));
   }
 
-  /** Length of the turn, ms. A closing block that is certified gets the time that it needs to commit. */
+  /**
+   * Time for which the leader may lead this view, ms. Extended once the view's last block is certified, so that the
+   * block can commit.
+   */
   get #turnMs(): number {
     const { view, block } = this.#certified();
     const slowMs = this.#isOwn
@@ -182,7 +194,8 @@ export class TurnLimit {
   }
 
   /**
-   * Time allowed for one transaction, ms. With isolated code it covers the step limit, even before any block was slow.
+   * Time allowed for one transaction, ms. For a metered application it covers the full step limit, even before any
+   * block was slow.
    */
   get #slowMs(): number {
     return Math.max(this.#host.isMetered() ? this.#scale * LONGEST_CALL_MS : 0, this.#expectedSilenceMs);

@@ -1,32 +1,36 @@
 /**
- * Tracks the time by which each leader has overrun its turns (docs/design/protocol.md, section 7, "Slow blocks"). A
- * transaction cannot be interrupted, so a turn can last several times its nominal length. The leader is then skipped in
- * later turns [B15].
+ * Tracks by how much each leader has exceeded its time limit per view, its turn (docs/design/protocol.md, section 7,
+ * "Slow blocks"). A transaction cannot be interrupted, so a turn can last several times its nominal length. The leader
+ * is then skipped in later turns [B15].
  */
 import type { Configuration } from "../../chain/producers/configuration.ts";
 import { getMaxFaults } from "./rules.ts";
 
-/** A turn counts as overrun only beyond these multiples of its nominal length and of the other leaders' turns. */
+/**
+ * A leader is penalized only if its time as leader exceeds both these multiples: of the nominal limit, and of the other
+ * leaders' times.
+ */
 const OVERRUN_TOLERANCE = { ofLength: 1.25, ofOthers: 1.1 };
 /**
- * Penalty factor for overrun time. Above 1, because skipping a leader happens only later and costs the others a view
- * change. A flooding member also takes its share of the others' turns, so a lower factor leaves them under half their rate.
+ * Penalty factor for the time by which a leader exceeded its limit. Above 1, because the leader is skipped only later,
+ * which costs a view change. A flooding member also gets its share under the other leaders, so a lower factor would
+ * leave the other members under half their throughput.
  */
 const PENALTY_FACTOR = 6;
 /**
- * Maximum number of turns that a leader can be skipped for. Bounded because a network stall is also charged to the
- * current leader.
+ * Maximum number of times in a row that a leader is skipped as a penalty. Bounded because a network stall is also
+ * charged to the current leader.
  */
 const OWED_TURNS_MAX = 4;
 
 export class TurnOverruns {
-  /** Length of each leader's last turn, and its accumulated penalty time before that turn. */
+  /** For each leader, the time that it used in its last view, and its accumulated penalty time before that view. */
   readonly #accounts = new Map<string, { readonly lastMs: number; readonly owedMs: number }>();
 
   /**
-   * Updates a leader's penalty when its next turn begins, by comparing its last turn with those of the other leaders.
-   * On slow machines all turns are long, so nobody is penalized.
-   * @returns whether the penalty amounts to a whole turn
+   * Updates a leader's penalty when it next becomes leader, by comparing the time that it last used with the other
+   * leaders' times. On slow machines all leaders take long, so nobody is penalized.
+   * @returns whether the penalty is large enough to skip the leader
    */
   settleLastTurn(leader: string, turnMs: number, set: Configuration): boolean {
     const accounts = this.#accounts;

@@ -5,7 +5,10 @@
  */
 import { PRODUCERS_MAX } from "../../chain/constants.ts";
 
-/** Request id 0 marks a summary as a request to enter its view. Earlier releases answer it like a recovery request. */
+/**
+ * Request id that marks a status message (summary) as a request to advance to the view in it. Earlier releases answer
+ * it like a recovery request.
+ */
 export const VIEW_REQUEST_ID = 0;
 
 /** Minimum time between a producer's first granted request and its second, ms. */

@@ -1,7 +1,7 @@
 /**
  * A failure detector's timeout that adapts to load. On a busy machine messages arrive late, and replacing the leader
  * would not help. So the timeout grows with the longest recent silence, and decays with each timely message. It also
- * grows with this node's own long steps, because other nodes execute the same transactions.
+ * grows with the time for which this node was itself blocked, because other nodes execute the same transactions.
  */
 export interface AdaptiveTimeoutLimits {
   /** Minimum timeout, while all messages arrive in time, and maximum, ms. */
@@ -13,10 +13,13 @@ export interface AdaptiveTimeoutLimits {
   readonly fade: number;
 }
 
-/** The timeout as a multiple of this node's longest recent step, and the upper bound of that product, ms. */
+/**
+ * The timeout as a multiple of the longest time for which this node was recently blocked, and the upper bound of that
+ * product, ms.
+ */
 const BUSY_FACTOR = 3;
 const BUSY_MAX_MS = 10_000;
-/** Factor by which the longest recent step decays with each message. */
+/** Factor by which the recorded longest blocking time decays with each message. */
 const BUSY_DECAY = 0.99;
 
 export class AdaptiveTimeout {
@@ -40,7 +43,7 @@ export class AdaptiveTimeout {
     this.#busyMs *= BUSY_DECAY;
   }
 
-  /** Reports a long step, during which this node could neither receive nor send, ms. */
+  /** Reports that this node was blocked for `ms`, and could neither receive nor send. */
   onBusy(ms: number): void {
     this.#busyMs = Math.max(this.#busyMs, ms);
   }

@@ -12,7 +12,9 @@ import { AdaptiveTimeout } from "./adaptiveTimeout.ts";
  */
 const RETRY_MIN_MS = 20;
 
-/** Factor of the first timeout after a start. Other producers may be starting, too. */
+/**
+ * Factor by which the first election timeout after a start is lengthened, because other producers may be starting, too.
+ */
 export const STARTUP_TIMEOUT_FACTOR = 2;
 
 /** Maximum silence of the leader before an election, in election timeouts. */
@@ -59,7 +61,7 @@ export class ElectionTimer {
 
   /**
    * Time of the next election attempt, ms. Allows for the two disk writes of a previous attempt: the candidate's, then
-   * the voters'. The local disk's latency stands in for theirs.
+   * the voters'. The local disk's latency serves as the estimate for both.
    */
   get at(): number {
     return this.#isFirstAttempt ? this.#at : this.#at + ELECTION_DISK_WRITES * this.#host.getDiskMs();
@@ -76,6 +78,7 @@ export class ElectionTimer {
   }
 
   /**
+   * Restarts the election timeout with a new random duration.
    * @param isAttempt true if the timeout is for this producer's election attempt, not for waiting on a possibly busy
    * leader
    */
@@ -93,7 +96,10 @@ export class ElectionTimer {
     this.#growth = Math.min(TIMEOUT_GROWTH_MAX, this.#growth * TIMEOUT_GROWTH);
   }
 
-  /** Resets the backoff after a message from the leader, and adapts the timeout to the gap since the last one. */
+  /**
+   * Resets the backoff after a message from the leader, and adapts the timeout to the time since the leader's previous
+   * message.
+   */
   onLeaderContact(): void {
     const now = this.#host.now();
     if (this.#lastHeartbeatAt !== undefined)

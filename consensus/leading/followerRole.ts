@@ -29,11 +29,12 @@ export class FollowerRole<R extends BaseVoteRecord> {
     const { isKnown, isRecovering, view, content } = this.#record;
     if (!isKnown || isRecovering || node.view !== view) return;
     if (!isMember(node.sets, this.#host.self)) return;
-    // A leader that has abandoned a block of its view commits nothing more in that view.
+    // Never acknowledge a block below the last acknowledged block. A leader that has abandoned a block thus commits
+    // nothing more in that view.
     if (!isRankAtLeast(node, content.ackedHead)) return;
     const { producer } = node.block.header;
     const isLeading = this.#lead.term !== undefined;
-    // Acks of a view are counted only by its leader, so an ack for a former leader is useless.
+    // Skip the ack if this node made the block but has stopped leading: only a view's leader counts that view's acks.
     if (producer === this.#host.self && !isLeading) return;
     this.#record.recordAck(node);
     if (isLeading) this.#host.whenDurable({ kind: "ownAck", view, height: node.height, id: node.id });
@@ -41,9 +42,9 @@ export class FollowerRole<R extends BaseVoteRecord> {
   }
 
   /**
-   * Answers a heartbeat of the present view.
+   * Answers a heartbeat of the current view.
    * @param committedHeight height up to which the leader needs no more acks
-   * @returns false if it is not newer than the last one
+   * @returns false if the heartbeat is not newer than the last answered heartbeat
    */
   onHeartbeat(leader: string, round: number, committedHeight: number): boolean {
     const { view } = this.#record;

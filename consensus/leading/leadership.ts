@@ -13,7 +13,10 @@ export class Leadership implements EngineLeadership {
   /** View whose leadership this node transfers to another producer. */
   #viewTransferred: number | undefined;
   #isLeaving = false;
-  /** The check-quorum timeout. It outlives a term, because a busy machine would end the next term, too. */
+  /**
+   * The check-quorum timeout. Its adapted value carries over to later terms, because a busy machine would otherwise end
+   * the next term, too.
+   */
   readonly #checkQuorumTimeout: AdaptiveTimeout;
 
   constructor(host: EngineHost) {

@@ -9,7 +9,7 @@ import { clockReadingMessage } from "../clockReading.ts";
 export const ackMessage = message("Ack", { view: uint(1), height: uint(2), id: hash(3) });
 export type Ack = Decoded<typeof ackMessage>;
 
-/** Answers a leader's heartbeat (Raft) or commit notice (VSR) of this round. */
+/** Reply to a leader's heartbeat, which VSR calls a commit message. Echoes the heartbeat's round. */
 export const heartbeatReplyMessage = message("HeartbeatReply", {
   view: uint(1),
   round: uint(2),

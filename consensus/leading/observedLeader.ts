@@ -1,6 +1,6 @@
 /**
- * The leader as an observer sees it. Observers receive no heartbeats. So they assume the producer of the newest block
- * to be the leader, if that block arrived recently or if the producer can be reached.
+ * Guesses the leader on a node that does not vote (an observer), and so receives no heartbeats. The producer of the
+ * newest block counts as leader if that block arrived recently or if the producer is reachable.
  */
 import type { EngineHost } from "../engine.ts";
 

@@ -7,17 +7,21 @@
  */
 import { MemberQueue, QUANTUM_MS, type QueueEntry } from "./memberQueue.ts";
 
-/** The payer for unadmitted followers, and for relayed messages whose source is not authenticated. */
+/**
+ * The shared payer account for followers that no producer has admitted, and for relayed messages whose source is not
+ * authenticated.
+ */
 export const ANONYMOUS_PAYER = "unproven";
 
 /** Number of execution steps from which a check or an execution counts as slow. */
 export const SLOW_STEPS = 10_000_000;
 
-/** Number of steps from which a check or an execution counts as long, and can hold up a BFT turn. */
+/** Number of execution steps from which a check or an execution counts as long, and can delay a BFT leader's view. */
 export const LONG_STEPS = 3 * SLOW_STEPS;
 
 /**
- * Time for which a leader treats a member's slow work as long, after it had to interrupt long work of that member, ms.
+ * Time for which a leader assumes that a member's slow transactions are long, after it had to interrupt one at
+ * `LONG_STEPS`, ms.
  */
 const LONG_PAUSE_MS = 5_000;
 
@@ -27,7 +31,10 @@ export const BURST_MS = 200;
 /** Time for which a member stays active after its last block is irreversible, so that its client can send again, ms. */
 const LINGER_MS = 10;
 
-/** Time without slow transactions at the start of a turn and after slow work, so that waiting ones can commit, ms. */
+/**
+ * Time for which no slow transaction starts after this node becomes leader and after slow work, so that waiting
+ * transactions can commit, ms.
+ */
 export const SLOW_COOLDOWN_MS = 200;
 
 /** After a stall, slow transactions pause for this multiple of its duration, up to a maximum in ms. */
@@ -67,36 +74,44 @@ interface Account<T extends Payable> {
   readonly queue: MemberQueue<T>;
   debtMs: number;
   /**
-   * Debt for slow transactions, ms. It delays only further slow transactions, so the member's other authors are still
-   * served.
+   * Execution time used by the member's slow transactions and not yet repaid, ms. It delays only further slow
+   * transactions, so the member's other authors are still served.
    */
   slowDebtMs: number;
-  /** Whether a transaction has passed a slow check. Its execution may then begin in spite of `slowDebtMs`. */
+  /**
+   * Whether a transaction of the member has passed a slow admission check. Its execution may then begin regardless of
+   * `slowDebtMs`.
+   */
   isHalfDone: boolean;
   /** Time until which the member's slow transactions are assumed to be long, ms. */
   longUntil: number;
-  /** Duration of the member's longest check or execution since it was last within its share, ms. */
+  /** Duration of the member's longest check or execution since its usage was last within the burst allowance, ms. */
   longestMs: number;
-  /** Height of the last block with a quick transaction of the member. */
+  /** Height of the last block that contains a transaction of the member that was not slow. */
   height: number;
-  /** Time at which the member's last quick transaction became irreversible, ms; Infinity until then. */
+  /** Time at which the member's last transaction that was not slow became irreversible, ms; Infinity until then. */
   activeUntil: number;
 }
 
 export class FairScheduler<T extends Payable> {
   readonly #accounts = new Map<string, Account<T>>();
   #tickets = 0;
-  /** Work since debts were last repaid, ms; undefined if the leader ran out of eligible transactions. */
+  /** Execution time spent since `repayDebts` last ran, ms; undefined if the leader ran out of eligible transactions. */
   #workedMs: number | undefined;
   /** Time for which this node has led, ms. */
   #leadingMs = 0;
   /** Time at which `#leadingMs` was last updated; undefined while this node does not lead. */
   #countedAt: number | undefined;
   #respiteUntil = Number.NEGATIVE_INFINITY;
-  /** Time until which only this node's own member may begin slow transactions, by the node's clock, ms. */
+  /**
+   * Time until which only the payer `own` (this node's member) may begin slow transactions, by the node's clock, ms.
+   */
   #pause = { until: Number.NEGATIVE_INFINITY, own: "" };
 
-  /** Hook by which the engine can forbid a payer's long work. A payer is alone if no other is active. */
+  /**
+   * Hook by which the consensus engine can forbid a payer's long transactions. `isAlone` is true if no other payer is
+   * active.
+   */
   isLongWelcome: (payer: string, isAlone: boolean) => boolean = () => true;
 
   findQueue(payer: string): MemberQueue<T> {
@@ -108,18 +123,20 @@ export class FairScheduler<T extends Payable> {
   }
 
   /**
-   * Repays debts from the elapsed time: half of it if one other member is active, and a sixth if three are. The voters
-   * execute after the leader, so work can delay the others by twice its duration.
+   * Reduces each member's recorded usage (debt) by part of the elapsed time: half if one other member is active, a
+   * sixth if three are. The time is halved because voters execute after the leader, so work can delay the others by
+   * twice its duration.
    */
   repayDebts(now: number, isLeading: boolean): void {
     const passedMs = now - (this.#countedAt ?? now);
-    // The pause for slow transactions is not renewed at every turn, or short turns would never run one.
+    // Do not restart the cooldown for slow transactions each time this node becomes leader, or a node that leads only
+    // briefly would never run a slow transaction.
     if (isLeading && this.#countedAt === undefined && this.#leadingMs >= this.#respiteUntil + SLOW_COOLDOWN_MS)
       this.#respiteUntil = this.#leadingMs + SLOW_COOLDOWN_MS;
     this.#countedAt = isLeading ? now : undefined;
     if (passedMs <= 0) return;
-    // With a backlog, only time spent on transactions repays debts. On a leader short of CPU, that is a small part of
-    // all time.
+    // With a backlog, only time spent on transactions reduces the recorded usage. On a leader short of CPU, that is a
+    // small part of the elapsed time.
     const hasBacklog = this.#workedMs !== undefined && this.hasCredit(0);
     const usableMs = hasBacklog ? Math.min(passedMs, this.#workedMs ?? 0) : passedMs;
     this.#workedMs = hasBacklog ? 0 : undefined;
@@ -131,7 +148,7 @@ export class FairScheduler<T extends Payable> {
     this.#leadingMs += passedMs;
   }
 
-  /** Whether some member with waiting transactions has credit for this much work, ms. */
+  /** Whether any member with waiting transactions may use `ms` more execution time without exceeding its fair share. */
   hasCredit(ms: number): boolean {
     return this.#chooseAccount(ms) !== undefined;
   }
@@ -143,8 +160,8 @@ export class FairScheduler<T extends Payable> {
     if (account === undefined) return undefined;
     const mayBeSlow = this.#allowsSlow(account);
     if (Math.max(account.debtMs, account.slowDebtMs) <= BURST_MS) account.longestMs = 0;
-    // No other member can use this time, so reduce every account's debt by the same amount. Only differences in use
-    // remain.
+    // No other member can use this time, so reduce every member's recorded usage by the same amount. Only the
+    // differences in usage remain.
     const freeMs = Math.max(account.debtMs, mayBeSlow && !account.isHalfDone ? account.slowDebtMs : 0) - BURST_MS;
     if (freeMs > 0) for (const each of this.#accounts.values()) repay(each, freeMs);
     return {
@@ -154,12 +171,16 @@ export class FairScheduler<T extends Payable> {
     };
   }
 
-  /** @param height height of the block that includes the transaction, if any */
+  /**
+   * Charges a transaction's execution time to its payer.
+   * @param height height of the block that includes the transaction, if any
+   */
   charge({ payer, flow }: T, { ms, kind, weight = 1 }: TransactionWork, height?: number): void {
     if (this.#workedMs !== undefined) this.#workedMs += ms;
     const account = this.#findAccount(payer);
     account.longestMs = Math.max(account.longestMs, ms);
-    // A slow check is not charged to the flow, so that the flow keeps its queue position for the execution.
+    // Do not charge a slow admission check to the sender's queue (flow), so that the transaction keeps its position for
+    // the execution.
     account.queue.charge(flow, kind === "slowCheck" ? 0 : ms, kind !== "quick");
     if (kind === "tooLong") account.longUntil = this.#leadingMs + LONG_PAUSE_MS;
     if (kind !== "quick" && kind !== "stopped") {
@@ -173,7 +194,8 @@ export class FairScheduler<T extends Payable> {
   }
 
   /**
-   * Charges a slow transaction in another leader's block, so that its payer does not get one in every leader's turn.
+   * Charges a payer for a slow transaction in another leader's block, so that the payer cannot run a slow transaction
+   * under every leader.
    * @param leaders number of producers, among which the cost is divided
    */
   chargeSlow({ payer, flow }: T, ms: number, leaders: number): void {
@@ -185,14 +207,17 @@ export class FairScheduler<T extends Payable> {
   }
 
   /**
-   * Handles a stall under BFT. Only the stalled leader knows which member caused it, so for a while each member's slow
-   * transactions run only in its own turn.
+   * Handles a stall under BFT. Only the stalled leader knows which member caused it, so for a while each leader runs
+   * only its own member's slow transactions.
    */
   onStall(ms: number, now: number, own: string): void {
     this.#pause = { until: Math.max(this.#pause.until, now + Math.min(PAUSE_MAX_MS, PAUSE_FACTOR * ms)), own };
   }
 
-  /** Ends the activity of members whose blocks are irreversible, and forgets former members. */
+  /**
+   * Starts the inactivity timer of members whose transactions are all irreversible, and deletes the accounts of former
+   * members.
+   */
   onIrreversible(height: number, members: readonly string[]): void {
     for (const [payer, account] of this.#accounts) {
       if (account.height <= height) account.activeUntil = Math.min(account.activeUntil, this.#leadingMs);
@@ -207,8 +232,8 @@ export class FairScheduler<T extends Payable> {
     for (const account of this.#accounts.values()) {
       const { queue } = account;
       const debtMs = account.debtMs + (queue.hasQuick || account.isHalfDone ? 0 : account.slowDebtMs);
-      // On equal debt, the member served last yields. Ties occur when the duplicate window limits throughput, so that
-      // all debts get repaid.
+      // On equal usage, prefer the member that was served less recently. Ties occur when the duplicate window limits
+      // throughput, so that all usage drops to zero.
       const yields = debtMs === leastMs ? account.height >= (chosen?.height ?? 0) : debtMs > leastMs;
       if (queue.count === 0 || yields || this.#isAhead(account, creditMs)) continue;
       if (!queue.hasQuick && !this.#allowsSlow(account)) continue;
@@ -219,9 +244,9 @@ export class FairScheduler<T extends Payable> {
   }
 
   /**
-   * Whether a member has used more time than all other active members. Comparing with the least busy one would let a
-   * trickle block everybody. Any member can inflate the debt of {@link ANONYMOUS_PAYER}, so a high debt there unblocks
-   * no member, and vice versa.
+   * Whether a member has used more time than all other active members. Comparing with the least busy member would let a
+   * trickle of transactions block everybody. Any member can inflate the usage of {@link ANONYMOUS_PAYER}, so high usage
+   * there unblocks no member, and vice versa.
    */
   #isAhead(account: Account<T>, creditMs: number): boolean {
     const aheadMs = account.debtMs + creditMs - BURST_MS;
@@ -243,14 +268,18 @@ export class FairScheduler<T extends Payable> {
   }
 
   #allowsLong(account: Account<T>): boolean {
-    // No payer counts as alone early in the leader's first turn, because the leader does not yet know who is active.
+    // Treat no payer as the only active payer just after this node first becomes leader, because it does not yet know
+    // who is active.
     return this.isLongWelcome(
       account.payer,
       this.#leadingMs >= SLOW_COOLDOWN_MS && this.#listCompetitors(account).length === 0,
     );
   }
 
-  /** Lists the other members with quick transactions in flight, or idle for less than this account's longest work. */
+  /**
+   * Lists the other active members: those with fast transactions waiting or in flight, or idle for less than this
+   * account's longest execution.
+   */
   #listCompetitors(account: Account<T>): Account<T>[] {
     const since = this.#leadingMs - LINGER_MS - account.longestMs;
     const rivals: Account<T>[] = [];

@@ -11,7 +11,10 @@ export const QUANTUM_MS = 25;
 export interface QueueEntry {
   readonly bytes: Uint8Array;
   readonly flow: string;
-  /** Sequence number of arrival. It is set once, so a transaction from an undone block regains its place. */
+  /**
+   * Sequence number of arrival. It is set only once, so a transaction from an undone block regains its position in the
+   * queue.
+   */
   rank?: number | undefined;
 }
 
@@ -33,7 +36,10 @@ export interface QueueSize {
 
 export class MemberQueue<T extends QueueEntry> implements QueueSize {
   readonly #drawTicket: () => number;
-  /** Flows that have transactions or at least one quantum of debt. Each is in either the quick or the slow heap. */
+  /**
+   * The senders' queues (flows) that have transactions or at least one quantum of used time to repay. Each is in either
+   * the quick or the slow heap.
+   */
   readonly #flows = new Map<string, Flow<T>>();
   readonly #quickLine = new Heap<Flow<T>>();
   readonly #slowLine = new Heap<Flow<T>>();
@@ -65,7 +71,7 @@ export class MemberQueue<T extends QueueEntry> implements QueueSize {
     this.#attachFlow(flow);
   }
 
-  /** @returns whether the transaction was in the queue */
+  /** Removes a transaction from the queue. @returns whether it was in the queue */
   delete(entry: T): boolean {
     const flow = this.#detachFlow(entry.flow);
     const wasThere = flow.entries.delete(entry as T & HeapItem);
@@ -74,7 +80,10 @@ export class MemberQueue<T extends QueueEntry> implements QueueSize {
     return wasThere;
   }
 
-  /** Finds the next transaction to serve. Each skipped flow repays a quantum of its debt. */
+  /**
+   * Finds the next transaction to serve. A sender's queue (flow) that has used up its quantum moves to the back, and
+   * its deficit shrinks by one quantum.
+   */
   findNext(allowsSlow: boolean): T | undefined {
     for (;;) {
       const quick = this.#quickLine.first;
@@ -105,7 +114,10 @@ export class MemberQueue<T extends QueueEntry> implements QueueSize {
     for (const { entries } of this.#flows.values()) if (entries.first !== undefined) yield entries.first;
   }
 
-  /** All transactions: first the head of each flow, so that no flow can hide another, and then the rest. */
+  /**
+   * Yields all transactions: first the oldest of each sender (flow), so that no sender can crowd out the others, and
+   * then the rest.
+   */
   *listAll(): Generator<T> {
     yield* this.listHeads();
     for (const { entries } of this.#flows.values()) yield* entries.items.slice(1).sort((a, b) => a.rank - b.rank);

@@ -1,6 +1,7 @@
 /**
- * Decides which producers may sign next, for everybody who follows their changes without the blocks: a node that is far
- * behind, the gate of a private chain, and a light client (docs/design/protocol.md, section 3, "Who signs next").
+ * Decides which producers may sign next, for verifiers that follow producer changes without the blocks: a node that is
+ * far behind, the admission check of a private chain, and a light client (docs/design/protocol.md, section 3, "Who
+ * signs next").
  */
 import { err, ok, type Result } from "../../base/result.ts";
 import type { Header } from "../../chain/block/header.ts";
@@ -18,12 +19,12 @@ export interface KnownSigners {
   readonly findProducerSets: FindProducerSets;
 }
 
-/** An irreversible block that shows a change from one set to the next. */
+/** A change from one producer set to the next, as an irreversible block shows it. */
 export interface Handover {
   readonly height: number;
   readonly old: Configuration;
   readonly next: Configuration;
-  /** Whether both sets vote on the block. Otherwise it proposes the change. */
+  /** True if both producer sets vote on the block; false if the block proposes the change. */
   readonly isJoint: boolean;
 }
 
@@ -36,11 +37,12 @@ export function trustSet(set: Configuration, from: number): KnownSigners {
 }
 
 /**
- * Returns the signers above a handover: first both sets jointly, then the new set alone. The old set never signs alone
- * again [J1].
+ * Returns the sets that may sign after a producer change: first both sets jointly, then the new set alone. The old set
+ * never signs alone again [J1].
  */
 export function applyHandover({ height: at, old, next, isJoint }: Handover): KnownSigners {
-  // Both sets vote on at least one block after the proposal.
+  // After the proposing block, both sets vote on at least one more block, so the new set signs alone only from two
+  // heights later.
   const alone = trustSet(next, isJoint ? at + 1 : at + 2);
   return {
     inForce: alone.inForce,
@@ -63,7 +65,10 @@ export function findSigners(
     findProducerSets(hash, height) ?? (findProducerSets(newest.hash, height - 1) && findJointSets(newest, next, hash));
 }
 
-/** Finds the handover to `next` that a header shows. The caller proves that its block is irreversible. */
+/**
+ * Finds the producer change to `next` that a header shows; undefined if it shows none. The caller must prove that the
+ * block is irreversible.
+ */
 export function findHandover(known: KnownSigners, header: Header, next: Configuration): Handover | undefined {
   const { height, configuration, nextConfiguration } = header;
   const sets = findSigners(known, next)(configuration, height);
@@ -72,7 +77,7 @@ export function findHandover(known: KnownSigners, header: Header, next: Configur
   return { height, old: sets.current, next, isJoint: sets.next !== undefined };
 }
 
-/** Checks a certificate except for its signatures, and finds the handover to `next` that it proves, if any. */
+/** Checks a certificate except for its signatures, and finds the producer change to `next` that it proves, if any. */
 export function checkHandoverStep(
   known: KnownSigners,
   encoded: Uint8Array,

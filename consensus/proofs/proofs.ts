@@ -61,7 +61,7 @@ interface CommonMembers {
   readonly chainId: string;
   /** Merkle path from the block's id to the `historyRoot` of the certified header; empty if the block is certified. */
   readonly historyPath: readonly string[];
-  /** Encoded certificate of the chain's engine. Its first header is the certified one. */
+  /** Encoded certificate of the chain's consensus engine. The certified block's header is the first header in it. */
   readonly certificate: string;
 }
 
@@ -82,7 +82,7 @@ export interface BlockProof extends CommonMembers {
 export interface CommittedBy {
   /** Engine that committed the proven block; undefined if the known producer changes do not determine it. */
   readonly engine: EngineName | undefined;
-  /** Height of the certified block: the proven one, or a later one. */
+  /** Height of the certified block, which is the proven block or a later block. */
   readonly certifiedHeight: number;
   /** Engine that committed the certified block. */
   readonly certifiedEngine: EngineName;
@@ -134,9 +134,9 @@ export function checkBlockProof(
 export const HEAD_PROOF_FORMAT = "cairn-head-proof-1";
 
 /**
- * Proof that an irreversible block descends from a known one, so that nothing below the known block has changed. Light
- * clients ask for it with each new head, and auditors compare nodes by it. `historyPath` belongs to the known block, and
- * `certificate` to the newer one.
+ * Proof that an irreversible block descends from a known block, so that nothing below the known block has changed.
+ * Light clients request it with each new head, and auditors use it to compare nodes. `historyPath` belongs to the known
+ * block, and `certificate` to the newer block.
  */
 export interface HeadProof extends CommonMembers {
   readonly format: typeof HEAD_PROOF_FORMAT;
@@ -274,8 +274,8 @@ export function makeTransactionProof(material: TransactionProofInput): Transacti
 }
 
 /**
- * Replaces the certificate of a proof by a newer one, from a head proof that begins at the transaction's block. The old
- * certificate may be signed by producers that have been replaced since [L1].
+ * Replaces the certificate of a transaction proof with the newer certificate of a head proof that begins at the
+ * transaction's block. The old certificate may be signed by producers that have been replaced since [L1].
  */
 export function withNewerCertificate(proof: TransactionProof, head: HeadProof): TransactionProof {
   return { ...proof, historyPath: head.historyPath, certificate: head.certificate };
@@ -328,8 +328,8 @@ export function checkTransactionProof(value: unknown, genesis: TrustedGenesis): 
 }
 
 /**
- * One complete subtree of a Merkle tree, given by its first leaf. A tree of n leaves consists of one of them for each 1
- * in the binary form of n, largest first.
+ * One complete subtree of a Merkle tree, given by its first leaf. A tree of n leaves has one complete subtree for each
+ * 1 bit of n, largest first.
  */
 export interface ProvenPeak {
   readonly leaf: Uint8Array;
@@ -457,7 +457,9 @@ export function readCertificate(
   return certificate.value;
 }
 
-/** Checks that `historyPath` leads from a block to the certified one. It is empty if they are the same. */
+/**
+ * Checks that `historyPath` leads from a block to the certified block. The path is empty if both are the same block.
+ */
 export function assertHistoryPath(
   proof: ProofReader,
   { height, id }: { readonly height: number; readonly id: string },

@@ -60,7 +60,7 @@ export function findReplacementHeight(
   const sets = createProvenSetLookup(configuration, changes)(certified.configuration, certified.height);
   if (sets === undefined) return undefined;
   const mayBeByzantine = ({ engine = first }: Configuration): boolean => engine === "bft";
-  // A change of only the versions or the order replaces nobody.
+  // The signers still count if a later change altered only the versions or the order of the producers.
   const isCounted = (now: Configuration): boolean =>
     listConfigurations(sets).some((each) => hasSameKeys(each, now) && (mayBeByzantine(each) || !mayBeByzantine(now)));
   if (isCounted(getNewestSet(configuration, changes))) return undefined;
@@ -73,8 +73,9 @@ function hasSameKeys({ producers }: Configuration, other: Configuration): boolea
 }
 
 /**
- * Producer sets that may sign the certificate of the block that begins a change: those known before it, and the old and
- * the new set together. The new set alone does not count, because nothing proves yet that it may commit.
+ * Returns a lookup of the producer sets that may certify the block that begins a change: the sets known before that
+ * block, and the old and new set jointly. The new set alone does not count, because nothing proves yet that it may
+ * commit.
  */
 export function createChangeSetLookup(
   first: Configuration,

@@ -5,7 +5,7 @@
 import type { EngineName } from "../../chain/producers/engineName.ts";
 
 export type RecordStatus =
-  /** The record has every promise that may still count. */
+  /** The record contains every vote, ack and view change that may still count. */
   | "whole"
   /** The record is missing, damaged, or from an old backup. The producer promises nothing. */
   | "lost"
@@ -15,13 +15,16 @@ export type RecordStatus =
 /** The stored fields that encode a vote record's status. Other releases read them, and `cairn inspect` shows them. */
 export interface RecordStatusFields {
   readonly outdated?: boolean | undefined;
-  /** A confirmed loss under Raft and BFT. */
+  /** True under Raft and BFT once an operator has confirmed that the previous record was lost. */
   readonly replacesLost?: boolean | undefined;
-  /** A confirmed loss under VSR. */
+  /** True under VSR once an operator has confirmed that the previous record was lost. */
   readonly lostWithOthers?: boolean | undefined;
 }
 
-/** @param record undefined if there is none that can be read */
+/**
+ * Returns whether a vote record is complete, lost, or confirmed as lost.
+ * @param record undefined if no record can be read
+ */
 export function getRecordStatus(record: RecordStatusFields | undefined): RecordStatus {
   if (record === undefined || record.outdated === true) return "lost";
   return record.replacesLost === true || record.lostWithOthers === true ? "confirmedLost" : "whole";

@@ -2,49 +2,63 @@
 import { OFFER_WAIT_MS } from "../sync/constants.ts";
 
 /**
- * Maximum transactions and execution time (ms) in one step. They let consensus messages be handled in between, however
- * slow the application is.
+ * Maximum number of transactions and execution time (ms) per replica step, so that consensus messages are handled in
+ * between, however slow the application is.
  */
 export const EXECUTION_SLICE_TRANSACTIONS = 1_000;
 export const STEP_BUDGET_MS = 5;
 /** Time after which a node that is still executing committed blocks moves its head to the block that it has reached, ms. */
 export const HEAD_OVERDUE_MS = 1_000;
 /**
- * Time after which a leader ends a block, ms, so that voters execute it while the leader builds the next. The higher
- * limit applies while voters are still busy with earlier blocks, when smaller blocks would only add work.
+ * Time after which a leader ends a block, ms, so that voters execute it while the leader builds the next. BLOCK_MAX_MS
+ * applies instead while voters are still busy with earlier blocks, when smaller blocks would only add work.
  */
 export const BLOCK_BUDGET_MS = 100;
 export const BLOCK_MAX_MS = 500;
 
 /**
- * Messages of one flow that may wait for a check of their signatures. A stream's budget is 8 MiB, so honest
- * peers stay below.
+ * Limits on the messages that await signature verification, per flow (one kind of traffic from one peer). A block
+ * stream has at most 8 MiB in flight, so honest peers stay below them.
  */
 export const SIGNATURE_QUEUE_LIMITS = { maxWaiting: 65_536, maxBytes: 32 * 1024 * 1024 };
 
-/** Size of a batch of signature checks, and the maximum number of checks in flight for one flow. */
+/**
+ * Number of signatures verified in one batch. SIGNATURE_CHECKS_MAX limits the checks in flight per flow (one kind of
+ * traffic from one peer).
+ */
 export const SIGNATURE_BATCH_SIZE = 128;
 export const SIGNATURE_CHECKS_MAX = 1_024;
 
-/** Memory for the unread frames of one flow. A paused lane can still deliver its window of up to 16 MiB. */
+/**
+ * Memory limit for the queued frames of one flow (one kind of traffic from one peer). After reading is paused, up to 16
+ * MiB of the flow-control window can still arrive.
+ */
 export const BACKLOG_BYTES = { own: 20 * 1024 * 1024, relayed: 7 * 1024 * 1024 } as const;
 /**
- * Memory for the unread frames of one link. A faulty member can fill eight flows of an honest relay, and capacity
- * remains for others.
+ * Memory limit for all queued frames of one connection. A faulty member can fill eight of an honest relay's queues, and
+ * capacity still remains for other traffic.
  */
 export const LINK_BACKLOG_BYTES = 64 * 1024 * 1024;
-/** Pause between two steps that serve backlogged flows, ms. So all floods together take at most half of the time. */
+/**
+ * Pause between two steps that process the queued frames of rate-limited peers, ms, so that all floods together take at
+ * most half of the time.
+ */
 export const BACKLOG_INTERVAL_MS = STEP_BUDGET_MS;
 
 /** Maximum number of pending linearizable reads on this node. Further reads are refused at once. */
 export const READS_MAX = 10_000;
 /** Maximum number of nodes whose read index request may wait at this leader. Others have to retry. */
 export const READ_REQUESTERS_MAX = 1_000;
-/** Time that a read waits for a leader and for this node's state, ms. Most elections take less. */
+/**
+ * Time that a linearizable read waits for a leader and for the local state to catch up, ms. Most elections take less.
+ */
 export const READ_TIMEOUT_MS = 3_000;
 /** Time after which an unanswered read index request is repeated, ms. */
 export const READ_RETRY_MS = 250;
-/** Minimum interval of read requests to all BFT producers, ms: normally, and while an earlier one is unanswered. */
+/**
+ * Minimum interval between read requests to all BFT producers, ms. QUORUM_READ_OVERLAP_MS applies while an earlier
+ * request is unanswered.
+ */
 export const QUORUM_READ_INTERVAL_MS = 5;
 export const QUORUM_READ_OVERLAP_MS = 50;
 
@@ -73,7 +87,7 @@ export const CERTIFICATE_INTERVAL_MS = 20;
 
 /** Time for which irreversible blocks are batched before they are written to the state database, ms. */
 export const FLUSH_DELAY_MS = 100;
-/** Waiting transactions at which irreversible blocks go to the state database at once. */
+/** Number of unflushed transactions at which irreversible blocks are written to the state database without delay. */
 export const FLUSH_TRANSACTIONS = 5_000;
 
 /**
@@ -97,7 +111,7 @@ export const DISK_STUCK_MS = 30_000;
 /** Fault scores at which a non-producer peer is disconnected, and at which any peer is throttled. */
 export const SCORE_DISCONNECT = 100;
 export const SCORE_THROTTLE = 50;
-/** Interval in which a flood of one class counts as one fault, ms. */
+/** Interval within which all flooding faults of the same class count as one in a peer's score, ms. */
 export const FLOOD_FAULT_INTERVAL_MS = 10;
 /** Half-life of a peer's fault score, ms. Ten minor faults in a minute are tolerated, a hundred are not. */
 export const SCORE_HALF_LIFE_MS = 30_000;
@@ -105,8 +119,8 @@ export const SCORE_HALF_LIFE_MS = 30_000;
 export const SCORED_PEERS_MAX = 4_096;
 
 /**
- * Interval at which all evidence is sent to the neighbours again, ms. A neighbour may have missed it because it did not know
- * the accused, or had too much to check.
+ * Interval at which all evidence of misbehaviour is resent to neighbours, ms. A neighbour may have dropped it because
+ * it did not know the accused producer, or was overloaded.
  */
 export const EVIDENCE_RESEND_MS = 10_000;
 
@@ -115,13 +129,19 @@ export const ROOT_RESEND_MS = 20_000;
 /** Time that neighbours get to prove their chains before a node that is far behind chooses one, ms. */
 export const CHAIN_PROOF_WAIT_MS = OFFER_WAIT_MS;
 /**
- * Maximum number of views above the newest certified one that a node enters while it may have missed a switch from Raft
- * or VSR [E3]. Short faults stay below it, and BFT catches up that many views in seconds.
+ * Maximum number of views by which a node advances beyond its newest certified view while it may have missed an engine
+ * switch from Raft or VSR [E3]. Short outages stay below this limit, and BFT passes that many views in seconds.
  */
 export const UNCERTIFIED_VIEWS_MAX = 4;
-/** Extra time that a neighbour gets to finish its proof, for each change of the producers that it has proven, ms. */
+/**
+ * Extra time that a neighbour gets to finish its chain proof, for each producer change in the pages received so far,
+ * ms.
+ */
 export const PROOF_WAIT_PER_CHANGE_MS = 100;
-/** Maximum number of changes, beyond those of the best complete proof, that extend a proof's deadline. */
+/**
+ * Maximum number of producer changes, beyond those in the best complete chain proof, that extend an unfinished proof's
+ * deadline.
+ */
 export const PROOF_EXTRA_CHANGES_MAX = 256;
 /** Time after which a neighbour that has not proven its chain is asked again, ms; it doubles with each attempt. */
 export const PROOF_RETRY_MS = 3_000;
@@ -136,7 +156,7 @@ export const UNFETCHABLE_MAX = 256;
 /** Maximum number of concurrent ancestor lookups, and the interval at which a request is repeated, ms. */
 export const ANCESTOR_LOOKUPS_MAX = 64;
 export const ANCESTOR_RETRY_MS = 5_000;
-/** Time for which a node with a wrong state looks for the part that differs before it halts, ms. */
+/** Time for which a node whose state has diverged searches for the differing snapshot chunk before it halts, ms. */
 export const STATE_DIFF_TIMEOUT_MS = 2_000;
 /**
  * Minimum interval between verified snapshot roots of one producer, ms. Honest producers need minutes for a snapshot.
@@ -144,8 +164,8 @@ export const STATE_DIFF_TIMEOUT_MS = 2_000;
 export const ROOT_CHECK_INTERVAL_MS = 500;
 
 /**
- * Number of duplicate messages that a peer may send beyond the allowance earned by new messages. Some are normal when a
- * link is new or the broadcast tree changes.
+ * Number of duplicate messages that a peer may send beyond an allowance that grows with each new message. Some
+ * duplicates are normal when a connection is new or the broadcast tree changes.
  */
 export const EXCESS_DUPLICATES_MAX = 512;
 
@@ -154,11 +174,14 @@ export const FAULT_LOG_INTERVAL_MS = 10_000;
 
 /** Interval at which a producer announces its presence, ms. This costs some hundred bytes per producer and link. */
 export const PRESENCE_INTERVAL_MS = 3_000;
-/** Time without a signed message after which a producer counts as faulty, ms: three missed presence notices. */
+/** Time without a signed message after which a producer counts as faulty, ms: three missed presence announcements. */
 export const SILENT_AFTER_MS = 10_000;
 /** Interval at which silent producers are looked for, ms. */
 export const SILENCE_CHECK_INTERVAL_MS = 1_000;
-/** Maximum difference between a notice's timestamp and the local time, ms. Beyond it the notice may be a replay. */
+/**
+ * Maximum difference between the local time and the timestamp of a producer's liveness announcement, ms. Beyond it the
+ * message may be a replay.
+ */
 export const NOTICE_SKEW_MAX_MS = 60_000;
 
 /** Time for which a producer's clock reading stays valid, ms: four presence intervals. */
@@ -168,12 +191,12 @@ export const CLOCK_SAMPLE_WINDOW_MS = 4_000;
 /** Window over which the slowest disk write is tracked, ms. The previous window counts, too. */
 export const DISK_LATENCY_WINDOW_MS = 30_000;
 
-/** Difference from the common time at which this machine's clock is reported as wrong, ms. */
+/** Difference from the cluster's agreed time at which this machine's clock is reported as wrong, ms. */
 export const CLOCK_SKEW_WARN_MS = 1_000;
 /** Time for which a clock must be wrong, or right again, before that is reported, ms. */
 export const CLOCK_SKEW_DEBOUNCE_MS = 5_000;
 
-/** Time after its start in which a producer announces that start on every new link, ms. */
+/** Time after startup during which a producer announces its start on every new connection, ms. */
 export const START_NOTICE_WINDOW_MS = 10_000;
 
 /**
@@ -186,7 +209,7 @@ export const OUTBOUND_PEERS = 8;
  */
 export const ADDRESS_RECORD_BURST = 128;
 export const ADDRESS_RECORDS_PER_SECOND = 1;
-/** Interval at which one neighbour is sent some known addresses, ms, and their number. */
+/** Interval at which one neighbour is sent known peer addresses, ms. ADDRESS_GOSSIP_RECORDS is the number sent. */
 export const ADDRESS_GOSSIP_INTERVAL_MS = 30_000;
 export const ADDRESS_GOSSIP_RECORDS = 16;
 /** Number of neighbours that get the address of a new neighbour at once. */

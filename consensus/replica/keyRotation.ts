@@ -1,7 +1,8 @@
 /**
  * Rotates a producer's own key (docs/design/protocol.md, section 4, "Key rotation"). During the producer change the old
  * set needs the old key and the new set the new key, so the node signs each vote with both, from one vote record [K1].
- * This module decides when it does, and signals the shell to restart with the new key and to retire the old one.
+ * This module decides when to sign with both keys, and signals the node to restart with the new key and to retire the
+ * old one.
  */
 import type { Configuration } from "../../chain/producers/configuration.ts";
 import { isMember, type ProducerSets } from "../../chain/producers/producerSets.ts";
@@ -10,13 +11,13 @@ import type { Core } from "./core.ts";
 import type { SecondKey } from "./start.ts";
 
 /**
- * Time for which the old key waits for the commit of the last block of the change, before the new key takes over, ms.
+ * Time that the node waits for the producer change's last block to commit before it switches to the new key anyway, ms.
  */
 const LAST_COMMIT_WAIT_MS = 1_000;
 
 /**
  * Message kinds that count towards a quorum, and so are signed with both keys. A node leads and campaigns only with the
- * key that its links use.
+ * key that authenticates its connections.
  */
 const QUORUM_MESSAGE_KINDS: ReadonlySet<SignedContentKind> = new Set([
   "ack",
@@ -74,13 +75,19 @@ export class KeyRotation {
     return next && other && this.#isRotation(current, next.configuration, other) ? other : undefined;
   }
 
-  /** Returns this node's next key, if the waiting change replaces only the current key with it. */
+  /**
+   * Returns this node's next key, if the pending producer change does nothing but replace the current key with that
+   * key.
+   */
   findIncomingKey(current: Configuration, waiting: Configuration): SecondKey | undefined {
     const other = this.#core.start.getSecondKey?.();
     return other?.role === "next" && this.#isRotation(current, waiting, other) ? other : undefined;
   }
 
-  /** Signals the shell to switch to the new key or retire the old one. Called at the end of every step. */
+  /**
+   * Emits the effect that switches the node to the new key, or retires the old key, when due. Called at the end of
+   * every step.
+   */
   onStepEnd(): void {
     const other = this.#other;
     if (other === undefined || this.#isTold) return;

@@ -51,19 +51,25 @@ export class StepEffects {
   #replaces = false;
   /** Actions of this step that wait for all writes up to now. */
   #afterPersistActions: AfterPersist[] = [];
-  /** Tokens of the last write, and of the last one that is on disk. */
+  /** Sequence number (token) of the last write. `#durableToken` is that of the last write that is on disk. */
   #token = 0;
   #durableToken = 0;
-  /** The outstanding writes, by token, ascending, with the bytes of their blocks. */
+  /** The writes that are not durable yet, in order, with the size of their blocks. */
   readonly #writes: { readonly token: number; readonly bytes: number; begunAt: number }[] = [];
   #outstandingBytes = 0;
   /** Disk time of the slowest write since `since`, and of the slowest one in the period before, ms. */
   #slowestWrite = { since: 0, ms: 0, beforeMs: 0 };
   /** Irreversible blocks whose write cannot be read from chain.db yet, by token, ascending. */
   readonly #unstored: { readonly token: number; readonly node: BlockNode }[] = [];
-  /** Tokens of the blocks whose write is under way or comes with this step, ascending. */
+  /**
+   * Maps each block that is being written, or will be in this step, to the sequence number (token) of its write,
+   * ascending.
+   */
   readonly #tokenByBlock = new Map<string, number>();
-  /** Irreversible blocks that this disk does not have yet, by the token of the last one's write, ascending. */
+  /**
+   * Irreversible blocks that are not reported yet because their write is not durable, in batches ordered by that
+   * write's sequence number.
+   */
   readonly #unreported: { readonly token: number; readonly nodes: readonly BlockNode[] }[] = [];
   /** Actions of earlier steps that wait for a write, by token, ascending. */
   readonly #waitingActions: { readonly token: number; readonly after: readonly AfterPersist[] }[] = [];
@@ -90,7 +96,7 @@ export class StepEffects {
     return this.#token - this.#durableToken;
   }
 
-  /** True if so much is outstanding that the disk must be full or broken. */
+  /** True if so many writes are pending that the disk must be full or broken. */
   get isDiskBehind(): boolean {
     return this.outstanding > OUTSTANDING_PERSISTS_MAX || this.#outstandingBytes > OUTSTANDING_BYTES_MAX;
   }
@@ -237,8 +243,9 @@ export class StepEffects {
   }
 
   /**
-   * Holds irreversible blocks until this disk has them. {@link onPersisted} returns them then, in order.
-   * @returns false if the disk has them already
+   * Delays reporting irreversible blocks until they are on the local disk. {@link onPersisted} then returns them, in
+   * order.
+   * @returns false if they are already on disk
    */
   holdUntilPersisted(nodes: readonly BlockNode[]): boolean {
     const token = Math.max(
@@ -344,7 +351,7 @@ export class StepEffects {
     return effects;
   }
 
-  /** Ends the step in which the replica has halted. Nothing of it is written or sent. */
+  /** Ends the step in which the replica has halted. The step's writes and messages are discarded. */
   finishHalted(): Effect[] {
     return this.#effects.splice(0).filter(({ kind }) => kind === "halt" || kind === "log" || kind === "pauseLane");
   }

@@ -33,7 +33,7 @@ export class StepTime {
     this.lastedMs >=
     (this.#now() < this.#headMovedAt + VOTING_WINDOW.withinMs ? VOTING_WINDOW.sliceMs : STEP_BUDGET_MS);
 
-  /** Notes whether this step leaves work for the next one. */
+  /** Records whether this step leaves block execution unfinished, to track how long the next head takes. */
   onWorkSlice(hasMore: boolean): void {
     this.#unfinishedSince = hasMore ? Math.min(this.#unfinishedSince, this.#now()) : Number.POSITIVE_INFINITY;
   }

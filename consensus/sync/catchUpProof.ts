@@ -35,13 +35,13 @@ export const PROOF_MAX_BYTES = 512 * 1024;
 const RETAIN_KEYS_MAX_BYTES = 2 * 1024 * 1024;
 
 /**
- * Interval between proof checkpoints, in producer changes or bytes. A snapshot offer must fit two intervals plus two
- * pages.
+ * Interval at which a long proof's verification state is saved as a checkpoint, in producer changes or bytes. A
+ * snapshot offer must have capacity for two intervals plus two pages.
  */
 const CHECKPOINT_CHANGES = 96;
 const CHECKPOINT_BYTES = 384 * 1024;
 
-/** Maximum size of the tags and lengths of one step. */
+/** Maximum encoding overhead (tags and lengths) of one certificate entry in a proof, in bytes. */
 const STEP_FRAME_BYTES = 16;
 
 export const proofRequestMessage = message("ProofRequest", {
@@ -105,9 +105,12 @@ export interface ProvenProducers {
 /** A neighbour's chain as shown by its catch-up proof, with the certificate of its newest block. */
 export interface ProvenChain extends ChainSummary {
   readonly newest: KnownCertificate;
-  /** Present if the proof stops at the end of a producer set, so that another page can continue it. */
+  /** Verification state from which the next page continues. Present only if the proof stops at a producer change. */
   readonly continuation?: Checkpoint;
-  /** The last two checkpoints of a long proof, the newer one first. Offers of snapshots begin at the older one. */
+  /**
+   * The last two saved verification states of a long proof, newer first. Snapshot offers prove the producer changes
+   * from the older one.
+   */
   readonly checkpoints?: readonly Checkpoint[];
 }
 
@@ -115,7 +118,7 @@ export interface ProvenChain extends ChainSummary {
 export interface Checkpoint {
   readonly height: number;
   readonly known: KnownSigners;
-  /** Number of changes and size of the pages so far. */
+  /** Number of producer changes in the pages so far. The field `bytes` is the total size of these pages. */
   readonly changes: number;
   readonly bytes: number;
 }

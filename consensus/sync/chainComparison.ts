@@ -1,7 +1,7 @@
 /**
- * Detects conflicts between chains from their proofs alone, which list the producer handovers and the newest block
- * (docs/design/protocol.md, section 3, "Which chain"). Former producers' keys may be stolen, so blocks that a set
- * certifies after its own handover are rejected.
+ * Detects conflicts between chains from their catch-up proofs alone, which list each chain's producer changes and its
+ * newest block (docs/design/protocol.md, section 3, "Which chain"). Former producers' keys may be stolen, so blocks
+ * that a producer set certifies after it was replaced are rejected.
  */
 import { getWindowExtensionMs } from "../../chain/producers/clauses.ts";
 import { countBelow } from "../proofs/nextSigners.ts";
@@ -10,8 +10,8 @@ import type { Header } from "../../chain/block/header.ts";
 import { listConfigurations, hashJointSets, type ProducerSets } from "../../chain/producers/producerSets.ts";
 
 /**
- * The handover block of a producer set, certified by a quorum of that set. Later blocks also need the next set's
- * signatures.
+ * The block at which a producer set hands over to the next set, certified by a quorum of the old set. Later blocks also
+ * need the next set's signatures.
  */
 export interface ProducerSetEnd {
   readonly height: number;
@@ -20,7 +20,7 @@ export interface ProducerSetEnd {
   readonly of: string;
   /** The next producer set. A long proof drops its keys and the signers, to save memory. */
   readonly next: { readonly hash: string; readonly producers?: readonly string[] };
-  /** Extra time for which transactions are retained under the next set's terms, compared with the genesis, ms. */
+  /** Time by which the next producer set's limits extend the duplicate window, compared with the genesis, ms. */
   readonly keptLongerMs: number;
   /** Whether the old and new sets both vote on this block, which means that the change began at a lower height. */
   readonly isJoint: boolean;
@@ -30,8 +30,8 @@ export interface ProducerSetEnd {
 
 export interface ChainSummary {
   /**
-   * Producer handovers by ascending height. A proof may omit the change in progress on this node and changes that
-   * return to the same set, so two proofs of one chain can differ.
+   * The chain's producer changes, by ascending height. A proof may omit the change in progress on this node, and
+   * changes that return to the same set, so two proofs of one chain can differ.
    */
   readonly ends: readonly ProducerSetEnd[];
   readonly newest: Anchor;
@@ -78,7 +78,8 @@ export function findChainConflict(first: ChainSummary, second: ChainSummary): Co
 }
 
 /**
- * Returns the index after the last handover below `end` that installs the set which `end` replaces; at least `from`.
+ * Returns the index after the chain's last producer change that is below `end` and installs the set which `end`
+ * replaces; `from` if there is none.
  */
 function findSetStartIndex({ ends }: ChainSummary, from: number, end: ProducerSetEnd): number {
   const below = ends.slice(from, countBelow(ends, end.height));
@@ -95,7 +96,10 @@ export function hasLaterChange({ ends }: ChainSummary, others: readonly Producer
   return last.height > other.height && !canBeSameChange(last, other);
 }
 
-/** Whether a chain contains both conflicting handovers, which shows that their producer set has served twice. */
+/**
+ * Whether a chain contains both of the conflicting producer changes. If so, their producer set was in force twice, and
+ * the conflict is only apparent.
+ */
 export function explainsConflict({ ends }: ChainSummary, conflict: Conflict): boolean {
   if (conflict.kind !== "changes") return false;
   const has = (end: ProducerSetEnd): boolean => ends.some((each) => each.of === end.of && canBeSameChange(each, end));

@@ -19,11 +19,14 @@ export const IDLE_HELLO_MS = 10_000;
 export const GRAFT_AFTER_MS = 250;
 export const GRAFT_AFTER_MAX_MS = 4_000;
 
-/** Minimum time between two block announcements to one peer, ms. Peers that both receive from the leader need none. */
+/**
+ * Minimum time between two block announcements to one peer, ms. Two peers that both receive blocks from the leader need
+ * no announcements.
+ */
 export const ANNOUNCE_INTERVAL_MS = 50;
 /**
- * Time after a change of the broadcast tree during which announcements and certificates are not throttled, ms. They
- * rebuild the tree.
+ * Time after a change of the broadcast tree during which announcements and certificates are not throttled, ms, because
+ * they rebuild the tree.
  */
 export const LINKS_SETTLE_MS = 1_000;
 
@@ -62,7 +65,9 @@ export interface SyncLimits {
    * streamed to it.
    */
   readonly farBehindBlocks: number;
-  /** Maximum number of blocks in a range, and size at which it ends. It has at least one block. */
+  /**
+   * Maximum number of blocks in a range. A range also ends when it reaches `rangeBytes`, but has at least one block.
+   */
   readonly rangeBlocks: number;
   readonly rangeBytes: number;
   /**
@@ -75,13 +80,13 @@ export interface SyncLimits {
 }
 
 export const SYNC_LIMITS: SyncLimits = {
-  // Four times the blocks that a leader may have in flight, so that a live node does not start to pull. Checking so
-  // many signatures takes 20 ms, which is less than starting and ending a pull.
+  // Four times the blocks that a leader may have in flight, so that a live node does not start a range sync. Verifying
+  // that many signatures takes 20 ms, less than starting and ending a range sync.
   farBehindBlocks: 256,
   rangeBlocks: 256,
   // A range of this size takes 3 ms to read and 10 ms to hash. Consensus messages are handled between ranges.
   rangeBytes: 512 * 1024,
-  // 32 MiB, or two seconds of work, which keeps the ledger busy while a range is retried.
+  // These ranges total 32 MiB, or two seconds of execution, which keeps the ledger busy while a range is retried.
   pullRanges: 64,
 };
 
@@ -96,7 +101,7 @@ export const RANGE_TIMEOUT_MS = 2_000;
 export const RANGE_TIMEOUT_MAX_MS = 16_000;
 
 /**
- * Time without progress after which a range pull abandons its anchor block, ms. Exceeds the longest range timeout. Each
+ * Time without progress after which range sync abandons its target block, ms. Exceeds the longest range timeout. Each
  * response extends it in proportion to the data delivered, so a peer that trickles data cannot stall the node.
  */
 export const ANCHOR_TIMEOUT_MS = 20_000;
@@ -116,8 +121,8 @@ export const SNAPSHOT_SYNC_MARGIN_MS = 1_000;
  */
 export const SNAPSHOT_SYNC_MIN_GAIN_MS = 30_000;
 /**
- * Minimum chain time that a snapshot must skip per part to be worth fetching, ms. Fetching and installing a part takes
- * a quarter of this time, and replaying the skipped blocks usually takes less.
+ * Minimum span of chain time that a snapshot must skip, per chunk, to be worth fetching, ms. Fetching and installing a
+ * chunk takes a quarter of this time, and replaying the skipped blocks usually takes less.
  */
 export const SKIP_PER_PART_MIN_MS = 200;
 /**
@@ -149,7 +154,10 @@ export const LOST_REQUEST_FACTOR = 4;
  */
 export const UNANSWERED_MAX = 64;
 
-/** Time for which a peer that was late or sent false data is asked only if there is no other, ms. */
+/**
+ * Time for which a peer that timed out is asked only if no other peer is available, ms. INVALID_DATA_PENALTY_MS applies
+ * after invalid data.
+ */
 export const LATE_PENALTY_MS = 10_000;
 export const INVALID_DATA_PENALTY_MS = 60_000;
 /** Time for which a peer that did not have a range is not asked, ms. */
@@ -164,18 +172,18 @@ export const BULK_REQUESTS_MAX = 16;
 /** Maximum bytes of ranges and snapshot parts queued for one peer and not yet sent by its link. */
 export const BULK_BUDGET_BYTES = 4 * 1024 * 1024;
 
-/** Maximum number of chunks of the history tree that one step reads: 4,096 ids. */
+/** Maximum number of chunks of the Merkle tree of block ids that one replica step reads: 4,096 ids in total. */
 export const HISTORY_CHUNKS_PER_STEP = 16;
 
 /**
- * Rate limit for a peer's hellos: the burst, and the interval of further ones, ms. The answer to a hello is larger than
- * the hello.
+ * Rate limit for a peer's hello messages: the burst, and then one per HELLO_INTERVAL_MS. Limited because the answer is
+ * larger than the hello.
  */
 export const HELLO_BURST = 8;
 export const HELLO_INTERVAL_MS = 250;
 
 /**
  * Number of views with uncommitted blocks at which a leader opens a further view only once a quorum has caught up. Set
- * above what ordinary faults cause, because confirming this can take a Hello exchange of several seconds.
+ * above what ordinary faults cause, because the Hello exchange that confirms the catch-up can take several seconds.
  */
 export const UNCOMMITTED_VIEWS_MAX = 8;

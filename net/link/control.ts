@@ -1,6 +1,6 @@
 /**
- * Control frames of a link, all on the urgent lane: allowed types and lengths, and the payloads of pings and credit.
- * Init and close frames are in `init.ts`.
+ * Control frames of a link, which all use its highest-priority stream (the urgent lane): allowed types and lengths, and
+ * the payloads of ping and flow control frames. Init and close frames are in `init.ts`.
  */
 
 import type { Credit } from "./credit.ts";
@@ -12,14 +12,20 @@ import type { Lane } from "../types.ts";
 import type { LinkLimits } from "./types.ts";
 
 const PING_BYTES = 4;
-/** Size of a credit frame: lane (its index in LANES), number of bytes read (8 bytes, below 2^53), and window. */
+/**
+ * Size of a flow control (credit) frame: the stream's index in LANES, the number of bytes read (8 bytes, below 2^53),
+ * and the window.
+ */
 const CREDIT_BYTES = 1 + 8 + 4;
 
-/** Lanes with flow control by credit. */
+/** The streams (lanes) of a link that use credit-based flow control. */
 export const PACED_LANES = ["chain", "bulk"] as const satisfies readonly Lane[];
 export type PacedLane = (typeof PACED_LANES)[number];
 
-/** Maximum payload of a frame of this type on this lane; undefined if the type is not allowed there. */
+/**
+ * Returns the maximum payload size for a frame type on a stream (lane); undefined if the type is not allowed on that
+ * stream.
+ */
 export function getMaxPayloadBytes(lane: Lane, type: number, limits: LinkLimits): number | undefined {
   if (type === FRAME.data) return limits.frameBytes[lane];
   if (lane !== "urgent") return undefined;
@@ -62,7 +68,10 @@ export function encodeCredit(lane: PacedLane, { readBytes, windowBytes }: Credit
   return payload;
 }
 
-/** Decodes a credit frame; undefined for a wrong length, a lane without credit, or an impossible count. */
+/**
+ * Decodes a flow control (credit) frame; undefined for a wrong length, a stream without flow control, or an impossible
+ * byte count.
+ */
 export function readCredit(payload: Uint8Array): { readonly lane: PacedLane; readonly credit: Credit } | undefined {
   if (payload.length !== CREDIT_BYTES) return undefined;
   const lane = PACED_LANES.find((each) => LANES.indexOf(each) === payload[0]);

@@ -16,7 +16,10 @@ import type { ProtocolViolation } from "./frame.ts";
 
 /** Sizes for flow control. `limits.ts` contains the values. */
 export interface CreditLimits {
-  /** Credit before the first credit frame. It is part of the protocol, so both sides must use the same. */
+  /**
+   * Number of bytes that a sender may send before the first credit frame. Both sides must use the same value, because
+   * it is part of the protocol.
+   */
   readonly startBytes: number;
   /** Minimum and maximum window of a sender. */
   readonly floorBytes: number;
@@ -26,8 +29,8 @@ export interface CreditLimits {
 }
 
 /**
- * Content of a credit frame: `readBytes` of this lane were read since the link began, and `windowBytes` more may be
- * sent.
+ * Content of a flow control (credit) frame: the receiver has read `readBytes` from the stream since the link began, and
+ * accepts `windowBytes` more.
  */
 export interface Credit {
   readonly readBytes: number;
@@ -61,7 +64,7 @@ export class CreditGrants {
     this.#grantedBytes = limits.startBytes;
   }
 
-  /** @returns a fault if the peer sent more than its credit */
+  /** Counts received bytes. @returns a protocol violation if the peer sent more than its flow control credit allows */
   onBytesRead(bytes: number): ProtocolViolation | undefined {
     this.#readBytes += bytes;
     if (this.#readBytes <= this.#grantedBytes) return undefined;
@@ -92,7 +95,7 @@ export class CreditWindow {
   #recentMs: number[] = [];
   #baseMs = Number.POSITIVE_INFINITY;
   #baseAtMs = 0;
-  /** Window to restore after the shortest round trip was measured. */
+  /** The window size to restore once the shortest round trip has been measured again. */
   #windowBeforeProbe: number | undefined;
   #waitsSinceMs: number | undefined;
   /** Number of times that data had to wait for credit. */
@@ -171,7 +174,7 @@ export class CreditWindow {
 
   #adaptWindow(): void {
     const { floorBytes, maxBytes } = this.#limits;
-    // A coarse clock can show a round trip of 0.
+    // Avoid a division by zero: a coarse clock can measure a round trip of 0.
     const ratio = this.#baseMs / Math.max(Math.min(...this.#recentMs), Number.EPSILON);
     const wanted = this.#windowBytes * Math.max(WINDOW_SHRINK_FACTOR, WINDOW_GAIN * ratio);
     this.#windowBytes = Math.max(floorBytes, Math.min(maxBytes, Math.round(wanted)));

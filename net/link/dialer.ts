@@ -21,9 +21,15 @@ const NON_RETRYABLE_REASONS: ReadonlySet<CloseReason> = new Set([
   "duplicateIdentity",
 ]);
 
-/** Number of dials that are retried quickly after the peer refused admission. They take about ten minutes. */
+/**
+ * Number of dials that are retried without backoff after the peer refused to admit this node. Together they take about
+ * ten minutes.
+ */
 const ADMISSION_RETRY_DIALS = 200;
-/** Maximum number of addresses dialed per DNS name. Lower for learned names, because any peer can announce one. */
+/**
+ * Maximum number of addresses dialed per DNS name. Lower for names learned from peers, because any peer can announce a
+ * name.
+ */
 const DNS_ADDRESSES_MAX: Readonly<Record<TargetOrigin, number>> = { configured: 32, learned: 4 };
 
 export interface Target {
@@ -59,7 +65,7 @@ export interface DialerOptions {
   readonly dial: (target: Target, peer: PeerKey | undefined) => void;
   /** Resolves the DNS name of a target. The link layer reports the result to the dialer. */
   readonly resolve: (target: Target) => void;
-  /** Whether `peer` need not be dialed now, because it is linked already or switched off. */
+  /** Whether `peer` need not be dialed, because it is already connected or the operator has banned it. */
   readonly shouldSkipPeer: (peer: PeerKey) => boolean;
   /** Whether the node has its maximum number of links. */
   readonly isAtPeerLimit: () => boolean;
@@ -178,8 +184,8 @@ export class Dialer {
     target.linkedAtMs = undefined;
     if (livedMs !== undefined && livedMs >= this.#options.limits.stableLinkMs) target.failures = 0;
     else if (reason !== "duplicateLink") this.#onDialFailed(target, reason, `${reason}: ${detail}`);
-    // Redial after a restart's delay, without backoff, if the peer is shutting down. Do the same if it has not admitted
-    // this node yet, because the operator may be waiting.
+    // Redial after a fixed short delay, without backoff, if the peer is shutting down and may restart. Do the same if
+    // the peer has not admitted this node yet, because the operator may be waiting.
     if (reason === "shutdown" || (reason === "notAdmitted" && target.failures < ADMISSION_RETRY_DIALS))
       this.redialSoon(target);
     else this.#reschedule(target);
@@ -261,7 +267,7 @@ export class Dialer {
       this.#schedule(target, limits.breakerOpenMs * (0.5 + random() / 2));
       return;
     }
-    // Full jitter: a uniform delay spreads the dials best when many nodes restart at once.
+    // Full jitter: a uniformly random delay spreads out the dials best when many nodes restart at once.
     const ceilingMs = computeBackoffMs(limits.redialMinMs, limits.redialMaxMs, Math.min(target.failures, 30));
     this.#schedule(target, random() * ceilingMs);
   }

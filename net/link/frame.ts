@@ -1,8 +1,8 @@
 /**
- * Frames of a lane: payload length (4 bytes, big-endian), type (1 byte), payload.
+ * Frames on one of a link's streams (lanes): payload length (4 bytes, big-endian), type (1 byte), payload.
  *
  * The reader checks the header of a frame before it stores any payload. It copies a payload at most once, and not at
- * all if it arrives in one piece.
+ * all if the payload arrives in one read.
  */
 
 import type { CloseReason } from "../types.ts";
@@ -10,8 +10,8 @@ import type { CloseReason } from "../types.ts";
 export const HEADER_BYTES = 5;
 
 /**
- * Frame types on the wire. `ready` ends the handshake: its sender accepts data from now on. `credit` is explained in
- * `credit.ts`, and `gate` in `net/gate.ts`.
+ * Frame types on the wire. `ready` ends the handshake and signals that its sender accepts data. `credit` is for flow
+ * control (`credit.ts`), and `gate` for the admission check (`net/gate.ts`).
  */
 export const FRAME = { init: 1, data: 2, ping: 3, pong: 4, close: 5, ready: 6, credit: 7, gate: 8 } as const;
 export type FrameType = (typeof FRAME)[keyof typeof FRAME];
@@ -23,13 +23,13 @@ export interface ProtocolViolation {
 }
 
 /**
- * Input pieces below this size are collected in one buffer, because a peer that sends single bytes should not cost an
+ * Input chunks below this size are collected in one buffer, so that a peer that sends single bytes does not cost an
  * object per byte.
  */
 const SMALL_PIECE_BYTES = 1024;
 const GATHER_BYTES = 16 * 1024;
 
-/** Payloads up to this size are copied out of much larger read buffers, so that they do not keep those in memory. */
+/** Payloads up to this size are copied out of much larger read buffers, so that the read buffers can be freed. */
 const SMALL_PAYLOAD_BYTES = 4 * 1024;
 
 export function writeHeader(into: Uint8Array, type: FrameType, payloadBytes: number): void {
@@ -40,7 +40,7 @@ export function writeHeader(into: Uint8Array, type: FrameType, payloadBytes: num
   into[4] = type;
 }
 
-/** Splits the bytes of one lane into frames. */
+/** Splits the bytes of one stream into frames. */
 export class FrameReader {
   readonly #check: (type: number, payloadBytes: number) => ProtocolViolation | undefined;
   readonly #deliver: (type: FrameType, payload: Uint8Array) => void;
@@ -65,7 +65,7 @@ export class FrameReader {
     this.#deliver = deliver;
   }
 
-  /** Parses the next bytes of the lane. Ignores everything after a fault or {@link stop}. */
+  /** Parses the next bytes of the stream. Ignores all input after a protocol violation or {@link stop}. */
   push(input: Uint8Array): ProtocolViolation | undefined {
     let at = 0;
     while (!this.#stopped && at < input.length) {

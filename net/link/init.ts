@@ -1,4 +1,4 @@
-/** Payloads of Init and close frames, as strict JSON with bounded fields. */
+/** Payloads of the handshake (Init) and close frames, as strict JSON with bounded fields. */
 
 import { z } from "zod";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
@@ -49,7 +49,7 @@ export function encodeInit(init: Init): Uint8Array {
 export const GATE_FEATURE = "gate/1";
 /** Feature flag of a node that requests admission proofs in pages. */
 export const GATE_PAGES_FEATURE = "gate/2";
-/** Feature flag of a redacted Init. The real Init follows when the peer is admitted. */
+/** Feature flag that marks a redacted handshake (Init) message. The full message follows once the peer is admitted. */
 export const REDACTED_FEATURE = "veiled";
 
 /** Makes a redacted Init for a peer that is not admitted yet, without this node's name, addresses and heights. */

@@ -29,7 +29,7 @@ import { getLaneProtocol } from "./types.ts";
 import type { CloseReason, Lane, PeerKey } from "../types.ts";
 import type { EndedBy, LinkEvents, LinkLimits, LinkOptions, LinkStats, PeerInfo, Refusal } from "./types.ts";
 
-/** Close reasons that are not refusals. */
+/** Ordinary close reasons, which are not recorded as a refused connection. */
 const NORMAL_CLOSE_REASONS: ReadonlySet<CloseReason> = new Set(["duplicateLink", "shutdown", "connectionLost"]);
 
 /** Refusals that are logged at debug level only. Any outsider could fill the log with `notAdmitted` warnings. */
@@ -40,7 +40,7 @@ const QUIET_REFUSALS: ReadonlySet<CloseReason> = new Set([
   "notAdmitted",
 ]);
 
-/** The libp2p node, and the parts that have to exist before it. */
+/** The libp2p node, and the objects that must be created before that node. */
 interface HostParts {
   readonly host: Libp2p;
   readonly refusedHosts: RefusedHosts;
@@ -137,9 +137,9 @@ export class LinkLayer {
   }
 
   /**
-   * Queues a message. Returns false if there is no link or the lane's queue is full. The parts are sent without a copy,
-   * so they must not change afterwards. Throws `FRAME_TOO_LARGE` for a message above the lane's limit, which is a bug
-   * of the caller.
+   * Queues a message on one of the link's streams (lanes). Returns false if there is no link or the stream's queue is
+   * full. The buffers in `parts` are sent without a copy, so they must not change afterwards. Throws `FRAME_TOO_LARGE`
+   * for a message above the stream's limit, which is a bug of the caller.
    */
   send(peer: PeerKey, lane: Lane, parts: readonly Uint8Array[]): boolean {
     let bytes = 0;
@@ -162,7 +162,7 @@ export class LinkLayer {
     for (const session of this.#listSessions(peer)) session.end(reason, detail);
   }
 
-  /** Pauses or resumes the window updates of a lane, to apply backpressure to a peer. */
+  /** Pauses or resumes the flow control window updates of one stream (lane), to apply backpressure to a peer. */
   pauseLane(peer: PeerKey, lane: Lane, isPaused: boolean): void {
     for (const session of this.#listSessions(peer)) session.pauseLane(lane, isPaused);
   }
@@ -191,14 +191,14 @@ export class LinkLayer {
   }
 
   /**
-   * Dials an address without an expected peer key, until any dial yields a link. Used when an unexpected key answers
-   * there.
+   * Dials an address without an expected peer key, until any dial yields a link. Used when the node at the address has
+   * an unexpected key.
    */
   dialWithAnyKey(address: string): void {
     this.#dialer.dialWithAnyKey(address);
   }
 
-  /** Forgets an address that was learned. An existing link stays. Throws `BAD_ADDRESS`. */
+  /** Stops dialing an address that other nodes announced. An existing link stays. Throws `BAD_ADDRESS`. */
   removeDiscoveredTarget(address: string, peer: PeerKey): void {
     this.#dialer.removeDiscovered(parseAddress(address).text, peer);
   }
@@ -238,7 +238,7 @@ export class LinkLayer {
     return infos;
   }
 
-  /** The last reasons why addresses and peers have no link. */
+  /** Lists, per address or peer, the latest reason why no link exists. */
   listRefusals(): Refusal[] {
     return this.#refusals.list();
   }
@@ -437,7 +437,8 @@ export class LinkLayer {
     } else if (incumbent !== undefined && (decides || !isSameProcess(session, incumbent))) {
       void this.#resolveDuplicateSession(session, incumbent);
     } else if (decides ? !this.#shouldAwaitOwnDial(session) : session.theyAreReady) {
-      // The peer with the smaller key has chosen the new connection, so it replaces the existing link.
+      // The peer with the smaller key chooses the connection. If that is the remote peer, its choice replaces any
+      // existing link.
       incumbent?.end("connectionLost", "the peer replaced this connection");
       this.#selectedSessions.set(peer, session);
       session.sendReady();
@@ -471,8 +472,8 @@ export class LinkLayer {
   }
 
   /**
-   * Handles a second connection with the same key. The first one stays if it answers; otherwise the second one replaces
-   * it.
+   * Handles a second connection with the same peer key. The existing connection stays if it answers a ping; otherwise
+   * the new connection replaces it.
    */
   async #resolveDuplicateSession(session: Session, incumbent: Session): Promise<void> {
     this.#probingSessions.add(session);
@@ -525,7 +526,8 @@ export class LinkLayer {
       const { direction, theirs } = session;
       this.#refusals.add({ key: peer, name: theirs?.name, address, direction, isConfigured, reason, detail, by });
     }
-    // Re-evaluate the peer's other sessions, which may have waited for this one, and schedule a redial if needed.
+    // Re-evaluate the peer's other sessions, which may have waited for the ended session, and schedule a redial if
+    // needed.
     queueMicrotask(() => {
       if (this.#stopping.signal.aborted) return;
       for (const rival of this.#listSessions(peer)) this.#evaluateSession(rival);

@@ -8,23 +8,25 @@ const KiB = 1024;
 const MiB = 1024 * KiB;
 
 export const DEFAULT_LIMITS: LinkLimits = {
-  // Maximum frame size per lane. Urgent frames (votes, routes) are small; the other lanes must fit the largest block (4
-  // MiB) plus overhead.
+  // Maximum frame size for each of a link's streams (lanes). Urgent frames (votes, routes) are small; the other streams
+  // must fit the largest block (4 MiB) plus overhead.
   frameBytes: FRAME_BYTES,
-  // The queue of a lane holds at least two of its largest frames.
+  // Send queue size for each stream (lane): enough for at least two of that stream's largest frames.
   queueBytes: { urgent: 4 * MiB, chain: 16 * MiB, bulk: 16 * MiB },
-  // Urgent messages wait behind the data in flight (`credit.ts`). The largest window carries 320 MB/s over a round trip
-  // of 50 ms.
+  // Flow control windows (`credit.ts`), bounded because urgent messages wait behind the data in flight. The largest
+  // window carries 320 MB/s over a round trip of 50 ms.
   credit: { startBytes: 256 * KiB, floorBytes: 128 * KiB, maxBytes: 16 * MiB, refillBytes: 32 * KiB },
-  // Even a slow peer grants some credit within this timeout. A stopped peer is detected earlier by its pings.
+  // Timeout for flow control credit, long enough that even a slow peer grants some. Pings detect a stopped peer
+  // earlier.
   creditTimeoutMs: 30_000,
-  // A handshake needs 6 round trips, so this allows 800 ms for each. It is short enough that idle connections cost
-  // little.
+  // A handshake needs 6 round trips, so this timeout allows 800 ms for each. It is short enough that idle connections
+  // cost little.
   handshakeTimeoutMs: 5_000,
   maxHandshakes: 64,
   // Limit of new connections per host and second. Honest nodes that share a host (a devnet, a NAT) open far fewer.
   inboundPerHostPerSecond: 200,
-  // Large enough that a dozen unadmitted followers behind one address still receive the reason for their refusal.
+  // Refusals per IP address before its connections are dropped early. Large enough that a dozen unadmitted followers
+  // behind one address still learn why they are refused.
   refusalsPerHost: 50,
   refusalIntervalMs: 200,
   pingIntervalMs: 5_000,
@@ -44,7 +46,7 @@ export const DEFAULT_LIMITS: LinkLimits = {
 /** Maximum number of peers that an operator can ban. */
 export const BANNED_PEERS_MAX = 1_000;
 
-/** Adds the defaults to the given limits. Throws `BAD_OPTIONS` if some of them contradict each other. */
+/** Adds the defaults to the given limits. Throws `BAD_OPTIONS` if the limits contradict each other. */
 export function resolveLimits(given: Partial<LinkLimits> = {}): LinkLimits {
   const limits: LinkLimits = { ...DEFAULT_LIMITS, ...given };
   for (const lane of LANES) {

@@ -15,14 +15,22 @@ const YAMUX_HEADER_BYTES = 12;
 const DATA_FRAME = 0;
 const FLAG_SYN = 1;
 
-/** Maximum number of streams that one side may open during a connection. A dialer needs one per lane. */
+/**
+ * Maximum number of streams that one side may open during a connection. A dialer needs only three: urgent, chain and
+ * bulk.
+ */
 const MAX_STREAMS_OPENED = 16;
 
-/** Initial and maximum window of a yamux stream. The lanes' own credit-based flow control limits sending first. */
+/**
+ * Initial and maximum window of a yamux stream. The link layer's own credit-based flow control limits sending first.
+ */
 const INITIAL_WINDOW_BYTES = 256 * 1024;
 const MAX_WINDOW_BYTES = 16 * 1024 * 1024;
 
-/** Maximum length of a data frame, which is kept in memory until it is complete. Lanes send chunks of 64 KiB. */
+/**
+ * Maximum length of a yamux data frame, which is buffered until it is complete. Honest peers send chunks of at most 64
+ * KiB.
+ */
 const DATA_FRAME_BYTES = 256 * 1024;
 
 /** Bytes of the write buffer that are reserved for yamux control frames. */
@@ -123,14 +131,17 @@ interface WindowedStream {
   sendWindowUpdate(): void;
 }
 
-/** The yamux state of an established stream. Window updates before it carry the flags that open the stream. */
+/**
+ * The yamux state of an established stream. In earlier states, window updates must not be delayed, because they carry
+ * the flags that open the stream.
+ */
 const ESTABLISHED = 3;
 
 const pausedStreams = new WeakSet<Stream>();
 
 /**
  * Pauses or resumes a stream's window updates. The library's own pause is avoided because it buffers the rest of the
- * window, in as many pieces as the peer chooses.
+ * window, in as many fragments as the peer chooses.
  */
 export function pauseWindow(stream: Stream, isPaused: boolean): void {
   if (isPaused) pausedStreams.add(stream);

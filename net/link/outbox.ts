@@ -1,6 +1,6 @@
 /**
- * Send queue of one lane, with a maximum size. Frames leave in chunks: small frames are joined, because a write of
- * libp2p costs tens of microseconds whatever its size, and large payloads are sent without a copy.
+ * Bounded send queue for one of a link's streams (lanes). Frames leave in chunks: small frames are joined, because a
+ * write of libp2p costs tens of microseconds whatever its size, and large payloads are sent without a copy.
  */
 
 import { invariant } from "../../base/invariant.ts";
@@ -12,15 +12,21 @@ import type { FrameType } from "./frame.ts";
  */
 export const CHUNK_BYTES = 65_535 - 16 - 12;
 
-/** Frames up to this size are stored in one piece with their header. */
+/** Frames up to this size are copied into one buffer together with their header. */
 const SMALL_FRAME_BYTES = 4 * 1024;
 
-/** Key of a message that makes older messages with the same key obsolete; undefined if it replaces none. */
+/**
+ * Returns a message's coalescing key: a newer message makes older messages with the same key obsolete. Undefined if the
+ * message replaces no others.
+ */
 export type GetCoalescingKey = (payload: Uint8Array) => string | undefined;
 
 interface Entry {
   readonly piece: Uint8Array;
-  /** Payload size of the frame that ends with this piece; undefined within a frame and for control frames. */
+  /**
+   * Payload size of the data frame that ends with this buffer; undefined in the middle of a frame and for control
+   * frames.
+   */
   readonly endsPayload: number | undefined;
   readonly endsFrame: boolean;
 }
@@ -57,7 +63,7 @@ export class Outbox {
 
   /**
    * Queues a frame. If the queue is full, first drops all but the newest message of each coalescing key. Returns false
-   * if the frame still does not fit. The parts must not change afterwards.
+   * if the frame still does not fit. The buffers in `parts` must not change afterwards.
    */
   add(type: FrameType, parts: readonly Uint8Array[], isData: boolean): boolean {
     const payloadBytes = countBytes(parts);
@@ -149,8 +155,8 @@ export class Outbox {
   }
 
   /**
-   * Drops all waiting frames. The rest of a frame that was sent in part is kept, because the peer could not continue
-   * without it.
+   * Drops all waiting frames, except the rest of a partly sent frame, without which the peer could not parse later
+   * frames.
    */
   clear(): void {
     this.#background = [];
@@ -170,7 +176,10 @@ export class Outbox {
     this.queuedBytes = rest.reduce((sum, entry) => sum + entry.piece.length, 0) - this.#offset;
   }
 
-  /** Drops every message that a newer one with the same key replaces. A message that was sent in part is kept. */
+  /**
+   * Drops every queued message for which a newer message has the same coalescing key. A partly sent message is
+   * retained.
+   */
   #coalesce(): void {
     // Coalescing scans the whole queue, so it runs again only when half of the entries are new.
     if (this.#framesSinceCoalescing * 2 < this.#entries.length - this.#head) return;
@@ -192,7 +201,7 @@ export class Outbox {
     this.#head = 0;
   }
 
-  /** Waiting frames, without the one that was sent in part. */
+  /** Lists the queued frames, except a frame that is partly sent. */
   #listWaitingFrames(): Entry[][] {
     const frames: Entry[][] = [];
     let frame: Entry[] = [];
@@ -211,7 +220,7 @@ export class Outbox {
     this.drops += 1;
     for (const { piece, endsPayload } of frame) {
       this.queuedBytes -= piece.length;
-      // A dropped message counts as drained, so that the sender's budget is released.
+      // Report a dropped message like a sent message, so that the sender's byte budget is released.
       this.#drainedBytes += endsPayload ?? 0;
     }
   }

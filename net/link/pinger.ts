@@ -4,8 +4,8 @@
  */
 
 /**
- * Weight of a longer sample in the smoothed round-trip time (alpha in RFC 6298). A shorter sample replaces the value,
- * because late answers often come from a busy peer and not from the network path.
+ * Weight of a longer sample in the smoothed round-trip time (alpha in RFC 6298). A shorter sample replaces the value
+ * outright, because slow answers often come from a busy peer and not from the network path.
  */
 const RTT_WEIGHT = 1 / 8;
 

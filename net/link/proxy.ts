@@ -65,7 +65,9 @@ export class HttpProxy {
   readonly #server: ProxyServer;
   readonly #direct: readonly ((host: string) => boolean)[];
 
-  /** Throws `BAD_OPTIONS`. */
+  /**
+   * Validates the proxy's URL and the host patterns that bypass the proxy. Throws `BAD_OPTIONS` if any is malformed.
+   */
   constructor({ url, direct }: ProxyOptions) {
     const server = parseProxyUrl(url);
     const patterns = direct.flatMap((text) => parseHostPattern(text) ?? []);
@@ -128,7 +130,7 @@ export class HttpProxy {
   }
 
   #explainStatus(status: number, target: string): [DialFailure, string] {
-    // Tinyproxy answers a wrong password with 401.
+    // Treat 401 like 407, because Tinyproxy answers a wrong password with 401.
     if (status === 407 || status === 401) {
       const what = this.#server.authorization === undefined ? "requires a" : "does not accept this";
       return ["proxyLogin", `${what} user name and password (${status})`];

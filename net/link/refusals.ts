@@ -4,7 +4,9 @@ import type { Refusal } from "./types.ts";
 
 /** Maximum number of refusals retained for configured addresses, and separately for all other connections. */
 export const REFUSALS_MAX = 32;
-/** Time for which a refusal is kept, ms. A node that still wants the link tries again several times within it. */
+/**
+ * Time for which a refusal is retained, ms. A node that still wants the link retries several times within this time.
+ */
 export const REFUSAL_TTL_MS = 120_000;
 
 interface RefusalEntry {

@@ -66,9 +66,11 @@ interface LaneState {
   readonly stream: Stream;
   readonly reader: FrameReader;
   readonly outbox: Outbox;
-  /** Credit from the peer; undefined on `urgent`. */
+  /** Flow control window for sending to the peer; undefined on the `urgent` stream, which has no flow control. */
   readonly window: CreditWindow | undefined;
-  /** Credit that this node grants to the peer; undefined on `urgent`. */
+  /**
+   * Flow control credit that this node grants to the peer; undefined on the `urgent` stream, which has no flow control.
+   */
   readonly grants: CreditGrants | undefined;
   bytesIn: number;
   framesIn: number;
@@ -110,7 +112,7 @@ export class Session {
   readonly #handshakeTimer: NodeJS.Timeout;
   #lingerTimer: NodeJS.Timeout | undefined;
   #pumpScheduled = false;
-  /** Time and size of the control frames that were not reported yet. */
+  /** Processing time and size of the received control frames that have not been reported to `onControlWork` yet. */
   #unreportedWork = { ms: 0, bytes: 0 };
 
   constructor({ connection, peer, init, limits, supersedes, isBackground, gate, events }: SessionOptions) {
@@ -149,8 +151,8 @@ export class Session {
   }
 
   /**
-   * Opens the lanes, the most urgent first, because yamux serves streams in the order in which they were opened. Only
-   * the dialer does this.
+   * Opens the link's streams (lanes), the most urgent first, because yamux serves streams in the order in which they
+   * were opened. Only the dialer does this.
    */
   async openLanes(): Promise<void> {
     const signal = AbortSignal.timeout(this.#limits.handshakeTimeoutMs);
@@ -165,7 +167,10 @@ export class Session {
     }
   }
 
-  /** Attaches the stream of a lane that either side has opened. A second stream for the same lane is refused. */
+  /**
+   * Attaches a newly opened stream as one of the link's lanes (urgent, chain or bulk). A second stream for the same
+   * lane is refused.
+   */
   addLane(lane: Lane, stream: Stream): void {
     if (this.#isClosingOrClosed() || this.#lanes[lane] !== undefined) {
       stream.abort(new Error(`lane ${lane} is not wanted`));
@@ -220,8 +225,8 @@ export class Session {
   }
 
   /**
-   * Queues a message. Returns false if the link is not up or the lane's queue is full. The parts must not change
-   * afterwards.
+   * Queues a message on a stream (lane). Returns false if the link is not up or the queue is full. The buffers in
+   * `parts` must not change afterwards.
    */
   send(lane: Lane, parts: readonly Uint8Array[]): boolean {
     const state = this.#lanes[lane];
@@ -321,7 +326,10 @@ export class Session {
     if (fault !== undefined) this.end(fault.reason, fault.detail);
   }
 
-  /** Checks the header of a frame: whether its type and length are allowed on this lane at this time. */
+  /**
+   * Checks the header of a frame: whether its type and length are allowed on this stream in the session's current
+   * phase.
+   */
   #checkFrameHeader(lane: Lane, type: number, payloadBytes: number): ProtocolViolation | undefined {
     const most = getMaxPayloadBytes(lane, type, this.#limits);
     if (most === undefined) return { reason: "undecodable", detail: `frame of type ${type} on lane ${lane}` };
@@ -349,7 +357,7 @@ export class Session {
     switch (type) {
       case FRAME.data:
         this.#onPeerReady();
-        // The link layer may have ended the session while it handled `ready`.
+        // Check the phase again: the link layer may have ended the session while handling the peer's readiness.
         if (this.#isUp()) this.#events.onMessage(this, lane, payload);
         return;
       case FRAME.ping:
@@ -453,7 +461,7 @@ export class Session {
       },
       close: (reason, detail) => this.end(reason, detail),
     });
-    // Notify the gate if the session ended during `connect`, before `#gateConnection` was set.
+    // Notify the admission check if the session ended during `connect`, before `#gateConnection` was set.
     if (this.#isClosingOrClosed()) this.#gateConnection?.onClosed();
   }
 
@@ -480,8 +488,8 @@ export class Session {
   // Writing
 
   /**
-   * Queues a control frame on the urgent lane. If the queue is full it is dropped, because a lost ping or pong does no
-   * harm.
+   * Queues a control frame on the urgent stream. If the queue is full, the frame is dropped, because a lost ping or
+   * pong does no harm.
    */
   #sendControlFrame(type: FrameType, payload: Uint8Array): void {
     this.#lanes.urgent?.outbox.add(type, [payload], false);
@@ -499,8 +507,8 @@ export class Session {
   }
 
   /**
-   * Sends credit frames with the bytes read from each lane. If the urgent lane's queue is full, a later call sends
-   * them.
+   * Sends flow control (credit) frames with the bytes read from each stream. If the urgent queue is full, a later call
+   * sends them.
    */
   #grantCredit(): void {
     const urgent = this.#lanes.urgent;
@@ -512,8 +520,8 @@ export class Session {
   }
 
   /**
-   * Sends queued data, the most urgent lane first, until the lane's stream is full or its credit is used up. Runs again
-   * when the stream drains or credit arrives.
+   * Sends queued data, the most urgent stream first, until a stream is full or its flow control credit is used up. Runs
+   * again when the stream drains or credit arrives.
    */
   #pump(): void {
     if (this.phase === "closed") return;

@@ -1,6 +1,6 @@
 /**
- * Types of the link layer: authenticated links to peers, with messages on several lanes (docs/design/network.md). This file
- * contains types only, so that the deterministic core can import it.
+ * Types of the link layer: authenticated links to peers, with messages on several prioritized streams, called lanes
+ * (docs/design/network.md). This file does no I/O, so that the deterministic core can import it.
  */
 
 import type { Gate } from "../gate.ts";
@@ -9,8 +9,8 @@ import type { CloseReason, Lane, LogLevel, PeerKey } from "../types.ts";
 import type { CreditLimits } from "./credit.ts";
 
 /**
- * Name of the libp2p protocol for a lane. The 1 stays when the major version changes, so that nodes of two versions can
- * still read each other's Init and report the difference.
+ * Returns the libp2p protocol name for one of a link's streams (lanes). The 1 stays when the major version changes, so
+ * that nodes of two versions can still read each other's Init and report the difference.
  */
 export const getLaneProtocol = (lane: Lane): string => `/cairn/1/${lane}`;
 
@@ -28,7 +28,7 @@ export interface Init {
   readonly listenAddresses: readonly string[];
   readonly firstHeight: number;
   readonly irreversibleHeight: number;
-  /** Random number of this process, 16 hex digits. It shows when two running nodes use the same key. */
+  /** Random nonce of this process, 16 hex digits. Peers use it to detect two running nodes with the same key. */
   readonly startNonce: string;
   /** Start of the process, ms since the epoch. */
   readonly startedAt: number;
@@ -46,11 +46,11 @@ export type LinkLog = (level: LogLevel, message: string, fields?: Record<string,
 export interface LinkLimits {
   /** Maximum payload of a data frame. */
   readonly frameBytes: Readonly<Record<Lane, number>>;
-  /** Maximum size of a lane's send queue. Above it, `send` returns false. */
+  /** Maximum size of each stream's send queue. Above this size, `send` returns false. */
   readonly queueBytes: Readonly<Record<Lane, number>>;
-  /** Flow control for `chain` and `bulk`. */
+  /** Flow control limits for the `chain` and `bulk` streams. */
   readonly credit: CreditLimits;
-  /** Maximum time that a lane may wait without any credit. */
+  /** Maximum time that queued data may wait for flow control credit before the link is closed. */
   readonly creditTimeoutMs: number;
   /** Maximum time from TCP connection to link, on both sides. */
   readonly handshakeTimeoutMs: number;
@@ -100,7 +100,7 @@ export interface LinkOptions {
   /** `host:port` or a multiaddr. Port 0 means any free port. */
   readonly listen: string;
   readonly proxy?: ProxyOptions | undefined;
-  /** Returns this node's current Init. Called for every handshake. */
+  /** Returns this node's current handshake (Init) message. Called for every handshake. */
   readonly getInit: () => Init;
   readonly maxPeers: number;
   /** Returns the number of link slots that are reserved for other peers, and that this peer may not use; default 0. */
@@ -116,11 +116,14 @@ export interface LinkOptions {
   /** Peers that are banned from the start. */
   readonly off?: readonly PeerKey[];
   /**
-   * Key of a message that makes older waiting messages with the same key obsolete, used when a queue is full; undefined
-   * if it replaces none.
+   * Returns a message's coalescing key: when a queue is full, only the newest message with each key is retained.
+   * Undefined if the message replaces no others.
    */
   readonly getCoalescingKey?: (lane: Lane, payload: Uint8Array) => string | undefined;
-  /** Decides by the first part of a message whether the other messages of its lane may overtake it. */
+  /**
+   * Decides from a message's first buffer whether it has low priority, so that other messages on its stream may
+   * overtake it.
+   */
   readonly isBackground?: (lane: Lane, start: Uint8Array) => boolean;
   readonly limits?: Partial<LinkLimits>;
   /** Random numbers in [0, 1) for delays before redialing. */
@@ -134,8 +137,8 @@ export interface LinkOptions {
  */
 export interface LinkEvents {
   /**
-   * A link is up. `way` says which side dialed, the other end of the connection, and the scope of addresses to exchange
-   * with it.
+   * Called when a link is up. `way` gives the side that dialed, the remote address, and the scope of the addresses that
+   * may be exchanged with the peer.
    */
   onLinkUp(
     peer: PeerKey,
@@ -143,9 +146,11 @@ export interface LinkEvents {
     way: Pick<PeerInfo, "direction" | "address"> & { readonly scope: AddressScope },
   ): void;
   onLinkDown(peer: PeerKey, reason: CloseReason, detail: string, by: EndedBy): void;
-  /** `payload` may be a view of a larger buffer, so it must be copied if it is kept for long. */
+  /**
+   * Delivers a received message. `payload` may be a view of a larger buffer, so copy it before retaining it for long.
+   */
   onMessage(peer: PeerKey, lane: Lane, payload: Uint8Array): void;
-  /** `bytes` of payload were sent from the queue. */
+  /** Reports that `bytes` of payload have left the send queue. */
   onDrained(peer: PeerKey, lane: Lane, bytes: number): void;
   /** Reports the processing time and payload size of a peer's control frames. */
   onControlWork?(peer: PeerKey, ms: number, bytes: number): void;
@@ -159,9 +164,9 @@ export interface LaneInfo {
   readonly bytesOut: number;
   readonly framesIn: number;
   readonly framesOut: number;
-  /** Number of own messages that were dropped because the queue was full. */
+  /** Number of outgoing messages that were dropped because the queue was full. */
   readonly drops: number;
-  /** Number of times that data waited for credit; 0 on `urgent`, which needs none. */
+  /** Number of times that data waited for flow control credit; 0 on the `urgent` stream, which has no flow control. */
   readonly creditWaits: number;
 }
 
@@ -211,7 +216,7 @@ export interface TargetInfo {
   readonly lastError: string | undefined;
 }
 
-/** Counters since the start, by close reason or lane. */
+/** Counters of the link layer since its start, some of them per close reason or per stream (lane). */
 export interface LinkStats {
   readonly links: number;
   /** Number of banned peers. */
@@ -224,7 +229,7 @@ export interface LinkStats {
   readonly dialFailures: number;
   /** Number of inbound connections that were cut because too many handshakes were under way. */
   readonly connectionsShed: number;
-  /** Number of calls of `send` that returned false because the lane's queue was full. */
+  /** Number of `send` calls per stream (lane) that returned false because the queue was full. */
   readonly sendsRefused: Readonly<Record<Lane, number>>;
   readonly lanes: Readonly<Record<Lane, Omit<LaneInfo, "queuedBytes">>>;
   readonly targets: readonly TargetInfo[];

@@ -1,7 +1,7 @@
 /**
  * The address book: the newest signed address record of each node. Its size is bounded. Records of producers, of linked
  * nodes, and of nodes that were dialed successfully are never evicted, so an attacker with many keys can displace only
- * the rest. Among those, the neighbour that announced the most records loses one first.
+ * the other records. Eviction starts with the records from the neighbour that announced the most.
  */
 import { computeBackoffMs } from "../../base/backoff.ts";
 import { invariant } from "../../base/invariant.ts";
@@ -42,9 +42,9 @@ interface Entry {
 export interface AddressBookHost {
   readonly self: PeerKey;
   now(): number;
-  /** Common time of all nodes, ms. The age of records is measured by it. */
+  /** Returns the clock time shared by all nodes, ms, which is used to measure the age of records. */
   getClusterTime(): number;
-  /** Whether a node's record must be kept, because it is a producer or linked now. */
+  /** Whether a node's record is exempt from eviction, because the node is a producer or currently connected. */
   isProtected(node: PeerKey): boolean;
 }
 
@@ -67,8 +67,8 @@ export class AddressBook {
   }
 
   /**
-   * Whether {@link add} would accept a record. Called before its signature is checked. @param scope scope of the link
-   * by which it came
+   * Whether {@link add} would accept a record. Called before its signature is checked. @param scope network scope
+   * (loopback, private or public) of the link that delivered it
    */
   wouldAccept(record: AddressRecord, scope: AddressScope): boolean {
     const time = this.#host.getClusterTime();

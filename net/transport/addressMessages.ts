@@ -42,10 +42,13 @@ export interface AddressRecord {
   readonly signature: Uint8Array;
 }
 
-/** Printable ASCII without spaces, because addresses are written to logs and terminals. */
+/** Addresses must be printable ASCII without spaces, because they are written to logs and terminals. */
 const PRINTABLE = /^[\x21-\x7e]+$/;
 
-/** @param sign signs the content with the node's key */
+/**
+ * Creates a node's signed address record.
+ * @param sign signs the content with the node's key
+ */
 export function makeAddressRecord(
   node: PeerKey,
   sequence: number,
@@ -84,7 +87,7 @@ export function isAddressRecords(payload: Uint8Array): boolean {
   return payload[0] === KIND;
 }
 
-/** @returns undefined for a message that no honest node sends */
+/** Decodes a message of address records. @returns undefined for a malformed message, which no honest node sends */
 export function decodeAddressRecords(payload: Uint8Array): AddressRecord[] | undefined {
   const decoded = payload[0] === KIND ? addressRecordsMessage.decode(payload.subarray(1)) : undefined;
   if (decoded?.ok !== true) return undefined;

@@ -4,18 +4,22 @@
  * machine or its local network.
  */
 
-/** Scopes, the widest one last. A node in one scope can use addresses of this scope and of later ones. */
+/** Network scopes, the widest last. A node in one scope can use addresses of that scope and of all wider scopes. */
 export const SCOPES = ["loopback", "private", "public"] as const;
 export type AddressScope = (typeof SCOPES)[number];
 
 const ADDRESS_PATTERN = /^\/(ip4|ip6|dns|dns4|dns6)\/([^/]+)\/tcp\/(\d{1,5})$/;
 const DNS_NAME_PATTERN = /^(?=.{1,253}$)[a-z0-9_](?:[a-z0-9_-]*[a-z0-9_])?(?:\.[a-z0-9_](?:[a-z0-9_-]*[a-z0-9_])?)*$/i;
-/** Resolvers and proxies read names such as `127.1` and `0x7f.0x1` as IP addresses. */
+/**
+ * Matches host names such as `127.1` and `0x7f.0x1`, which are refused because resolvers and proxies read them as IP
+ * addresses.
+ */
 const NUMERIC_NAME = /(?:^|\.)(?:\d+|0x[\da-f]*)$/i;
 /** Names that the public DNS does not know. */
 const LOCAL_NAME = /^[^.]+$|\.(?:local|internal|lan|home\.arpa)$/i;
 
 /**
+ * Classifies an address as loopback, private or public.
  * @returns undefined if the text is not the address of a single node: another kind of multiaddr, port 0, "any" or
  * multicast
  */

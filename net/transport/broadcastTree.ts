@@ -3,7 +3,8 @@
  * only announcements over backup links. If an announced message does not arrive in time, it is requested from the nodes
  * that announced it, one after the other, by a graft.
  *
- * New broadcasts (certificates, notices) make older ones obsolete. So when a limit is reached, the oldest are dropped.
+ * New broadcasts, such as certificates, make older broadcasts obsolete. So when a limit is reached, the oldest are
+ * dropped.
  */
 import { sha256Hex } from "../../base/hash.ts";
 import type { Lane, PeerKey } from "../types.ts";
@@ -12,11 +13,11 @@ import { ANNOUNCED_MAX, type TreeMessage } from "./treeMessages.ts";
 
 export interface BroadcastTreeHost {
   readonly links: LinkStates;
-  /** Current time in ms. It is constant within a step. */
+  /** Current time in ms. It stays constant while the node handles one input. */
   now(): number;
   /**
-   * Whether a broadcast originates at the leader. Only such broadcasts shape the tree, because blocks take the same
-   * paths.
+   * Whether a broadcast originates at the leader. Only the leader's broadcasts cause links to be pruned, because blocks
+   * take the same paths.
    */
   shapesTree(payload: Uint8Array): boolean;
   /** Sends a complete broadcast to a neighbour. */
@@ -33,9 +34,12 @@ const ANNOUNCE_AFTER_MS = 20;
 const GRAFT_AFTER_MS = 250;
 /** Time after which the next announcer is asked, ms: a round trip over a slow link. */
 const GRAFT_RETRY_MS = 250;
-/** Maximum number of requests to each announcer. A graft can be lost, and a peer need not send what it announces. */
+/**
+ * Maximum number of requests for a message to each peer that announced it. A request can be lost, and a peer need not
+ * send what it announces.
+ */
 const GRAFTS_MAX = 2;
-/** Maximum number and size of the broadcasts that are kept for grafts. */
+/** Maximum number and size of the broadcasts that are cached to answer peers' requests (grafts). */
 export const CACHED_MESSAGES_MAX = 256;
 export const CACHE_MAX_BYTES = 2 * 1024 * 1024;
 /** Maximum number of announced messages that are awaited. */
@@ -52,11 +56,11 @@ interface AwaitedBroadcast {
 
 export class BroadcastTree {
   readonly #host: BroadcastTreeHost;
-  /** Cache of sent and relayed broadcasts, oldest first, from which grafts are answered. */
+  /** Cache of sent and relayed broadcasts, oldest first, from which peers' requests (grafts) are answered. */
   readonly #messageCache = new Map<string, { readonly lane: Lane; readonly payload: Uint8Array }>();
   #keptBytes = 0;
   readonly #awaited = new Map<string, AwaitedBroadcast>();
-  /** Ids to announce, by backup link. */
+  /** Ids of the broadcasts still to be announced, for each peer that receives only announcements. */
   readonly #toAnnounce = new Map<PeerKey, string[]>();
   #announceAt = Number.POSITIVE_INFINITY;
 
@@ -108,7 +112,7 @@ export class BroadcastTree {
     else {
       links.onGraft(from);
       if (message.id !== undefined) this.#sendCached(from, message.id);
-      // After a graft, pending announcements are replaced by the full messages.
+      // The peer has asked for full messages (a graft), so send those instead of its pending announcements.
       for (const id of this.#toAnnounce.get(from) ?? []) if (id !== message.id) this.#sendCached(from, id);
       this.#toAnnounce.delete(from);
     }

@@ -2,8 +2,8 @@
 
 /**
  * Cost added per link to a route's metric, on top of the smoothed round-trip time, ms. It is high because a relay may
- * fail or be busy, which is detected late. So a detour replaces a direct link only if it is faster by more than this.
- * Round trips of busy machines vary by as much.
+ * fail or be busy, which is detected late. So a detour replaces a direct link only if it is faster by more than this
+ * cost. Round-trip times of busy machines vary by about as much.
  */
 export const HOP_COST_MS = 150;
 /** Maximum cost of a link whose pings are answered, ms. */
@@ -13,7 +13,7 @@ export const LINK_COST_MAX_MS = 1_000;
  * producers are preferred. Twenty such links in a row still have a finite metric.
  */
 export const FOLLOWER_COST_MS = 2_000;
-/** Round-trip time of a link whose pings get no answer, ms. */
+/** Round-trip time from which a link is treated as not answering pings, ms. */
 export const UNANSWERED_RTT_MS = 1_000;
 /**
  * Cost of a link whose pings get no answer, ms. Routes avoid it long before the pings time out, even through followers.
@@ -34,7 +34,7 @@ export const SHARED_METRIC_MAX_MS = 1_000;
 export const TRIGGERED_UPDATE_SHARE = 0.25;
 export const TRIGGERED_UPDATE_MS = 10;
 
-/** Interval of complete route updates, ms. They repair losses; changes are announced at once. */
+/** Interval of complete route updates, ms. These repair lost updates; changes are announced at once. */
 export const ROUTE_UPDATE_INTERVAL_MS = 5_000;
 /** Time after which a route expires that was not announced again, ms (RFC 8966, appendix B: 3.5 intervals). */
 export const ROUTE_EXPIRY_MS = 17_500;
@@ -46,10 +46,11 @@ export const RETRACTION_HOLD_MS = 17_500;
  * until then.
  */
 export const SEQNO_REQUEST_INTERVAL_MS = 200;
-/** Maximum time between repetitions of an unanswered request, ms. It grows with each one. */
+/** Maximum time between repetitions of an unanswered route request, ms. The delay grows with each repetition. */
 export const REQUEST_RETRY_MAX_MS = 5_000;
 /**
- * Maximum number of route requests to neighbours that have no route. They announce a route unasked once they learn one.
+ * Maximum number of times that neighbours without a route are asked for it. They announce the route unasked once they
+ * learn it.
  */
 export const ROUTE_REQUESTS_MAX = 3;
 
@@ -69,12 +70,13 @@ export const RETURN_PATH_EXPIRY_MS = 120_000;
 /** Maximum number of nodes in the address book. */
 export const ADDRESS_BOOK_MAX = 1_024;
 /**
- * Maximum number of address book entries marked as verified by an outbound link. Beyond it, the oldest mark is removed.
+ * Maximum number of address book entries that count as verified by an outbound link. Beyond it, the oldest entry counts
+ * as unverified again.
  */
 export const PROVEN_ADDRESSES_MAX = 512;
-/** Maximum number of address book entries from one neighbour, so that it cannot evict all others. */
+/** Maximum number of address book entries from one neighbour, so that one neighbour cannot evict all other entries. */
 export const RECORDS_PER_NEIGHBOUR_MAX = 128;
-/** Age after which a record is not passed on, ms. Nodes renew their own record every day. */
+/** Age after which an address record is not forwarded, ms. Nodes renew their own record every day. */
 export const ADDRESSES_STALE_MS = 7 * 24 * 3_600_000;
 export const ADDRESS_RENEW_INTERVAL_MS = 24 * 3_600_000;
 /** Maximum clock skew, ms. Address records dated further in the future are refused. */
@@ -84,7 +86,7 @@ export const ADDRESS_CLOCK_SKEW_MS = 24 * 3_600_000;
 export const DIAL_INTERVAL_MS = 1_000;
 /** Time after which a dial candidate without a link is dropped, ms. It is enough for some attempts at each address. */
 export const DIAL_CANDIDATE_TIMEOUT_MS = 30_000;
-/** Time after which a dropped node may be chosen again, ms. It doubles up to an hour. */
+/** Time after which a node that could not be dialed may be dialed again, ms. The delay doubles up to an hour. */
 export const REDIAL_BACKOFF_MS = 60_000;
 export const REDIAL_BACKOFF_MAX_MS = 3_600_000;
 /** Number of consecutive dial failures after which a node's address record is deleted, if the record is stale. */
@@ -92,7 +94,10 @@ export const DIAL_FAILURES_MAX = 4;
 
 /** Grace period before a producer may evict a new follower, ms. The follower dials other nodes meanwhile. */
 export const FOLLOWER_GRACE_MS = 10_000;
-/** Maximum number of times that an evicted follower's grace period doubles, once per return. It then exceeds a day. */
+/**
+ * Maximum number of doublings of a follower's grace period, which doubles each time the follower reconnects after an
+ * eviction. It then exceeds a day.
+ */
 export const GRACE_DOUBLINGS_MAX = 14;
 /** Maximum number of evicted followers that a producer remembers. */
 export const EVICTED_FOLLOWERS_MAX = 4_096;

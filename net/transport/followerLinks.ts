@@ -1,7 +1,8 @@
 /**
- * Limits the followers that a producer stays linked to, to as many as it dials itself. Other nodes get their blocks
- * from these followers, so the leader sends each block only a few times. A new follower is evicted once it knows other
- * nodes and has had time to dial them. If it reconnects, it found no other link, and its grace period doubles.
+ * Limits the number of followers that a producer stays connected to, to the number of peers that it dials itself. Other
+ * nodes get their blocks from these followers, so the leader sends each block only a few times. A new follower is
+ * evicted once it knows other nodes and has had time to dial them. If it reconnects, it found no other link, and its
+ * grace period doubles.
  */
 import type { Random } from "../../base/random.ts";
 import type { PeerKey } from "../types.ts";
@@ -45,8 +46,8 @@ export class FollowerLinks {
   }
 
   /**
-   * Returns the number of link slots that this peer may not use: those reserved for missing producers and, if the peer
-   * was evicted before, those for new followers.
+   * Returns the number of link slots that this peer may not use: the slots reserved for unconnected producers and, if
+   * the peer was evicted before, the slots for new followers.
    */
   countReservedLinks(peer: PeerKey): number {
     const { self } = this.#host;
@@ -79,8 +80,8 @@ export class FollowerLinks {
   }
 
   /**
-   * Number of links that are reserved for missing producers. If the node may have only a few links, followers can use
-   * half of them.
+   * Counts the link slots reserved for unconnected producers: at most half of all slots, so that followers can still
+   * connect.
    */
   #countProducerReserve(producers: readonly PeerKey[]): number {
     const { self, maxPeers, links } = this.#host;

@@ -14,11 +14,11 @@ import type { PeerKey } from "../types.ts";
 export type LinkState = "off" | "backup" | "active";
 
 export interface LinkStatesHost {
-  /** Current time in ms. It is constant within a step. */
+  /** Current time in ms. It stays constant while the node handles one input. */
   now(): number;
-  /** @param id id of the message that arrived twice */
+  /** Asks a peer to send only announcements instead of full messages. @param id id of the message that arrived twice */
   sendPrune(to: PeerKey, id: string): void;
-  /** @param id id of a broadcast that is requested with the graft */
+  /** Asks a peer to send full messages instead of announcements. @param id id of a broadcast that is also requested */
   sendGraft(to: PeerKey, id?: string): void;
   onStateChanged(peer: PeerKey): void;
 }
@@ -80,8 +80,8 @@ export class LinkStates {
   }
 
   /**
-   * Removes a link. If it was the source of the latest messages or the last active one, a backup link is grafted at
-   * once.
+   * Removes a link. If it delivered the leader's latest broadcast or was the last active link, a backup link is
+   * activated at once.
    */
   onPeerDown(peer: PeerKey): void {
     const wasActive = this.isActive(peer);
@@ -120,16 +120,16 @@ export class LinkStates {
     const link = this.#links.get(from);
     if (link === undefined) return first === undefined;
     if (first === undefined) {
-      // A full message on a backup link means that the peer treats it as active. Do the same, unless the message was in
-      // flight during a prune.
+      // A full message on a backup link means that the peer treats the link as active. Mark it active too, unless the
+      // message may have been sent before this node's prune arrived.
       if (link.state === "backup" && !this.#isInPruneGrace(link)) this.#setState(from, link, "active");
     } else if (shapes && first !== from && this.#isLinkRedundant(first)) this.#prune(from, link, id);
     return first === undefined;
   }
 
   /**
-   * Makes `from` the preferred sender of a duplicated message, and prunes the first sender instead. For peers that keep
-   * sending after a prune.
+   * Makes `from` the preferred sender of a duplicated message, and prunes the first sender instead. Used when `from`
+   * keeps sending full messages after a prune.
    */
   preferLink(id: string, from: PeerKey): void {
     const first = this.getFirstSender(id);
@@ -142,8 +142,8 @@ export class LinkStates {
   }
 
   /**
-   * Whether a second copy shows that a link is unnecessary. Shortly after a link has broken it does not, because copies
-   * may still arrive that used the broken link. Pruning then could leave this node without any active link.
+   * Whether a duplicate message shows that a link is redundant. False shortly after a link has broken, because the
+   * first copy may have used the broken link, and pruning could leave this node without any active link.
    */
   #isLinkRedundant(first: PeerKey): boolean {
     if (!this.#prunes || this.#host.now() < this.#lastLinkLossAt + PRUNE_GRACE_MS) return false;
@@ -156,8 +156,8 @@ export class LinkStates {
     if (link?.state !== "active") return;
     this.#setState(from, link, "backup");
     if (id === undefined || this.getFirstSender(id) === SELF_SENDER) return;
-    // Reactivate the link to the latest source: this node may have pruned it while relying on the link that is now
-    // pruned.
+    // Reactivate the link that delivered the leader's latest broadcast: this node may have pruned it while relying on
+    // the link that the peer has just pruned.
     if (this.getState(this.#source) === "backup") this.graft(this.#source);
   }
 
@@ -170,8 +170,8 @@ export class LinkStates {
   }
 
   /**
-   * Makes a link active and sends a graft, after an announced message did not arrive. Sends it even if the link is
-   * already active.
+   * Makes a link active and asks the peer for full messages (a graft), after an announced message did not arrive. Asks
+   * even if the link is already active.
    */
   graft(peer: PeerKey, id?: string): void {
     const link = this.#links.get(peer);

@@ -23,7 +23,7 @@ export interface OutboundHost {
   isProducer(node: PeerKey): boolean;
   /** Whether any producer is reachable and has sent a message recently. */
   canReachProducers(): boolean;
-  /** Keeps no link to this producer, even if its address is configured, until {@link resumeDialing}. */
+  /** Stops dialing this producer, even if its address is configured, until {@link resumeDialing}. */
   suspendDialing(producer: PeerKey): void;
   resumeDialing(producer: PeerKey): void;
 }
@@ -48,8 +48,8 @@ export class OutboundLinks {
   /** Producers that have evicted this node, and are not dialed. */
   readonly #suspendedProducers = new Set<PeerKey>();
   /**
-   * Whether no producer was reachable at the last check. Redialing waits for two failed checks, since a new route takes
-   * a moment.
+   * Whether no producer was reachable at the last check. Producers that evicted this node are redialed only after two
+   * failed checks, since finding a new route takes a moment.
    */
   #wasIsolated = false;
 
@@ -129,8 +129,8 @@ export class OutboundLinks {
       if (!this.isLinked(node) && !this.#chosen.has(node) && !this.#suspendedProducers.has(node))
         (isProven ? proven : others).push(node);
     for (let turn = this.#host.random.below(2); missing > 0 && proven.length + others.length > 0; turn++) {
-      // Alternate between previously reached nodes and others. The former alone would never add new peers; the latter
-      // alone would let the neighbour with the most announcements control the choice.
+      // Alternate between previously reached nodes and untried nodes. Dialing only the first kind would never add new
+      // peers; dialing only the second would let the neighbour with the most announcements control the choice.
       const [first, second] = turn % 2 === 0 ? [proven, others] : [others, proven];
       this.#dial(this.#removeRandom(first.length > 0 ? first : second));
       missing--;

@@ -11,7 +11,7 @@ export const UPDATES_MAX = 200;
 /** Types of routing messages. The type is the first byte of the payload. */
 export const KIND = { updates: 48, routeRequest: 49, seqnoRequest: 50 } as const;
 
-/** A route to a producer, or the information that there is none. */
+/** Announces a route to a producer, or that the sender has no route. */
 export const routeUpdateMessage = message("RouteUpdate", {
   producer: hash(1),
   /** Sequence number, big-endian. */
@@ -25,7 +25,10 @@ export const routeUpdatesMessage = message("RouteUpdates", {
 });
 /** Asks a neighbour for its route to a producer, or for all routes. */
 export const routeRequestMessage = message("RouteRequest", { producer: optional(hash(1)) });
-/** Asks a producer for a newer route sequence number. `seqno` is the last known one, with the producer's signature. */
+/**
+ * Asks a producer for a newer route sequence number. `seqno` is the newest number that the sender knows, with the
+ * producer's signature.
+ */
 export const seqnoRequestMessage = message("SeqnoRequest", {
   producer: hash(1),
   seqno: fixedBytes(2, SEQNO_BYTES),
@@ -39,7 +42,7 @@ export interface SignedSeqno {
   readonly seqno: bigint;
   readonly signature: Uint8Array;
 }
-/** A neighbour's route; undefined if it has none. */
+/** A neighbour's route to a producer. `route` is undefined if the neighbour has no route. */
 export interface RouteUpdate {
   readonly producer: PeerKey;
   readonly route: (SignedSeqno & { readonly metric: number }) | undefined;
@@ -89,7 +92,7 @@ export function isRoutingMessage(payload: Uint8Array): boolean {
   return kind !== undefined && kind >= KIND.updates && kind <= KIND.seqnoRequest;
 }
 
-/** @returns undefined for a message that no honest node sends */
+/** Decodes a routing message. @returns undefined for a malformed message, which no honest node sends */
 export function decodeRoutingMessage(payload: Uint8Array): RoutingMessage | undefined {
   const content = payload.subarray(1);
   switch (payload[0]) {

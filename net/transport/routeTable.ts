@@ -51,7 +51,10 @@ export class RouteTable {
   /** Routes by producer and neighbour. There are at most producers x neighbours. */
   readonly #entries = new Map<PeerKey, Map<PeerKey, Entry>>();
   readonly #selected = new Map<PeerKey, PeerKey>();
-  /** Feasible distances. They are never forgotten while the process runs; there are as many as producers. */
+  /**
+   * The best (seqno, metric) ever announced per producer (Babel's feasible distance). Entries are never removed while
+   * the process runs.
+   */
   readonly #feasibleDistances = new Map<PeerKey, FeasibleDistance>();
   readonly #isVoter: (key: PeerKey) => boolean;
 
@@ -70,7 +73,7 @@ export class RouteTable {
   get producers(): IterableIterator<PeerKey> {
     return this.#selected.keys();
   }
-  /** Whether the last selection has found a route. */
+  /** Whether the last call of `select` found a route to this producer. */
   hasSelectedRoute(producer: PeerKey): boolean {
     return this.#selected.has(producer);
   }
@@ -118,7 +121,7 @@ export class RouteTable {
     this.#entries.set(producer, entries.set(peer, { ...advertised, expiresAt }));
   }
 
-  /** @returns producers with an expired route */
+  /** Removes expired routes. @returns the producers that lost a route */
   expire(now: number): PeerKey[] {
     const changed: PeerKey[] = [];
     for (const [producer, entries] of this.#entries) {
@@ -135,7 +138,7 @@ export class RouteTable {
     return via === undefined ? undefined : this.#getRouteVia(producer, via);
   }
 
-  /** All known routes, including unfeasible ones. */
+  /** Lists all known routes to a producer, including those that fail the loop-freedom (feasibility) condition. */
   listRoutes(producer: PeerKey): Route[] {
     const peers = this.#entries.get(producer)?.keys() ?? [];
     return [...peers].map((peer) => this.#getRouteVia(producer, peer) as Route);
@@ -180,7 +183,10 @@ export class RouteTable {
     return source === undefined || seqno > source.seqno || (seqno === source.seqno && metric < source.metric);
   }
 
-  /** Reports that a route is being announced. From now on, only better ones are feasible (RFC 8966, section 3.7.3). */
+  /**
+   * Records that this node announces a route. Afterwards only strictly better routes are feasible (RFC 8966, section
+   * 3.7.3).
+   */
   onAdvertised(producer: PeerKey, { seqno, metric }: FeasibleDistance): void {
     if (this.isFeasible(producer, { seqno, metric })) this.#feasibleDistances.set(producer, { seqno, metric });
   }

@@ -22,7 +22,10 @@ export interface TransportHost extends RoutingHost {
   readonly send: SendFrame;
   /** Reports that the state of a link has changed between active and backup. */
   readonly onLinkStateChanged: (peer: PeerKey) => void;
-  /** Whether a broadcast originates at the leader. Other broadcasts never cause a prune. */
+  /**
+   * Whether a broadcast originates at the leader. Only duplicates of the leader's broadcasts remove links from the
+   * broadcast tree.
+   */
   readonly shapesTree: (payload: Uint8Array) => boolean;
   /**
    * Whether messages from this source are also sent over alternative routes, in case a Byzantine relay attracts and
@@ -246,8 +249,8 @@ export class RoutedTransport implements Transport {
   }
 
   /**
-   * The neighbour to which a message is sent. A producer is reached only by routes, and any other node only by return
-   * paths, because a mix of both could cause loops.
+   * Finds the neighbour to which a message is sent. Producers are reached only by announced routes, and other nodes
+   * only by the reverse path of their last message, because a mix of both could cause loops.
    */
   findNextHop(destination: PeerKey): PeerKey | undefined {
     if (this.#host.isDestination(destination)) return this.#routing.findNextHop(destination);

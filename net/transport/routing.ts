@@ -34,11 +34,11 @@ import { isSignificantChange, isClearlyBetter, type Route, RouteTable } from "./
 
 export interface RoutingHost {
   readonly self: PeerKey;
-  /** Current time in ms. It is constant within a step. */
+  /** Current time in ms. It stays constant while the node handles one input. */
   now(): number;
-  /** Whether routes to a node are maintained. They exist for current, recent and future producers. */
+  /** Whether routes to a node are maintained, which is true for current, recent and future producers. */
   isDestination(key: PeerKey): boolean;
-  /** Whether a node votes on new blocks. Messages to producers go over such nodes where that is possible. */
+  /** Whether a node votes on new blocks. Routes through voting nodes are preferred. */
   isVoter(key: PeerKey): boolean;
   /** Signs an encoded seqno of this node. */
   signSeqno(seqno: Uint8Array): Uint8Array;
@@ -47,7 +47,8 @@ export interface RoutingHost {
 }
 
 /**
- * A producer without a feasible route. Requests are repeated until there is one, or until no neighbour knows a route.
+ * Retry state for a producer to which no usable route is known. Requests repeat until a route is found, or until no
+ * neighbour knows any.
  */
 interface PendingRouteRequest {
   at: number;
@@ -74,20 +75,23 @@ export class Routing {
   readonly #table: RouteTable;
   #isProducer = false;
   #own: SignedSeqno | undefined;
-  /** Newest checked seqno of each producer. */
+  /** Newest route sequence number of each producer whose signature was verified. */
   readonly #verifiedSeqnos = new Map<PeerKey, SignedSeqno>();
   readonly #told = new Map<PeerKey, LastAdvertisement>();
-  /** Producers whose routes are announced to all neighbours at the end of this step. */
+  /** Producers whose routes are announced to all neighbours at the next `flushUpdates`. */
   readonly #changedRoutes = new Set<PeerKey>();
-  /** For each neighbour, the producers whose routes it gets at the end of this step. */
+  /** For each neighbour, the producers whose routes are sent to it at the next `flushUpdates`. */
   readonly #pendingReplies = new Map<PeerKey, Set<PeerKey>>();
   readonly #wants = new Map<PeerKey, PendingRouteRequest>();
   readonly #waiting = new Map<PeerKey, DelayedSeqnoRequest>();
-  /** For each producer, the time when its seqno was last requested; for this node, when it last raised its own. */
+  /**
+   * For each producer, the time when a newer route sequence number was last requested; for this node, when it last
+   * raised its own number.
+   */
   readonly #requestedAt = new Map<PeerKey, number>();
   #tellAllAt: number;
 
-  /** @param send sends a message to a neighbour, on the urgent lane */
+  /** @param send sends a message to a neighbour, on the link's highest-priority stream */
   constructor(host: RoutingHost, send: (to: PeerKey, payload: Uint8Array) => void) {
     this.#host = host;
     this.#send = send;
@@ -227,9 +231,10 @@ export class Routing {
     for (const [producer, want] of this.#wants) if (want.at <= now) this.#requestRoute(producer, want);
   }
 
-  /** Announces all changes. Called at the end of every step. */
+  /** Sends all pending route announcements and requests. Called after each input that the node handles. */
   flushUpdates(): void {
-    // A block on another branch, or a restored one, may have made this node a producer.
+    // Check again whether this node is a producer: a block on another branch, or a restored block, may have changed
+    // that.
     if (this.#host.isDestination(this.#host.self) !== this.#isProducer) this.onProducersChanged();
     for (const [producer, waiting] of this.#waiting) {
       if (this.#getNextRequestTime(producer) > this.#host.now()) continue;
@@ -326,7 +331,10 @@ export class Routing {
 
   // Requests
 
-  /** Asks for a newer seqno if there are routes that are not feasible, and otherwise for any route. */
+  /**
+   * Requests a newer sequence number if all known routes fail the loop-freedom (feasibility) condition; requests a
+   * route if none is known.
+   */
   #requestRoute(producer: PeerKey, want: PendingRouteRequest): void {
     const now = this.#host.now();
     const unfeasible = this.#table.listRoutes(producer);
@@ -345,7 +353,10 @@ export class Routing {
     this.#wants.set(producer, want);
   }
 
-  /** Queues a seqno request. Only the newest one of each producer is kept. */
+  /**
+   * Queues a request for a newer route sequence number. Only the request with the highest number is retained per
+   * producer.
+   */
   #enqueueSeqnoRequest(waiting: DelayedSeqnoRequest): void {
     const { producer, seqno } = waiting.request;
     const present = this.#waiting.get(producer);
@@ -360,7 +371,7 @@ export class Routing {
     const { producer, seqno } = request;
     const now = this.#host.now();
     if (producer === this.#host.self) {
-      // Another request may have been answered while this one waited.
+      // Skip the request if the sequence number has already been raised while the request was delayed.
       if (this.#own === undefined || this.#own.seqno > seqno) return;
       this.#requestedAt.set(producer, now);
       this.#renewOwnSeqno(seqno + 1n);
@@ -373,8 +384,8 @@ export class Routing {
   }
 
   /**
-   * Lists the neighbours that get a seqno request. This node's own request goes to all that have a route. A forwarded
-   * request goes to one of them, never back to its sender.
+   * Lists the neighbours that get a request for a newer sequence number. This node's own request goes to all neighbours
+   * that have a route. A forwarded request goes to one of them, never back to its sender.
    */
   #listRequestTargets(producer: PeerKey, from: PeerKey | undefined): PeerKey[] {
     if (this.#table.isNeighbour(producer)) return [producer];

@@ -9,9 +9,15 @@ export const KIND = { announcement: 56, graft: 57, prune: 58 } as const;
 
 /** Announces broadcasts that the sender has, by the SHA-256 of their payloads. Sent over backup links. */
 export const announcementMessage = message("Announcement", { ids: repeated(hash(1), ANNOUNCED_MAX) });
-/** Makes the link active. With an id, it also requests that broadcast. */
+/**
+ * Asks the peer to send full broadcasts over this link instead of announcements. With an id, also requests that
+ * broadcast.
+ */
 export const graftMessage = message("Graft", { id: optional(hash(1)) });
-/** Makes the link a backup link, because the message with this id had already arrived over a different link. */
+/**
+ * Asks the peer to send only announcements over this link, because the message with this id had already arrived over a
+ * different link.
+ */
 export const pruneMessage = message("Prune", { id: hash(1) });
 
 export type TreeMessage =

@@ -10,7 +10,7 @@ import type { RoutingMessage, SignedSeqno } from "./routeMessages.ts";
 export type SendFrame = (to: PeerKey, lane: Lane, parts: readonly Uint8Array[], options: SendOptions) => void;
 
 export interface SendOptions {
-  /** Whether the frame is sent only after everything written so far is on disk. */
+  /** Whether the frame is held back until all of this node's earlier writes are on disk. */
   readonly durable: boolean;
 }
 
@@ -51,7 +51,7 @@ export interface RouteView {
 export interface Transport {
   /** State of each link: whether complete broadcasts and blocks are sent over it. */
   readonly links: LinkStates;
-  /** Time of the next `tick` that the transport needs, ms; Infinity if it needs none. */
+  /** Time at which `tick` must next be called, ms; Infinity if no call is needed. */
   readonly deadline: number;
   readonly sizes: Readonly<Record<string, number>>;
   /** Reports that the set of producers has changed, which may include this node. */
@@ -61,13 +61,13 @@ export interface Transport {
   /** Reports the smoothed round-trip time of a neighbour's link, ms. */
   onRoundTrip(peer: PeerKey, roundTripMs: number): void;
   tick(): void;
-  /** Announces route changes to neighbours. Called at the end of every step. */
+  /** Announces route changes to neighbours. Called after each input that the node handles. */
   flushRouteUpdates(): void;
   /** Whether a route to a node is known. */
   canReach(destination: PeerKey): boolean;
   /** Finds the neighbour over which the route to a node leads. */
   findNextHop(destination: PeerKey): PeerKey | undefined;
-  /** @returns false if no route is known; the message is dropped then */
+  /** Sends a message to one node. @returns false if no route is known, in which case the message is dropped */
   unicast(destination: PeerKey, lane: Lane, payload: Uint8Array, options: SendOptions): boolean;
   /** Sends a message to a neighbour over its own link, regardless of routes. */
   sendToNeighbour(peer: PeerKey, lane: Lane, payload: Uint8Array): void;
@@ -85,7 +85,7 @@ export interface Transport {
    * that no honest node sends
    */
   onFrame(from: PeerKey, frame: Uint8Array): Delivery | "duplicate" | "taken" | "undecodable";
-  /** Passes on a message from {@link onFrame} after it was checked. */
+  /** Relays a message from {@link onFrame} to its other receivers, after the caller has validated it. */
   forward(routed: RoutedMessage, lane: Lane): void;
   /** Signatures that must be checked before a message about routes is used. */
   listUnverifiedSeqnos(message: RoutingMessage): readonly SignedSeqno[];

@@ -20,7 +20,7 @@ import {
   EXAMPLE_TIME,
 } from "./schemas.ts";
 
-/** A block of the reversible tree, whose root is the irreversible block. */
+/** A block in the tree of reversible blocks, whose root is the newest irreversible block. */
 export interface ForkView extends Omit<AnswerOf<typeof forkSchema>, "children"> {
   readonly children: readonly ForkView[];
 }
@@ -122,7 +122,7 @@ export const forksRoute = route({
   operationId: "forks",
   tag: "chain",
   summary: "The tree of reversible blocks, the irreversible block at its root",
-  // OpenAPI shows no recursion, so the schema has one level of the tree.
+  // OpenAPI cannot show the recursion, so the documented schema has only one level of the tree.
   answer: checkedAs(forkSchema, z.custom(isForkTree)) as z.ZodType<ForkView>,
   example: {
     height: 2,

@@ -8,9 +8,9 @@ export interface CodeDescription {
   readonly meaning: string;
   /** Default message of errors with this code. */
   readonly message?: string;
-  /** Example of a text that depends on the request. */
+  /** Example of the error's message, for codes whose message depends on the request. */
   readonly example?: string;
-  /** Example of the details. */
+  /** Example of the error's `details` field. */
   readonly details?: unknown;
 }
 

@@ -68,7 +68,9 @@ export const kvListRoute = route({
   errors: ["NO_KV", "NO_PROOF"],
 });
 
-/** The path has a wildcard, because keys may have slashes that are not percent-encoded. */
+/**
+ * The route that reads one key. Its path has a wildcard, because keys may have slashes that are not percent-encoded.
+ */
 export const kvGetRoute = route({
   method: "GET",
   path: "/v1/kv/*",

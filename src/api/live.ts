@@ -1,4 +1,4 @@
-/** The route of live queries. */
+/** The route for live queries, whose results are streamed again whenever they change. */
 import { z } from "zod";
 import { LIVE_QUERIES_PER_STREAM, QUERY_BODY_BYTES } from "../directory/limits.ts";
 import { route } from "./route.ts";

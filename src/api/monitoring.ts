@@ -6,7 +6,7 @@ import { type AnswerOf, count, hex, EXAMPLE_KEY, time, wholeNumber } from "./sch
 export type LastHour = AnswerOf<typeof lastHourSchema>;
 export type HourSample = LastHour["samples"][number];
 
-/** Monitoring programs may add parameters of their own, which are ignored. */
+/** Accepts and ignores any query parameters, because monitoring programs may add their own. */
 const anyQuery = z.looseObject({});
 
 export const metricsRoute = route({

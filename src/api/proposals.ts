@@ -27,7 +27,7 @@ export type ProposalSummary = AnswerOf<typeof proposalSummarySchema>;
 
 /** The part of a node's interface that these routes need. */
 export interface ProposalReports {
-  /** Open proposals and those that ended lately, oldest first. */
+  /** Lists the open and the recently ended proposals, oldest first. */
   proposals(): ProposalView[];
   /**
    * Stores and gossips a proposal, or further approvals or withdrawals. They are on disk when the call returns.

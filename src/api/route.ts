@@ -24,7 +24,7 @@ export interface Body {
   readonly examples?: Readonly<Record<string, unknown>>;
 }
 
-/** The part of a route's declaration that does not affect the types of handlers and clients. */
+/** The fields of a route's declaration that do not affect the types of handlers and clients. */
 interface RouteDescription {
   /** The permission that a request needs. A POST that needs only `read` is subject to the limits of a GET. */
   readonly right: Right | "none";
@@ -45,7 +45,7 @@ interface RouteDescription {
   readonly isLasting?: boolean;
   /** Content type of the answer. Default: JSON. */
   readonly answerType?: string;
-  /** Content of the answer for clients that accept `application/octet-stream`. */
+  /** Describes the raw response for clients that accept `application/octet-stream`. */
   readonly bytes?: string;
   /** Errors of the handler. {@link listRouteErrors} adds those of the server's common checks. */
   readonly errors?: readonly ErrorCode[];
@@ -55,12 +55,18 @@ interface RouteDeclaration<Method, Path, Answer, Params, Query, Headers, Bodies>
   readonly method: Method;
   /** The path, in which `:name` stands for one segment and a final `*` for the rest. */
   readonly path: Path;
-  /** Parameters of the path. Here, in `query` and in `headers`, each has an example: `meta({ example: "..." })`. */
+  /**
+   * Schema of the path parameters. Each parameter in `params`, `query` and `headers` has an example: `meta({ example:
+   * "..." })`.
+   */
   readonly params?: Params;
   /** Schema of the query parameters. By default the route refuses all of them. */
   readonly query?: Query;
   readonly headers?: Headers;
-  /** Bodies by content type. The handler checks them, which gives better messages and is faster for batches. */
+  /**
+   * Request body schemas by content type. The handler validates the body itself, which gives better messages and is
+   * faster for batches.
+   */
   readonly bodies?: Bodies;
   /** Schema of the answer with status 200. The server does not check answers at run time. */
   readonly answer: Answer;
@@ -108,7 +114,7 @@ export function listRouteErrors({ method, right, errors = [] }: Route): ErrorCod
 
 export type RouteAnswer<R extends Route> = AnswerOf<R["answer"]>;
 
-/** A part of a request as the handler gets it: parsed, and with its defaults. */
+/** A request's path parameters, query or headers as the handler receives them: parsed, and with defaults applied. */
 export type ParsedRequestPart<R extends Route, Part extends "params" | "query" | "headers"> = z.output<
   NonNullable<R[Part]>
 >;

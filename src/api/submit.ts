@@ -27,7 +27,7 @@ const submitQuery = z.strictObject({
   timeout: wholeNumber(0, WAIT_MAX_MS).default(WAIT_DEFAULT_MS).meta({ description: "milliseconds", example: "10000" }),
 });
 
-/** Errors of all routes that take transactions. */
+/** Errors of all routes that accept transactions. */
 const SUBMIT_ERRORS: readonly ErrorCode[] = ["BODY_MISSING", "NO_LEADER"];
 
 const idempotencyFields = { nonce: z.string().optional().describe("32 hex digits"), expiresAt: time.optional() };
@@ -39,7 +39,7 @@ const transactionBody = z.union([
   z.object({ operations: z.array(kvOperation).min(1), ...idempotencyFields }),
 ]);
 
-/** Several operations, of which all succeed or none. */
+/** Example of a transaction with several operations, which all succeed or all fail. */
 const EXAMPLE_ATOMIC = [EXAMPLE_KV_OPERATION, { delete: { key: "farewell" } }];
 
 const resultSchema = z.object({

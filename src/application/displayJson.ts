@@ -18,7 +18,7 @@ const UNDECODED_REASONS = {
   outOfRange: "a number is out of range",
 } as const;
 
-/** The content of a payload has exactly one of these fields. */
+/** A transaction's payload, decoded for display. Exactly one of the fields is set. */
 export interface DisplayPayload {
   readonly operations?: readonly unknown[];
   readonly producerChange?: ProducerChangeJson;
@@ -33,13 +33,13 @@ export function toDisplayPayload(payload: Uint8Array, form: Pick<JsonForm, "oper
   return operations.ok ? { operations: operations.value } : { undecoded: operations.error };
 }
 
-/** Decodes a receipt of the application. One that cannot be shown is given in base64url. */
+/** Decodes an application's receipt for display. Falls back to base64url if it is not safe JSON. */
 export function toDisplayReceipt(receipt: Uint8Array, form: Pick<JsonForm, "receipt">): object | string {
   const json = decodeSafely(() => form.receipt(receipt));
   return json.ok ? json.value : toBase64Url(receipt);
 }
 
-/** Decodes a value of the state. One that cannot be shown is given as `{ base64url, undecoded }`. */
+/** Decodes a state value for display. Falls back to `{ base64url, undecoded }` if it is not safe JSON. */
 export function toDisplayValue(value: Uint8Array): unknown {
   const json = decodeSafely(() => decodeJson(value));
   return json.ok ? json.value : { base64url: toBase64Url(value), undecoded: json.error };
@@ -57,7 +57,8 @@ function decodeSafely<T>(decode: () => T | undefined): Result<T, string> {
     const reason = findUnsafeReason(json);
     return reason === undefined ? ok(json) : err(reason);
   } catch {
-    // An application's own decoder may throw on bytes that its `check` would have rejected.
+    // Treat an exception as undecodable: an application's own decoder may throw on bytes that its `check` would have
+    // rejected.
     return err(UNDECODED_REASONS.otherForm);
   }
 }

@@ -2,7 +2,8 @@
 
 const FAILED = "TRANSACTION_FAILED";
 /**
- * Code of a transaction that the application refuses before it enters a block. The message begins with its own code.
+ * Error code of a transaction that the application refuses before it enters a block. The message begins with the
+ * application's own code.
  */
 export const NOT_ADMITTED = "NOT_ADMITTED";
 
@@ -11,7 +12,10 @@ export interface FailureText {
   readonly message: string;
 }
 
-/** Adds `applicationCode` to the failure of a transaction, unless the application threw something else. */
+/**
+ * Adds `applicationCode` to a transaction's failure, if its message begins with a code that the application passed to
+ * `fail`.
+ */
 export function withApplicationCode<T extends FailureText>(failure: T): T & { readonly applicationCode?: string } {
   const end = failure.code === FAILED || failure.code === NOT_ADMITTED ? failure.message.indexOf(": ") : -1;
   return end > 0 ? { ...failure, applicationCode: failure.message.slice(0, end) } : failure;

@@ -19,7 +19,7 @@ export interface OperationContext extends Omit<
   /** Public key that signed the transaction, hex. Reading it fails an unsigned transaction. */
   readonly author: string;
   readonly isSigned: boolean;
-  /** Whether the chain runs this transaction because an operation has scheduled it. It is not signed then. */
+  /** Whether this transaction is a scheduled call, which the chain runs itself. A scheduled call is not signed. */
   readonly isScheduled: boolean;
   /**
    * Schedules an operation to run at a time, or later if too many calls are due.

@@ -1,7 +1,9 @@
 /** Finds parts of a value that JSON serialization would lose or change, before the value is sent. */
 import { findNonJson } from "./json.ts";
 
-/** Names the first part of a value that JSON loses, such as `pay.amount is NaN`; undefined if everything arrives as it is. */
+/**
+ * Describes the first member that JSON would lose or change, such as `pay.amount is NaN`; undefined if there is none.
+ */
 export function findJsonLoss(value: unknown): string | undefined {
   return (findNonJson(value) ?? findAlteredValue(value))?.replace(/^[. ]/, "");
 }

@@ -1,11 +1,12 @@
 /**
- * Parses JSON that comes from outside. Refuses what could not be kept as it is written: numbers with too many digits, and
- * values that are nested so deeply that recursive functions would fail on them.
+ * Parses untrusted JSON. Rejects numbers with more digits than a double preserves, and nesting so deep that recursive
+ * functions would fail.
  */
 import { err, ok, type Result } from "../../base/result.ts";
 
 /**
- * Deepest nesting of arrays and objects: the 100 levels that an application takes, in the envelope `{"operations": [...]}`.
+ * Maximum nesting of arrays and objects: the 100 levels that applications accept, plus the envelope `{"operations":
+ * [...]}`.
  */
 const DEPTH_MAX = 101;
 
@@ -45,7 +46,7 @@ export function findLossyJson(text: string): string | undefined {
 const [QUOTE, BACKSLASH, OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = [0x22, 0x5c, 0x5b, 0x5d, 0x7b, 0x7d];
 const [ZERO, NINE, DOT, EXPONENT, LOWER_CASE] = [0x30, 0x39, 0x2e, 0x65, 0x20];
 
-/** Place of the quote that ends a string, or the end of the text. */
+/** Returns the index of the quote that ends a JSON string, or the text's length if there is none. */
 function findStringEnd(text: string, start: number): number {
   for (let end = text.indexOf('"', start + 1); end !== -1; end = text.indexOf('"', end + 1)) {
     let first = end;
@@ -67,7 +68,7 @@ function findDigitsEnd(text: string, start: number): number {
 
 /** Number of decimal digits that a double always preserves, within its range. */
 const SAFE_DIGITS = 15;
-/** Smallest number that has all bits of precision. */
+/** The smallest normal double. Smaller numbers lose precision. */
 const NORMAL_MIN = 2 ** -1022;
 /** The highest precision that `toPrecision` accepts. */
 const DIGITS_MAX = 100;
@@ -85,7 +86,7 @@ function findInexactNumber(text: string, at: number): string | undefined {
   if (literal.length <= SAFE_DIGITS && value >= NORMAL_MIN && value < Number.POSITIVE_INFINITY) return undefined;
   const digits = normalizeDigits(literal);
   const count = Math.max(1, literal.replace(/e.*|\./gi, "").replace(/^0+/, "").length);
-  // Also compare with the shortest form, which next to a power of two can differ from the rounded one.
+  // Also compare with `String(value)`, whose digits can differ from those of `toPrecision` next to a power of two.
   const isKept =
     digits === normalizeDigits(String(value)) ||
     (count <= DIGITS_MAX && digits === normalizeDigits(value.toPrecision(count)));

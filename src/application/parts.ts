@@ -1,4 +1,4 @@
-/** Parts of an application's state: collections with their indexes, and events. */
+/** Declares the building blocks ("parts") of an application's state: collections with their indexes, and events. */
 import type { Collection, CollectionView, Entries } from "./collection.ts";
 import type { History } from "./history/entryVersions.ts";
 import { type Indexed, type Kept, NO_INDEXES } from "./indexes.ts";
@@ -16,7 +16,7 @@ export interface CollectionPart<V, K extends Key, I = {}> {
 }
 
 export interface CollectionOptions<K extends Key> {
-  /** Name of the key, or of each of its elements. The tables of `cairn follow` have columns of these names. */
+  /** Name of the key, or of each of its elements. `cairn follow` uses these names for the columns of its SQL tables. */
   readonly key?: K extends readonly unknown[] ? { readonly [I in keyof K]: string } : string;
 }
 
@@ -24,8 +24,7 @@ export interface CollectionOptions<K extends Key> {
 export interface NewCollection<V, K extends Key, I = {}, H extends boolean = boolean> extends CollectionPart<V, K, I> {
   readonly isVersioned: H;
   /**
-   * Adds an index, by which `by` finds entries. `of` returns the value of an entry, a `Set` of several, or null for
-   * none.
+   * Adds an index for lookups with `by`. `of` returns an entry's index key, a `Set` of several keys, or null for none.
    */
   index<N extends string, const T extends Key>(
     name: N,
@@ -93,19 +92,22 @@ function createCollectionPart(
 
 /** Declares an event with data `T`. An operation emits it by calling it, and clients get it from `events`. */
 export function event<T = Readonly<Record<string, never>>>(): EventPart<T>;
-/** The schema gives the event its type, and describes it in `/openapi.json`. Nodes do not check events by it. */
+/**
+ * Declares an event with a schema, which sets its type and describes it in `/openapi.json`. Nodes do not validate
+ * events.
+ */
 export function event<S extends Schema>(schema: S): EventPart<InputOf<S>>;
 export function event(schema?: Schema): EventPart<unknown> {
   return { kind: "event", schema };
 }
 
-/** JSON Schemas of the events by name. An event without a schema has the empty one. */
+/** Returns the JSON Schema of each event by name; `{}` for an event without a schema. */
 export function listEventSchemas(parts: Parts): Readonly<Record<string, unknown>> {
   const events = Object.entries(parts).filter((each): each is [string, EventPart<unknown>] => each[1].kind === "event");
   return Object.fromEntries(events.map(([name, { schema }]) => [name, (schema && toJsonSchema(schema)) ?? {}]));
 }
 
-/** Kinds of values in `T` that JSON does not have; `never` if there are none. The depth limits recursive types. */
+/** The types within `T` that JSON cannot represent; `never` if there are none. `Depth` bounds the recursion. */
 type NotJson<T, Depth extends readonly unknown[] = []> = 0 extends 1 & T
   ? never
   : T extends string | number | boolean | null | undefined
@@ -126,7 +128,7 @@ type NotJson<T, Depth extends readonly unknown[] = []> = 0 extends 1 & T
             ? { [N in keyof T]-?: NotJson<T[N], [...Depth, 0]> }[keyof T]
             : never;
 
-/** Causes a compile error for parts whose values JSON cannot represent. */
+/** Causes a compile error for collections and events whose values JSON cannot represent. */
 export type OnlyJson<P> = {
   readonly [N in keyof P]: P[N] extends { readonly types?: infer T }
     ? [NotJson<T>] extends [never]
@@ -157,7 +159,7 @@ export type ViewOf<P> = {
   ]: P[N] extends CollectionPart<infer V, infer K, infer I> ? CollectionView<V, K, I> & HistoryOf<P[N], V, K> : never;
 };
 
-/** The jobs that a query finds beside the collections. */
+/** The read-only views of an application's jobs, which a query's state contains in addition to the collections. */
 export type JobViews<P> = {
   readonly [N in keyof P as P[N] extends { readonly kind: "job" } ? N : never]: P[N] extends JobPart<infer I, infer T>
     ? JobView<I, T>
@@ -184,13 +186,13 @@ type Migrating<Old, New> =
       : Collection<V, K>
     : never;
 
-/** A function for each of some collections, which converts a value to the form of the next version. */
+/** Functions by collection name, each of which converts a value to the next application version's format. */
 export type ValueConverters<Old, New> = Exclude<Migration<Old, New>, (state: never) => unknown>;
 
 /**
- * Converts the state for a new version. It is a function for the values of each collection that changes, or a generator
- * for the whole state. The functions run in the background, and must depend only on their arguments. A generator stops all
- * writes. The node does other work at each `yield`, so yield after each entry.
+ * Converts the state for a new version: either one value converter per changed collection, or a generator function for
+ * the whole state. Converters run in the background, and must depend only on their arguments. A generator blocks all
+ * other writes. The node does other work at each `yield`, so yield after each entry.
  */
 export type Migration<Old, New> =
   | {
@@ -213,7 +215,7 @@ export function getIndexDefinitions(parts: Parts, name: string): Kept {
   return (parts[name] as Partial<CollectionPart<unknown, Key>> | undefined)?.kept ?? NO_INDEXES;
 }
 
-/** Names of the elements of keys, by collection, where the application names them. */
+/** Returns the names of the key's elements for each collection that declares them. */
 export function listKeyNames(parts: Parts): Readonly<Record<string, readonly string[]>> {
   const named = Object.entries(parts as Readonly<Record<string, CollectionPart<unknown, Key>>>).flatMap(
     ([name, { keyNames }]) => (keyNames === undefined ? [] : [[name, keyNames] as const]),

@@ -16,8 +16,8 @@ export interface RemovedFieldUse {
   /** The application version that has removed the field or index. */
   readonly version: number;
   /**
-   * False if the use is only suspected: the handler's source mentions the name, or no probe that reads the collection
-   * completes.
+   * True if a trial run on stubs made the access. False if it is only suspected: the handler's source mentions the
+   * name, or no trial run that reads the collection completes.
    */
   readonly isSeen: boolean;
 }
@@ -25,7 +25,7 @@ export interface RemovedFieldUse {
 type RemovedField = Omit<RemovedFieldUse, "call" | "isSeen">;
 type Handler = Lineage["calls"][number];
 
-/** Number of stub accesses after which a probe is stopped, because a loop on a stub may never end. */
+/** Number of stub accesses after which a handler's trial run is aborted, because a loop over a stub may never end. */
 const STUB_ACCESSES_MAX = 10_000;
 
 /** @param limited runs code of the application, and throws if that takes too long */

@@ -1,9 +1,10 @@
 /**
- * Reads the steps of approval requests from a receipt. Both versions of accounts emit the event `approvalGiven`, and version 2 also
- * `requestEnded`. The names are fixed, so a tool or a saved proof needs no code of the application to read them.
+ * Reads from a receipt how a transaction advanced approval requests (operations that wait for several accounts'
+ * approval). Both versions of the accounts module emit the event `approvalGiven`, and version 2 also `requestEnded`.
+ * The names are fixed, so reading them needs no application code.
  */
 
-/** A request that the transaction has opened or approved, and whose operation has not run yet. */
+/** An approval request that the transaction opened or approved, and whose operation still waits for approvals. */
 export interface Waiting {
   readonly status: "waiting";
   readonly request: string;
@@ -12,20 +13,26 @@ export interface Waiting {
   readonly missing: number;
 }
 
-/** A request that the transaction has ended. With the status `executed`, its operation has run. */
+/** An approval request that the transaction ended. Its operation has run only if the status is `executed`. */
 export interface Ended {
   readonly status: "executed" | "declined" | "withdrawn" | "expired" | "void";
   readonly request: string;
   readonly operation: string;
-  /** Input of an executed operation. Under version 1 of accounts, only the transaction that opened the request has it. */
+  /**
+   * Input of an executed operation. With version 1 of the accounts module, only the transaction that opened the request
+   * has the input.
+   */
   readonly input?: unknown;
-  /** The account for which the operation ran, or would have run; absent under version 1. */
+  /** The account for which the operation ran, or would have run; absent with version 1 of the accounts module. */
   readonly requester?: string;
-  /** The accounts that have approved an executed operation, beginning with the requester; absent under version 1. */
+  /**
+   * The accounts that approved an executed operation, the requester first; absent with version 1 of the accounts
+   * module.
+   */
   readonly approvedBy?: readonly string[];
   /**
-   * The accounts that have declined. Recorded only with the option `inbox`, as are the approvers of unexecuted
-   * requests.
+   * The accounts that declined the request. Recorded only if the accounts module has the option `inbox`, as are the
+   * approvers of unexecuted requests.
    */
   readonly declinedBy?: readonly string[];
 }
@@ -39,7 +46,7 @@ const toFields = (value: unknown) => Object(value) as Readonly<Record<string, un
 
 /**
  * Reads from a receipt which approval requests are pending or have ended. A request that is opened and ends unexecuted
- * in one transaction yields both steps, so that its operation is not mistaken for executed.
+ * in one transaction is listed twice, as waiting and as ended, so that its operation is not mistaken for executed.
  */
 export function requestStepsOf(receipt: unknown): RequestStep[] {
   const { events } = toFields(receipt);
@@ -77,7 +84,9 @@ type Signers = Pick<Ended, "approvedBy" | "declinedBy">;
 const isNameList = (value: unknown): value is string[] =>
   Array.isArray(value) && value.every((name) => typeof name === "string");
 
-/** Reads who has approved and declined from a request, its end, or a version of an entry. */
+/**
+ * Reads `approvedBy` and `declinedBy` from an approval request, a `requestEnded` event, or an entry's history version.
+ */
 export function readSigners(record: unknown): Signers {
   const { approvedBy, declinedBy } = toFields(record);
   return { ...(isNameList(approvedBy) && { approvedBy }), ...(isNameList(declinedBy) && { declinedBy }) };
@@ -90,7 +99,10 @@ export function describeSigners(record: unknown): string[] {
   );
 }
 
-/** Describes the approvals of `approveEach` that have failed or were skipped. They have no events. */
+/**
+ * Describes the approvals in an `approveEach` batch that failed or were skipped. They emit no events, so the receipt's
+ * result is read.
+ */
 export function describeMissedApprovals(receipt: unknown): string[] {
   const { result } = toFields(receipt);
   if (!Array.isArray(result)) return [];
@@ -104,7 +116,7 @@ export function describeMissedApprovals(receipt: unknown): string[] {
   });
 }
 
-/** The field `waiting` for the outcome of a transaction; no field if every requested operation has run. */
+/** Returns `{ waiting }` with a receipt's requests that still need approvals, or `{}` if there are none. */
 export function readWaitingRequests(receipt: unknown): { readonly waiting?: readonly Waiting[] } {
   const waiting = requestStepsOf(receipt).filter((step) => step.status === "waiting");
   return waiting.length === 0 ? {} : { waiting };
@@ -128,7 +140,7 @@ export function formatRequestStepLine(step: RequestStep): string {
   return [line, ...describeSigners(step)].join(", ");
 }
 
-/** Describes each step and each missed approval of a receipt in a line. */
+/** Returns one line for each approval request in a receipt, and for each approval that failed or was skipped. */
 export function describeOutcomes(receipt: unknown): string[] {
   return [...requestStepsOf(receipt).map(formatRequestStepLine), ...describeMissedApprovals(receipt)];
 }

@@ -16,7 +16,7 @@ export function sha256(data: string | Uint8Array): string {
 
 /**
  * HMAC-SHA256 of data with a secret salt as the key, as 64 hex digits. Without the salt, nobody can confirm a guess.
- * @param salt at least 32 hex digits, as `newSalt` of `cairn-ledger/client` makes them
+ * @param salt at least 32 hex digits, such as the result of `newSalt` from `cairn-ledger/client`
  */
 export function saltedHash(salt: string, data: string | Uint8Array): string {
   const key = typeof salt === "string" ? fromHex(salt) : undefined;

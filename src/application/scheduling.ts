@@ -47,8 +47,8 @@ export function scheduleCall(context: ExecutionContext, operation: CalledOperati
   const hasKinds = rules >= PIECE_RULES;
   const kind = !hasKinds || (deadline === undefined && !repeats) ? undefined : deadline ? "deadline" : "flexible";
   let refusal = scheduler.schedule(key, at, payload, { steps, party, kind });
-  // Code written for rules version 6 expects deadline calls by default, so use "flexible" only if the scheduler is
-  // full.
+  // Code written for rules version 6 expects calls of the kind "deadline" by default. So fall back to the kind
+  // "flexible" only if too many calls are scheduled.
   if (hasKinds && kind === undefined && refusal?.code === "TOO_MANY_SCHEDULED")
     refusal = scheduler.schedule(key, at, payload, { steps, party, kind: "flexible" });
   if (refusal !== undefined) throw new TransactionFailed(refusal.code, refusal.message);
@@ -59,7 +59,10 @@ export function isApplicationKey({ rules }: ExecutionContext, key: unknown): boo
   return typeof key === "string" && (rules < PIECE_RULES || !key.startsWith("cairn/"));
 }
 
-/** Checks the input of a call or a job. @returns its JSON */
+/**
+ * Validates the input of a scheduled call or a job, and fails the transaction if it is invalid. @returns the input's
+ * JSON
+ */
 export function stringifyInput(name: string, schema: Schema, input: unknown): string {
   const lost = findNonJson({ [name]: input });
   if (lost !== undefined) failInvalidSchedule(`a scheduled call: the input of ${lost.slice(1)}`);

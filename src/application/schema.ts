@@ -78,7 +78,8 @@ function formatIssue({ path = [], message }: Issue): string {
 /** Converts a schema to JSON Schema; undefined if the library cannot. */
 export function toJsonSchema(schema: Schema): unknown {
   try {
-    // With this option, Zod describes the other fields of an input that has a custom check, such as a sealed value.
+    // This option makes Zod emit "any" for a field that JSON Schema cannot express, so that the other fields are still
+    // described.
     const libraryOptions = { unrepresentable: "any" };
     return schema["~standard"].jsonSchema?.input({ target: "draft-2020-12", libraryOptions });
   } catch {

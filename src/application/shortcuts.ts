@@ -1,7 +1,7 @@
 /**
- * Stubs of the step-saving fast paths that isolated code gets from `guest/shortcuts.ts`. Trusted code must not use fast
- * paths, because its stored results depend even on how often the library calls a getter. A result of undefined or false
- * makes the caller use its general path.
+ * No-op versions of the fast paths in `guest/shortcuts.ts`, which save steps in isolated code. Trusted code must not
+ * use fast paths, because its results in old blocks depend even on how often the library calls a getter. A result of
+ * undefined or false makes the caller use its general path.
  */
 import { fromUtf8 } from "../../base/bytes.ts";
 

@@ -6,8 +6,8 @@
 import { type Schema, validate } from "./schema.ts";
 
 /**
- * Maximum number of fields probed individually, at two validations each. Only schemas that transform their input need
- * this. The same field in all elements of an array counts once.
+ * Maximum number of fields tested individually for being unknown, at two validations each. Only schemas that transform
+ * their input need this. The same field in all elements of an array counts once.
  */
 const TRIALS_MAX = 100;
 /** Probe value that any schema of a field rejects, which reveals whether the schema reads the field. */
@@ -15,11 +15,14 @@ const PROBE_VALUE = Symbol("not JSON");
 
 type Fields = Record<string, unknown>;
 
-/** A field of the input, or an element of an array in it, that the output lacks. */
+/**
+ * A field or array element of the input that the schema's output lacks, and that may therefore be unknown to the
+ * schema.
+ */
 interface CandidateField {
   readonly holder: Fields;
   readonly name: string;
-  /** Place in the input, such as `lines.2.note`. */
+  /** Path within the input, such as `lines.2.note`. */
   readonly path: string;
   /** Grouping key, which is equal for fields that the schema treats alike. */
   readonly kind: string;
@@ -84,7 +87,10 @@ export function dropUnknownFields(schema: Schema, input: unknown, output: unknow
   return unknown.map(({ path }) => path);
 }
 
-/** Gives fields a value. An array that then ends with undefined is shortened, since JSON would write null there. */
+/**
+ * Assigns a value to all the fields. Trailing undefined array elements are removed, because JSON would write them as
+ * null.
+ */
 function assignFields(fields: readonly CandidateField[], value: unknown): void {
   for (const { holder, name } of fields) holder[name] = value;
   for (const { holder } of fields)
@@ -100,7 +106,7 @@ function internText(text: string, numbers: Map<string, number>): number {
   return numbers.get(text) as number;
 }
 
-/** Text by which two outputs are compared; undefined if the output contains itself. */
+/** Serializes a schema's output for comparison; undefined if the output is circular. */
 function stringifyOutput(output: unknown): string | undefined {
   try {
     return JSON.stringify([output], (_, value: unknown) => {

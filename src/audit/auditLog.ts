@@ -1,4 +1,7 @@
-/** The directory of an audit: the proof of the newest head, a log of heads, and evidence. */
+/**
+ * The directory in which an audit stores the proof of the newest verified block, a log of verified chain heads, and
+ * fork evidence.
+ */
 import { appendFileSync, closeSync, fstatSync, openSync, readSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import type { ForkEvidence, LightHead, LightState } from "../client/light/index.ts";
@@ -7,17 +10,17 @@ import { writeAtomically } from "../system/atomicFile.ts";
 import { readBytes } from "../system/textFile.ts";
 import { makeDirectory } from "../system/ownership.ts";
 
-/** Size at which the older half of the log of heads is deleted. */
+/** Size of `heads.jsonl` at which its older half is deleted. */
 const LOG_MAX_BYTES = 4 * 1024 * 1024;
 
 export class AuditLog {
-  /** Proof of the newest head. */
+  /** Path of the file with the proof of the newest verified block. */
   readonly headFile: string;
   /** The reason why the last write failed, such as a full disk. Every audit round retries the write. */
   notKept: string | undefined;
   readonly #heads: string;
   readonly #dir: string;
-  /** Id of the head in {@link headFile}. */
+  /** Id of the block whose proof is saved in {@link headFile}. */
   #savedHeadId: string | undefined;
 
   /** Creates the audit directory. Throws a system error. */
@@ -28,7 +31,7 @@ export class AuditLog {
     makeDirectory(dir);
   }
 
-  /** Records which head {@link headFile} already proves, so that it is not written again. */
+  /** Records the block whose proof is already in {@link headFile}, so that the file is not rewritten. */
   markHeadSaved(head: LightHead | undefined): void {
     this.#savedHeadId = head?.id;
   }
@@ -74,7 +77,7 @@ export class AuditLog {
     return file;
   }
 
-  /** Appends a line to the log of heads, first ending any partial line left by a crash or a full disk. */
+  /** Appends a line to `heads.jsonl`, first terminating any partial line left by a crash or a full disk. */
   #append(line: string): void {
     const { size, isCut } = readFileEnd(this.#heads);
     appendFileSync(this.#heads, isCut ? `\n${line}` : line);

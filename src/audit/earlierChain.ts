@@ -10,17 +10,19 @@ import { parseGenesis } from "../directory/genesisFile.ts";
 
 export interface EarlierChain {
   readonly continues: Pick<ContinuedChain, "chainId" | "height">;
-  /** Height and id of the last head that the audit verified on the earlier chain. */
+  /** Height and id of the last block that the audit verified on the earlier chain. */
   readonly height: number;
   readonly id: string;
   /**
-   * `dropped`: the new chain begins below the audited head. `forked`: it begins with another block of the same height.
+   * `dropped`: the new chain continues from a height below the audited block. `forked`: it continues from a different
+   * block at the same height.
    */
   readonly verdict: "contained" | "dropped" | "forked";
 }
 
 /**
- * Compares a genesis with an audited head. Returns undefined unless the genesis continues the audited chain.
+ * Checks whether a new chain's genesis includes the last audited block; undefined unless it continues the audited
+ * chain.
  * @param kept the content of head.json
  */
 export function compareEarlierChain(genesis: unknown, kept: unknown): EarlierChain | undefined {

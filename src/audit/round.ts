@@ -2,7 +2,7 @@
 import { type LightClient, LightError, type NodeReport, type SyncReport } from "../client/light/index.ts";
 import type { AuditLog } from "./auditLog.ts";
 
-/** Findings that an operator has to look into. */
+/** The audit verdicts about a node that an operator must investigate. */
 export const ALARMING_FINDINGS: ReadonlySet<NodeReport["verdict"]> = new Set(["lying", "wentBack", "forked"]);
 
 /** The outcome of an audit round. The kind is `nothing` if no node returned a valid proof of its head. */

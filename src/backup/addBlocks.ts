@@ -17,7 +17,10 @@ import type { BackupRun } from "./backupRun.ts";
 import { requireSameBlock, requireSameHistory } from "./sameChain.ts";
 import { addPartsToManifest, type StartFrontier, writeParts } from "./writeParts.ts";
 
-/** Compares the newest block of the backup with the node's, if the node has that block or the next one. */
+/**
+ * Throws if the backup's newest block differs from the node's block at that height. Does nothing if the node has
+ * neither that block nor the next.
+ */
 export async function requireSameLastBlock(run: BackupRun): Promise<void> {
   const end = getLastEntry(run.manifest);
   if (end === undefined) return;
@@ -27,7 +30,7 @@ export async function requireSameLastBlock(run: BackupRun): Promise<void> {
 }
 
 /**
- * Copies the new blocks, and those in the gaps of the backup.
+ * Copies from the node the blocks that the backup lacks: new ones, and those in its gaps.
  * @param snapshot the snapshot that this run has fetched
  */
 export async function addBlocks(
@@ -57,7 +60,7 @@ export async function addBlocks(
       const known = snapshot?.deleted.frontier;
       const start = known?.size === from ? known : await findFrontier(run, from);
       const next = start === undefined ? from : await copyRange(run, start, { from, to });
-      // The copy stopped early, so reload the gaps: the node may have pruned the next block meanwhile.
+      // The copy stopped early, so reload the node's missing ranges: it may have pruned the next block meanwhile.
       if (next <= to) gaps = await source.gaps();
       if (next > to || findRange(gaps, next) !== undefined) {
         from = next;
@@ -148,14 +151,20 @@ async function completePart(
   addPartsToManifest(run, (await writeParts(run, first.frontier, blocks())).parts, part);
 }
 
-/** Returns the history tree's frontier below a height, from the backup if possible, otherwise from the node. */
+/**
+ * Returns the frontier of the Merkle tree over all blocks below a height, from the backup if possible, otherwise from
+ * the node.
+ */
 export async function findFrontier(run: BackupRun, height: number): Promise<StartFrontier | undefined> {
   if (height === 1) return "genesis";
   const before = readIntactPage(run, height - 1);
   return before ? extendFrontier(before) : run.source.getFrontier(height);
 }
 
-/** Reads the page that contains a block; undefined if the backup lacks the block or its file is known to be damaged. */
+/**
+ * Reads the page (batch of blocks) that contains a height; undefined if the backup lacks the block or its file is known
+ * to be damaged.
+ */
 export function readIntactPage(run: BackupRun, height: number): VerifiedHistoryPage | undefined {
   const part = findPart(run, height);
   return part === undefined || run.damaged.has(part.file) ? undefined : readPageAt(run.folder, part, height);

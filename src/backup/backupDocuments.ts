@@ -19,7 +19,9 @@ const CURSOR_FILE = "cursor.json";
 const FAILURES_MAX = 20;
 const cursorSchema = z.object({ epoch: z.string(), cursor: z.int().min(0) });
 
-/** The files that a run has added, and the erased documents that it has dropped. */
+/**
+ * Counts of one backup run: the document files and bytes added, and the documents deleted because the node erased them.
+ */
 export interface SavedDocuments {
   files: number;
   bytes: number;
@@ -145,7 +147,7 @@ export async function checkDocuments(
   const checked = { organisations: files.listOrganisations(), files: 0, bytes: 0, damaged: [] as string[] };
   if (checked.organisations.length === 0) return undefined;
   for (const name of checked.organisations) await target?.addOrganisation(name);
-  // A mirror that never deletes has an erased document beside its tombstone.
+  // Skip documents with a tombstone: a copy of the backup made by a tool that never deletes still has their files.
   const listLive = ({ id, files: all }: { id: string; files: DocumentFile[] }) => (files.hasTombstone(id) ? [] : all);
   for await (const document of files.listDocuments())
     for (const file of listLive(document)) {

@@ -52,11 +52,11 @@ export const evidenceSchema = z.array(z.object({ producer: hashSchema, kind: z.s
 
 const commonSchema = z.strictObject({
   chainId: hashSchema,
-  /** Time at which the last run ended; null until the first run has ended. */
+  /** Time at which the last `cairn backup create` finished; null until the first one has. */
   completedAt: z.iso.datetime().nullable(),
   evidence: evidenceSchema,
   /**
-   * Hashes of the packed applications that the chain references, oldest first. `code/` stores those that a node
+   * Hashes of the application bundles that the chain references, oldest first. `code/` stores the bundles that a node
    * supplied.
    */
   code: z.array(hashSchema),
@@ -66,7 +66,7 @@ const manifestSchema = commonSchema.extend({
   format: z.literal(BACKUP_FORMAT),
   /** The initial snapshot, if the backup began on a node that lacked the earliest blocks. Audits replay from it. */
   base: entrySchema.extend({ file: z.literal(BASE_FILE) }).optional(),
-  /** The newest snapshot, unless that is the base. */
+  /** The newest snapshot; absent if `base` is the only one. */
   snapshot: entrySchema.extend({ file: z.string().regex(SNAPSHOT_NAME) }).optional(),
   parts: z
     .array(partSchema)
@@ -74,9 +74,9 @@ const manifestSchema = commonSchema.extend({
       (parts) => parts.every(({ from, height }, at) => from <= height && from > (parts[at - 1]?.height ?? 0)),
       "must have ascending heights",
     ),
-  /** The file at which the next run resumes its rotating checksum check of existing files. */
+  /** Each backup run verifies the checksums of only some existing files. The next run continues with this file. */
   rereadFrom: z.string().optional(),
-  /** Files that the last run could not repair. */
+  /** Damaged files that the last backup run could not repair. */
   damaged: z.array(z.string()).optional(),
 });
 
@@ -200,7 +200,9 @@ function padHeight(height: number): string {
   return String(height).padStart(10, "0");
 }
 
-/** The newest block of a backup; undefined if it has only the genesis. */
+/**
+ * Returns the manifest entry of the file with the backup's newest block; undefined if the backup has only the genesis.
+ */
 export function getLastEntry({ base, parts }: Manifest): ManifestEntry | undefined {
   return parts.at(-1) ?? base;
 }
@@ -210,7 +212,7 @@ export function listSnapshots({ base, snapshot }: Manifest): ManifestEntry[] {
   return [base, snapshot].filter((entry) => entry !== undefined);
 }
 
-/** Lists the ranges of consecutive blocks, the lowest first. A backup without parts has one empty range. */
+/** Lists the backup's ranges of consecutive blocks, lowest first. A backup without block files has one empty range. */
 export function listRanges({ base, parts }: Manifest): HeightRange[] {
   const ranges: { from: number; to: number }[] = [];
   for (const { from, height } of parts) {
@@ -222,7 +224,8 @@ export function listRanges({ base, parts }: Manifest): HeightRange[] {
 }
 
 /**
- * Lists the height ranges missing from a backup. Missing leading blocks do not count if the base snapshot covers them.
+ * Lists the height ranges missing from a backup. Missing blocks at the start do not count if its initial snapshot
+ * covers them.
  */
 export function listBackupGaps(manifest: Manifest): HeightRange[] {
   const ranges = listRanges(manifest);
@@ -234,7 +237,7 @@ export function hasExpectedSize(folder: string, { file, bytes }: ManifestEntry):
   return statSync(join(folder, file), { throwIfNoEntry: false })?.size === bytes;
 }
 
-/** Compares a file with the size and checksum of its entry. Rejects with the system's error. */
+/** Returns an error if a file's size or checksum differs from its manifest entry. Rejects with a system error. */
 export async function findDamage(folder: string, entry: ManifestEntry): Promise<BackupError | undefined> {
   try {
     for await (const _ of readEntry(folder, entry));

@@ -5,7 +5,7 @@ import type { BackupSource } from "./backupSource.ts";
 export const DEFAULT_SIZES = {
   /** Size at which a new block file ("part") is started. Each file is checked and repaired as a whole. */
   partBytes: 16 * 1024 * 1024,
-  /** Bytes of old files that a run compares with their checksums. */
+  /** Bytes of existing files whose checksums one backup run verifies. */
   rereadBytes: 128 * 1024 * 1024,
 };
 
@@ -29,7 +29,7 @@ export interface BackupRun {
   readonly added: { blocks: number; transactions: number; bytes: number };
   /** Names of the damaged or missing files that are not repaired yet. */
   readonly damaged: Set<string>;
-  /** Paths of the files that were written again. */
+  /** Paths of the damaged or missing files that this run has repaired. */
   readonly repaired: string[];
   /** Reasons why the result is only partial, each with its remedy. */
   readonly problems: string[];

@@ -29,7 +29,7 @@ const UNSIGNED_MESSAGE = "the producers of this chain have not signed it";
 
 interface CheckedSnapshot {
   readonly entry: ManifestEntry;
-  /** The history tree below the first block of the snapshot. */
+  /** Summary of the Merkle tree over the blocks that precede the snapshot's first block. */
   readonly deleted: PrunedIdsSummary;
   readonly producerSets: readonly StoredSets[];
   /** Hashes of the application code that the chain's upgrades reference. */
@@ -42,7 +42,8 @@ interface CheckedSnapshot {
 export async function fetchSnapshot(run: BackupRun): Promise<CheckedSnapshot | undefined> {
   const { source, folder, manifest } = run;
   const held = listSnapshots(manifest).findLast(({ file }) => !run.damaged.has(file));
-  // Require a snapshot that is newer than the backup's and not below its last gap: a restore needs every later block.
+  // Require a snapshot that is newer than the backup's and not below the backup's last gap, because a restore needs
+  // every block after it.
   const lowest = Math.max((held?.height ?? 0) + 1, (listRanges(manifest).at(-1)?.from ?? 1) - 1);
   if (source.snapshotHeight < lowest) return undefined;
   const file = join(folder, NEXT_SNAPSHOT_FILE);

@@ -1,4 +1,4 @@
-/** The node that is backed up, and how its directory is read. */
+/** The interface to the node that is backed up, and its implementation for a local node directory. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -26,7 +26,7 @@ import { findRange, type HeightRange, listGaps } from "../../chain/history/heigh
 import { openChain, readNodeGenesis } from "../inspect/openChain.ts";
 import type { ChainSource } from "../inspect/source/source.ts";
 
-/** The node from which a backup reads. It can prune and backfill meanwhile, so its gaps can change. */
+/** The node from which a backup reads. It may prune or fetch old blocks meanwhile, so its missing ranges can change. */
 export interface BackupSource extends Pick<ChainSource, "gaps" | "code" | "close"> {
   /** The directory or URL, for messages. */
   readonly name: string;
@@ -34,11 +34,11 @@ export interface BackupSource extends Pick<ChainSource, "gaps" | "code" | "close
   /** Path of the initial-state file, if the genesis references one. The file may not exist. */
   readonly firstState: string | undefined;
   readonly irreversibleHeight: number;
-  /** Number of blocks above the irreversible one in the directory of a node that does not run. */
+  /** Number of uncommitted blocks above the irreversible height in a stopped node's directory. */
   readonly uncommitted?: number;
   /** True if the source is the directory of a running node. That node is not necessarily up to date. */
   readonly isRunning?: boolean;
-  /** True if the node is backfilling older blocks, and the backfill has not stalled. */
+  /** True if the node is still fetching older blocks that it lacks, and that work has not stalled. */
   readonly isBackfilling: boolean;
   /** The node's private documents; absent if it holds none. */
   readonly documents?: DocumentSource;
@@ -47,9 +47,12 @@ export interface BackupSource extends Pick<ChainSource, "gaps" | "code" | "close
   readonly snapshotHeight: number;
   /** Reads irreversible blocks, with receipts where available. Stops at the first missing block. */
   readBlocks(range: HeightRange): AsyncIterable<VerifiedPageEntry> | Iterable<VerifiedPageEntry>;
-  /** Returns the unverified frontier of the history tree below a height; undefined if the node cannot provide it. */
+  /**
+   * Returns the unverified frontier of the Merkle tree over all blocks below a height; undefined if the node cannot
+   * provide it.
+   */
   getFrontier(height: number): Promise<Frontier | undefined>;
-  /** The newest snapshot that producers have signed, or else the present state. */
+  /** Streams the newest snapshot that producers have signed, or else an unsigned snapshot of the current state. */
   readSnapshot(): AsyncIterable<SnapshotRecord>;
 }
 

@@ -9,11 +9,13 @@ import { findCertifiedHeader } from "../inspect/replay/chainVerifier.ts";
  */
 export function getOwnCertificate({ block, certificate }: LoadedBlock): Uint8Array | undefined {
   const header = certificate && findCertifiedHeader(certificate);
-  // Pass on a certificate that cannot be decoded, so that verification reports it.
+  // Also return a certificate that cannot be decoded, so that verification reports it.
   return header === undefined || sha256Hex(header) === block.id ? certificate : undefined;
 }
 
-/** Finds the certificates that BFT blocks carry for earlier blocks, by the id of the certified block. */
+/**
+ * Collects the certificates of earlier blocks that are embedded in BFT blocks, keyed by the id of the certified block.
+ */
 export function findCarriedCertificates(entries: readonly Pick<LoadedBlock, "block">[]): Map<string, Uint8Array> {
   const carried = new Map<string, Uint8Array>();
   for (const {

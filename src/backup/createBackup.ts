@@ -33,7 +33,7 @@ import { RECHECK_FILE, requestRecheck, rereadFiles } from "./rereadFiles.ts";
 import { type BackupRun, DEFAULT_SIZES } from "./backupRun.ts";
 
 export interface BackupResult extends Pick<BackupRun, "manifest" | "added" | "repaired" | "problems"> {
-  /** Number of earlier files, and how many of them were compared with their checksums. */
+  /** Of the files that existed before this run (`of`), the number whose checksums were verified (`files`). */
   readonly reread: { readonly files: number; readonly of: number };
   /** Hashes of the packed applications that neither the backup nor the node has. */
   readonly missingCode: readonly string[];
@@ -151,8 +151,8 @@ function reportShortfalls({ source, folder, manifest, added, damaged, problems }
 }
 
 /**
- * Reports missing blocks.
- * @param end height up to which earlier runs have reported them; undefined if that is unknown
+ * Reports the blocks that the backup lacks.
+ * @param end height up to which earlier runs have reported missing blocks; undefined if unknown
  */
 function reportGaps(
   { source: { name, isBackfilling }, folder, manifest, problems }: BackupRun,
@@ -172,7 +172,10 @@ function reportGaps(
   );
 }
 
-/** Deletes unlisted files only if intact ones replace them, because the manifest may come from an older copy of the backup. */
+/**
+ * Deletes files that the manifest does not list, but only if intact files cover their heights, because the manifest may
+ * come from an older copy of the backup.
+ */
 function removeReplacedFiles({ folder, manifest, damaged }: BackupRun): void {
   const listed = new Set([...manifest.parts, ...listSnapshots(manifest)].map(({ file }) => file));
   const ranges = listRanges({ ...manifest, parts: manifest.parts.filter(({ file }) => !damaged.has(file)) });

@@ -6,7 +6,10 @@ import { FileIndex, hasApplied, type SettledPage } from "../storage/documents/fi
 import { locateDocuments } from "../storage/documents/folder.ts";
 import { type DocumentFile, HeldFiles } from "../storage/documents/heldFiles.ts";
 
-/** Number and interval of the polls with which a backup waits until a running node has applied its change feeds. */
+/**
+ * Number and interval of the polls with which a backup waits for a running node to apply all document changes on the
+ * chain.
+ */
 const FEED_POLLING = { tries: 50, ms: 100 };
 
 export interface DocumentSource {

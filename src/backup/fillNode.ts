@@ -1,4 +1,7 @@
-/** Copies a backup's history into a node's directory. The node verifies each page against its own chain on import. */
+/**
+ * Copies a backup's old blocks and receipts into a node's directory. The node verifies them against its own chain on
+ * import.
+ */
 import { chmodSync, constants, existsSync, linkSync, realpathSync, renameSync, rmSync, statSync } from "node:fs";
 import { copyFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -21,7 +24,10 @@ import { writeOldBlocks } from "./legacy/convertParts.ts";
 import { checkSuspectFiles } from "./rereadFiles.ts";
 import { DEFAULT_SIZES } from "./backupRun.ts";
 
-/** Largest history that a restore imports itself (in about a second), instead of leaving the import to the node. */
+/**
+ * Maximum blocks and bytes that a restore imports itself (in about a second). A larger history is left to the running
+ * node.
+ */
 const INLINE_COPY_LIMITS = { blocks: 4_000, bytes: 4 * 1024 * 1024 };
 /** Time without progress after which the wait for a running node ends, and the polling interval, ms. */
 const [STALL_MS, POLL_MS] = [20_000, 100];
@@ -64,16 +70,17 @@ export async function restoreHistory(
 }
 
 /**
- * Copies the old blocks that a node lacks, or waits while the running node does. Rejects with a BackupError, a StorageError,
- * or the system's error. @param onProgress gets the lowest height so far
+ * Copies the old blocks that a node lacks from a backup, or waits while the running node imports them. Rejects with a
+ * BackupError, a StorageError, or a system error.
+ * @param onProgress receives the lowest height copied so far
  */
 export async function fillNode(backup: Backup, dir: string, onProgress: (height: number) => void): Promise<FillResult> {
   const { folder, manifest, genesis } = backup;
   const lock = findHolder(dir) === undefined ? acquireLock(dir) : undefined;
   try {
     const before = readStoredHeights(dir, genesis);
-    // Also include blocks above the node's height: a node that is far behind syncs from a snapshot, and then lacks
-    // them.
+    // Also include blocks above the node's height: a node that is far behind syncs from a snapshot, and then lacks the
+    // blocks below it.
     const parts = manifest.parts.filter(
       ({ from, height }) => from < before.firstReceiptHeight || height > before.height,
     );
@@ -109,7 +116,7 @@ async function waitForNode(
   }
 }
 
-/** Finds the lowest block in a backup and in the archive of a node. */
+/** Returns the lowest block height that is available in either the backup or the node's archive. */
 function findLowestHeight(manifest: Backup["manifest"], dir: string): number {
   return Math.min(listRanges(manifest)[0]?.from ?? 1, listSegments(dir)[0]?.from ?? Infinity);
 }

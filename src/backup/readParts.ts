@@ -1,4 +1,4 @@
-/** Reads the blocks of a backup in any format. Everything here throws BackupError, or the system's error. */
+/** Reads the blocks of a backup in any format. All functions throw BackupError or a system error. */
 import { join } from "node:path";
 import { fromTrustedHex } from "../../base/bytes.ts";
 import type { Block } from "../../chain/block/block.ts";
@@ -61,7 +61,10 @@ async function* readParts(
   }
 }
 
-/** Reads the pages of a file from a height on, and verifies the hashes of their blocks and receipts. */
+/**
+ * Reads a block file's pages (batches of blocks) from a height on, and verifies the hashes of their blocks and
+ * receipts.
+ */
 export function* readPages(file: string, from = 1): Generator<VerifiedHistoryPage, void, undefined> {
   try {
     for (const place of listPages(file)) {
@@ -87,14 +90,14 @@ export function findPart({ manifest }: BackupFolder, at: number): BackupPart | u
   return manifest.parts.find(({ from, height }) => from <= at && at <= height);
 }
 
-/** Reads the page that contains the block at a height. */
+/** Reads the page (batch of blocks) of a block file that contains a given height. */
 export function readPageAt(folder: string, part: BackupPart, height: number): VerifiedHistoryPage {
   const [page] = readPages(join(folder, part.file), height);
   if (page === undefined) throw createWrongEndError(folder, part);
   return page;
 }
 
-/** Computes the frontier of the history tree after the last block of a page. */
+/** Computes the frontier of the Merkle tree over block ids after appending all blocks of a page. */
 export function extendFrontier({ frontier, entries }: VerifiedHistoryPage): Frontier {
   return entries.reduce((before, { block }) => appendLeaf(before, hashLeaf(fromTrustedHex(block.id))), frontier);
 }

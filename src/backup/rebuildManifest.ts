@@ -1,4 +1,4 @@
-/** Rebuilds a damaged or missing manifest. Everything in it except the evidence can be derived from the other files. */
+/** Rebuilds a damaged or missing backup manifest from the other files. Only the evidence against producers is lost. */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { NODE_FILES } from "../directory/directory.ts";
@@ -27,8 +27,9 @@ import { readPages } from "./readParts.ts";
 import { type PartContent, summarizeBlock } from "./writeParts.ts";
 
 /**
- * Rebuilds a manifest from the files, up to the first damaged part. `isWhole` is true if no part is left out. Returns
- * undefined if the manifest can be read, or the folder has no backup. Rejects as {@link readManifest}.
+ * Rebuilds a manifest from the backup's files, up to the first damaged block file. `isWhole` is true if none is
+ * damaged. Returns undefined if the manifest is readable, or the folder has no backup. Rejects like
+ * {@link readManifest}.
  */
 export async function rebuildManifest(folder: string): Promise<(Backup & { readonly isWhole: boolean }) | undefined> {
   const names = existsSync(`${folder}/.`) ? readdirSync(folder).sort() : [];

@@ -29,7 +29,7 @@ export async function repairParts(run: BackupRun): Promise<void> {
   }
 }
 
-/** Reads the blocks of a damaged part from the node, and notes the repair. */
+/** Reads the blocks of a damaged block file from the node, and records the file as repaired. */
 export async function* fetchPart(
   run: BackupRun,
   { file, from, height, id }: BackupPart,
@@ -61,7 +61,9 @@ export function requireFirstState({ name, genesis, firstState }: BackupSource): 
   throw new BackupError(`${why}; name a genesis.json with --genesis that has ${FIRST_STATE_FILE} beside it`);
 }
 
-/** Writes the files of the genesis that are missing or damaged. @returns their paths */
+/**
+ * Rewrites the backup's genesis file and initial-state file if they are missing or damaged. @returns the paths written
+ */
 export function repairGenesis({ source, folder, manifest }: BackupRun): string[] {
   const { genesis } = source;
   const written: string[] = [];

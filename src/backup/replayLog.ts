@@ -2,8 +2,8 @@
  * Replays consecutive blocks of a backup or an export. A restore or an import also stores the blocks and their
  * execution results.
  *
- * As on a node [S9], a block is irreversible only if a certificate covers it or a later block, or if the user trusts a
- * later block. The remaining blocks are also verified, but stored as uncommitted.
+ * A block counts as irreversible only if it or a later block has a certificate, as on a node [S9], or if the user
+ * trusts a later block. The remaining blocks are also verified, but stored as uncommitted.
  */
 import type { Block } from "../../chain/block/block.ts";
 import type { Application } from "../../chain/execution/application.ts";
@@ -34,13 +34,16 @@ export interface ReplayableLog {
   readonly base?:
     { readonly height: number; readonly bytes: AsyncIterable<Uint8Array>; readonly file?: string } | undefined;
   /**
-   * History frontier and producer sets below the first block, if that block follows neither the genesis nor the
-   * snapshot. Only blocks above a snapshot are then executed. The producer sets default to the snapshot's.
+   * The Merkle frontier of earlier blocks, and the producer sets, needed if the first block follows neither the genesis
+   * nor the snapshot. Only blocks above a snapshot are then executed. The producer sets default to the snapshot's.
    */
   readonly start?: { readonly frontier: Frontier; readonly producerSets?: readonly StoredSets[] } | undefined;
-  /** False: blocks that follow the genesis are checked without execution. */
+  /** If false, blocks that follow the genesis are verified but not executed. */
   readonly executes?: boolean;
-  /** An audit's folder. The audit's checkpoint overrides `base` and `start`, unless it is below both. */
+  /**
+   * The folder in which an earlier verification saved its progress. That checkpoint overrides `base` and `start`,
+   * unless it is below both.
+   */
   readonly audit?: string | undefined;
   readonly blocks: AsyncIterable<LoadedBlock> | BlockStreamReader;
   /** A block that a signed snapshot proves irreversible. */
@@ -62,7 +65,7 @@ export interface ReplayResult extends VerifiedCounts {
   /** Id and time of the newest block, whose height is `blocks`. */
   readonly id: string;
   readonly time: number;
-  /** Height up to which the log proves its blocks irreversible. */
+  /** Height up to which the replayed blocks are proven irreversible. */
   readonly irreversibleHeight: number;
   readonly evidence: number;
   /** Irreversible blocks whose producer's signature is wrong: how many, and the lowest height. Absent if there are none. */
@@ -186,8 +189,8 @@ async function* readCommittedBlocks(
   const { blocks, waitingMaxBytes = WAITING_MAX_BYTES } = log;
   const countBytes = ({ block, receipts }: LoadedBlock): number =>
     block.body.length + (receipts?.length ?? 0) + BLOCK_OVERHEAD_BYTES;
-  // Start at the checkpoint's height: an audit may have stopped between certificates, leaving blocks that still need
-  // one.
+  // Start at the checkpoint's height: an earlier verification may have stopped at blocks that still need a later
+  // certificate.
   let passed = anchor?.block.header.height ?? 0;
   let proven = Math.max(anchor?.certifiedHeight ?? 0, ...listTrustedBlocks(log).map(({ height }) => height));
   let bytes = 0;

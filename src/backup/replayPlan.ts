@@ -38,7 +38,7 @@ export interface ReplayPlan {
   readonly last: ReplayStage;
   /** Checks already performed during planning. */
   readonly checks: readonly Check[];
-  /** Errors for the damaged files that the plan skips. */
+  /** Errors for the damaged backup files that the replay does not use. */
   readonly damages: readonly BackupError[];
 }
 
@@ -47,15 +47,15 @@ interface ReplayTarget extends Pick<ReplayableLog, "trusted"> {
   readonly to: number | undefined;
 }
 
-/** The folder of an audit, and the height of its checkpoint if it has one. */
+/** The folder in which a verification saves its progress, and the height of the saved checkpoint, if any. */
 interface AuditLocation {
   readonly folder: string;
   readonly height: number | undefined;
 }
 
 /**
- * Plans a verification that executes each range from its oldest state. Checks all snapshots, except that an audit skips
- * files below its checkpoint.
+ * Plans a verification that executes each range of blocks from its oldest available state. Checks all snapshots, but
+ * skips files below the checkpoint of an earlier verification.
  */
 export async function planVerification(
   backup: Backup,
@@ -197,9 +197,7 @@ function readFrontier(backup: Backup, height: number): Frontier {
   return extendFrontier({ frontier, entries: entries.slice(0, height - frontier.size) });
 }
 
-/**
- * Follows parent hashes from a trusted block to a higher one, and returns that block, which implies the trusted one.
- */
+/** Verifies that the block at `height` descends from the trusted block, and returns it as the new trusted block. */
 async function extendTrust(
   backup: Backup,
   trusted: NonNullable<ReplayableLog["trusted"]>,

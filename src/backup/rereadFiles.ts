@@ -14,7 +14,7 @@ import {
 } from "./backupFolder.ts";
 import type { BackupRun } from "./backupRun.ts";
 
-/** While this file exists, a run reads all files. */
+/** Name of a marker file that makes the next backup run verify the checksums of all files. */
 export const RECHECK_FILE = "recheck";
 
 /**
@@ -33,7 +33,10 @@ export function requestRecheck(folder: string): boolean {
   }
 }
 
-/** Checks the files that have a wrong size, or that an earlier check has put in doubt. No other file is read. */
+/**
+ * Verifies the checksums of only those files that have a wrong size, or that an earlier check flagged as possibly
+ * damaged.
+ */
 export async function checkSuspectFiles(
   { folder, manifest }: Backup,
   entries: readonly ManifestEntry[],
@@ -49,7 +52,8 @@ export async function checkSuspectFiles(
 }
 
 /**
- * Checks the size of every block file, and the checksums of the newest files and of a rotating share of the others.
+ * Checks the size of every block file, and the checksums of the newest files and of a rotating subset of the older
+ * ones.
  * @returns how many files were read
  */
 export async function rereadFiles(run: BackupRun): Promise<{ readonly files: number; readonly of: number }> {

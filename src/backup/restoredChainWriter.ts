@@ -34,7 +34,7 @@ export class RestoredChainWriter {
     this.#write({ blocks: [toStoredBlock(block)], irreversible: { ...place, certificate, producerSets } });
   }
 
-  /** Stores blocks above the irreversible block and evidence. Everything is on the disk when this returns. */
+  /** Stores the uncommitted blocks and the evidence against producers, and syncs chain.db to disk. */
   finish(uncommitted: readonly Block[], evidence: readonly StoredEvidence[]): void {
     for (const block of uncommitted) this.#write({ blocks: [toStoredBlock(block)] });
     this.#write({ blocks: [], evidence });

@@ -10,9 +10,9 @@ export function requireSameBlock({ source }: BackupRun, height: number, own: str
 }
 
 /**
- * Throws if two frontiers of the history tree disagree on a subtree that they share. If the first peak has grown in
- * between, they share none, so the later peak is recomputed from the earlier one with block 0's Merkle path. Either
- * way, over half of the earlier blocks are compared.
+ * Throws if two frontiers of the Merkle tree over block ids disagree on a subtree that both contain. If they have no
+ * subtree in common, the later frontier's first peak is recomputed from the earlier one's with block 0's Merkle path.
+ * Either way, over half of the earlier blocks are compared.
  */
 export function requireSameHistory(
   { source }: BackupRun,

@@ -1,4 +1,4 @@
-/** Writes consecutive blocks as parts of a backup, which are files of history pages. */
+/** Writes consecutive blocks into a backup's block files ("parts"), each a sequence of pages (batches of blocks). */
 import { createHash } from "node:crypto";
 import { existsSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -29,12 +29,13 @@ import type { BackupRun } from "./backupRun.ts";
 
 export type PartContent = Omit<BackupPart, "file" | "bytes" | "sha256">;
 /**
- * The frontier of the history tree below a range of blocks. With `genesis`, it is derived from the parent of block 1.
+ * The frontier of the Merkle tree over all blocks before a range. With `genesis`, it is derived from the parent id of
+ * block 1.
  */
 export type StartFrontier = Frontier | "genesis";
 type BlockStream = AsyncIterable<VerifiedPageEntry> | Iterable<VerifiedPageEntry>;
 
-/** The destination folder of new parts, and the name of their source. */
+/** The destination folder of new block files, and the name of the node that supplies their blocks. */
 export type PartWriterContext = Pick<BackupRun, "folder" | "sizes" | "unlisted"> & {
   readonly source: { readonly name: string };
 };

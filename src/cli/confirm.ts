@@ -77,7 +77,7 @@ function readPipedAnswer(prompt: string, isExplicit: boolean): Promise<string | 
   });
 }
 
-/** Writes to the person at the terminal, also if the command's output goes elsewhere. */
+/** Writes to the user's terminal, even if the command's output is redirected. */
 function writeToTerminal(text: string): void {
   try {
     if (!process.stderr.isTTY) {

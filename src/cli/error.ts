@@ -94,7 +94,7 @@ export function throwWriteError(path: string, error: unknown): never {
   throw isSystemError(error) ? new CliError(EXIT.unreachable, describeWriteError(path, error)) : error;
 }
 
-/** Errors of a node's directory that count as wrong usage. */
+/** The DirectoryError codes that are reported as usage errors (exit status 2). */
 const USAGE_ERROR_CODES: ReadonlySet<DirectoryError["code"]> = new Set([
   "DIRECTORY_NOT_EMPTY",
   "APPLICATION_UNKNOWN",

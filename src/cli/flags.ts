@@ -18,8 +18,9 @@ export type InferFlags<Add extends (...given: never[]) => object> = {
 type CommandResult = ExitStatus | Promise<ExitStatus>;
 
 /**
- * Checks at compile time that a command's function matches its declaration. Gives `unknown` if so, and otherwise a type
- * that names the mismatch. Flag names are compared both ways, since an undeclared optional flag is assignable.
+ * Checks at compile time that a command's function matches its declaration. Evaluates to `unknown` if so, and otherwise
+ * to a type that describes the mismatch. Flag names are compared both ways, since an undeclared optional flag is
+ * assignable.
  */
 type MatchesDeclaration<Run, Args extends unknown[], Flags, More extends unknown[]> = Run extends (
   ...given: infer Taken
@@ -63,7 +64,10 @@ export function formatExamples(...lines: readonly string[]): ["after", string] {
   return ["after", `\nExample${lines.length > 1 ? "s" : ""}:\n  ${lines.join("\n  ")}`];
 }
 
-/** Prefix of the description of a hidden command or flag that is kept for compatibility. The reference lists these. */
+/**
+ * Prefix of the description of a hidden command or flag that exists for compatibility. The reference manual lists these
+ * aliases.
+ */
 export const ALIAS_PREFIX = "alias of ";
 
 /** Declares a hidden flag that is kept for compatibility. `taught` is its documented replacement. */
@@ -76,7 +80,7 @@ export function collectRepeated(value: string, before: readonly string[] | undef
   return [...(before ?? []), value];
 }
 
-/** The peer port of the first node of a network on this machine. */
+/** Default peer-to-peer port of the first node of a local network. */
 export const BASE_PORT = "26600";
 
 export const APPLICATION_HELP =
@@ -99,7 +103,7 @@ export function createEngineOption() {
 /** Help text of `--token` in commands that accept several node URLs. */
 export const TOKENS_HELP = "bearer token for all nodes; repeat it to give each URL its own";
 
-/** Declares the flags of commands that ask a running node. */
+/** Declares `--url`, `--token` and `--json`, the flags of commands that send requests to a running node. */
 export function withClientFlags(command: Command) {
   const url = `URL of a node; repeat it for failover (default: CAIRN_URL or ${DEFAULT_URL})`;
   return command
@@ -114,7 +118,7 @@ export const KEY_HELP = "a key file, NAME for NAME.key, or a public key (a file 
 export const SIGNER_HELP =
   "shell command that signs for the public key of --key: it reads bytes and prints their signature (default: CAIRN_SIGNER)";
 
-/** Declares the flags of commands that sign for a producer. */
+/** Declares `--key` and `--signer` for commands that sign proposals or approvals on behalf of a producer. */
 export function withGovernanceKey<Args extends unknown[], Opts extends OptionValues, Global extends OptionValues>(
   command: Command<Args, Opts, Global>,
 ) {

@@ -29,7 +29,7 @@ export function parseDurationFlag(flag: string, text: string, { bare, minMs = 0,
 }
 
 const ISO_TIME = /^(\d{4}-\d\d-\d\d)(?:T\d\d:\d\d(?::\d\d|:\d\d\.\d{3})?(?:Z|[+-]\d\d:\d\d))?$/;
-/** Upper bound of a time argument. It lies well below the greatest time that a block can have. */
+/** Upper bound of a time argument, well below the maximum block time. */
 const TIME_LIMIT_MS = Date.UTC(9000, 0);
 
 /**

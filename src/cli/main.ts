@@ -7,7 +7,7 @@ import { moveSubcommandFirst } from "./inspect/argumentOrder.ts";
 import { makeProgram } from "./program.ts";
 import { exitOnOutputError, printError } from "./terminal.ts";
 
-/** Developer tools that parse their own arguments. This is the only product file that imports them. */
+/** Subcommands that are developer tools and parse their own arguments. No other production code imports them. */
 const TOOL_COMMANDS: Readonly<Record<string, () => Promise<{ run(argv: string[]): Promise<number> }>>> = {
   sim: () => import("../../tools/sim/command.ts"),
   bench: () => import("../../tools/bench/command.ts"),
@@ -30,7 +30,9 @@ export async function main(argv: readonly string[]): Promise<number> {
   }
 }
 
-/** Rewrites the command lines that commander cannot read as they are. */
+/**
+ * Rewrites arguments that commander cannot parse directly: the aliases of `--version`, and the word order of `inspect`.
+ */
 function normalizeArguments(argv: readonly string[], { commands }: Command): readonly string[] {
   const [first, ...rest] = argv;
   if (first === "version" || first === "-v") return ["--version"];
@@ -49,7 +51,10 @@ function assertUtf8Arguments(argv: readonly string[]): void {
   throw new CliError(EXIT.usage, `${what}; use a UTF-8 locale (LANG=C.UTF-8), or tx submit with {"base64url": ...}`);
 }
 
-/** Names that other key-value stores use for our commands. Their spelling is too different for a suggestion. */
+/**
+ * Names that other key-value stores use for the `cairn kv` subcommands. They differ too much for commander's spelling
+ * suggestions.
+ */
 const SYNONYMS: Readonly<Record<string, string>> = {
   set: "put",
   del: "delete",

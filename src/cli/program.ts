@@ -67,7 +67,7 @@ export function makeProgram(finish: (status: ExitStatus) => void): Command {
   return groupCommands(program);
 }
 
-/** The commands by task, in the order of the help. */
+/** The commands grouped by task, in the order in which `--help` lists them. */
 const HELP_GROUPS: Readonly<Record<string, string>> = {
   "Try it:": "devnet kv status",
   "Found or join a chain:": "member found join init testnet keys",

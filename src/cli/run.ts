@@ -1,4 +1,4 @@
-/** Runs the command from its sources, without a build: `node src/cli/run.ts ...`. */
+/** Runs the `cairn` CLI from its TypeScript sources, without a build: `node src/cli/run.ts ...`. */
 import { main } from "./main.ts";
 
 process.exitCode = await main(process.argv.slice(2));

@@ -1,4 +1,4 @@
-/** How commands treat the answers of stale nodes, which may lack the newest blocks. */
+/** Handles responses from stale nodes, which may lack the newest blocks: commands print a warning or fail. */
 import type { ClientError } from "../client/errors.ts";
 import { type OnStale, throttleStaleWarnings } from "../client/request/stale.ts";
 import { CliError, EXIT } from "./error.ts";

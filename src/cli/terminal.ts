@@ -1,4 +1,4 @@
-/** Output of commands: text for people, JSON for programs, and what happens when it cannot be written. */
+/** Prints command output as text or JSON, and handles errors of the output streams. */
 import { indentJson } from "../../base/indentedJson.ts";
 import { ignoreStreamErrors } from "../system/logOutput.ts";
 import { escapeKeepingColours } from "../system/displayText.ts";
@@ -12,7 +12,10 @@ export function print(text: string): void {
   process.stdout.write(`${escapeKeepingColours(text)}\n`);
 }
 
-/** Longest JSON that is indented. Indentation can make it four times as long, and the length of strings has a limit. */
+/**
+ * Maximum length of JSON that is pretty-printed. Indentation can quadruple the length, which could exceed V8's string
+ * limit.
+ */
 const INDENTED_LENGTH_MAX = 32 * 1024 * 1024;
 
 export function formatJson(value: unknown): string {

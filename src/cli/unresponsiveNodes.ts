@@ -1,4 +1,4 @@
-/** Tells the user of a command which nodes do not answer, while its client tries again. */
+/** Warns the user about nodes that do not respond, while a command's client keeps retrying. */
 import { formatShortMessage } from "../client/errors.ts";
 import type { Platform } from "../client/request/platform.ts";
 import { printError } from "./terminal.ts";

@@ -19,7 +19,9 @@ const isRecord = (value: unknown): value is object => Object.prototype.toString.
 const isComparable = (value: unknown): boolean =>
   value === undefined || value === null || isText(value) || typeof value === "boolean" || Number.isFinite(value);
 
-/** Environment variables and databases give numbers as text or as bigint. */
+/**
+ * Converts a string or bigint to a number, because environment variables and databases supply numbers in these forms.
+ */
 function readNumber(value: unknown): unknown {
   if (value === "") return undefined;
   return isText(value) || typeof value === "bigint" ? Number(value) : value;
@@ -97,8 +99,8 @@ export function checkOptions<T extends object>(options: T, rules = CALL_RULES): 
 }
 
 /**
- * Validates the options of a stream. A misnamed start is an error, because the stream would silently begin at the
- * newest block.
+ * Validates the options of a stream. A misnamed start option is an error, because the stream would silently begin at
+ * the newest block.
  */
 export function checkStreamOptions<T extends { readonly after?: unknown; readonly from?: unknown }>(options: T): T {
   const start = "{ from: height } or { after: cursor }";

@@ -4,7 +4,7 @@ import type { CairnClient } from "./client.ts";
 
 /** The variables of the console. The function of a script file gets them as its argument. */
 export interface Console<A extends TypedApplication> {
-  /** Operations that are signed with the project's key of this name. */
+  /** Returns the application's operations, signed with the project's key of this name. */
   readonly as: (name: string) => Submit<A>;
   /** Returns the public key of the project's key with this name. */
   readonly keyOf: (name: string) => string;

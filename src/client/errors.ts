@@ -35,7 +35,7 @@ export interface ClientErrorDetails {
   readonly height?: number;
   /** Id of the chain that the node runs. */
   readonly chainId?: string;
-  /** Cursor from which a stream can resume, skipping the gap that ended it. */
+  /** Cursor from which a stream can resume, skipping the missing blocks that caused this error. */
   readonly cursor?: string;
   /** Reasons of earlier failed attempts, newest last. */
   readonly causes?: readonly string[];

@@ -22,8 +22,8 @@ export interface PasskeyOptions {
 }
 
 /**
- * Creates a passkey, and returns its key. Call it from a click.
- * @param name tells the passkeys of a site apart in the browser's list
+ * Creates a passkey, and returns a signer for the key derived from it. Call it from a click handler.
+ * @param name label of the passkey in the browser's list
  * @throws ClientError ABORTED if the person declines; UNSUPPORTED if the browser or the authenticator lacks PRF
  */
 export async function newPasskeySigner(name: string, options: PasskeyOptions = {}): Promise<Signer> {
@@ -37,7 +37,7 @@ export async function newPasskeySigner(name: string, options: PasskeyOptions = {
     pubKeyCredParams: ALGORITHMS.map((alg) => ({ type: "public-key", alg })),
     authenticatorSelection: { residentKey: "required", userVerification: "required" },
   });
-  // Some authenticators evaluate the PRF only when they sign in, and not all of them announce that.
+  // Some authenticators evaluate the PRF only at sign-in, so sign in if creating the passkey returned no PRF result.
   const needsSignIn = made.getClientExtensionResults().prf?.results === undefined;
   const allowCredentials = [{ type: "public-key", id: made.rawId }];
   return deriveSigner(needsSignIn ? await requestAssertion(options, { allowCredentials }) : made, options);

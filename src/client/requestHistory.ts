@@ -1,9 +1,12 @@
-/** Finds the transactions of a request for approval: the one that has opened it, and the one that has ended it. */
+/** Finds the transactions that opened and ended an approval request. */
 import type { SearchAnswer } from "../api/transactions.ts";
 import { readSigners, type RequestStep, requestStepsOf } from "../application/requestSteps.ts";
 import { isHeight, isObject, isText } from "./shape.ts";
 
-/** The history of a request, as a node reports it. To rely on it, verify the proofs of the transactions. */
+/**
+ * The history of an approval request, as reported by a node. It is unverified: check the transactions' proofs before
+ * relying on it.
+ */
 export interface RequestHistory {
   readonly request: string;
   /**
@@ -28,8 +31,9 @@ export interface RequestHistory {
 const SEARCHES_MAX = 25;
 
 /**
- * @param get returns the JSON of a node's answer
- * @param hasNoRecords tells whether an error of `get` means that the application lacks the query `requestStatus`
+ * Fetches the status of an approval request, and searches for the transactions that opened and ended it.
+ * @param get fetches a path from a node as JSON
+ * @param hasNoRecords whether an error from `get` means that the application lacks the query `requestStatus`
  */
 export async function fetchRequestHistory(
   request: string,
@@ -57,13 +61,14 @@ export async function fetchRequestHistory(
       const steps = requestStepsOf(receipt).filter((each) => each.request === request);
       const end = steps.find((each) => each.status !== "waiting");
       if (end !== undefined) history = { ...history, status: end.status, endedIn: id };
-      // Later calls can join a request. The search goes backwards, so the opening one is the last that it finds.
+      // Skip transactions above the height at which the request was opened: they can only have joined the existing
+      // request.
       if (isHeight(height) && foundAt > height) continue;
       const mayBeSingle = height === endHeight && end?.status === "executed" && end.declinedBy !== undefined;
       const step = steps.find((each) => each.status === "waiting") ?? (mayBeSingle ? end : undefined);
       if (step === undefined) continue;
       const operations = transaction.operations ?? [];
-      // Skip transactions that approve the request. The opening one may contain the predictable request id, but never
+      // Skip transactions that approve the request. The opening transaction may mention the request's id, but never
       // approves it.
       if (!mayBeSingle && operations.some((each) => approvesRequest(request, each))) continue;
       const named = operations.filter((each) => isObject(each) && step.operation in each);

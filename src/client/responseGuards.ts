@@ -1,6 +1,6 @@
 /**
- * Answers of nodes, with the types that `src/api` declares. The guards name the members that the client and its users
- * rely on. They cannot use the schemas, because web pages do not load zod.
+ * Types and type guards for node responses, as declared in `src/api`. The guards check only the fields that the client
+ * and its users rely on. They do not use the schemas, because web pages do not load zod.
  */
 import type { BlockAnswer as AnyBlock } from "../api/blocks.ts";
 import type { GenesisAnswer } from "../api/chain.ts";
@@ -24,7 +24,7 @@ export interface BlockAnswer extends Omit<AnyBlock, "transactions" | "receipts">
 
 export interface BlockPage {
   readonly blocks: readonly BlockAnswer[];
-  /** `from` of the next request; null at the head. */
+  /** Value to pass as `from` to get the next page; null once the newest block is reached. */
   readonly next: number | null;
 }
 

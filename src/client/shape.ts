@@ -57,7 +57,7 @@ export function parseJson(text: string): unknown {
   }
 }
 
-/** Whether the JSON of a receipt says that its transaction succeeded; undefined if it does not say. */
+/** Returns whether a JSON receipt reports success; undefined if the receipt has no `ok` field. */
 export function isSuccessReceipt(receipt: unknown): boolean | undefined {
   return isObject(receipt) && "ok" in receipt ? receipt["ok"] === true : undefined;
 }

@@ -6,14 +6,14 @@ import type { BlockAnswer } from "../client/responseGuards.ts";
 import { CairnClient } from "../client/index.ts";
 
 export type Activity =
-  /** An error that the application threw, or a transaction whose second execution had another result. */
+  /** An error that the application threw, or a report that executing a transaction twice gave different results. */
   | { readonly kind: "error"; readonly text: string }
   | {
       readonly kind: "transaction";
       readonly operations: unknown;
       readonly receipt: NonNullable<BlockAnswer["receipts"]>[number] | undefined;
       readonly author: string | undefined;
-      /** Name that the application has for the author. */
+      /** The author's name in the application, if it has one. */
       readonly authorName: string | undefined;
     };
 

@@ -1,4 +1,7 @@
-/** The program of `cairn dev --run`. It starts when the node is first ready, outlives the node's restarts, and ends with `cairn dev`. */
+/**
+ * Runs the program passed to `cairn dev --run`. The program starts when the node is first ready, survives node
+ * restarts, and stops with `cairn dev`.
+ */
 import { type ChildProcess, spawn } from "node:child_process";
 
 /** Grace period between SIGTERM and SIGKILL. */
@@ -17,8 +20,8 @@ export class CompanionProcess {
   hasFailed = false;
 
   /**
-   * @param command a program and its arguments, with spaces between them; undefined: nothing is started
-   * @param onEnd is called when the program has ended, with a sentence if it has failed
+   * @param command the program and its arguments, separated by spaces; if undefined, nothing is started
+   * @param onEnd called when the program exits, with an error message if it failed
    */
   constructor(command: string | undefined, genesisFile: string, onEnd: (fault: string | undefined) => void) {
     this.#command = command;

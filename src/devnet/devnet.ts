@@ -12,7 +12,7 @@ import type { NodeProcess } from "./nodeProcess.ts";
 import { formatJsonFile, writeExclusive } from "../system/atomicFile.ts";
 
 const STATUS_TIMEOUT_MS = 2_000;
-/** Time after which nodes are killed; longer than a node takes to stop itself. */
+/** Time after which a node that has not stopped is killed. It is longer than a graceful shutdown takes. */
 const STOP_TIMEOUT_MS = 20_000;
 
 /** The content of `devnet.json`: how the devnet was made, and its nodes. */
@@ -59,7 +59,7 @@ function getDevnetFile(dir: string): string {
   return join(dir, "devnet.json");
 }
 
-/** Resolves when all nodes serve. Rejects with a Failure as soon as one ends before that. */
+/** Resolves when all nodes serve requests. Rejects with a Failure as soon as a node exits without having started. */
 export async function awaitAllServing(processes: readonly NodeProcess[]): Promise<void> {
   const serve = async (child: NodeProcess): Promise<void> => {
     if (await child.serving) return;

@@ -26,7 +26,7 @@ export class FileWatcher {
     this.#manifest = readManifestStamp(findManifest());
   }
 
-  /** Replaces the watched files. One that was modified after `since` (ms) counts as changed. */
+  /** Replaces the set of watched files. A file modified after `since` (ms) counts as changed. */
   watch(files: readonly string[], since: number): void {
     const isNewer = ({ mtimeMs }: Stats): boolean => Math.floor(mtimeMs) > since && mtimeMs <= Date.now();
     this.#fileStamps.clear();
@@ -72,7 +72,7 @@ function toFileStamp(stats: Stats | undefined): string {
   return stats === undefined ? "missing" : `${stats.mtimeMs} ${stats.size}`;
 }
 
-/** Returns the member `cairn` of `package.json` as text. The other members do not matter. */
+/** Returns the `cairn` field of `package.json` as text, so that changes to other fields are ignored. */
 function readManifestStamp(file: string | undefined): string {
   try {
     return JSON.stringify(readPackageJson(file ?? "")["cairn"]) ?? "";

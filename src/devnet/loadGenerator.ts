@@ -6,7 +6,7 @@ const KEY_COUNT = 10_000;
 const WAIT_MS = 30_000;
 /** Maximum number of requests in flight. Further transactions are dropped and counted. */
 const REQUESTS_MAX = 64;
-/** Number of requests whose latencies are kept. */
+/** Number of most recent requests from which the latency percentiles are computed. */
 const LATENCY_SAMPLES_MAX = 256;
 
 export interface LoadReport {

@@ -1,4 +1,7 @@
-/** Nodes of `devnet` and `dev`: each is a process of its own, with its log in `D/nodeI.log`. */
+/**
+ * Runs each node of `cairn devnet` and `cairn dev` as a child process, with its log in a file beside the node's
+ * directory.
+ */
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, existsSync, openSync, readFileSync, renameSync } from "node:fs";
 import { createInterface } from "node:readline";
@@ -43,7 +46,7 @@ export function assertNotRunning(dir: string): void {
 
 export interface NodeProcessOptions {
   readonly env: NodeJS.ProcessEnv;
-  /** Gets each line that the application writes by `console.log`. */
+  /** Receives each line that the application prints with `console.log`. */
   readonly onLine?: (line: string) => void;
   /** Flags of Node.js. */
   readonly nodeFlags?: readonly string[];
@@ -57,7 +60,7 @@ export class NodeProcess {
   readonly #child: ChildProcess;
   #serving = Promise.withResolvers<boolean>();
   readonly #exited = Promise.withResolvers<string>();
-  /** URL where the node serves; undefined until it does. */
+  /** URL of the node's HTTP API; undefined until the node is listening. */
   url: string | undefined;
   /** How the process ended; undefined while it runs. */
   ending: string | undefined;
@@ -85,7 +88,7 @@ export class NodeProcess {
     child.on("exit", (status, signal) => this.#onExit(signal ?? `exit status ${status}`));
   }
 
-  /** Resolves with true when the node serves, with false when it ended before. */
+  /** Resolves with true once the node is listening, or with false if the process exits first. */
   get serving(): Promise<boolean> {
     return this.#serving.promise;
   }

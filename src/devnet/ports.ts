@@ -9,7 +9,7 @@ const ATTEMPTS_MAX = 50;
 
 /**
  * Finds a base port for which all ports of a new devnet are free. Throws a Failure if there is none.
- * @param isGiven whether the user chose the port: then no other one is tried
+ * @param isGiven whether the user chose the base port, in which case no other is tried
  */
 export async function findFreeBasePort(nodes: number, wanted: number, isGiven: boolean): Promise<number> {
   const taken = await findUsedPort(wanted, nodes);

@@ -1,4 +1,4 @@
-/** Checks that a node can listen, that its addresses lead to it, and that it reaches other nodes. */
+/** Checks that a node can bind its ports, is reachable at its announced addresses, and can reach other nodes. */
 import { randomBytes } from "node:crypto";
 import { connect, createServer, Server, type Socket } from "node:net";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
@@ -181,7 +181,7 @@ export async function* checkPeerAddresses(
     };
 }
 
-/** Yields one finding for each way in which the proxy is at fault. */
+/** Yields one finding for each distinct connection failure that the proxy caused. */
 function* findProxyFaults(answers: readonly ProbeResult[]): Generator<Finding> {
   const failed = answers.filter((answer) => !answer.ok);
   for (const [reason, message] of new Map(failed.map((each) => [each.reason, each.why]))) {

@@ -1,6 +1,6 @@
 /**
- * Looks for what would keep a node from starting or from working, and says what to do. It opens connections only to addresses
- * of the node's own settings and of its chain's producers.
+ * Diagnoses problems that would stop a node from starting or working, and suggests remedies. Connects only to addresses
+ * from the node's settings and to the chain's producers.
  */
 import { statSync } from "node:fs";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
@@ -54,7 +54,7 @@ export async function* diagnoseNode(
   if (contradictions.length > 0) yield* contradictions;
   else yield { check: "settings", severity: "ok", message: `${loaded.file} is consistent` };
   const isPrivate = getTermsInForce(chain.sets?.current ?? {}, read.value.genesis.terms).private;
-  // Skip these checks for a running node, whose status already includes them.
+  // Skip the access and block-gap checks for a running node, whose status already reports these problems.
   if (!isRunning)
     for (const each of listAccessProblems(computeAccessFacts(config, isPrivate))) yield toFinding("access", each);
   if (!isRunning) yield* chain.gaps ?? [];
@@ -140,7 +140,7 @@ function checkDirectoryLock(dir: string): Finding | undefined {
 }
 
 interface ChainFacts {
-  /** Present producers; those of the genesis if the databases cannot be read. */
+  /** The current producers; the genesis producers if the databases cannot be read. */
   readonly producers: readonly ProducerEntry[];
   /** Time of the newest irreversible block, ms. */
   readonly time: number;
@@ -169,8 +169,8 @@ function readChainFacts({
     chain = ChainDirectory.open(dir);
     const newest = chain.block("irreversible");
     const time = typeof newest === "object" ? newest.block.header.time : 0;
-    // Report only a gap above an archived segment. Pruning deletes the oldest segments first, so it cannot cause such a
-    // gap.
+    // Report missing blocks only if an archive file holds older blocks. Pruning deletes the oldest files first, so it
+    // cannot cause such a gap.
     const archived = chain.archived();
     const gap = listGaps(chain.firstHeight(), archived).findLast(({ from }) => from > 1);
     return {

@@ -140,7 +140,8 @@ export async function tryHandshakes(
     }
     const withOtherKey = refused.filter(({ reason }) => reason === "otherKey");
     if (linked.size > 0 || withOtherKey.length === 0) return { refused, failed };
-    // The producers may have rotated their keys, so retry accepting any key, as a node without links does.
+    // The producers may have rotated their keys, so dial again and accept any key, as a running node does when it has
+    // no connections.
     for (const { address } of withOtherKey) layer.dialWithAnyKey(address);
     await awaitDialResults(layer, linked);
     if (linked.size > 0)

@@ -1,6 +1,7 @@
 /** Explains why a node cannot listen at an address, and what to do. */
 
 /**
+ * Returns a message that explains a failure to listen, with a remedy.
  * @param flag the flag that sets the address
  * @param message fallback text for an unknown error code
  */

@@ -21,7 +21,7 @@ const TIME_SERVICES = new Set(["chronyd", "ntpd", "ntpd-rs", "openntpd", "system
 
 export function checkNodeJsVersion(version: string): Finding {
   const message = `Node.js ${version}`;
-  // Releases with an odd number are supported for half a year.
+  // Warn about odd-numbered Node.js releases, which are supported for only half a year.
   if (Number.parseInt(version) % 2 === 0) return { check: "node", severity: "ok", message };
   const action = "Use Node.js 24: odd-numbered releases soon stop getting security fixes.";
   return { check: "node", severity: "warning", message, action };
@@ -91,7 +91,7 @@ export async function* checkDisk(dir: string): AsyncGenerator<Finding> {
   }
 }
 
-/** Duration of the slowest of some writes with an fsync, in whole ms. */
+/** Times several test writes with fsync, and returns the slowest duration in whole ms. */
 async function measureSlowestWrite(file: string): Promise<number> {
   const handle = await open(file, "wx", 0o600);
   try {

@@ -2,7 +2,8 @@
 import type { Nodes, NodeView } from "../api/node.ts";
 
 /**
- * Keeps the newest report about each node. In a partition, the quorum is taken from the side that sees more producers.
+ * Merges cluster reports, using the newest report about each node. During a partition, the quorum status comes from the
+ * side that sees more producers.
  */
 export function mergeNodeReports(answers: readonly Nodes[]): Nodes {
   const nodes = new Map<string, NodeView>();
@@ -11,7 +12,7 @@ export function mergeNodeReports(answers: readonly Nodes[]): Nodes {
     if (known === undefined || isBetterReport(node, known)) nodes.set(node.key, node);
   }
   const quorums = answers.map(({ quorum }) => quorum).sort((a, b) => b.spare - a.spare);
-  // The nodes that were asked have answered at the same time, so their heights can be compared.
+  // Compute lag only among the directly queried nodes: they answered at the same time, so their heights are comparable.
   const highest = Math.max(0, ...[...nodes.values()].map(({ state, height = 0 }) => (state === "self" ? height : 0)));
   const withLag = (node: NodeView): NodeView =>
     node.state === "self" && node.height !== undefined

@@ -1,4 +1,7 @@
-/** Reads the node's key for the diagnosis, which goes on without the passphrase of an encrypted key. */
+/**
+ * Reads the node's key for the diagnosis. If the key is encrypted and no passphrase is given, the diagnosis continues
+ * without it.
+ */
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
 import { NODE_FILES } from "../directory/directory.ts";
@@ -9,15 +12,17 @@ import type { Finding } from "./finding.ts";
 export interface OwnKey {
   /** The key pair; absent if no passphrase was given. */
   readonly key?: NodeKey;
-  /** The public key; undefined if no passphrase was given, and another program has encrypted the file. */
+  /**
+   * The public key; undefined if no passphrase was given and the encrypted file does not state the key in plain text.
+   */
   readonly publicKey: string | undefined;
-  /** A notice that lists the checks skipped for lack of the passphrase. */
+  /** A finding that lists the checks skipped for lack of the passphrase. */
   readonly finding?: Finding;
 }
 
 /**
- * Reads the node key. A missing passphrase is only a notice; a wrong passphrase or an unreadable CAIRN_PASSPHRASE_FILE
- * is an error, because it would also stop the node.
+ * Reads the node key. A missing passphrase is only reported as a finding. A wrong passphrase or an unreadable
+ * CAIRN_PASSPHRASE_FILE is an error, because it would also stop the node.
  */
 export function readOwnKey(
   dir: string,

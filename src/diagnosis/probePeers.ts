@@ -56,7 +56,7 @@ const DIAL_ATTEMPTS_MAX = 3;
 /** Close reasons that do not prove that another node of this chain runs at the address. */
 const INCONCLUSIVE_REASONS: ReadonlySet<CloseReason> = new Set(["connectionLost", "wrongChain", "selfLink"]);
 
-/** Asks the producers, and all other nodes whose addresses are known. Throws LinkError or a Failure. */
+/** Asks the producers and all other nodes with known addresses for their last blocks. Throws LinkError or a Failure. */
 export async function probePeers({
   node,
   version,
@@ -128,7 +128,7 @@ export async function probePeers({
     const end = startedAt + PROBE_TIMEOUT_MS;
     const areHeard = (): boolean => expected.every((peer) => hasResponded(answering.get(peer)));
     while (Date.now() < end && !(link.getStats().targets.every(isDone) && areHeard())) await sleep(POLL_INTERVAL_MS);
-    // A proxy failure must not make running nodes look lost.
+    // Fail if the proxy blocked a dial, because running nodes would otherwise be reported as unreachable.
     const blocked = link.listRefusals().find(({ reason }) => reason === "proxyDown" || reason === "proxyLogin");
     if (blocked !== undefined)
       throw new Failure(
@@ -173,7 +173,7 @@ export async function findReachableNodes(
     irreversibleHeight: 0,
   });
   const link = await LinkLayer.start(
-    // The probe uses a fresh key, since the key of a running node would displace that node's links.
+    // Use a fresh key, because connecting with a running node's key would replace that node's connections.
     {
       privateKeySeed: generateNodeKey().seed,
       listen: "127.0.0.1:0",
@@ -184,7 +184,7 @@ export async function findReachableNodes(
     },
     {
       onLinkUp: (peer) => void found.add(peer),
-      // A node that refuses the link is running, too.
+      // Count a node that refuses the connection as reachable, because the refusal shows that it is running.
       onRefused: (peer, reason) => void (peer !== undefined && !INCONCLUSIVE_REASONS.has(reason) && found.add(peer)),
       onLinkDown: () => undefined,
       onMessage: () => undefined,

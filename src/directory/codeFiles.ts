@@ -1,7 +1,7 @@
 /**
- * Stores packed applications in a node's directory, by hash. `code/` holds files that the operator installed or
- * approved, and isolated code that the irreversible chain references. `code/received/` holds all other files from
- * peers; trusted code never runs from there.
+ * Stores packed applications (code bundles) in a node's directory, by hash. `code/` holds files that the operator
+ * installed or approved, and sandboxed code that the irreversible chain references. `code/received/` holds all other
+ * files from peers; unsandboxed code never runs from there.
  */
 import { existsSync, readdirSync, renameSync, rmSync, statSync, utimesSync } from "node:fs";
 import { join } from "node:path";
@@ -17,7 +17,8 @@ import { makeDirectory } from "../system/ownership.ts";
 export const CODE_FOLDER = "code";
 const FOLDER_BY_STATE = { installed: CODE_FOLDER, received: join(CODE_FOLDER, "received") } as const;
 /**
- * Files that list installed code hashes: `named` if the chain references the hash, `proposed` if an open proposal did.
+ * Paths of two lists of installed code hashes: those that the chain references (`named`), and those that an open
+ * proposal referenced (`proposed`).
  */
 const CODE_LIST_FILES = { named: join(CODE_FOLDER, "named.txt"), proposed: join(CODE_FOLDER, "proposed.txt") } as const;
 export type CodeState = keyof typeof FOLDER_BY_STATE;
@@ -110,14 +111,14 @@ export function writeCodeList(dir: string, list: keyof typeof CODE_LIST_FILES, c
 }
 
 /**
- * Returns the genesis code hash if the rules allow isolated code, which can be fetched from peers. The file may still
- * turn out to be trusted code.
+ * Returns the genesis code hash if the chain's rules allow sandboxed code, which a node may fetch from peers. The
+ * fetched file may still turn out to be unsandboxed (trusted) code.
  */
 export function findFetchableCode(genesis: GenesisFile): string | undefined {
   return getInitialVersions(genesis).rules >= ISOLATION_RULES ? genesis.terms.code : undefined;
 }
 
-/** The commands by which an operator reads and installs code. */
+/** Returns a message with the commands that an operator runs to review and install a code file. */
 export function formatInstallAdvice(dir: string, code: string): string {
   return `Read it (cairn code fetch ${code}), then install it: cairn code install ${dir} ${code}`;
 }

@@ -28,26 +28,26 @@ export interface CodeSource {
   /** Lists the hashes of the packed files, the oldest file first. */
   listCodes(): readonly string[];
   read(code: string): Result<Packed, string>;
-  /** Reads only a packed file's header, without verifying its hash. */
+  /** Reads only a packed file's header, without verifying the file's hash. */
   readHead?(code: string): PackedHeader | undefined;
   /**
-   * Whether a file may replace a missing earlier version. This works because a packed file contains all earlier
-   * versions.
+   * Whether a file may run in place of a missing earlier version. This is possible because a packed application
+   * contains all its earlier versions.
    */
   canSubstitute(code: string): boolean;
   /**
-   * Finds a file that the operator has not approved. It runs only if it is isolated, and never as a substitute for
-   * other code.
+   * Finds a file received from a peer and not approved by the operator. It may run only if it is sandboxed, and never
+   * in place of other code.
    */
   findReceived?(code: string): Packed | undefined;
-  /** Tells the user how to supply a missing file. */
+  /** Returns a message that explains how to supply a missing code file. */
   formatAdvice(code: string): string;
 }
 
 /**
- * Opens the code that the operator installed: the files in `code/`, and a packed file in `application.module`. A newly
- * joined node does not know which hashes its chain references, so at first any file may substitute for a missing one.
- * Later only referenced files may, because another file may come from a withdrawn proposal.
+ * Opens the code that the operator installed: the files in `code/`, and a packed file in `application.module`. Until
+ * the node knows which hashes its chain references, any of these files may run in place of a missing file. Afterwards
+ * only referenced files may, because an unreferenced file may come from a withdrawn proposal.
  */
 export function openNodeCode(dir: string, module: string | undefined): CodeSource {
   const file = module === undefined ? undefined : resolve(dir, module);
@@ -80,7 +80,10 @@ export interface ListedFile extends PackedHeader {
   readonly code: string;
 }
 
-/** Lists the packed files in some folders. Only those that are not named by a hash are read whole. */
+/**
+ * Lists the packed files in some folders. Reads only a file's header if its name is its hash, and otherwise the whole
+ * file.
+ */
 export function listPacked(folders: readonly string[]): ListedFile[] {
   const paths = folders.flatMap((folder) => listFolderEntries(folder).map((name) => join(folder, name)));
   return paths.flatMap((path) => {
@@ -99,7 +102,7 @@ export interface LocatedPackedFile {
   readonly packed: Packed;
 }
 
-/** Reads the first intact file with a hash. */
+/** Reads the first intact file in `files` that has the hash `code`. */
 export function readListedFile(files: readonly ListedFile[], code: string | undefined): LocatedPackedFile | undefined {
   for (const { path, isIsolated } of files.filter((each) => each.code === code)) {
     const read = readPacked(path);
@@ -118,7 +121,7 @@ function listFolderEntries(folder: string): string[] {
   }
 }
 
-/** The folder that holds the isolated code of an export or a snapshot. */
+/** Returns the folder beside an export or snapshot file that holds its sandboxed application code. */
 export function getCodeFolder(file: string): string {
   return `${file}.${CODE_FOLDER}`;
 }
@@ -135,7 +138,8 @@ export function listPackedBeside(files: readonly (string | undefined)[]): Listed
 export function findPackedBeside(files: readonly (string | undefined)[], code: string): LocatedPackedFile | undefined {
   const listed = listPackedBeside(files);
   const named = listed.filter((each) => each.code === code);
-  // Also try files not named by a hash, because a changed final line ending gives a file a different hash.
+  // Also try files whose name is not a hash: a changed final line ending alters a file's hash, but the file may still
+  // match.
   for (const { path } of [...named, ...listed.filter((each) => parseCodeName(basename(each.path)) === undefined)]) {
     const read = readPacked(path);
     const packed = read.ok ? matchPackedHash(read.value, code) : undefined;

@@ -32,17 +32,19 @@ export const CONFIG_FILE = "config.toml";
 
 export interface Config {
   readonly name: string;
-  /** File or package of the application, as seen from the directory; absent for a built-in one. */
+  /** File or package of the application, relative to the node's directory; absent for a built-in application. */
   readonly applicationModule?: string;
   /** A block that the operator trusts; the node refuses a chain that lacks it. */
   readonly trustedBlock?: TrustedRef;
-  /** Number of irreversible blocks that the node keeps. Without this and `keepDays`, it keeps all. */
+  /**
+   * Number of irreversible blocks that the node retains. If this and `keepDays` are both unset, no blocks are pruned.
+   */
   readonly keepBlocks?: number;
-  /** Days for which the node keeps blocks, by the times of blocks. */
+  /** Number of days for which the node retains blocks, measured by block timestamps. */
   readonly keepDays?: number;
   /** Interval between snapshots, measured in block time; absent if snapshots are disabled. */
   readonly snapshotEveryMs?: number;
-  /** Whether each transaction is executed twice, to log different results. */
+  /** Whether each transaction is executed twice, to detect and log nondeterministic results. */
   readonly executesTwice?: boolean;
   readonly p2p: {
     /** `HOST:PORT` or a multiaddr. */
@@ -58,7 +60,7 @@ export interface Config {
   readonly http: {
     readonly host: string;
     readonly port: number;
-    /** Token with every right. Without any token, everybody may write. */
+    /** Bearer token with all rights. If no token at all is configured, anyone may write. */
     readonly token: string | undefined;
     readonly tokens: readonly Token[];
     readonly readWithoutToken: boolean;
@@ -99,7 +101,7 @@ export interface LoadedConfig {
   readonly file: string;
   /** All settings, in the order of {@link SETTINGS}. */
   readonly settings: readonly ResolvedSetting[];
-  /** Messages for the operator about things that are not errors. */
+  /** Non-fatal warnings for the operator. */
   readonly warnings: readonly string[];
 }
 
@@ -109,7 +111,7 @@ export interface ConfigError {
   readonly problems: readonly string[];
 }
 
-/** A value from the command line, with the flag for messages. */
+/** A setting's value from the command line, with the name of its flag for error messages. */
 export interface FlagValue {
   readonly flag: string;
   readonly value: SettingValue;
@@ -120,7 +122,7 @@ export interface ConfigSources {
   readonly flags?: Partial<Record<SettingName, FlagValue>>;
 }
 
-/** Variables of the command line, which are not settings of a node. */
+/** CAIRN_* variables that the CLI uses. They are not node settings, so they are skipped. */
 const NON_SETTING_VARIABLES = new Set([
   "CAIRN_URL",
   "CAIRN_TOKEN",
@@ -148,7 +150,7 @@ export function loadConfig(dir: string, sources: ConfigSources = {}): Result<Loa
   return ok({ ...loaded.value, warnings: [warning, ...loaded.value.warnings] });
 }
 
-/** Does the work of {@link loadConfig} with the text of a file. */
+/** Like {@link loadConfig}, but takes the file's text instead of reading it. */
 export function resolveConfig(text: string, file: string, sources: ConfigSources): Result<LoadedConfig, ConfigError> {
   let fileValues: ReadonlyMap<string, unknown>;
   try {
@@ -177,7 +179,7 @@ export function resolveConfig(text: string, file: string, sources: ConfigSources
   return ok({ config, file, settings, warnings: environment.warnings });
 }
 
-/** Formats a TOML error without the lines that the parser quotes, because they may have tokens. */
+/** Formats a TOML error without the source lines that the parser quotes, because they may contain secret tokens. */
 function describeTomlError(error: unknown): string {
   const [reason = ""] = getErrorMessage(error).split("\n");
   return error instanceof TomlError ? `line ${error.line}, column ${error.column}: ${reason}` : reason;
@@ -235,7 +237,8 @@ function flattenTable(table: Readonly<Record<string, unknown>>, prefix = ""): Ma
     const isTable = typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof Date);
     const inner =
       isTable && !findSetting(name) ? flattenTable(value as Record<string, unknown>, `${name}.`) : undefined;
-    // An empty section is valid, since the template has them. Any other empty table is an unknown name.
+    // Accept an empty known section, because the config template has such sections. Any other empty table is reported
+    // as an unknown setting.
     if (inner === undefined || (inner.size === 0 && !isSection(name))) found.set(name, value);
     else for (const [innerName, innerValue] of inner) found.set(innerName, innerValue);
   }
@@ -294,7 +297,7 @@ function readEnvironment(environment: Readonly<Record<string, string | undefined
   return { values, problems, warnings };
 }
 
-/** The most similar variable. Names are compared without their common prefix. */
+/** Finds the known variable whose name is most similar, ignoring the `CAIRN_` prefix. */
 function findNearestVariable(variable: string, known: readonly string[]): string | undefined {
   const [start, ...names] = ["CAIRN_", ...known];
   const near = findNearestName(

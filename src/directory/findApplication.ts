@@ -1,6 +1,5 @@
 /**
- * Finds the application of a chain. The genesis has its name. Unless it is built in, the node's settings say where it
- * is.
+ * Finds a chain's application by the name in its genesis. Unless it is built in, the node's settings give its location.
  */
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -15,7 +14,7 @@ import { loadApplication, type SourceKind } from "../application/loading/loadApp
 import { InstalledCode, loadFacade } from "./installedCode.ts";
 import { listPacked, openNodeCode, readListedFile } from "./codeSources.ts";
 
-/** Marker file that `cairn dev` writes so that other commands run the node's source files as isolated code. */
+/** Marker file that `cairn dev` writes so that other commands run the application's source files in the sandbox. */
 const ISOLATED_SOURCE_FILE = "isolated-source.txt";
 
 export function writeSourceKind(dir: string, kind: SourceKind): void {
@@ -29,8 +28,9 @@ function readSourceKind(dir: string): SourceKind {
 }
 
 /**
- * Decides whether source files run as trusted or isolated code. If the genesis may reference isolated code, they are
- * trusted only if its packed file, in `dir` or the working directory, is trusted code.
+ * Decides whether source files run unsandboxed (trusted) or sandboxed (isolated). If the genesis may reference
+ * sandboxed code, they run unsandboxed only if its packed file is found, in `dir` or the working directory, and is
+ * trusted code.
  * @param dir directory of one of the chain's nodes or backups, if the command has one
  */
 export function chooseSourceKind(genesis: GenesisFile, dir?: string): SourceKind {
@@ -42,6 +42,7 @@ export function chooseSourceKind(genesis: GenesisFile, dir?: string): SourceKind
 }
 
 /**
+ * Returns the built-in application with this name, or else loads the application from `module`.
  * @param module the setting `application.module`
  * @param dir the node's directory, from which a path or a package is resolved
  */
@@ -84,8 +85,9 @@ export function isNodeDirectory(path: string): boolean {
 }
 
 /**
- * Finds the application that a user passed to a command. A file or package executes all blocks, so that it can be
- * tested against them. For a node's directory, each block runs the code that the chain references for it.
+ * Finds the application that a user passed to a command. A given file or package executes all blocks, so that it can be
+ * tested against the chain's history. If a node's directory is given, each block runs the code that the chain
+ * references for it.
  * @param dir the directory from which the command reads the chain
  */
 export function findGivenApplication(

@@ -1,7 +1,7 @@
 /**
- * Stores the admission of followers. Commands write the operator's decisions to `followers.json`, and a copy to
- * `followers.last.json`, which survives a restore of the first file. The node writes the producers' signed lists and
- * the proofs of producer changes to `admissions.json`. Each file thus has one writer.
+ * Stores which followers (non-voting nodes) may connect. Commands write the operator's decisions to `followers.json`,
+ * and a copy to `followers.last.json` that survives a restore of `followers.json`. The node writes the producers'
+ * signed follower lists and the proofs of producer changes to `admissions.json`. Each file thus has one writer.
  */
 import { join } from "node:path";
 import { z } from "zod";
@@ -28,22 +28,25 @@ export const FOLLOWERS_FILE = "followers.json";
 const FOLLOWERS_COPY_FILE = "followers.last.json";
 export const ADMISSIONS_FILE = "admissions.json";
 
-/** Maximum size of a file of admissions. The largest lists of 200 producers and the longest proof are shorter. */
+/**
+ * Maximum size of a follower admission file. It fits the largest follower lists of 200 producers plus the longest
+ * proof.
+ */
 const FILE_MAX_BYTES = 16 * 1024 * 1024;
 
 export function isFollowerName(name: string): boolean {
   return name.isWellFormed() && isPrintable(name) && utf8(name).length <= FOLLOWER_NAME_BYTES;
 }
 
-/** A decision in `followers.json`. */
+/** An operator's decision to admit or revoke a follower, as stored in `followers.json`. */
 export interface OwnDecision extends FollowerDecision {
   /** Height of the directory's chain at the time of the decision. */
   readonly height?: number | undefined;
 }
 
 /**
- * Turns an admission into a revocation if the follower later became a producer. Otherwise the admission that let it
- * sync would keep it connected after its removal or a key replacement.
+ * Turns a follower's admission into a revocation if the follower later became a producer. Otherwise the old admission
+ * would let the node stay connected after it is removed as a producer or its key is replaced.
  */
 export function computeEffectiveDecisions(
   decisions: readonly OwnDecision[],
@@ -72,13 +75,16 @@ const decisionSchema = z.strictObject({
 const followersSchema = z.strictObject({ followers: z.array(decisionSchema).max(DECISIONS_MAX) });
 const admissionsSchema = z.strictObject({ frames: z.array(z.string()) });
 
-/** Reads the operator's decisions; none if there is no file. The error is a sentence that names the file. */
+/**
+ * Reads the operator's decisions to admit or revoke followers; empty if there is no file. An error message includes the
+ * file's path.
+ */
 export function readDecisions(dir: string): Result<readonly OwnDecision[], string> {
   const read = readJson(join(dir, FOLLOWERS_FILE), followersSchema);
   return read.ok ? ok(read.value?.followers ?? []) : read;
 }
 
-/** Adds the decisions that were made in this directory, and that a restored `followers.json` lacks. */
+/** Merges in the decisions from `followers.last.json`, which a `followers.json` restored from a backup may lack. */
 export function withLastDecisions(dir: string, inFile: readonly OwnDecision[]): OwnDecision[] {
   const last = readJson(join(dir, FOLLOWERS_COPY_FILE), followersSchema);
   return mergeDecisions(inFile, (last.ok && last.value?.followers) || []);
@@ -86,7 +92,8 @@ export function withLastDecisions(dir: string, inFile: readonly OwnDecision[]): 
 
 /** Saves the decisions atomically. On failure, throws the system's error and leaves the file unchanged. */
 export function writeDecisions(dir: string, decisions: readonly OwnDecision[]): void {
-  // Blank out invalid names, which can come from signed lists, because reading would reject the whole file.
+  // Blank out invalid follower names, which can come from producers' signed lists, because the file could otherwise not
+  // be read back.
   const followers = decisions.map(({ key, name, at, admitted, height }) => ({
     key,
     name: isFollowerName(name) ? name : "",
@@ -103,13 +110,19 @@ export function writeDecisions(dir: string, decisions: readonly OwnDecision[]): 
   }
 }
 
-/** Reads the stored admission frames; none if there is no file. The caller must verify their signatures. */
+/**
+ * Reads the stored messages with follower lists and producer change proofs; empty if there is no file. The caller must
+ * verify their signatures.
+ */
 export function readAdmissions(dir: string): Result<Uint8Array[], string> {
   const read = readJson(join(dir, ADMISSIONS_FILE), admissionsSchema);
   return read.ok ? ok((read.value?.frames ?? []).flatMap((text) => fromBase64Url(text) ?? [])) : read;
 }
 
-/** Saves the admission frames atomically. On failure, throws the system's error and leaves the file unchanged. */
+/**
+ * Atomically saves the messages with follower lists and producer change proofs. On failure, throws the system's error
+ * and leaves the file unchanged.
+ */
 export function writeAdmissions(dir: string, frames: readonly Uint8Array[]): void {
   writeAtomically(join(dir, ADMISSIONS_FILE), formatJsonFile({ frames: frames.map(toBase64Url) }, FILE_MAX_BYTES));
 }
@@ -122,7 +135,7 @@ export function readFollowerLists(dir: string, kind: "list" | "formerList" = "li
   return ok(frames.flatMap((frame) => (frame.ok ? (frame.value[kind] ?? []) : [])));
 }
 
-/** The admissions of some lists, the oldest of each list first. */
+/** Lists the followers that the given producers' lists admit, each list's oldest admission first. */
 export function listAdmissions(
   lists: readonly { readonly producer: string; readonly decisions: readonly FollowerDecision[] }[],
 ) {

@@ -17,12 +17,16 @@ interface InstalledFile extends Pick<Packed, "code" | "name" | "version"> {
   readonly isChecked: boolean;
 }
 
-/** Maximum number of loaded isolated applications. Trusted code is not limited, because Node.js cannot unload it. */
+/**
+ * Maximum number of loaded sandboxed applications. Unsandboxed (trusted) code is not limited, because Node.js cannot
+ * unload it.
+ */
 export const LOADED_MAX = 8;
 
 export class InstalledCode {
   /**
-   * A facade over all installed code. Blocks choose their code by `withCode`; anything else goes to {@link current}.
+   * A facade over all installed code. Block execution selects its code with `withCode`; all other calls go to
+   * {@link current}.
    */
   readonly application: Application;
   /** Chooses the application that checks transactions and answers queries. Default: {@link loadNewest}. */
@@ -31,7 +35,7 @@ export class InstalledCode {
   readonly #source: CodeSource;
   readonly #loadModule: () => LoadResult;
   #module: LoadResult | undefined;
-  /** Installed files by hash, the oldest first. A damaged file is here with its fault. */
+  /** Installed files by hash, the oldest first. A damaged file maps to its error message. */
   readonly #files = new Map<string, Result<InstalledFile, string>>();
   /** LRU cache of loaded applications by hash, the most recently used last. */
   readonly #loaded = new Map<string, { readonly file: Packed; readonly found: LoadResult }>();
@@ -44,7 +48,7 @@ export class InstalledCode {
   readonly #fetched = new Map<string, Packed>();
   /** Hashes that a block referenced while no runnable file was available. */
   readonly #missed = new Set<string>();
-  /** Hashes for which the folder was read once more, because the file might have been installed a moment ago. */
+  /** Hashes for which the code folder has already been rescanned once, in case the file had just been installed. */
   readonly #rescannedFor = new Set<string | undefined>();
   readonly #listeners: ((application: Application) => void)[] = [];
 
@@ -65,7 +69,7 @@ export class InstalledCode {
     return this.#listFiles().map(({ code }) => code);
   }
 
-  /** The files that have been evaluated. */
+  /** The installed files whose code has been loaded at least once. */
   get evaluated(): Packed[] {
     return this.codes.filter((code) => this.#evaluated.has(code)).flatMap((code) => this.findFile(code) ?? []);
   }
@@ -76,13 +80,13 @@ export class InstalledCode {
     return this.#loaded.get(code)?.file ?? this.#read(code);
   }
 
-  /** Whether an intact file is installed. Only the first call reads it. */
+  /** Whether an intact file with this hash is installed. Only the first call reads and verifies the file. */
   has(code: string): boolean {
     const listed = this.#files.get(code);
     return listed?.ok === true && (listed.value.isChecked || this.#read(code) !== undefined);
   }
 
-  /** Checks the newest file that nothing has needed yet, so that damage is found before a backup needs the file. */
+  /** Verifies the hash of the newest unverified file, so that damage is found before a backup needs the file. */
   verifyNextFile(): void {
     const next = this.#listFiles().findLast(({ isChecked }) => !isChecked);
     if (next !== undefined) this.#read(next.code);
@@ -94,7 +98,8 @@ export class InstalledCode {
   }
 
   /**
-   * Finds a runnable file by hash: an installed file, or else received isolated code, which needs no operator approval.
+   * Finds a runnable file by hash: an installed file, or else sandboxed code received from a peer, which needs no
+   * operator approval.
    */
   findRunnable(code: string): Packed | undefined {
     const installed = this.findFile(code);
@@ -124,7 +129,9 @@ export class InstalledCode {
     return this.#missed.has(code);
   }
 
-  /** Reads the folder again. Loaded code stays, so that a deleted file does not interrupt a block. */
+  /**
+   * Rescans the code folder. Loaded code stays available, so that deleting a file does not interrupt block execution.
+   */
   refresh(): void {
     const codes = new Set(this.#source.listCodes());
     this.#received.clear();
@@ -138,7 +145,7 @@ export class InstalledCode {
     }
   }
 
-  /** Calls a listener with each application that is loaded, and with each that will be. */
+  /** Calls a listener for each application that is already loaded, and for each application loaded later. */
   onLoad(listener: (application: Application) => void): void {
     this.#listeners.push(listener);
     for (const each of [this.#module, ...Array.from(this.#loaded.values(), ({ found }) => found)])
@@ -161,7 +168,7 @@ export class InstalledCode {
     return err(`the chain names the application code ${code}, and ${why}. ${this.#source.formatAdvice(code)}`);
   }
 
-  /** Loads the highest application version among the files that may replace earlier ones. */
+  /** Loads the highest application version among the files that may run in place of earlier versions. */
   loadNewest(): LoadResult {
     const file = this.#readFirst(this.#listSubstitutes().reverse());
     return file === undefined ? this.#loadByVersion(1) : this.#load(file);
@@ -175,7 +182,7 @@ export class InstalledCode {
     return file === undefined ? this.#module : this.#load(file);
   }
 
-  /** Lists the files that may run in place of a missing earlier one, the lowest version first. */
+  /** Lists the files that may run in place of a missing earlier version, the lowest version first. */
   #listSubstitutes(): InstalledFile[] {
     return this.#listFiles()
       .filter(({ code }) => this.#source.canSubstitute(code))
@@ -196,7 +203,7 @@ export class InstalledCode {
     return read.ok ? read.value : undefined;
   }
 
-  /** Reads the first intact one of these files. */
+  /** Reads the first intact file in `files`. */
   #readFirst(files: readonly InstalledFile[]): Packed | undefined {
     for (const { code } of files) {
       const file = this.findFile(code);
@@ -229,7 +236,10 @@ export class InstalledCode {
     return found;
   }
 
-  /** Adds a hint to an UNKNOWN_ error if a later version is installed. That version is not evaluated. */
+  /**
+   * Adds a hint to an UNKNOWN_* error if a later application version is installed but not yet in force. Does not load
+   * that version.
+   */
   #withHint(answer: QueryResult, { version }: Application): QueryResult {
     if (answer.ok || !answer.error.code.startsWith("UNKNOWN_")) return answer;
     const newest = Math.max(...this.#listFiles().map((each) => each.version));
@@ -284,7 +294,7 @@ export class InstalledCode {
   }
 }
 
-/** Returns the file only if it is isolated code, because trusted code needs the operator's approval. */
+/** Returns the file only if it is sandboxed code, because unsandboxed (trusted) code needs the operator's approval. */
 function filterIsolated(file: Packed | undefined): Packed | undefined {
   return file?.isIsolated === true ? file : undefined;
 }

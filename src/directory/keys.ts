@@ -19,7 +19,10 @@ export interface NodeKey {
   readonly publicKey: string;
   /** The 32 bytes of the private key (RFC 8032), of which libp2p makes its identity. */
   readonly seed: Uint8Array;
-  /** The passphrase of an encrypted key. Copies of the key, and keys that replace it, are written with it. */
+  /**
+   * The passphrase, if the key file is encrypted. Copies and replacements of the key are encrypted with the same
+   * passphrase.
+   */
   readonly passphrase?: Uint8Array;
   /** Ed25519 signature over `digest`, 64 bytes. It takes some tens of microseconds. */
   sign(digest: Uint8Array): Uint8Array;
@@ -47,7 +50,7 @@ export function generateSuccessorKey({ passphrase }: NodeKey): NodeKey {
   return { ...generateNodeKey(), ...(passphrase && { passphrase }) };
 }
 
-/** The key of a seed of 32 bytes, for tests and for networks from a seed. Throws RangeError for another length. */
+/** Derives a node key from a 32-byte seed, for tests and seeded networks. Throws RangeError for another length. */
 export function nodeKeyFromSeed(seed: Uint8Array): NodeKey {
   if (seed.length !== SEED_BYTES) throw new RangeError(`a seed has 32 bytes, not ${seed.length}`);
   return toNodeKey(createPrivateKey({ key: encodePkcs8(seed), format: "der", type: "pkcs8" }));
@@ -83,8 +86,9 @@ export function writeNodeKey(file: string, key: NodeKey): Result<undefined, KeyE
 }
 
 /**
- * Reads a key file that others cannot read.
- * @param passphraseOf is asked if the file is encrypted (default: the file of CAIRN_PASSPHRASE_FILE, or else the terminal)
+ * Reads a key file, and refuses it if other users can read it.
+ * @param passphraseOf supplies the passphrase if the file is encrypted (default: the file in CAIRN_PASSPHRASE_FILE, or
+ * else a terminal prompt)
  */
 export function readNodeKey(
   file: string,
@@ -97,7 +101,10 @@ export function readNodeKey(
   return key === undefined ? err(createInvalidKeyError(file)) : ok(key);
 }
 
-/** Reads the public key of a key file. That needs a passphrase only if another program has encrypted the file. */
+/**
+ * Reads the public key of a key file. Needs a passphrase only if the file is encrypted and does not state its public
+ * key in plain text.
+ */
 export function readPublicKey(file: string, passphraseOf?: PassphraseSource): Result<string, KeyError> {
   const text = readKeyText(file);
   const stated = text.ok ? parseStatedPublicKey(text.value) : undefined;
@@ -160,7 +167,10 @@ function parsePemKey(text: string, passphrase?: Uint8Array): NodeKey | undefined
   }
 }
 
-/** A key that went through an environment variable has blanks, or the two characters `\n`, for its line breaks. */
+/**
+ * Restores the line breaks of a PEM key that passed through an environment variable, where they become blanks or escape
+ * sequences.
+ */
 function restoreLineBreaks(pem: string): string {
   const [, begin, content, end] =
     /^(-----BEGIN [A-Z ]+-----)([^-]+)(-----END [A-Z ]+-----)(?:\\[rn]|\s)*$/.exec(pem.trim()) ?? [];
@@ -191,7 +201,7 @@ function toNodeKey(privateKey: KeyObject): NodeKey {
 
 function createPermissionError(file: string, mode: number): KeyError {
   const bits = (mode & 0o777).toString(8).padStart(4, "0");
-  // Kubernetes gives this mode to the files of a volume.
+  // Add a Kubernetes hint for mode 0660, which Kubernetes gives to the files of a volume.
   const hint =
     bits === "0660" ? ' (under Kubernetes with fsGroup, see docs/guides/follower.md, "Run in Kubernetes")' : "";
   const message = `${file} can be read by others (mode ${bits}): anyone who has it can vote as this node; run: chmod 600 ${file}${hint}`;

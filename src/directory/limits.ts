@@ -1,10 +1,10 @@
-/** Limits of the HTTP interface, each with its unit and reason. docs/reference/limits.md leaves out internal ones. */
+/** Limits of the HTTP interface, each with its unit and reason. docs/reference/limits.md omits the internal limits. */
 import { HARD_LIMITS } from "../../chain/constants.ts";
 import { scaleToMemory } from "../system/processLimits.ts";
 
 const MIB = 1024 * 1024;
 
-// Request bodies.
+// Limits on request bodies.
 
 /** Maximum body with one transaction: the largest transaction in base64url, plus the JSON around it. */
 export const SINGLE_BODY_BYTES = Math.ceil((HARD_LIMITS.transactionBytes * 4) / 3) + 64 * 1024;
@@ -20,8 +20,8 @@ export const BATCH_BODY_BYTES = 16 * MIB;
 /** Maximum body with a proposal, enough for 200 producers with all signatures. */
 export const PROPOSAL_BODY_BYTES = 256 * 1024;
 /**
- * Total of all bodies that have not reached the mempool yet. A request that exceeds it has to be retried.
- * Bodies of up to 256 KiB may exceed it by an eighth.
+ * Total size of all request bodies that have not reached the mempool yet. A request that would exceed this limit has to
+ * be retried. Bodies of up to 256 KiB may exceed the limit by an eighth.
  */
 export const BODIES_TOTAL_BYTES = Math.max(2 * BATCH_BODY_BYTES, scaleToMemory(64 * MIB));
 /**
@@ -41,7 +41,8 @@ export const BATCH_TRANSACTIONS = 100_000;
  */
 export const BATCH_SLICE = 500;
 /**
- * Transactions of a batch that are read in one turn if the code is isolated, because its checks take ten times as long.
+ * Transactions of a batch that are read per event loop iteration if the application is sandboxed, which makes checks
+ * ten times slower.
  * @internal
  */
 export const ISOLATED_BATCH_SLICE = 50;
@@ -53,14 +54,14 @@ export const STREAMED_TRANSACTION_BYTES = 64 * 1024;
 /** Maximum number of pending transactions of a stream. At this number the node pauses reading. */
 export const STREAMED_TRANSACTIONS_WAITING = 10_000;
 /**
- * Transactions of a stream that are read in one turn of the event loop: as many as the replica accepts in one step.
+ * Transactions of a stream that are read per event loop iteration: as many as the consensus core accepts at once.
  * @internal
  */
 export const STREAM_SLICE = 250;
 /** Number of undecodable transactions after which the node ends a stream. */
 export const STREAMED_UNDECODABLE_MAX = 100;
 
-// Connections and requests.
+// Limits on connections and requests.
 
 /** Time for the headers of a request to arrive. */
 export const HEADERS_TIMEOUT_MS = 10_000;
@@ -86,7 +87,7 @@ export const CERTIFICATE_CHECK_MS = 60_000;
 export const CONNECTIONS_MAX = 2_000;
 /** Share of connections, requests, streams and memory that one client may have, in percent. */
 export const CLIENT_PERCENT = 50;
-/** Connections that the system holds until the node accepts them. */
+/** Listen backlog: connections that the operating system queues until the node accepts them. */
 export const BACKLOG = 1_024;
 /** Requests in progress, including pipelined requests. Further requests have to be retried. */
 export const REQUESTS_MAX = 4_000;
@@ -97,7 +98,7 @@ export const REQUESTS_MAX = 4_000;
 export const REQUESTS_PER_AUTHOR = 16;
 /** A client that reads less than SLOW_READER_BYTES of a response in this time is disconnected: 2 kB/s. */
 export const SLOW_READER_MS = 30_000;
-/** Minimum that a client has to read in SLOW_READER_MS. */
+/** Minimum number of response bytes that a client has to read in SLOW_READER_MS. */
 export const SLOW_READER_BYTES = 64 * 1024;
 /** Interval at which the node checks for slow readers. @internal */
 export const SLOW_READER_CHECK_MS = 5_000;
@@ -106,7 +107,7 @@ export const RETRY_AFTER_SECONDS = 1;
 /** Time that responses in progress get to finish when the server closes. */
 export const CLOSE_GRACE_MS = 1_000;
 
-// Responses.
+// Limits on responses.
 
 /** Highest `limit` of a list of blocks. */
 export const BLOCKS_LIMIT = 100;
@@ -117,11 +118,11 @@ export const SEARCH_LIMIT = 100;
 /** Size at which a list ends before its `limit`. The response says where the next page begins. */
 export const LIST_BYTES = 8 * MIB;
 /**
- * Maximum number of threads for long queries and dry runs of isolated code. A node uses one fewer than its cores, and
- * at least one.
+ * Maximum number of threads for long queries and dry runs of sandboxed code. A node uses one thread fewer than it has
+ * cores, and at least one.
  */
 export const READER_THREADS = scaleToMemory(8);
-/** Total memory of the answers that a node keeps, so that it need not run their queries again. */
+/** Total memory of the cache of query answers, which saves running the same query again. */
 export const ANSWER_CACHE_BYTES = scaleToMemory(16 * MIB);
 /** Total memory of responses that clients have not read yet. */
 export const ANSWERS_TOTAL_BYTES = scaleToMemory(128 * MIB);
@@ -131,7 +132,8 @@ export const ANSWERS_TOTAL_BYTES = scaleToMemory(128 * MIB);
  */
 export const SMALL_ANSWER_BYTES = 64 * 1024;
 /**
- * Amount by which responses in progress may exceed ANSWERS_TOTAL_BYTES. Beyond it, they wait for other clients to read.
+ * Amount by which responses in progress may exceed ANSWERS_TOTAL_BYTES. Beyond this, they pause until other clients
+ * have read their responses.
  * @internal
  */
 export const ANSWER_TEXT_BYTES = 32 * MIB;
@@ -139,7 +141,7 @@ export const ANSWER_TEXT_BYTES = 32 * MIB;
 export const RESULT_BYTES = 256;
 /** Maximum length of an error message, in characters. A message can quote a request of several megabytes. */
 export const ERROR_MESSAGE_LENGTH = 2_000;
-/** Entries of the state that are read at a time; a value has up to 1 MiB. @internal */
+/** Number of state entries read at a time. It is small because a value can be up to 1 MiB. @internal */
 export const KV_PAGE = 16;
 /** Concurrent requests for changes of the state. Each request delays writes of the state to the disk by a few ms. */
 export const CHANGES_READERS = 16;
@@ -148,19 +150,24 @@ export const JSON_SLICE = 500;
 /** Size of the chunks of a response. A few chunks stay in memory while a client is slow. @internal */
 export const CHUNK_BYTES = 64 * 1024;
 /**
- * Length of the samples in `/v1/hour`, ms: short enough to see an election, long enough for an hour to fit a screen.
+ * Period of each sample in `/v1/hour`, ms: short enough to show an election, long enough for an hour to fit a screen.
  */
 export const SAMPLE_MS = 5_000;
 
-// Streams of irreversible blocks.
+// Limits on streams of irreversible blocks.
 
 /** Open streams of all clients. */
 export const STREAMS_MAX = 200;
 /** Additional streams and live queries reserved for clients that have a token. */
 export const STREAMS_RESERVED = 200;
-/** Total JSON that streams are sending, about 60 MiB of blocks. Above it the slowest streams are disconnected. */
+/**
+ * Total size of the JSON that streams are sending, about 60 MiB of blocks. Above this limit the slowest streams are
+ * disconnected.
+ */
 export const STREAM_TEXT_BYTES = scaleToMemory(256 * MIB);
-/** JSON of recent blocks that stays cached although no stream is sending it: a few seconds of most chains. @internal */
+/**
+ * Size of the cached JSON of recent blocks that no stream is sending. It covers a few seconds of most chains. @internal
+ */
 export const STREAM_CACHE_BYTES = 8 * MIB;
 /**
  * Pause between two rounds of sending new blocks, per open stream. A write takes 0.03 ms, so streams use at most a
@@ -179,14 +186,14 @@ export const STREAM_KEEP_ALIVE_MS = 15_000;
 export const STREAM_PROGRESS_BLOCKS = 1_000;
 /** Time after which a stream that has passed blocks without a match for its topic reports its height. */
 export const STREAM_PROGRESS_MS = 500;
-/** Interval at which open streams notice that the node has become stale. @internal */
+/** Interval at which open streams check whether the node is stale (may lack the newest blocks). @internal */
 export const STALE_CHECK_MS = 1_000;
 /** Interval at which a stale node reports its staleness on idle streams. */
 export const STALE_KEEP_ALIVE_MS = 5_000;
 /** Time that a browser waits before it connects again. */
 export const STREAM_RETRY_MS = 1_000;
 
-// Live queries.
+// Limits on live queries, whose answers are streamed to clients as they change.
 
 /** Default of `http.liveQueries`. */
 export const LIVE_QUERIES = 4_000;

@@ -1,7 +1,7 @@
 /**
- * A member's directory before it joins a chain: key, settings, public member file and `unused-key.json`. That marker
- * proves that no node has run with the key, so the key may get an initial vote record. It identifies the key file by
- * inode and creation time, so that it is invalid in a copy, whose original may have run since.
+ * Manages a member's directory before it joins a chain: key, settings, public member file and `unused-key.json`. The
+ * last file shows that no node has run with the key, so the node may start with an empty vote record. It identifies the
+ * key file by inode and creation time, which makes it invalid in a copy, whose original may have voted since.
  */
 import { statSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -41,7 +41,7 @@ export function createMemberDirectory(
 }
 
 export interface UnusedKey {
-  /** The content of the member file that was given to the others. */
+  /** The content of the public member file that was shared with the other members. */
   readonly member: Member;
   /** Whether the key file is the one that `cairn member` wrote, and not a copy. */
   readonly isOriginal: boolean;
@@ -57,7 +57,7 @@ export function readUnusedKey(dir: string, { publicKey }: NodeKey): UnusedKey | 
   }
 }
 
-/** Runs `rewrite`, which replaces a key file, and transfers a valid marker of an unused key to the new file. */
+/** Runs `rewrite`, which replaces a key file, and updates a valid `unused-key.json` to refer to the new file. */
 export function preserveUnusedKeyMarker(keyFile: string, key: NodeKey, rewrite: () => void): void {
   const dir = dirname(keyFile);
   const unused = readUnusedKey(dir, key);

@@ -30,7 +30,7 @@ export function toGenesisProducer({ organisation: _, ...producer }: Member): Gen
   return producer;
 }
 
-/** Reads the producer of a member file. The error is a sentence that names the file. */
+/** Reads the producer entry of a member file. An error message includes the file's path. */
 export function readMemberFile(file: string): Result<GenesisProducer, string> {
   const member = readMember(file);
   return member.ok ? ok(toGenesisProducer(member.value)) : member;

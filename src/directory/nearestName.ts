@@ -1,4 +1,4 @@
-/** Finds the name that somebody probably meant. */
+/** Suggests the closest known name for a misspelled name. */
 
 /** Finds the candidate with the smallest edit distance; undefined if none is close. */
 export function findNearestName(name: string, candidates: readonly string[]): string | undefined {

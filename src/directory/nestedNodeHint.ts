@@ -1,4 +1,4 @@
-/** Gives advice when a user names the directory of a whole network where one node is meant. */
+/** Builds a hint for a user who passes a whole network's directory where one node's directory is expected. */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 

@@ -17,13 +17,13 @@ export interface ChainPlan {
   readonly time: number;
   readonly engine: EngineName;
   readonly producers: readonly GenesisProducer[];
-  /** The chain's application. Default: the built-in one. */
+  /** The chain's application. Default: the built-in key-value store. */
   readonly application?: ChosenApplication | undefined;
   /** Replaces the initial state that comes with the application. */
   readonly initialState?: unknown;
-  /** Part count and root hash of `genesis.state`, used in place of an embedded initial state. */
+  /** Chunk count and root hash of the file `genesis.state`, used in place of an embedded initial state. */
   readonly stateFile?: StateFile | undefined;
-  /** Limits that differ from the defaults. They are checked here. */
+  /** Limits that differ from the defaults. They are validated when the genesis is created. */
   readonly limits?: Readonly<Record<string, unknown>> | undefined;
   /** Version of the chain's rules. Default: the first version, so that older releases can take part. */
   readonly rules?: number | undefined;

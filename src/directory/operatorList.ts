@@ -1,7 +1,7 @@
 /**
- * Lists of what an operator has decided by hand: rejected blocks, and peers that are switched off. Each is a file in the
- * node's directory, which people can read and edit while the node does not run. Peers are listed by their keys, since their
- * addresses may change. Each write replaces the whole file, so a crash leaves the old list or the new one.
+ * Stores the operator's lists of rejected blocks and banned peers. Each list is a file in the node's directory that can
+ * be edited while the node is stopped. Peers are listed by key, since addresses may change. Each write replaces the
+ * whole file, so a crash leaves either the old or the new list.
  */
 import { join } from "node:path";
 import { z } from "zod";
@@ -12,7 +12,7 @@ import { getErrorMessage, getSystemErrorCode, describeWriteError } from "../syst
 import { readJsonValue } from "../system/textFile.ts";
 import { writeAtomically } from "../system/atomicFile.ts";
 
-/** A kind of list. Its file has an object whose only field is an array of ids or keys. */
+/** Describes one type of list: its file, the file's only field (an array of ids or keys), and its maximum length. */
 export interface ListKind {
   readonly file: string;
   readonly field: string;
@@ -37,7 +37,7 @@ export const BANNED_PEERS: ListKind = {
   none: "to switch none off",
 };
 
-/** A decision could not be written to disk, so it is not in force. */
+/** Thrown if a change to an operator's list cannot be written to disk. The change does not take effect. */
 export class NotKeptError extends Error {
   override readonly name = "NotKeptError";
 }
@@ -53,7 +53,7 @@ export class OperatorList {
     this.#ids = ids;
   }
 
-  /** Loads a list. Throws StorageError for a damaged file, since no decision may be forgotten by mistake. */
+  /** Loads a list. Throws StorageError if the file is damaged, rather than silently dropping the operator's entries. */
   static open(kind: ListKind, dir: string): OperatorList {
     const file = join(dir, kind.file);
     const list = z.array(z.string().regex(/^[0-9a-f]{64}$/)).max(kind.max);

@@ -37,7 +37,7 @@ export function getDefaultListenAddress(address: string): string {
   return isLoopback(address) ? address : `${host.includes(":") ? "[::]" : "0.0.0.0"}:${port}`;
 }
 
-/** Why no node can dial a well-formed address; undefined if nodes can. */
+/** Returns why other nodes could never dial a well-formed address, such as 0.0.0.0; undefined if they can. */
 export function findDialProblem(address: string): string | undefined {
   const { host, port } = parseHostAndPort(address);
   const remedy = "give the host name or IP address at which the other nodes reach this node";
@@ -49,7 +49,8 @@ export function findDialProblem(address: string): string | undefined {
 }
 
 /**
- * Why the producers of a set could not all dial its new members; undefined if they can. Entries without an address are skipped.
+ * Returns why some producer could not dial a new producer's address; undefined if all can. Skips entries without an
+ * address.
  * @param isNew default: all producers are new
  */
 export function findAddressFault(

@@ -1,6 +1,6 @@
 /**
- * Creates a follower's directory from a backup, an export or a snapshot, all or nothing. Its initial vote record is
- * valid only for the new key created with it.
+ * Atomically creates a follower's directory from a backup, an export or a snapshot. The directory's empty vote record
+ * is valid only for the new key that is created with it.
  */
 import { existsSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -13,9 +13,12 @@ import { checkDirectoryEmpty, createNodeDirectory, type DirectoryError, type New
 import { readText } from "../system/textFile.ts";
 import { chownNewFiles, makeDirectory } from "../system/ownership.ts";
 
-/** Folder within the new directory in which the node is made. The directory itself may be a mounted volume. */
+/**
+ * Staging folder in which the node is built. It lies inside the target directory, because that directory may be a
+ * mounted volume.
+ */
 const STAGING_FOLDER = ".unfinished";
-/** File with the public key for which the first vote record was made. */
+/** File with the public key for which the restored node's initial vote record was created, to detect a replaced key. */
 const RESTORED_KEY_FILE = "restored-key.txt";
 
 /**
@@ -38,7 +41,7 @@ export async function makeRestoredNode<T>(
   if (!free.ok) return free;
   const outer = makeDirectory(dir, node.genesis.terms.private);
   const inner = makeDirectory(work);
-  // New parent folders stay after a failure, because others can put files there during a long restore.
+  // On failure, leave newly created parent folders, because others may have put files there during a long restore.
   const made = outer === undefined ? (inner ?? work) : dir;
   const lock = acquireLock(work);
   removeOnExit(made);
@@ -49,7 +52,7 @@ export async function makeRestoredNode<T>(
     if (!created.ok) return created;
     writeAtomically(join(unfinished, RESTORED_KEY_FILE), `${node.key.publicKey}\n`);
     const filled = await fill(unfinished);
-    // chain.db is moved last, so a directory without it was never a node.
+    // Move chain.db last, so that a directory without it is known never to have run a node.
     for (const name of readdirSync(unfinished))
       if (name !== "chain.db") renameSync(join(unfinished, name), join(dir, name));
     syncDirectory(dir);
@@ -66,7 +69,7 @@ export async function makeRestoredNode<T>(
 }
 
 /**
- * Whether the key in a restored directory was replaced, for instance by that of a producer whose disk is lost. That key
+ * Whether a restored directory's key was replaced, for instance by the key of a producer that lost its disk. Such a key
  * may have cast votes that the directory's vote record lacks.
  */
 export function hasForeignKey(dir: string, publicKey: string): boolean {

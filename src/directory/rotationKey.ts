@@ -39,12 +39,13 @@ export function readRotationKey(dir: string, own: NodeKey): Result<StoredRotatio
   return ok(undefined);
 }
 
-/** Makes the next key. It gets the owner of the present key, because the node may run as another user. */
+/** Creates `next.key` for a key rotation. The file is given to the node's user, because the command may run as root. */
 export function makeNextKey(dir: string, own: NodeKey): Result<NodeKey, string> {
   const [present, file] = [join(dir, NODE_FILES.key), join(dir, ROTATION_KEY_FILES.next)];
   const unfinished = `${file}.${process.pid}.new`;
   try {
-    // Test the hard link that switching keys needs later; it fails if the key file is mounted from elsewhere.
+    // Fail early if the key file cannot be hard-linked, as when it is mounted from elsewhere. Switching keys needs such
+    // a link later.
     linkSync(present, unfinished);
     rmSync(unfinished);
   } catch (error) {
@@ -76,7 +77,7 @@ export function switchToNextKey(dir: string): void {
   syncDirectory(dir);
 }
 
-/** The file of a key that no node uses any more. */
+/** Returns the path under which a retired key is stored. */
 export function getFormerKeyPath(dir: string, { publicKey }: NodeKey): string {
   return join(dir, `former-${publicKey.slice(0, 12)}.key`);
 }

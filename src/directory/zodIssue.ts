@@ -1,16 +1,17 @@
-/** Explains the first fault that zod found to the person who wrote the value. */
+/** Turns the first zod validation issue into a field path and a message for the user. */
 import { z } from "zod";
 import { findNearestName } from "./nearestName.ts";
 
 export interface ValueIssue {
-  /** Place such as `producers[1].key`; empty for the whole value. */
+  /** Path of the invalid field, such as `producers[1].key`; empty for the whole value. */
   readonly path: string;
   readonly message: string;
 }
 
 /**
- * The first fault in `value`. An unknown name comes first, because a misspelt field is also a missing field.
- * @param schema if given, the message for an unknown name suggests one of its fields
+ * Describes the first validation issue in `value`. Reports an unknown field first, because a misspelt field also shows
+ * up as missing.
+ * @param schema if given, the message for an unknown field suggests one of the schema's fields
  */
 export function toValueIssue(error: z.ZodError, value: unknown, schema?: z.ZodType): ValueIssue {
   const unknown = schema && error.issues.find(({ code }) => code === "unrecognized_keys");
@@ -47,7 +48,7 @@ function isMissing(value: unknown, path: readonly PropertyKey[]): boolean {
   return false;
 }
 
-/** Removes the beginning of messages such as "Too big: expected number to be <=5". */
+/** Removes zod's generic prefix, such as "Too big: ", from a message. */
 function stripMessagePrefix(message: string): string {
   return message.replace(/^(?:Invalid input|Too big|Too small|Invalid option|Invalid string): /, "");
 }

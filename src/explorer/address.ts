@@ -20,7 +20,10 @@ export function parsePageAddress(hash: string): PageAddress {
   return { view, target: decodeURIComponent(target), query: Object.fromEntries(new URLSearchParams(query)) };
 }
 
-/** @param query parameters; undefined and empty ones are left out */
+/**
+ * Builds the URL hash of an explorer view.
+ * @param query query parameters; undefined and empty values are omitted
+ */
 export function buildPageAddress(
   view: string,
   target = "",

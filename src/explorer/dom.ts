@@ -106,7 +106,7 @@ export function renderName(name: string): HTMLElement {
 
 interface Cell {
   readonly number?: Child;
-  /** Content that narrow screens leave out. */
+  /** Cell content that is hidden on narrow screens. */
   readonly wide?: Child;
   readonly isNumber?: boolean;
 }
@@ -223,16 +223,19 @@ export function saveText(name: string, text: string, type: string): void {
   setTimeout(() => URL.revokeObjectURL(url), 60_000);
 }
 
-/** Content that the page shows for an address. */
+/** A rendered view of the explorer, shown for one URL hash. */
 export interface View {
-  /** Title of the tab. */
+  /** Title of the browser tab. */
   readonly title: string;
   readonly content: readonly Node[];
   /** Updates the content. It is called every few seconds while the view is shown. */
   readonly refresh?: () => Promise<void>;
 }
 
-/** Application height at which this chain continues a recovered chain; 0 without a recovery. */
+/**
+ * Height at which the predecessor chain ended, by which key versions are offset after a recovery; 0 if there is no
+ * predecessor.
+ */
 let continuedAt = 0;
 
 export function rememberGenesis({ continues }: { readonly continues?: { readonly applicationHeight: number } }): void {
@@ -268,7 +271,7 @@ export function formatProducerName(key: string): string {
 }
 
 export function renderProducerName(key: string): Node | string {
-  // The genesis block has no producer.
+  // The genesis block's producer key is all zeros, so show "genesis" for that key.
   const name = producerNames.get(key);
   return name === undefined ? (/^0*$/.test(key) ? "genesis" : renderShortId(key)) : renderName(name);
 }

@@ -17,8 +17,9 @@ const SLOT_FIELDS = ["what", "view", "height"];
 type MessageFields = Readonly<Record<string, unknown>>;
 
 /**
- * @param headers the two headers, if the producer signed two blocks
- * @param name of the accused
+ * Renders a producer's two conflicting messages side by side.
+ * @param headers the two block headers, if the producer signed two blocks
+ * @param name name of the accused producer
  */
 export function renderEvidence(
   piece: Evidence,

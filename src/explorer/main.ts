@@ -35,7 +35,10 @@ import { WITHOUT_INITIAL_STATE } from "../client/request/reads.ts";
 /** Polling intervals for the node's status and for the content of the current view, ms. */
 const STATUS_INTERVAL_MS = 1_000;
 const VIEW_INTERVAL_MS = 2_500;
-/** Polling interval of a hidden page, whose tab still shows the health, ms. */
+/**
+ * Status polling interval while the page is hidden, ms. Polling continues because the browser tab shows the node's
+ * health.
+ */
 const HIDDEN_INTERVAL_MS = 10_000;
 /** Time limit of a status request, after which the node counts as unreachable, ms. */
 const STATUS_TIMEOUT_MS = 5_000;

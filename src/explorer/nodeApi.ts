@@ -45,7 +45,8 @@ export function getStaleReason(): string | null {
 const TIMEOUT_MS = 30_000;
 
 /**
- * @param request path and query at the node, such as `/v1/status`. Its path determines the type of the answer.
+ * Sends a GET request to the node, and returns the JSON response.
+ * @param request path and query, such as `/v1/status`; the path determines the response type
  * @throws NodeError
  */
 export function fetchJson<Request extends string>(

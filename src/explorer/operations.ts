@@ -119,7 +119,8 @@ function renderRequestHeadline(
     if (step.status !== "waiting" || since === "waiting") return renderStepSentence(step);
     return [createElement("strong", "", step.operation), ` was only requested here${STATUS_SUFFIXES[since]}`];
   });
-  // Requests become void or expire as a side effect, so the headline shows the transaction's own effects instead.
+  // A transaction only voids or expires approval requests as a side effect, so the headline then shows its own effects
+  // instead.
   const isInPassing = status === "void" || status === "expired";
   const [first, ...others] = isInPassing ? [...renderEffects(content, who), ...sentences] : sentences;
   const willNotRun = isDropped(statuses?.get(request) ?? status);
@@ -132,10 +133,10 @@ function renderRequestHeadline(
   return isInPassing ? lines : [...lines, sent];
 }
 
-/** Request statuses in ascending priority for the headline. */
+/** Approval request statuses in ascending priority. The request with the highest priority provides the headline. */
 const STATUS_PRIORITY: readonly RequestStep["status"][] = ["withdrawn", "declined", "executed", "waiting"];
 
-/** Suffix that describes the current status of a request which a transaction left waiting. */
+/** Text appended to a transaction that left an approval request waiting, by the request's current status. */
 export const STATUS_SUFFIXES: Readonly<Record<RequestStep["status"], string>> = {
   waiting: ", and still waits for approval",
   executed: ", and was executed later",
@@ -145,14 +146,14 @@ export const STATUS_SUFFIXES: Readonly<Record<RequestStep["status"], string>> = 
   void: ", and has become void",
 };
 
-/** Whether a request has ended without running its operation. */
+/** Whether an approval request has ended without running its operation. */
 export function isDropped(status: unknown): boolean {
   return status !== "waiting" && status !== "executed";
 }
 
 /**
- * Renders a request's step in a list. A waiting request may have ended since, so `addCurrentStatuses` fills in its current
- * status.
+ * Renders what a transaction did to an approval request, for a list. A request left waiting may have ended since, so
+ * `addCurrentStatuses` fills in its current status.
  */
 function renderListedStep(step: RequestStep): Child[] {
   if (step.status !== "waiting") return [...renderStepSentence(step), ...renderRequestSigners(step)];
@@ -162,7 +163,8 @@ function renderListedStep(step: RequestStep): Child[] {
 }
 
 /**
- * Renders the "approved by" and "declined by" lines of a request, or of the request that wrote a version of an entry.
+ * Renders the "approved by" and "declined by" lines of an approval request, or of an entry version that such a request
+ * wrote.
  */
 export function renderRequestSigners(record: unknown): HTMLElement[] {
   return describeSigners(record).map((line) => createElement("div", "faint", renderName(line)));
@@ -338,6 +340,6 @@ interface FailureReceipt {
   readonly message?: string;
   readonly applicationCode?: string;
   readonly failedOperation?: number;
-  /** Version that a compare-and-set found; 0 for an absent key. */
+  /** The key's actual version when a compare-and-set failed; 0 for an absent key. */
   readonly version?: number;
 }

@@ -216,7 +216,7 @@ function renderVerdict(shown: SavedVerdict, chainOf: GenesisJson): HTMLElement[]
 
 type UnprovenVerdict = Extract<SavedVerdict, { readonly kind: "nothing" }>;
 
-/** Advice for a proof that failed but might be valid. */
+/** Advice shown for each verification error code, where the proof might still be valid. */
 const HINTS: Readonly<Record<UnprovenVerdict["code"], () => HTMLElement[]>> = {
   PROOF_INVALID: () => [],
   PROOF_TOO_NEW: () => [],

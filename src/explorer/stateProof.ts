@@ -5,6 +5,7 @@ import { renderSaveButton } from "./proofFile.ts";
 import type { StateOutcome } from "./verify.ts";
 
 /**
+ * Renders the buttons that verify and save a state proof.
  * @param name the proof's subject, used in the file name
  * @param proof fetches an object with the field `proof` from the node
  */

@@ -41,9 +41,10 @@ interface DisplayedTransaction {
 }
 
 /**
+ * Verifies a displayed transaction with the light client.
  * @param url the node's URL
  * @param chainId the chain id that the user expects; empty to accept the node's own
- * @param tell called with all steps after each check
+ * @param tell called after each check, with the state of all checks
  */
 export async function verifyTransaction(
   url: string,

@@ -30,7 +30,7 @@ export class BlockWriter {
     this.#next = new Batch(start, isKv);
   }
 
-  /** Adds keys of the genesis. They are written together with the first block. */
+  /** Adds the key-value entries of the genesis state, which are written together with the first block. */
   addGenesisKeys(keys: Iterable<KeyRow>): void {
     for (const row of keys) this.#next.putKey(row);
   }

@@ -1,13 +1,13 @@
 /**
- * Matches the backslashes before `u0000` and `ud83d` in JSON text. Their number is odd if that is the escape of a
- * character which PostgreSQL refuses: a NUL, or half of a surrogate pair.
+ * Matches the backslashes before `u0000` or a surrogate code such as `ud83d` in JSON text. An odd number of backslashes
+ * forms an escape that PostgreSQL rejects: a NUL, or half of a surrogate pair.
  */
 const UNSUPPORTED_ESCAPES = /(?<!\\)\\+(?=u(?:0000|d[89a-f][\da-f]{2}))/g;
 
 /**
- * Serializes a value as JSON that every database accepts. A character that PostgreSQL refuses becomes the text of its
- * escape, `\u0000`. The backslashes before it are doubled as in JSON, also where a text had them, so that both can be
- * told apart.
+ * Serializes a value as JSON that every database accepts. A character that PostgreSQL rejects is stored as the literal
+ * text of its escape, such as `\u0000`. Backslashes that already preceded such text are doubled, so the two cases stay
+ * distinguishable.
  */
 export function toDatabaseJson(value: unknown): string {
   return JSON.stringify(value).replace(UNSUPPORTED_ESCAPES, "$&$&");

@@ -52,15 +52,15 @@ async function findOldestHeight(
   }
 }
 
-/** Keys that the genesis of a key-value chain writes. No transaction contains them. */
+/** Returns the rows for the initial keys in a key-value chain's genesis, which no transaction contains. */
 export function listGenesisKeys({ application }: GenesisAnswer): KeyRow[] {
   const { initialState } = application as { readonly initialState?: Readonly<Record<string, string>> | null };
   return Object.entries(initialState ?? {}).map(([key, value]) => buildKeyRow(key, value, 0));
 }
 
 /**
- * Copies the `kv` keys that no block in the tables will write: keys last written before a late start, or in
- * `genesis.state`. They are recognized by their versions. Then sets the tables' position to the start.
+ * Copies the `kv` keys that no copied block will write: keys last written at or before `start`, or in `genesis.state`,
+ * as their versions show. Then sets the tables' position to `start`.
  * @returns the height up to which blocks must be copied before the tables match the chain's state
  */
 export async function copyEarlierKeys(

@@ -1,5 +1,6 @@
 /**
- * Reads PostgreSQL's password file, `~/.pgpass` (libpq, "The Password File"). The driver's own reader accepts no path.
+ * Reads PostgreSQL's password file, `~/.pgpass` (libpq, "The Password File"). The driver's own reader is not used,
+ * because it cannot be given a path.
  */
 import { statSync } from "node:fs";
 import { describeReadError } from "../system/systemError.ts";

@@ -16,7 +16,7 @@ import {
   type Target,
 } from "./tables.ts";
 
-/** Texts are compared byte by byte (COLLATE "C"), so that an index serves `LIKE 'user/%'`. */
+/** Creates the tables. Text keys use COLLATE "C" (bytewise comparison), so that an index can serve `LIKE 'user/%'`. */
 const CREATE_TABLES_SQL = `
 BEGIN;
 CREATE TABLE blocks (
@@ -55,7 +55,7 @@ CREATE TABLE cairn_position (
 );`;
 
 /**
- * Creates the table of scheduled calls. A role that may not create it can still copy blocks until one contains a
+ * Creates the table of scheduled calls. A missing privilege is ignored: the copy then works until a block contains a
  * scheduled call.
  */
 const CREATE_CALLS_SQL = `
@@ -188,7 +188,7 @@ export async function openPostgres({ ways }: PostgresDatabase, chainId: string, 
       return throwTargetError(error);
     }
   }
-  // The error "no TLS" is dropped if another attempt has a more useful one.
+  // Omit "no TLS" errors if another connection attempt failed with a more useful error.
   const telling = errors.filter((error) => !NO_TLS_PATTERN.test(String(error)));
   const refusals = (telling.length > 0 ? telling : errors).map(toTargetError);
   const messages = new Set(refusals.map(({ message }) => message));
@@ -279,7 +279,10 @@ async function writeBatch(client: Client, { after, last, blocks, transactions, k
   if (rows.length !== 1) throw createWriteConflictError();
 }
 
-/** Returns null for binary content. The server derives the bytes of a text, so that it is sent only once. */
+/**
+ * Returns text content, or null for binary content. The server derives the bytes column from the text, so text is sent
+ * only once.
+ */
 const toTextColumn = (content: TextOrBytes | undefined): string | null =>
   typeof content === "string" ? content : null;
 const toBytesColumn = (content: TextOrBytes | undefined): Uint8Array | null =>

@@ -9,9 +9,8 @@ const BYTEA_OID = 17;
 const NULL_LENGTH = -1;
 
 /**
- * Encodes an array in the binary form that the server reads (array_recv): number of dimensions, whether there are nulls,
- * type, length and first index of the dimension, then each element behind its length. The library would write it as text, in
- * which JSON needs many escapes.
+ * Encodes an array in PostgreSQL's binary format (array_recv): dimension count, null flag, element type, length and
+ * lower bound, then each element prefixed by its length. The driver's text format would need many escapes for JSON.
  */
 function encodeArray(type: number, elements: readonly (string | Uint8Array | null)[]): Buffer {
   const lengths = elements.map((element) => (element === null ? NULL_LENGTH : Buffer.byteLength(element)));

@@ -46,7 +46,10 @@ export async function openCollections(query: Query): Promise<CollectionTables> {
   return new PostgresCollections(query, parseHeight(position), rows);
 }
 
-/** Locks all tables or none, within a transaction. Throws a transient TargetError if readers hold one for seconds. */
+/**
+ * Locks all the tables or none, within a transaction. Throws a transient TargetError if readers block the lock for
+ * seconds.
+ */
 async function lockTables(query: Query, tables: readonly string[]): Promise<void> {
   const names = tables.map((name) => `"${name}"`).join(", ");
   for (let tries = 0; tries < LOCK_TRIES; tries++) {
@@ -78,7 +81,7 @@ class PostgresCollections implements CollectionTables {
   readonly #tables: Map<string, CollectionTable>;
   /** The new definitions of the tables that are altered at the next commit. */
   readonly #pendingDefinitions = new Map<string, CollectionTable>();
-  /** Columns of key parts that this transaction has widened, as "TABLE COLUMN". */
+  /** Key columns whose type this database transaction has widened to `jsonb`, as "TABLE COLUMN". */
   readonly #widenedKeys = new Set<string>();
   height: number | undefined;
 
@@ -141,7 +144,7 @@ class PostgresCollections implements CollectionTables {
 
   /**
    * Creates a collection's table, or records the column changes to apply at commit.
-   * @returns the table with only the columns that can be written before then
+   * @returns the table with only the columns that can be written before the commit
    */
   async #ensureTable(change: CollectionChange): Promise<CollectionTable> {
     const { collection } = change;
@@ -164,7 +167,7 @@ class PostgresCollections implements CollectionTables {
     return { ...table, columns: table.columns.filter(isWritten) };
   }
 
-  /** Alters key columns at once, because they cannot be filled from the column `value` later. */
+  /** Alters key columns immediately instead of at commit, because they cannot be backfilled from the column `value`. */
   async #alterKeyColumns(table: CollectionTable, wanted: readonly Column[]): Promise<CollectionTable> {
     const unfit = wanted.filter((column) => typeof column.of === "number" && !hasColumn(table, column));
     if (unfit.length === 0) return table;
@@ -218,7 +221,7 @@ class PostgresCollections implements CollectionTables {
     return views.length > 0;
   }
 
-  /** The type of all values of a JSON expression; undefined if all are null. */
+  /** Returns the column type that fits all values of a JSON expression; undefined if all are null. */
   async #queryColumnType(table: string, json: string): Promise<ColumnType | undefined> {
     const types = (await this.#query(
       `SELECT DISTINCT jsonb_typeof(${json}) AS type FROM "${table}" WHERE ${json} IS NOT NULL`,

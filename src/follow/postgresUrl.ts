@@ -34,7 +34,7 @@ export function isPostgres(text: string): boolean {
   return /^postgres(?:ql)?:/i.test(text) || KEYWORD_STRING_PATTERN.test(text);
 }
 
-/** Throws an Error that says what is wrong, without any password. */
+/** Parses a PostgreSQL connection string. Throws an Error whose message never contains the password. */
 export function readPostgresUrl(text: string, env: Environment = process.env): PostgresDatabase {
   const given = KEYWORD_STRING_PATTERN.test(text) ? parseKeywords(text) : parseUrlParameters(text);
   if (given["service"] !== undefined || env["PGSERVICE"])
@@ -141,7 +141,7 @@ function listEndpoints(
   return [...sockets, "localhost"].map((host) => ({ host, port: getPort(0) }));
 }
 
-/** Lists the TLS settings to try, in order. Only the modes `verify-ca` and `verify-full` prove who the server is. */
+/** Lists the TLS settings to try, in order. Only the modes `verify-ca` and `verify-full` authenticate the server. */
 function listTlsSettings(given: Parameters, env: Environment): readonly Encryption[] {
   const file = (name: string, standard: string): string | undefined => {
     const path = given[name] || env[`PG${name.toUpperCase()}`] || join(homedir(), ".postgresql", standard);
@@ -192,7 +192,10 @@ const FORWARDED_PARAMETERS =
 const IGNORED_PARAMETERS =
   /^(?:keepalives\w*|tcp_user_timeout|target_session_attrs|load_balance_hosts|sslcompression|krbsrvname|gsslib)$/;
 
-/** Parameters of libpq that protect a connection: their environment variable, and the values that are supported. */
+/**
+ * Security-relevant libpq parameters, each with its environment variable and the supported values. Any other value is
+ * refused.
+ */
 const SECURITY_PARAMETERS: Readonly<Record<string, readonly [variable: string, ...met: string[]]>> = {
   channel_binding: ["PGCHANNELBINDING", "disable", "prefer"],
   gssencmode: ["PGGSSENCMODE", "disable", "prefer"],

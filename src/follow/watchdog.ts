@@ -10,11 +10,15 @@ export class Watchdog {
   readonly signal: AbortSignal = this.#stalled.signal;
   #timer: NodeJS.Timeout | undefined;
   /**
-   * Timer ticks since the last progress. Elapsed time would mislead, because a long SQLite write blocks this thread.
+   * Timer ticks since the last progress. Ticks are counted instead of elapsed time, because a long SQLite write blocks
+   * this thread.
    */
   #ticks = 0;
 
-  /** @param isUpToDate tells whether there is nothing to copy, which counts as progress */
+  /**
+   * Starts watching for a stall longer than `limitMs`.
+   * @param isUpToDate resolves with true if there is nothing to copy, which counts as progress
+   */
   start(limitMs: number, isUpToDate: () => Promise<boolean>): void {
     let isAsking = false;
     const ask = async (): Promise<void> => {

@@ -10,7 +10,7 @@ import type { NodeContext } from "./checks.ts";
 import { mergeApprovals, type ProposalFile, readProposal } from "./proposalFile.ts";
 import { listMatchingProposals } from "./publishedProposals.ts";
 
-/** The queried node with its proposals. */
+/** The queried node's client and status, with the proposals that the node lists. */
 export interface ProposalContext extends NodeContext {
   readonly listed: Proposals;
   /** The node's time, ms since the epoch. */
@@ -55,7 +55,10 @@ export function assembleProposal(
   );
 }
 
-/** Replaces a draft with an existing proposal that differs only in its expiry, so that approvals add up. */
+/**
+ * Returns an existing proposal instead of the draft if they differ only in expiry, so that all approvals go to one
+ * proposal.
+ */
 function preferExistingProposal(
   draft: ProducerProposal,
   files: readonly ProposalFile[],

@@ -33,7 +33,7 @@ export interface NodeContext {
 export interface CheckOptions {
   /** Nodes that are queried for their status and their peers. */
   readonly nodes: readonly NamedClient[];
-  /** Nodes that run a trial of a proposed upgrade. */
+  /** Nodes that are asked to test-run a proposed upgrade. */
   readonly triers: readonly NamedClient[];
   readonly signers: readonly SigningProducer[];
   /** The consensus engine to assume for the fault tolerance checks, if the proposal does not change it. */
@@ -45,8 +45,9 @@ export interface CheckOptions {
 }
 
 /**
- * Yields the concerns of a proposal. Any approval may be the last one, so every signer runs these checks. Later checks run code
- * and dial nodes, so callers stop at the first concern that `forbids` the proposal. Rejects with a ClientError.
+ * Yields the problems (concerns) found in a proposal. Every signer runs these checks, because any approval may be the
+ * deciding one. Later checks run code and dial nodes, so callers stop at the first concern that forbids signing.
+ * Rejects with a ClientError.
  */
 export async function* findConcerns(
   proposal: ProducerProposal,
@@ -78,8 +79,8 @@ export async function* findConcerns(
   if (options.force !== true) {
     const { absent, hidden } = await findAbsentProducers(running, view, status, options.proxy);
     if (hidden.length > 0) yield { code: "PRODUCERS_HIDDEN", producers: hidden };
-    // Two sites that only dial out cannot see each other, so here a missing producer is only a notice. This is safe
-    // because the change waits for the new producer's confirmation [N1].
+    // A site that only dials out cannot reach another such site, so there an unreachable new producer is only reported,
+    // and does not block signing. This is safe because the change waits for the new producer's confirmation [N1].
     const isShielded =
       options.proxy !== undefined || now.producers.some(({ key, address }) => key === node.key && address === "");
     const mayBeUnseen = isShielded && rules >= NEWCOMER_RULES && proposal.force !== true;
@@ -128,7 +129,8 @@ async function findAbsentProducers(
 }
 
 /**
- * Fetches the problem codes that each node reports about itself, by node key, from peer reports and from `statuses`.
+ * Fetches each node's self-reported problem codes, by node key. Sources are the queried node's cluster report and
+ * `statuses`.
  */
 async function fetchNodeProblems(
   client: CairnClient,

@@ -13,11 +13,12 @@ export const NAME_KINDS = ["operations", "queries", "collections"] as const;
 type NameKind = (typeof NAME_KINDS)[number];
 
 /**
- * The names that proposed code adds, removes or changes. They are untrusted, and absent if a description is missing.
+ * The operation, query and collection names that proposed code adds, removes or changes. The lists are untrusted, and
+ * absent if the old or new code has no description.
  */
 export type CodeChange = {
   readonly isolated: boolean;
-  /** True if the isolated code may replace the producers without their approval. */
+  /** True if the sandboxed application may replace the producers without their approval. */
   readonly changesProducers?: true | undefined;
 } & {
   readonly [Kind in NameKind]?: {
@@ -29,8 +30,9 @@ export type CodeChange = {
 };
 
 /**
- * Compares proposed code with the code in force in a directory. Throws a Failure for code that cannot work there.
- * @param proposed the packed code; it is executed, so trusted code needs the operator's consent first
+ * Compares proposed code with the code currently in force at a node's directory. Throws a Failure for code that cannot
+ * work there.
+ * @param proposed the packed code; it is executed, so unsandboxed (trusted) code needs the operator's consent first
  */
 export function computeCodeChange(
   dir: string,
@@ -65,9 +67,9 @@ export function computeCodeChange(
 }
 
 /**
- * Refuses code that adds indexes, or adds or removes `versioned()`, in the version in force: no migration would fill in
- * the missing data.
- * @param after the proposed code's description of that version
+ * Refuses code that adds indexes, or adds or removes `versioned()`, within the current application version, because no
+ * migration would fill in the missing data.
+ * @param after the proposed code's description of the current version
  */
 function requireNoUnfilledIndexes(
   before: ApplicationDescription,
@@ -88,7 +90,10 @@ function requireNoUnfilledIndexes(
   throw new Failure("refused", `${lacking}. ${remedy}. Add indexes and counted() with nextVersion`);
 }
 
-/** Describes the code in force; undefined unless the directory's node may run it. */
+/**
+ * Returns the description of the chain's current application code; undefined if this directory has no runnable copy of
+ * it.
+ */
 function describeCurrentCode(
   dir: string,
   proposed: Packed,

@@ -13,7 +13,7 @@ import { findCode } from "../directory/codeFiles.ts";
 import type { Concern } from "./concern.ts";
 import { pollForCode } from "./pollForCode.ts";
 
-/** A producer that is about to sign a proposal, and so consents to its code. */
+/** A producer that is about to sign a proposal, and thereby consents to running the proposal's code. */
 export interface SigningProducer {
   readonly dir: string;
   /** Public key of the signer's node; undefined if the directory has no node key. */
@@ -45,7 +45,7 @@ export async function* findCodeConcerns(
     !(await pollForCode(() => fetchCodeInfo(client, code)))
   )
     yield { code: "CODE_NOT_AT_NODE" };
-  // Isolated code needs no further checks, because every node fetches and runs it without consent.
+  // Sandboxed code needs no further checks, because every node fetches and runs it without its operator's consent.
   if (file?.isIsolated ?? (mayIsolate && (await fetchCodeInfo(client, code))?.isolated === true)) return;
   const { nodes } = await callRoute(client, nodesRoute, {});
   const consenting = new Set([
@@ -57,12 +57,12 @@ export async function* findCodeConcerns(
   yield { code: "CODE_NOT_INSTALLED", producers: lacking };
   const needed = computeQuorumSize(engine, makeConfiguration(producers.map(({ key }) => key)));
   const have = producers.length - lacking.length;
-  // Each approval that is still missing brings one more producer that has the code.
+  // Count each missing approval as one more producer with the code, because approving installs the code.
   const coming = Math.max(0, now.approval.needed - now.producers.filter(({ key }) => consenting.has(key)).length);
   if (have + coming < needed) yield { code: "CODE_LACKS_QUORUM", needed, have };
 }
 
-/** Asks a node about a packed file; undefined if it lacks the file, or does not answer. */
+/** Fetches a node's information about a code file; undefined if the node lacks the file or does not answer. */
 async function fetchCodeInfo(
   client: CairnClient,
   hash: string,

@@ -1,4 +1,4 @@
-/** Findings of the checks of a proposal. */
+/** Types of the problems (concerns) that the checks before signing a proposal can report, and their severities. */
 import type { EngineName } from "../../chain/genesis.ts";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import type { Versions } from "../../chain/versions.ts";
@@ -82,7 +82,7 @@ export interface LackingVersion {
   readonly names: readonly string[];
 }
 
-/** The result of an upgrade trial at one node. `untried` says why no trial ran. */
+/** The result of test-running an upgrade at one node. If no test ran, `untried` gives the reason. */
 export interface NodeTrialResult {
   readonly node: string;
   readonly trial?: UpgradeTrial;

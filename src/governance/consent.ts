@@ -1,4 +1,7 @@
-/** Loads and installs a proposal's code for an approver. Trusted code does not run without the operator's consent. */
+/**
+ * Loads and installs a proposal's code for an approving operator. Unsandboxed (trusted) code does not run without the
+ * operator's consent.
+ */
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import type { ProducerDifference } from "../../chain/producers/producerDifference.ts";
 import { APPLICATION_NAMES } from "../application/loading/applicationByName.ts";
@@ -28,19 +31,22 @@ export function readPackedFile(file: string): Packed {
   throw new Failure("invalid", `--application ${file} is not a packed application; cairn pack makes such a file`);
 }
 
-/** Trusted code that is about to be installed, and the directories that get it. */
+/** Unsandboxed (trusted) code that is about to be installed, and the node directories that it is installed in. */
 export interface NewConsent {
   readonly dirs: readonly string[];
   readonly file: string;
 }
 
 export interface ConsentSteps<T> {
-  /** A packed file with the proposed code. Default: the file that a node has received. */
+  /** Path of a packed file with the proposed code. Default: the file that a node has received from its peers. */
   readonly application?: string | undefined;
   /** The proposal's effect on the chain; absent if the code in force is unknown. */
   readonly difference?: ProducerDifference | undefined;
   readonly check: () => Promise<T>;
-  /** Shows the changes of the code: before the confirmation for isolated code, and after it for trusted code. */
+  /**
+   * Shows what the code changes. Called before the confirmation for sandboxed code, and after it for unsandboxed code,
+   * which must not run earlier.
+   */
   readonly show: (change: CodeChange) => void;
   /** Asks the operator for confirmation, and rejects on a refusal. */
   readonly confirm: (consent: NewConsent | undefined) => Promise<void>;
@@ -109,7 +115,7 @@ async function loadProposedCode(
   throw new Failure("refused", `${dirs.join(", ")} has not received the proposed code\n${remedy}`);
 }
 
-/** Throws a Failure if no node could execute blocks with the file. */
+/** Throws a Failure if the code's application name or version does not match the chain and the proposal. */
 function requireCompatibleCode(
   { name, version }: Packed,
   { applicationVersion = version }: ProducerProposal,
@@ -152,7 +158,8 @@ export function installCode(dir: string, packed: Packed): void {
   if (packed.name !== name)
     throw new Failure("invalid", `the file has the application ${packed.name}, and the chain of ${dir} has ${name}`);
   try {
-    // Remove the file from the `proposed` list, so that the end of an earlier proposal does not revoke this consent.
+    // Remove the hash from the `proposed` list, so that the code is not uninstalled when an earlier proposal for it
+    // ends.
     const proposed = readCodeList(dir, "proposed") ?? [];
     if (proposed.includes(packed.code))
       writeCodeList(

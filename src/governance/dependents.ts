@@ -11,7 +11,7 @@ import { type CairnClient, ClientError } from "../client/index.ts";
 import { listAdmissions, readFollowerLists } from "../directory/followersFile.ts";
 import { fetchProposals } from "./publishedProposals.ts";
 
-/** Number of pages of approval requests that are read. */
+/** Maximum number of pages of approval requests to fetch. */
 const PAGES_MAX = 10;
 /** Page size of the query `pendingApprovals` in version 1 of the accounts module. */
 const V1_PAGE_SIZE = 100;
@@ -19,7 +19,7 @@ const V1_PAGE_SIZE = 100;
 export interface AffectedFollower {
   readonly key: string;
   readonly name: string;
-  /** Name or key of the leaving producer that admits it; absent if the proposal bars the follower. */
+  /** Name or key of the leaving producer that admitted the follower; absent if the proposal bans the follower. */
   readonly producer?: string;
   /** True if the admitting producer stays under a new key, which can admit the follower again. */
   readonly hasNewKey: boolean;
@@ -35,7 +35,7 @@ export interface Dependents {
 
 export interface DependentSources {
   readonly client: CairnClient | undefined;
-  /** A node's directory, from which the followers are read if no node answers. */
+  /** A node's directory, from which the follower admissions are read if no node answers. */
   readonly dir: string | undefined;
 }
 
@@ -47,8 +47,8 @@ export async function findDependents(
   const [followers, proposals, requests] = await Promise.all([
     findAffectedFollowers(proposal, difference, { client, dir }),
     client && ignoreClientError(fetchOtherProposals(proposal, client)),
-    // An application upgrade ends pending requests unless the new version retains them. Only a trial can tell, so list
-    // all.
+    // An application upgrade ends pending approval requests unless the new version retains them. Only a test run can
+    // tell which, so list them all.
     difference.application === undefined
       ? { list: [], isAll: true }
       : client && ignoreClientError(fetchPendingRequests(client)),
@@ -88,7 +88,7 @@ async function fetchAdmissions({ client, dir }: DependentSources): Promise<reado
   return lists.ok ? listAdmissions(lists.value) : undefined;
 }
 
-/** Fetches the other open proposals, which become void when this one replaces the producer set. */
+/** Fetches the other open proposals, which become void when `proposal` replaces the producer set. */
 async function fetchOtherProposals(proposal: ProducerProposal, client: CairnClient): Promise<Dependents["proposals"]> {
   const own = encodeProposalText(proposal);
   return (await fetchProposals(client)).proposals

@@ -27,7 +27,7 @@ export interface RequestedChanges extends SetChanges, ClauseChanges {
   readonly force?: boolean;
 }
 
-/** The fields by which a proposal changes something other than the producers. */
+/** The proposal fields that change something other than the producer set. */
 type NonMembershipFields = Pick<
   ProducerProposal,
   "rulesVersion" | "applicationVersion" | "engine" | "private" | "code"
@@ -102,7 +102,7 @@ function createNoUpgradeError({ skippedVersion, versions, terms }: Producers, no
   return new Failure("refused", `${why}, and skips ${describeSkippedVersion(skippedVersion)}\n${remedy}`);
 }
 
-/** Returns the rules and application versions that a node supports but the chain does not use yet. */
+/** Returns the rules version and application version that a node supports, if they are newer than the chain's. */
 function findNewerVersions(
   { versions, skippedVersion = 0, terms }: Producers,
   { understands }: NodeStatus["node"],
@@ -140,7 +140,7 @@ export function requireChange(proposal: ProducerProposal, now: Producers, wanted
   throw new Failure("refused", "the proposal would change nothing; cairn producers shows what is in force");
 }
 
-/** The fields of a proposal that bring the code of `--application` into force. Throws a Failure. */
+/** Builds the proposal fields that activate the code passed with `--application`. Throws a Failure. */
 function buildCodeFields(
   now: Producers,
   wanted: RequestedChanges,

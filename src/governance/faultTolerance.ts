@@ -1,5 +1,6 @@
 /**
- * Computes how many faults a producer set tolerates under an engine, and finds Byzantine producers that it would trust.
+ * Computes how many faults a producer set tolerates under a consensus engine, and finds known Byzantine producers that
+ * a crash-tolerant engine would trust.
  */
 import { ENGINE_NAMES, type EngineName } from "../../chain/genesis.ts";
 import type { ProducerEntry, ProducerProposal } from "../../chain/producers/producerChange.ts";

@@ -1,4 +1,7 @@
-/** Lists the admitted followers, and changes `followers.json` of a producer, which its node signs. */
+/**
+ * Lists, admits and revokes followers (non-voting nodes). Decisions are written to a producer's `followers.json`, and
+ * the producer's node then signs them.
+ */
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { CLAUSE, getClausesInForce, listClausesByPrefix } from "../../chain/producers/clauses.ts";
@@ -49,27 +52,27 @@ export interface AdmissionState {
   readonly dir: string;
   readonly self: string;
   readonly isPrivate: boolean;
-  /** Node keys that the producers have barred. */
+  /** Public keys of the nodes that the producers have banned. */
   readonly barred: readonly string[];
   readonly producers: readonly ProducerEntry[];
-  /** The decisions in `followers.json`. */
+  /** The operator's admissions and revocations from `followers.json`. */
   readonly inFile: readonly OwnDecision[];
   readonly history: readonly SetsFrom[];
   /** Height of the newest block. */
   readonly height: number;
-  /** The signed lists of all producers. */
+  /** The signed follower lists of all current producers. */
   readonly lists: readonly FollowerList[];
   readonly formerLists: readonly FollowerList[];
 }
 
-/** An admission by one producer. */
+/** A follower, and the producer that admitted it. */
 export interface Follower {
   readonly key: string;
   readonly name: string;
   readonly producer: { readonly key: string; readonly name: string };
   /** Time of the admission, ms since the epoch. */
   readonly since: number;
-  /** True if the producers have barred the follower, so that the admission has no effect. */
+  /** True if the producers have banned the follower, so that the admission has no effect. */
   readonly barred?: true;
 }
 
@@ -78,12 +81,12 @@ export interface AccessChange {
   readonly key: string;
   readonly name: string;
   readonly admitted: boolean;
-  /** Whether the node has signed the decision. Otherwise it does so when it runs as a producer. */
+  /** Whether the node has signed the admission or revocation. If not, it signs when it next runs as a producer. */
   readonly inForce: boolean;
   readonly alsoAdmittedBy: readonly Follower["producer"][];
   /** Whether the chain is private. */
   readonly private: boolean;
-  /** Whether the follower is a producer, too. Then it needs no admission. */
+  /** Whether the follower is also a producer, in which case it needs no admission. */
   readonly isProducer: boolean;
 }
 
@@ -160,10 +163,12 @@ async function applyDecision(known: AdmissionState, content: Omit<FollowerDecisi
   return { key, name, admitted, inForce, alsoAdmittedBy, private: known.isPrivate, isProducer: isMember };
 }
 
-/** Returns a timestamp after all earlier decisions about these keys, even if the clock was set back. */
+/**
+ * Returns a timestamp later than all earlier admissions and revocations of these keys, even if the clock was set back.
+ */
 export function computeDecisionTime(known: AdmissionState, keys: readonly string[]): number {
   const now = Date.now();
-  // Consider the decisions about other keys too, because a full list evicts its oldest decision.
+  // Also exceed the timestamps of decisions about other keys, because a full follower list evicts its oldest decision.
   const before = listOwnDecisions(known).filter(({ key, at }) => keys.includes(key) || at <= now + CLOCK_AHEAD_MS);
   return Math.min(Number.MAX_SAFE_INTEGER, Math.max(now, ...before.map(({ at }) => at + 1)));
 }
@@ -175,7 +180,8 @@ export async function storeDecisions(
 ): Promise<{ readonly current: AdmissionState; readonly inForce: boolean }> {
   const { dir, inFile } = known;
   const own = listOwnDecisions(known);
-  // A full list evicts its oldest decisions, so refresh the timestamps of current admissions to retain them.
+  // A full follower list evicts its oldest decisions, so give current admissions a new timestamp to prevent their
+  // eviction.
   const isStillAdmitted = (each: FollowerDecision): boolean =>
     each.admitted &&
     decisions.every(({ key }) => key !== each.key) &&
@@ -184,7 +190,7 @@ export async function storeDecisions(
   const isFull = own.length + decisions.length > DECISIONS_MAX;
   const made = isFull ? decisions.map((each) => ({ ...each, at: Math.max(at, each.at) })) : decisions;
   const renewed = isFull ? inFile.filter(isStillAdmitted).map((each) => ({ ...each, at })) : [];
-  // Revocations that this key has signed are copied into `followers.json` if it lacks them.
+  // Copy this producer's signed revocations into `followers.json` where the file still lists the follower as admitted.
   const revoked = own.filter(
     ({ key, admitted }) => !admitted && inFile.some((each) => each.key === key && each.admitted),
   );
@@ -200,15 +206,15 @@ export async function storeDecisions(
 }
 
 /**
- * Whether an admission is void because the follower became a producer above the admission's recorded height. This can
- * happen right after such a change, because `chain.db` lags behind a running node and yields too low a height.
+ * Whether an admission is void because the follower became a producer after the height recorded in the admission. This
+ * can hit a new admission, because its height is read from `chain.db`, which lags behind a running node.
  */
 function hasAdmissionEnded({ history }: AdmissionState, decision: OwnDecision): boolean {
   return decision.admitted && computeEffectiveDecisions([decision], history).some(({ admitted }) => !admitted);
 }
 
 /**
- * Waits until the node has signed a decision, or voided the admission.
+ * Waits until the node has signed an admission or revocation, or the admission has become void.
  * @returns the directory's updated state
  */
 async function awaitSigned({ dir, self }: AdmissionState, decision: OwnDecision): Promise<AdmissionState> {
@@ -253,7 +259,7 @@ export function readAdmissionState(dir: string): AdmissionState {
   }
 }
 
-/** The newest decisions of this node's operator, whether the node has signed them or not. */
+/** Lists this operator's latest admission or revocation for each follower, whether or not the node has signed it. */
 export function listOwnDecisions(known: AdmissionState): FollowerDecision[] {
   const { self, inFile, history } = known;
   const earlier = listPredecessors(toSetHistory(known), self).map((key) => getSignedDecisions(known, key));
@@ -263,7 +269,7 @@ export function listOwnDecisions(known: AdmissionState): FollowerDecision[] {
   );
 }
 
-/** The decisions that the key of a present or former producer has signed. */
+/** Returns the admissions and revocations signed by the key of a current or former producer. */
 export function getSignedDecisions({ lists, formerLists }: AdmissionState, key: string): readonly FollowerDecision[] {
   return [...lists, ...formerLists].find(({ producer }) => producer === key)?.decisions ?? [];
 }

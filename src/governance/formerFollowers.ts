@@ -1,6 +1,6 @@
 /**
- * Keeps or drops the followers that a replaced key admitted. The operator decides, because the key may have been
- * stolen.
+ * After a producer's key is replaced, re-admits or revokes the followers that the old key admitted. The operator
+ * chooses, because the old key may have been stolen.
  */
 import { isMember } from "../../chain/producers/producerSets.ts";
 import {
@@ -23,13 +23,16 @@ import {
 
 export interface FollowerHandover {
   readonly followers: readonly { readonly key: string; readonly name: string; readonly since: number }[];
-  /** Resolves with whether the node has signed the decisions. Rejects with a Failure. */
+  /**
+   * Stores the admissions or revocations, and resolves with whether the node has signed them. Rejects with a Failure.
+   */
   readonly apply: () => Promise<boolean>;
 }
 
 /**
- * Finds the followers to keep or to drop. Throws a Failure.
- * @param producer a name, or the beginning of a key; default: the key that the directory's key has replaced
+ * Finds the followers of a former producer key that are to be re-admitted ("keep") or revoked ("drop"). Throws a
+ * Failure.
+ * @param producer a producer's name or key prefix; default: the key that the directory's key has replaced
  */
 export function planHandover(dir: string, producer: string | undefined, choice: "keep" | "drop"): FollowerHandover {
   const known = readAdmissionState(dir);
@@ -91,15 +94,15 @@ function selectAdmissionsToDrop(known: AdmissionState, former: readonly Follower
   );
 }
 
-/** The decisions in `followers.json` from before the directory's key became a producer. */
+/** Lists the entries of `followers.json` that were made before the directory's key became a producer. */
 function listInheritedAdmissions({ self, history, inFile }: AdmissionState): FollowerDecision[] {
   const joined = history.find(({ sets }) => isMember(sets, self))?.from ?? 0;
   return inFile.filter(({ height = 0 }) => height + 1 < joined);
 }
 
 /**
- * Whether a key is excluded from a handover: this node's key, a producer's key, or a rotated key, whose admission must
- * end with its rotation.
+ * Whether a key is skipped when followers pass to a new producer key: this node's key, a producer's key, or a key in
+ * rotation, whose admission must end with the rotation.
  */
 function needsNoAdmission({ self, producers, lists, formerLists }: AdmissionState, key: string): boolean {
   const isSigned = ({ key: about, at }: FollowerDecision): boolean => about === key && at === ROTATED_KEY_AT;

@@ -1,7 +1,7 @@
 /**
- * Rotates a node's key. A running producer stores the new key and votes with the old one until the others approve the
- * change. A stopped node switches at once, as is needed after a theft. Peers then see a new node, so it runs as a
- * follower until a proposal replaces its old key in the producer set.
+ * Rotates a node's key. A running producer stores the new key, and votes with the old key until the other producers
+ * approve the change. A stopped node switches keys at once, as is needed after a key theft, and then runs as a follower
+ * until a proposal replaces its old key in the producer set.
  */
 import { linkSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -32,7 +32,7 @@ const STOP_NODE_HINT = "To give the node a new key at once, stop it and run this
 export interface ReplacedKey {
   readonly key: string;
   readonly former: string;
-  /** File that has the former key. */
+  /** Path of the file in which the former key is stored. */
   readonly formerFile: string;
   /** Entry of the former key among the producers; undefined if the node is a follower. */
   readonly producer: ProducerEntry | undefined;
@@ -104,8 +104,8 @@ function lockUnlessRunning(dir: string): Lock | undefined {
 }
 
 /**
- * Finds the producer with a key; undefined for a follower. Unless forced, throws a Failure if the other producers do
- * not form a quorum.
+ * Returns the producer entry for a key; undefined for a follower. Unless forced, throws a Failure if a key rotation is
+ * in progress or the other producers do not form a quorum.
  */
 function findReplaceableProducer(
   dir: string,

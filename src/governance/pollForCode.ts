@@ -1,7 +1,7 @@
 /** Waits for a proposal's code file, which a node fetches from its peers. */
 import { setTimeout as sleep } from "node:timers/promises";
 
-/** Time in which a running node fetches the file of a new proposal, ms. */
+/** Time allowed for a running node to fetch the code file of a new proposal, ms. */
 const FETCH_TIMEOUT_MS = 5_000;
 const POLL_INTERVAL_MS = 100;
 

@@ -144,7 +144,7 @@ export function addApproval(file: ProposalFile, key: Signer): ProposalFile {
   return { ...file, approvals: [...others, { producer: key.publicKey, signature }] };
 }
 
-/** Puts the approvals of two files together. Undefined if they hold different proposals. */
+/** Merges the approvals of two proposal files. Returns undefined if the files hold different proposals. */
 export function mergeApprovals(one: ProposalFile, other: ProposalFile): ProposalFile | undefined {
   const [ours, theirs] = [one, other].map(({ proposal }) => producerProposalMessage.encode(proposal));
   if (one.chainId !== other.chainId || !equalBytes(ours!, theirs!)) return undefined;
@@ -152,7 +152,7 @@ export function mergeApprovals(one: ProposalFile, other: ProposalFile): Proposal
   return { ...one, approvals: [...one.approvals, ...other.approvals.filter(({ producer }) => !known.has(producer))] };
 }
 
-/** Payload of the transaction that makes the change. */
+/** Encodes an approved proposal as the payload of the transaction that applies the change. */
 export function encodeProposalPayload({ proposal, approvals }: ProposalFile): Uint8Array {
   return encodeProducerChange({ proposal, approvals });
 }

@@ -1,4 +1,4 @@
-/** Computes the members' caps for a proposal from `--cap-rate` and `--cap-bytes`. */
+/** Computes a proposal's per-member quotas (caps) from `--cap-rate` and `--cap-bytes`. */
 import { PRODUCERS_MAX } from "../../chain/constants.ts";
 import { type Cap, CAP_MAX, readCaps } from "../../chain/producers/caps.ts";
 import { CAP_RULES } from "../../chain/versions.ts";
@@ -7,7 +7,7 @@ import { Failure } from "../system/failure.ts";
 import { parseAssignment, resolveProducer, type ProposedEntry } from "./proposedSet.ts";
 
 export interface CapChanges {
-  /** Caps to set, each as `PRODUCER=AMOUNT` or `PRODUCER=none`. */
+  /** Quotas to set, each as `PRODUCER=AMOUNT` or `PRODUCER=none`. */
   readonly capRate?: readonly string[];
   readonly capBytes?: readonly string[];
   readonly private?: boolean;
@@ -22,8 +22,8 @@ const CAP_FLAGS = [
 const UNIT_FACTORS: Readonly<Record<string, number>> = { k: 1e3, M: 1e6, G: 1e9 };
 
 /**
- * Computes the caps of a proposed set, by key. A replacement key inherits the old key's cap and usage. Throws a
- * Failure.
+ * Computes the quota of each proposed producer, by key. A replacement key inherits the old key's quota and usage.
+ * Throws a Failure.
  */
 export function proposeCaps(now: Producers, set: readonly ProposedEntry[], changes: CapChanges): Map<string, Cap> {
   const before = readCaps(now.terms.clauses);
@@ -48,7 +48,8 @@ export function proposeCaps(now: Producers, set: readonly ProposedEntry[], chang
       const former = { stepsPerSecond: null, bytesPerDay: null, ...caps.get(key) };
       if (former[limit] === amount)
         throw new Failure("refused", `${flag} ${text}: the producer has this value already`);
-      // Scheduled calls refer to a cap's account, so a changed cap keeps its account, and a new cap gets an unused one.
+      // Scheduled calls refer to a quota by its account number, so a changed quota retains its number, and a new quota
+      // gets an unused number.
       const account = former.account ?? now.changes * PRODUCERS_MAX + set.findIndex((each) => each.key === key);
       caps.set(key, { ...former, account, [limit]: amount });
     }

@@ -1,4 +1,7 @@
-/** Computes a proposal's clauses from the requested changes to limits, caps, governance keys and barred nodes. */
+/**
+ * Computes a proposal's clauses (on-chain governance settings) from the requested changes to limits, quotas, governance
+ * keys and banned nodes.
+ */
 import { isUsableKey } from "../../chain/block/ed25519.ts";
 import { encodeCap } from "../../chain/producers/caps.ts";
 import { findClausesError } from "../../chain/producers/clauseRules.ts";
@@ -25,13 +28,14 @@ export interface ClauseChanges extends CapChanges {
   readonly limit?: readonly string[];
   /** Governance keys to set, each as `PRODUCER=KEY` with a public key or a key file, or as `PRODUCER=none`. */
   readonly governanceKey?: readonly string[];
-  /** Public keys of the nodes to bar, and to allow again. */
+  /** Public keys of the nodes to ban (`bar`), and to allow again (`unbar`). */
   readonly bar?: readonly string[];
   readonly unbar?: readonly string[];
 }
 
 /**
- * Returns the field `clauses` of a proposal; empty if they do not change. Throws a Failure.
+ * Builds a proposal's `clauses` field (limits, quotas, governance keys, banned nodes); empty if none of them changes.
+ * Throws a Failure.
  * @param set the proposed producers
  * @param first the limits in the genesis; a limit can always be reset to its genesis value
  */
@@ -85,8 +89,8 @@ export function parseLimitValue(name: string, given: string): string {
 }
 
 /**
- * Assigns governance keys to a proposed set. A replacement inherits the replaced producer's governance key, unless its
- * name differs: it may then belong to another organisation. Throws a Failure.
+ * Assigns governance keys to the proposed producers. A replacement inherits the replaced producer's governance key. If
+ * its name differs, it may belong to another organisation, so the key must be given explicitly. Throws a Failure.
  * @param given values of `--governance-key`
  */
 export function withGovernanceKeys(

@@ -24,7 +24,7 @@ export interface SetChanges {
 }
 
 export interface ProposedEntry extends ProducerEntry {
-  /** The governance key that the producer's member file names. */
+  /** The governance key from the producer's member file. */
   readonly governanceKey?: string | undefined;
   /** The producer that this entry replaces. */
   readonly replaces?: ProducerEntry;

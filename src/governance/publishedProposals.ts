@@ -67,7 +67,9 @@ export function listMatchingProposals(listed: Proposals, proposal: ProducerPropo
   return listed.proposals.filter(({ signed }) => signed.proposal === encoded);
 }
 
-/** Finds an identical proposal that already has enough approvals. The nodes submit it themselves, or already have. */
+/**
+ * Finds an identical proposal that already has enough approvals. The caller need not submit it, because the nodes do.
+ */
 export function findApprovedProposal(listed: Proposals, proposal: ProducerProposal): ProposalView | undefined {
   return listMatchingProposals(listed, proposal).find(
     ({ state, transaction }) => state === "approved" || (state === "accepted" && transaction?.byNode !== false),

@@ -1,4 +1,6 @@
-/** Whether the producers of a proposed set are up and could vote, as one node sees the network. */
+/**
+ * Checks whether the producers of a proposed set are running and could vote, judging by one node's view of the network.
+ */
 import type { EngineName } from "../../chain/genesis.ts";
 import { makeConfiguration } from "../../chain/producers/configuration.ts";
 import type { ProducerEntry, ProducerProposal } from "../../chain/producers/producerChange.ts";
@@ -22,13 +24,13 @@ export interface NetworkView {
   readonly ownStatuses: ReadonlyMap<string, EngineStatus>;
 }
 
-/** Lag beyond which a new producer does not count as available for commits. */
+/** A new producer that lags by more blocks than this does not count towards a live quorum. */
 const MAX_LAG_BLOCKS = 1_000;
 
 /**
- * Returns the proposed set as it should be checked for liveness. A running producer that rotates its key uses the old
- * key until the change ends, so the old key is substituted for the new one. This is safe: if that node lacks the new
- * key, nobody confirms the change and it never begins [N1].
+ * Returns the proposed producers to check for liveness. A producer that rotates its key votes with the old key until
+ * the change ends, so its old key is checked instead of the new one. This is safe: if its node lacks the new key, the
+ * change is never confirmed and never begins [N1].
  */
 export function computeRunningSet(
   { producers: next, force }: ProducerProposal,
@@ -113,7 +115,8 @@ export function listAbsentProducers(
 }
 
 /**
- * Describes the proposed producers that report having no vote record.
+ * Describes the proposed producers that report having no vote record (persistent consensus state), and so could not
+ * vote.
  * @param problems codes of the problems that nodes report, by key
  */
 export function listUnfitProducers(

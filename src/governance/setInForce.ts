@@ -12,8 +12,9 @@ import { Failure } from "../system/failure.ts";
 import { shortenId } from "../system/displayText.ts";
 
 /**
- * Verifies a node's report of keys, engine, versions, terms and limits against the set's hash. Names and addresses are
- * not covered. Skips the check during a producer change, when nothing is approved. Throws a Failure.
+ * Verifies the keys, engine, versions and settings that a node reports against the hash of the producer set. The hash
+ * does not cover names and addresses. Skips the check during a producer change, when no proposal can be approved.
+ * Throws a Failure.
  */
 export function verifyReportedSet(now: Producers, genesis: GenesisFile): Producers {
   if (now.change !== null) return now;
@@ -34,7 +35,7 @@ export function verifyReportedSet(now: Producers, genesis: GenesisFile): Produce
 }
 
 /**
- * Lists the configurations that could match a node's report. A term with its genesis value may be unset or set
+ * Lists the configurations that could match a node's report. A setting that has its genesis value may be unset or set
  * explicitly, so both variants are listed.
  */
 function listCandidateConfigs(now: Producers, genesis: GenesisFile): Configuration[] {

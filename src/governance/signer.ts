@@ -24,8 +24,8 @@ export function readMatchingGenesis(dir: string, chainId: string): GenesisFile {
 }
 
 /**
- * The keys that sign for a command: the given one, or else the node keys of the directories. Throws a Failure if a directory is
- * of another chain.
+ * Returns the signers for a command: the `given` signer, or else the directories' node keys. Throws a Failure if a
+ * directory belongs to another chain.
  */
 export function resolveSigners(dirs: readonly string[], chainId: string, given: Signer | undefined): Signer[] {
   for (const dir of dirs) readMatchingGenesis(dir, chainId);
@@ -61,7 +61,10 @@ export function requireGovernanceKeys(keys: readonly Pick<Signer, "publicKey">[]
   }
 }
 
-/** Adapts an asynchronous signer: `make` runs once to learn the digest, and again with the signature. */
+/**
+ * Runs `make`, which signs synchronously, with an asynchronous signer: once to learn the digest, and again with the
+ * signature.
+ */
 export async function signWithAsyncSigner<T>(signer: Signer, make: (key: PromptSigner) => T): Promise<T> {
   const { publicKey } = signer;
   let digest: Uint8Array = new Uint8Array(0);

@@ -1,4 +1,4 @@
-/** Trials of a new version of the application, at the nodes of the producers who approve it. */
+/** Test-runs a proposed application version on the nodes of the approving producers. */
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import { PIECE_RULES, SANDBOX_RULES } from "../../chain/versions.ts";
 import type { ClientParams } from "../api/route.ts";
@@ -8,9 +8,9 @@ import { type CairnClient, ClientError } from "../client/index.ts";
 import { toPrintable } from "../system/displayText.ts";
 import type { Concern, NodeTrialResult } from "./concern.ts";
 
-/** Timeout of a trial request, slightly above the longest trial. */
+/** Timeout of a request to test-run an upgrade, slightly above the longest test run. */
 const TRIAL_TIMEOUT_MS = 250_000;
-/** Duration of a migration step that causes a warning: half of the default election timeout. */
+/** A migration step that takes longer than this causes a warning. It is half of the default election timeout. */
 const SLOW_STEP_MS = 300;
 
 type TrialQuery = ClientParams<typeof tryUpgradeRoute, "query">;
@@ -21,13 +21,13 @@ export interface NamedClient {
   readonly client: CairnClient;
 }
 
-/** Has each node run a trial of the application under the proposed versions, and yields the resulting concerns. */
+/** Asks each node to test-run the application under the proposed versions, and yields the problems found. */
 export async function* findTrialConcerns(
   { applicationVersion, code, rulesVersion = 1 }: ProducerProposal,
   nodes: readonly NamedClient[],
 ): AsyncGenerator<Concern> {
   let trials: readonly NodeTrialResult[] = [];
-  // Send the parameter `rules` only from `PIECE_RULES` on, because older nodes do not recognize it.
+  // Send the parameter `rules` only for rules version `PIECE_RULES` or later, because older nodes do not recognize it.
   const rules = rulesVersion >= PIECE_RULES && { rules: rulesVersion };
   if (code !== undefined) trials = await runTrials(nodes, { code, ...rules });
   else if (applicationVersion !== undefined)

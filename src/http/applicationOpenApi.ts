@@ -91,7 +91,8 @@ function describeSubmission(document: OpenApiDocument, submit: Operation, operat
     additionalProperties: false,
   });
   const content = submit.requestBody?.content ?? {};
-  // Keep the single operations directly in this list, because the console of release 0.3.0 finds them here by title.
+  // List the single-operation schemas directly in this `anyOf`, because the console of release 0.3.0 looks them up
+  // there by title.
   content[JSON_TYPE] = { schema: { anyOf: [...single, list, whole, signed] } };
   const dryRun = document.paths?.["/v1/dry-run"]?.["post"]?.requestBody;
   if (dryRun !== undefined) dryRun.content[JSON_TYPE] = content[JSON_TYPE];

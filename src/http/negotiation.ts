@@ -43,7 +43,7 @@ function getQualityValue(name: string, header: string | readonly string[] = ""):
   return 0;
 }
 
-/** Whether the client has the version with this ETag, by `If-None-Match`. RFC 9110 demands the weak comparison. */
+/** Whether the request's `If-None-Match` header matches this ETag, by the weak comparison that RFC 9110 requires. */
 export function matchesEtag({ headers }: FastifyRequest, etag: string): boolean {
   const tags = headers["if-none-match"]?.split(",").map((tag) => tag.trim().replace(/^W\//, ""));
   return tags !== undefined && (tags.includes("*") || tags.includes(etag.replace(/^W\//, "")));

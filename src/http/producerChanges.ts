@@ -5,7 +5,8 @@ import { CHANGES_MAX, type ProducersProof } from "../../consensus/proofs/produce
 import type { NodeApi } from "../node/api.ts";
 
 /**
- * Size limit of the proofs as JSON, enough for some 500 changes of four producers. Above it, responses leave them out.
+ * Size limit of the proofs as JSON, enough for about 500 changes of a four-producer set. Above this limit, responses
+ * omit the proofs.
  */
 const CHANGES_MAX_BYTES = 1024 * 1024;
 
@@ -24,14 +25,14 @@ export class ProducerChanges {
     while (this.#bytes <= CHANGES_MAX_BYTES) {
       const known = this.#proofs;
       const last = known.at(-1);
-      // A last proof with fewer than CHANGES_MAX changes is rebuilt to include newer ones, so only the last can be
-      // partial.
+      // If the last proof has fewer than CHANGES_MAX changes, rebuild it to include the newer changes, so that only the
+      // last proof is ever partial.
       const isFull = last === undefined || last.changes.length === CHANGES_MAX;
       const newer = await this.#api.producersProof(last === undefined ? 0 : getLastChangeHeight(last));
       if (!("proof" in newer) || newer.proof.changes.length === 0) break;
       const answer = isFull ? newer : await this.#api.producersProof(last.above);
       if (!("proof" in answer)) break;
-      // A concurrent request may have updated the cached proofs.
+      // Start over if a concurrent request updated the cached proofs meanwhile.
       if (this.#proofs !== known) continue;
       this.#proofs = [...(isFull ? known : known.slice(0, -1)), answer.proof];
       this.#bytes = JSON.stringify(this.#proofs).length;
@@ -40,7 +41,7 @@ export class ProducerChanges {
   }
 }
 
-/** Height of the block that began the last change of a proof. */
+/** Returns the height of the block that began the last producer change in a proof. */
 function getLastChangeHeight({ changes }: ProducersProof): number {
   const header = headerMessage.decode(fromBase64Url(changes.at(-1)?.header ?? "") ?? new Uint8Array(0));
   if (!header.ok) throw new Error("the header of a change of the producers does not decode");

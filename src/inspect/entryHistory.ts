@@ -1,6 +1,6 @@
 /**
- * History of one entry of the state. Only the application knows which entries a transaction changes, and no node stores
- * that, so the chain is executed again from its genesis.
+ * Traces the history of one state entry by re-executing the chain from its genesis, because nodes do not store which
+ * entries a transaction changed.
  */
 import { equalBytes } from "../../base/bytes.ts";
 import type { Block } from "../../chain/block/block.ts";
@@ -13,7 +13,7 @@ import { type Replay, replay } from "./replay/replay.ts";
 
 export interface EntryChange {
   readonly block: Block;
-  /** Index of the transaction; undefined: the genesis or a migration of the application made the change. */
+  /** Index of the transaction in the block; undefined if the genesis or an application migration made the change. */
   readonly index: number | undefined;
   /** The new value; undefined: the entry was deleted. */
   readonly value: Uint8Array | undefined;

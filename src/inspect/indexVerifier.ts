@@ -41,7 +41,7 @@ export class IndexVerifier {
   readonly #reader: IndexReader;
   readonly #stored = new EntryChecksum();
   readonly #chain = new EntryChecksum();
-  /** Height up to which the index says that it has all transactions. */
+  /** Height up to which the index claims to contain every transaction. */
   readonly height: number;
   /** Height of the first indexed block. During the backfill, the index can lag behind the blocks. */
   readonly from: number;
@@ -139,7 +139,7 @@ export class IndexVerifier {
   }
 }
 
-/** Checks that an index page is sorted, and begins with its fence key. */
+/** Checks that an index page is sorted, and that its first word equals its fence (the page's lookup key). */
 function checkPage({ segment, page, fence, words }: IndexPage, file: string): void {
   const where = `segment ${segment}, page ${page}`;
   const fail = (detail: string, values: FaultLocation = {}): never => {

@@ -19,7 +19,7 @@ import { toCoreStateReader } from "../storage/derived/stateDatabase.ts";
 import { readTreeFile } from "../node/disk/treeFile.ts";
 import type { StateReader } from "../storage/derived/stateDatabase.ts";
 
-/** Maximum number of transactions that are executed in memory. Only during a rebuild does state.db lag further. */
+/** Maximum number of transactions to re-execute in memory. state.db lags by more only while it is being rebuilt. */
 const TRANSACTIONS_MAX = 500_000;
 const START_NODE_HINT = "start the node, which completes state.db";
 

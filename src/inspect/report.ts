@@ -150,7 +150,7 @@ export interface VerificationReport extends VerifiedCounts {
   readonly firstIndexHeight?: number;
   readonly indexHeight?: number;
   readonly indexEntries?: number;
-  /** Number of blocks above the irreversible one. */
+  /** Number of stored blocks above the last irreversible block. */
   readonly reversible?: number;
   /** Number of pieces of evidence against producers; absent if there is none. */
   readonly evidence?: number;

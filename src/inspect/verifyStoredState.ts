@@ -13,7 +13,7 @@ import type { ChainVerifier } from "./replay/chainVerifier.ts";
 
 /** Number of rows that are compared together. */
 const PAGE_ROWS = 1_000;
-/** Number of bytes of a value that a fault shows. */
+/** Maximum number of bytes of a value that a fault message shows. */
 const SHOWN_BYTES = 64;
 const LIST_BOUNDS = { maxCount: HARD_LIMITS.blockTransactions, maxElementBytes: BLOCK_MAX_BYTES };
 

@@ -6,11 +6,13 @@
 import { addCount } from "../../base/counts.ts";
 import { readAuthor } from "../../chain/block/transaction.ts";
 
-/** Number of an author's transactions in flight to the replica at which its next submission waits. */
+/** Once an author has this many transactions in flight to the replica, the author's next submission waits. */
 export const IN_FLIGHT_MAX = 500;
-/** Cooldown for each refused submission, transaction, byte and signature, ms. It is many times their CPU time. */
+/**
+ * Cooldown added per refused submission, transaction, byte and signature, ms. Each is many times the CPU time spent.
+ */
 const COOLDOWN_MS = { submission: 5, transaction: 0.1, byte: 0.000_05, signature: 0.5 };
-/** Cooldown that is waived, so that occasional refusals delay nothing, and the shortest and longest cooldown, ms. */
+/** Cooldown allowance, so that occasional refusals cause no delay; then the minimum and maximum cooldown. All in ms. */
 const WAIVED_COOLDOWN_MS = 100;
 const COOLDOWN_MIN_MS = 20;
 const COOLDOWN_MAX_MS = 500;
@@ -33,14 +35,14 @@ export class AuthorGate {
   #isScheduled = false;
   #isStopped = false;
 
-  /** @param soon calls `run` at the end of this turn of the event loop */
+  /** @param soon calls `run` at the end of the current event loop iteration */
   constructor(soon: (run: () => void) => void) {
     this.#soon = soon;
   }
 
   /**
    * Calls `pass` once the submission is admitted, after earlier submissions of the same authors. The HTTP server's
-   * budgets bound the queue. The caller calls `leave` when the replica has answered; further calls are ignored.
+   * limits bound the queue. The caller calls `leave` when the replica has answered; further calls are ignored.
    */
   enter(transactions: readonly Uint8Array[], pass: QueuedSubmission["onAdmitted"]): void {
     const counts = new Map<string, number>();
@@ -49,7 +51,7 @@ export class AuthorGate {
   }
 
   /**
-   * Adds a cooldown for transactions that found the mempool full.
+   * Adds a cooldown for the authors of transactions that were refused because the mempool was full.
    * @param wereChecked whether their signatures were checked
    */
   onRefused(transactions: readonly Uint8Array[], wereChecked: boolean): void {

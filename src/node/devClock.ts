@@ -18,7 +18,7 @@ export const CALL_BLOCKS_MAX = 2_000;
 
 const CLOCK_FILE = "dev-clock.json";
 const POLL_INTERVAL_MS = 100;
-/** A scheduled call due within this time, such as a job's next step, runs before the clock advances further. */
+/** A scheduled call that is due within this many ms runs before the clock advances further. */
 const DUE_WITHIN_MS = 5;
 
 const clockFileSchema = z.object({
@@ -83,7 +83,8 @@ export class DevClock {
     this.#timer = setTimeout(() => this.#poll(), isMoving ? 1 : POLL_INTERVAL_MS);
     if (!isMoving) return;
     this.#advance(wanted);
-    // Notify on every poll: the replica reads the clock at most once per millisecond, so it could miss a single call.
+    // Notifies the replica on every poll: it reads the clock at most once per millisecond, so it could miss a single
+    // notification.
     this.#onMoved();
   }
 

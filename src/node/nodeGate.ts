@@ -34,13 +34,16 @@ export class NodeGate implements Gate {
   readonly #options: StartOptions;
   readonly #history: () => readonly SetsFrom[];
   #inFile: readonly OwnDecision[] = [];
-  /** The decisions of `followers.json` that are in force, and the inputs from which they were computed. */
+  /**
+   * The admissions and revocations from `followers.json` that are in force, and the inputs from which they were
+   * computed.
+   */
   #decisions: readonly FollowerDecision[] = [];
   #decidedFor: readonly [readonly OwnDecision[], readonly SetsFrom[]] | undefined;
-  /** The version of `followers.json` that was read last, and why it could not be used. */
+  /** Fingerprint of `followers.json` when it was last read, and the error if the file was unusable. */
   #fileVersion: string | undefined;
   #fileFault: string | undefined;
-  /** Admission frames whose write has failed and is retried. */
+  /** Encoded admission messages that could not be written to disk. `tick` retries the write. */
   #unwrittenFrames: readonly Uint8Array[] | undefined;
 
   constructor(
@@ -117,8 +120,8 @@ export class NodeGate implements Gate {
   }
 
   /**
-   * Describes how `followers.json` differs from the decisions signed by this node's key; undefined if they match. A
-   * mismatch means that the file is an outdated copy, or that somebody else has the key.
+   * Describes how `followers.json` differs from the follower admissions signed by this node's key; undefined if they
+   * match. A mismatch means that the file is an outdated copy, or that somebody else has the key.
    */
   #describeFileMismatch(): string | undefined {
     if (this.#fileFault !== undefined) return this.#fileFault;

@@ -28,9 +28,10 @@ export class NodeKeys {
   }
 
   /**
-   * Records whether a peer admitted this node. On a private chain, the other producers may finish a key rotation
-   * without this node and then refuse its old key, so it never receives the blocks that trigger its key switch [K2].
-   * @returns true if so many producers refuse the old key that at least one of them is honest
+   * Records whether a peer admitted this node. On a private chain, the other producers may finish this node's key
+   * rotation without it, and then refuse its old key. The node would then never receive the blocks that make it switch
+   * keys [K2].
+   * @returns true if enough producers refuse the old key for at least one of them to be honest
    */
   isLockedOut(
     peer: string,

@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 export const RELEASE: string = JSON.parse(readFileSync(new URL("../../package.json", import.meta.url), "utf8")).version;
 
 /**
- * The release with semver build metadata, which is a digest of the sources in a build, and `source` otherwise. Nodes of
- * 0.3.0 accept at most 32 characters in a report.
+ * The release with semver build metadata: a digest of the sources in a build, and `source` otherwise. Must fit in 32
+ * characters, the most that 0.3.0 nodes accept in a health report.
  */
 export const VERSION: string = `${RELEASE}+source`;

@@ -33,7 +33,9 @@ export class UpgradeTrials {
   #running:
     { readonly application: string; readonly worker: Worker; readonly report: Promise<UpgradeReport> } | undefined;
 
-  /** The default memory limit of a trial depends on the limit of the process. */
+  /**
+   * Creates the trial runner. By default, a trial's memory limit is derived from the memory available to the process.
+   */
   constructor({
     maxMs = TRIAL_MAX_MS,
     memoryMb,

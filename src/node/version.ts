@@ -2,7 +2,10 @@
 import { VERSION_MAX, type Versions } from "../../chain/versions.ts";
 import type { Init } from "../../net/link/types.ts";
 
-/** Version of the protocol. Nodes of another major version are refused; a minor one adds what older nodes ignore. */
+/**
+ * Version of the peer protocol. Peers with another major version are refused; a minor version only adds things that
+ * older nodes ignore.
+ */
 export const PROTOCOL_VERSION = { major: 2, minor: 0 } as const;
 
 /**

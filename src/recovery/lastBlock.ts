@@ -2,8 +2,8 @@
  * Finds the last block of a stopped chain, and the state after it.
  *
  * The last block is the one from which the consensus engine would continue [S1, B7], according to a stopped node's
- * data. It may be above the node's irreversible height, because later blocks may be irreversible on other nodes, and
- * users may rely on them.
+ * data. It may be above that node's irreversible height, because other nodes may have committed later blocks, and users
+ * may rely on those blocks.
  */
 import type { Application } from "../../chain/execution/application.ts";
 import { type BlockNode, listBranch } from "../../chain/forkDatabase.ts";
@@ -43,7 +43,7 @@ export interface LastBlock {
   readonly unproven: number;
   /** Producer sets that vote on the next block. */
   readonly sets: ProducerSets;
-  /** Versions by which the block was executed. */
+  /** The rules version and application version with which the block was executed. */
   readonly versions: Versions;
   /** Messages about damage in the node's databases. */
   readonly damaged: readonly string[];
@@ -180,7 +180,8 @@ function assertNoDivergentResult(nodes: readonly BlockNode[], last: BlockNode): 
 function findGreatestCertified(ledger: Ledger, { record }: RestoredState): BlockNode | undefined {
   const decoded = record && decodeRecord(record);
   const content = decoded?.ok && decoded.value.engine === "bft" ? decoded.value.content : undefined;
-  // A record that replaced a lost one may lack the highest certificate, so the caller falls back to the best block.
+  // A vote record that replaced a lost record may lack the highest certificate. Returns undefined then, so that the
+  // caller uses the best block.
   if (content === undefined || getRecordStatus(content) === "lost" || content.highQc.view < (content.unknownUpTo ?? 0))
     return undefined;
   return ledger.get(content.highQc.id) ?? ledger.oldest;

@@ -133,7 +133,8 @@ function writeState({ dir, genesis }: NodeDirectory, found: LastState, file: str
     state.beginRead();
     const firstHeight = height + 1;
     const place = { height, id, firstHeight, time: last.block.header.time };
-    // The anchor omits the old chain's blocks and producer sets, because the new chain needs neither.
+    // The snapshot's metadata (anchor) omits the old chain's blocks and producer sets, because the new chain needs
+    // neither.
     const deleted = { frontier: last.frontier, genesisPath: [] };
     const anchor = { header: last.block.headerBytes, deleted, firstHeight, producerSets: [] };
     const earlier = { key: new Uint8Array(0), value: encodeEarlierOutcomes(dir, genesis, found, state) };
@@ -187,8 +188,8 @@ function* mergeStateEntries(
 }
 
 /**
- * Maximum number of blocks whose transaction outcomes are collected. Blocks within the last expiry window are collected
- * beyond it.
+ * Maximum number of blocks whose transaction outcomes are collected. Recent blocks whose transactions may not have
+ * expired are collected even beyond this limit.
  */
 const SEARCHED_BLOCKS_MAX = 100_000;
 

@@ -1,6 +1,6 @@
 /**
- * Makes an archive segment from the databases that a snapshot is about to replace. The files are hard-linked, which
- * needs neither time nor space, and the node has a chain.db at every moment.
+ * Moves the databases that a snapshot is about to replace into a new archive folder (segment). The files are
+ * hard-linked, which takes neither time nor space, and leaves the node with a chain.db at every moment.
  */
 import {
   chmodSync,
@@ -39,7 +39,7 @@ export function archiveDatabases(dir: string, hasOldState: boolean): void {
   if (range === undefined) return;
   const segment = getSegmentDir(dir, range);
   dropVoteRecord(dir);
-  // With these files, commands read a segment like the directory of a node.
+  // Also archives the genesis and code files, so that commands can read the archive folder like a node's directory.
   for (const name of [NODE_FILES.genesis, FIRST_STATE_FILE, ...listCodeFiles(dir)])
     linkOrCopy(join(dir, name), join(segment, name));
   linkOrCopy(getProofPath(dir, range.to), getProofPath(segment, range.to));

@@ -13,7 +13,9 @@ export interface CopiedHistory {
   /** Heights from which the node has all blocks, and all blocks with their receipts; 1 if the history is complete. */
   readonly firstHeight: number;
   readonly firstReceiptHeight: number;
-  /** Messages about pages that are damaged, false or spoiled. */
+  /**
+   * Messages about batches of old blocks that are damaged, fail verification, or contain an invalid producer signature.
+   */
   readonly faults: readonly string[];
 }
 

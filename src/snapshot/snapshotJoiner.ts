@@ -1,6 +1,6 @@
 /**
- * Stores a snapshot downloaded from peers in DIR/joining, part by part, and builds this node's databases from it. A new
- * attempt reuses the previous attempt's parts whose hashes match.
+ * Stores a snapshot downloaded from peers in DIR/joining, chunk by chunk, and builds this node's databases from it. A
+ * new attempt reuses the previous attempt's chunks whose hashes match.
  */
 import { existsSync } from "node:fs";
 import { type FileHandle, mkdir, open, readdir, rm } from "node:fs/promises";
@@ -21,7 +21,7 @@ const BLOCKS_FILE = "blocks";
 const RETRY_MS = 2_000;
 
 export interface SnapshotJoinerHost {
-  /** Steps the replica. */
+  /** Passes an input to the replica. */
   step(input: Input): void;
   /** Called with the directory in which the new databases are ready. */
   onDatabasesBuilt(from: string): void;
@@ -112,7 +112,7 @@ export class SnapshotJoiner {
   async #writePart({ parts, hashes }: JoinAttempt, index: number, part: Uint8Array): Promise<void> {
     const start = index * SNAPSHOT_PART_BYTES;
     await writeAll(parts, part, start);
-    // Truncate after the last part, because an earlier attempt may have left a longer file.
+    // Truncates the file after the last chunk, because an earlier attempt may have left a longer file.
     if ((index + 1) * HASH_BYTES === hashes.length) await parts.truncate(start + part.length);
     this.#host.step({ kind: "partKept", index });
   }

@@ -25,7 +25,10 @@ export class SnapshotThread {
   /** Resolves when the thread has ended. Rejects with a StorageError. */
   readonly outcome: Promise<SnapshotOutcome>;
 
-  /** Starts the thread, which waits for {@link begin}. @param holds see `makeSnapshot` */
+  /**
+   * Starts the thread, which waits for {@link begin}.
+   * @param holds called once the thread has opened its read transaction on the state, and again when it exits
+   */
   constructor(task: SnapshotTask, holds: () => void = () => undefined) {
     const workerData: SnapshotWorkerData = { task, stop: this.#stop };
     this.#worker = new Worker(WORKER, { workerData, execArgv: [], resourceLimits: WORKER_LIMITS });

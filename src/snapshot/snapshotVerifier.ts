@@ -46,7 +46,10 @@ class RecordVerifier {
     this.genesis = parsed.value;
   }
 
-  /** Producers whose signatures prove the snapshot, known at its end. A name is empty if the snapshot lacks it. */
+  /**
+   * The producers whose signatures certify the snapshot, known once all records are verified. A name is empty if the
+   * snapshot lacks it.
+   */
   get signers(): { readonly key: string; readonly name: string }[] {
     const named = [...this.#stateProducers, ...this.genesis.producers].filter(({ name }) => name !== "");
     return [...new Set(this.signerKeys)].map((key) => ({
@@ -106,8 +109,8 @@ export class SignedSnapshotVerifier extends RecordVerifier {
     super(genesis);
     const { chainId } = this.genesis;
     const chain = toGenesis(this.genesis);
-    // Without the application, use a placeholder for the id of block 0: no certificate in an offer refers to that
-    // block.
+    // If the application is not available, uses a placeholder for the id of block 0. No certificate in the snapshot's
+    // proof refers to that block.
     const genesisId = applicationOf ? makeGenesisBlock(chain, applicationOf(this.genesis)).block.id : chainId;
     const kit = createEngineKit(chain, genesisId, createStaticLookup(chain.configuration));
     const opened = decodeOffer(offer, {
@@ -134,17 +137,21 @@ export class SignedSnapshotVerifier extends RecordVerifier {
   get height(): number {
     return this.signed.root.height;
   }
-  /** Hashes of all parts; complete after {@link finish}. */
+  /** Hashes of the snapshot's chunks; complete after {@link finish}. */
   get hashes(): Uint8Array {
     return Buffer.concat(this.#hashes);
   }
 
-  /** Verifies the next record after the offer. @returns the record's block, if it has one */
+  /**
+   * Verifies the next record. The constructor has already verified the first record.
+   * @returns the record's block, if it has one
+   */
   verifyRecord(record: SnapshotRecord): Block | undefined {
     // Skip the producer check: the signed last block authenticates all earlier blocks through their parent links.
     if (record.kind === "block") return this.verifyBlock(record.block, this.#offer.firstHeight);
     if (record.kind !== "part") throw new SnapshotError(`it has a record that does not belong here: ${record.kind}`);
-    // Reject more parts than were signed, because a small compressed file can expand to any number of parts.
+    // Rejects more chunks than the producers signed, because a small compressed file can expand to any number of
+    // chunks.
     if (this.#hashes.length === this.signed.root.parts) throw new SnapshotError(UNSIGNED_STATE_MESSAGE);
     this.#hashes.push(hashSnapshotPart(record.part));
     const entries = this.#reader.add(record.part);
@@ -209,7 +216,10 @@ export class UnsignedSnapshotVerifier extends RecordVerifier {
     return this.#state.hasRoot && this.head.state.height <= (this.certified?.height ?? 0);
   }
 
-  /** Verifies the next record after the head. @returns the record's block, if it has one */
+  /**
+   * Verifies the next record after the snapshot's `head` record.
+   * @returns the record's block, if it has one
+   */
   verifyRecord(record: SnapshotRecord): Block | undefined {
     switch (record.kind) {
       case "head":

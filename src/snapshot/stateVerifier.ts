@@ -1,6 +1,6 @@
 /**
- * Verifies a snapshot's state against the state hash in its block's header, from rules version 3 on [T6]. So a false
- * state is detected even if it is signed for a valid block.
+ * Verifies a snapshot's state against the state hash in its block's header, from rules version 3 on [T6]. This detects
+ * a wrong state even if producers signed the snapshot and its block is valid.
  */
 import { toBinaryString } from "../../base/bytes.ts";
 import type { Genesis } from "../../chain/genesis.ts";

@@ -116,8 +116,8 @@ export async function* takeSnapshot(dir: string): AsyncGenerator<SnapshotRecord,
   const genesis = readNodeGenesis(dir);
   const state = StateReader.open(dir, genesis.chainId);
   try {
-    // Read transactions fix the view of both databases, even if the node prunes blocks. state.db is fixed first, so
-    // chain.db has all blocks of the state.
+    // Opens a read transaction on each database, so that the node's pruning cannot affect the snapshot. state.db is
+    // opened first, so that chain.db has every block up to the state's height.
     const applied = state.beginRead();
     const chain = ChainReader.open(dir, genesis.chainId);
     try {
@@ -157,8 +157,8 @@ export async function* takeSnapshot(dir: string): AsyncGenerator<SnapshotRecord,
 }
 
 /**
- * Returns the height of the first block to include. Includes the block that began an unfinished producer change, which
- * its proof needs.
+ * Returns the height of the first block to include in a snapshot. Reaches back to the block that began an unfinished
+ * producer change, because the change's proof needs that block.
  */
 function findSnapshotFirstHeight(chain: ChainReader, stateHeight: number, { limits }: GenesisFile): number {
   const needed = findFirstNeededHeight(chain, stateHeight, limits.expiryAheadMs);

@@ -32,7 +32,7 @@ export function getSegmentDir(dir: string, { from, to }: HeightRange): string {
 /** Lists the segments of a node's directory, the oldest first. Throws StorageError. */
 export function listSegments(dir: string): HeightRange[] {
   const folder = join(dir, ARCHIVE_FOLDER);
-  // With the trailing dot, the check fails for a regular file of that name.
+  // The trailing dot makes the check fail if the path is a regular file instead of a folder.
   if (!existsSync(`${folder}/.`)) return [];
   return withStorageErrors(folder, "chain", () =>
     readdirSync(folder)
@@ -49,19 +49,25 @@ export function listSegments(dir: string): HeightRange[] {
 export interface LocalSource extends HeightRange {
   /** The file or folder. */
   readonly path: string;
-  /** Reads a page with the block at a height; undefined if there is none. Throws StorageError, or the system's error. */
+  /**
+   * Reads a page (batch of consecutive blocks) that contains the block at a height; undefined if there is none. Throws
+   * StorageError or a system error.
+   */
   readPage(height: number): Promise<HistoryPage | undefined>;
   remove(): Promise<void>;
   /**
-   * Renames this source instead of deleting it, if its last block differs from the chain's: it may be the only copy of
-   * a fork.
+   * Renames this file or folder instead of deleting it, if its last block differs from the chain's, because it may be
+   * the only copy of a fork.
    * @param id id of the chain's block at height `to`
    * @returns the new path
    */
   preserveIfForked?(id: string): Promise<string | undefined>;
 }
 
-/** A segment opens each database at its first use, so that a damaged one does not prevent a start. */
+/**
+ * One archive folder. Each database is opened on first use, so that a damaged database does not prevent the node from
+ * starting.
+ */
 class Segment implements LocalSource {
   readonly from: number;
   readonly to: number;
@@ -125,8 +131,8 @@ class Segment implements LocalSource {
   }
 
   /**
-   * Deletes the segment, including the targets of symlinks. chain.db goes last, so that the next start finds a
-   * half-deleted segment.
+   * Deletes the segment, including the targets of symlinks. chain.db is deleted last, so that a half-deleted segment is
+   * still listed at the next start.
    */
   async remove(): Promise<void> {
     this.isRemoved = true;
@@ -206,8 +212,8 @@ export class Archive {
   }
 
   /**
-   * Searches all segments, and skips damaged ones so that they do not fail every lookup. This is safe, because a node
-   * never reports an id as absent from blocks below its own chain.db.
+   * Searches all segments, and skips damaged ones so that they do not fail every lookup. Skipping is safe, because a
+   * node never claims that an id is absent from blocks older than its current chain.db.
    */
   #search<T>(find: (segment: Segment) => T | T[]): T[] {
     return this.#segments.flatMap((segment) => {

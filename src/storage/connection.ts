@@ -6,7 +6,7 @@ import { withStorageErrors, type FileKind } from "./errors.ts";
 import { markClosed } from "./fileCheck.ts";
 import { StorageError } from "./types.ts";
 
-/** Lets SQLite take a URI as the name of a file. better-sqlite3 reads this when it opens its first database. */
+/** Lets SQLite accept URIs as file names. better-sqlite3 reads this variable when it opens its first database. */
 process.env["SQLITE_USE_URI"] ??= "1";
 
 export type Connection = Database.Database;
@@ -67,10 +67,10 @@ export function openReader(file: string, cacheBytes: number): Connection {
   return connection;
 }
 
-/** Opens a file that has fewer pages than its header says, without its log. It is never written. Throws SqliteError. */
+/** Opens a truncated database read-only, ignoring its write-ahead log. Throws SqliteError. */
 export function openTruncated(file: string): Connection {
   const connection = new Database(`${pathToFileURL(file).href}?immutable=1`, { fileMustExist: true, readonly: true });
-  // With a writable schema, SQLite takes the number of pages from the size of the file.
+  // Enables `writable_schema`, so that SQLite derives the page count from the file size instead of the header.
   connection.unsafeMode(true).pragma("writable_schema = ON");
   return connection;
 }
@@ -134,7 +134,7 @@ export class DatabaseReader {
   protected readonly connection: Connection;
   readonly #kind: FileKind;
 
-  /** The caller must have called `markOpen` for the file. */
+  /** Wraps an open connection. The caller must have called `markOpen` for the file. */
   protected constructor(file: string, connection: Connection, kind: FileKind) {
     this.file = file;
     this.connection = connection;

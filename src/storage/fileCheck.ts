@@ -1,9 +1,9 @@
 /**
- * Checks database files by their first hundred bytes and their size, before SQLite sees them.
+ * Checks database files by their first hundred bytes and their size, before SQLite opens them.
  *
- * Closing any descriptor of a file drops all POSIX locks that the process has on it, those of SQLite included. Another
- * process could then take itself for the last user and delete the write-ahead log. So a file that this process has open
- * through SQLite is never read directly: `markOpen` and `markClosed` keep the list.
+ * Closing any descriptor of a file drops all of the process's POSIX locks on that file, including SQLite's. Another
+ * process could then assume that it is the last user, and delete the write-ahead log. So a file that this process has
+ * open through SQLite is never read directly: `markOpen` and `markClosed` track these files.
  */
 import { closeSync, openSync, readSync, realpathSync, statSync } from "node:fs";
 import { getRecoveryAdvice } from "./errors.ts";

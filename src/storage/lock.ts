@@ -13,11 +13,11 @@ import { chownNewFiles } from "../system/ownership.ts";
 
 export interface Lock {
   readonly file: string;
-  /** Releases the directory. The file stays. Idempotent. */
+  /** Releases the lock, and leaves the lock file in place. Idempotent. */
   release(): void;
 }
 
-/** Connections of the locks that are held. Without a reference the garbage collector would close them. */
+/** The SQLite connections of the held locks, referenced here so that the garbage collector does not close them. */
 const heldLocks = new Set<Database.Database>();
 
 const READ_HOLDER_TIMEOUT_MS = 200;
@@ -46,7 +46,8 @@ export function acquireLock(dir: string, http?: HttpAddress): Lock {
     beginWriteTransaction(connection);
     writeHolder(connection, http);
     connection.exec("COMMIT");
-    // Another process can take the lock between the two transactions. This call then fails, which is also correct.
+    // Takes the lock again after committing the holder's row. If another process got the lock in between, this
+    // correctly fails with LOCKED.
     beginWriteTransaction(connection);
   } catch (error) {
     const refused = isBusy(error)

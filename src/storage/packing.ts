@@ -10,7 +10,7 @@ export class Packer {
   readonly #bytes: Buffer;
   #offset = 0;
 
-  /** @param capacityBytes exact size of everything that will be put in */
+  /** @param capacityBytes exact total size of the data to be packed */
   constructor(capacityBytes: number) {
     this.#bytes = Buffer.allocUnsafeSlow(capacityBytes);
   }

@@ -20,7 +20,7 @@ export function requireWritable(dir: string): void {
   // Resolve symlinks, because SQLite puts a database's `-wal` and `-shm` files beside the link's target.
   const databases = DATABASES.map((name) => tryRealPath(join(dir, name)));
   const directories = [dir, ...databases.map((file) => dirname(file))];
-  // These files are written in place. Others are replaced, for which only the directory has to be writable.
+  // Checks only the files that are written in place. Other files are replaced, which needs only a writable directory.
   const files = [
     join(dir, "lock"),
     getJournalPath(dir),

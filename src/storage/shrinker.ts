@@ -1,7 +1,7 @@
 /**
- * Frees the disk space of deleted rows by incremental vacuum, in slices of a few ms between writes. Only pages that
- * have stayed free for a while are released, or the file would shrink and grow constantly. A slice is not synced, so a
- * power loss undoes the last slices.
+ * Frees the disk space of deleted rows by incremental vacuum, in steps of a few ms between writes. Only pages that have
+ * stayed free for a while are released, or the file would shrink and grow constantly. A step is not synced, so a power
+ * loss undoes the last steps.
  */
 import Database from "better-sqlite3";
 import { type Connection, readPageBytes } from "./connection.ts";
@@ -53,7 +53,7 @@ export class Shrinker {
   #sliceAt = 0;
   #timer: NodeJS.Timeout | undefined;
 
-  /** @param wake calls {@link run} again */
+  /** @param wake callback that makes the writer thread call {@link run} again */
   constructor(connection: Connection, wake: () => void, now = (): number => performance.now()) {
     this.#connection = connection;
     this.#wake = wake;
@@ -63,7 +63,7 @@ export class Shrinker {
     this.#since = now();
   }
 
-  /** Releases a slice of free pages if that is due. It must run between transactions. Throws SqliteError. */
+  /** Runs one incremental vacuum step if one is due. Must be called between transactions. Throws SqliteError. */
   run(): void {
     const now = this.#now();
     if (!this.#canShrink || now < this.#sliceAt) return;

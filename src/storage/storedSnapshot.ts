@@ -92,7 +92,10 @@ export function writeStoredSnapshot(
   }
 }
 
-/** Completes a file that has all parts. @param frames their lengths, if they are compressed */
+/**
+ * Completes a snapshot file by appending the chunk hashes and the footer.
+ * @param frames the compressed length of each chunk, if the chunks are compressed
+ */
 export function writeSnapshotFooter(
   descriptor: number,
   { height, id, firstHeight, time }: SnapshotBlockInfo,
@@ -140,7 +143,10 @@ export function readAt(descriptor: number, position: number, length: number): Ui
   return bytes.subarray(0, done);
 }
 
-/** Length of a part. @param bytes length of all parts */
+/**
+ * Computes the length of one snapshot chunk.
+ * @param bytes total length of all chunks
+ */
 function computePartLength(index: number, bytes: number): number {
   return Math.max(0, Math.min(SNAPSHOT_PART_BYTES, bytes - index * SNAPSHOT_PART_BYTES));
 }
@@ -197,8 +203,8 @@ export class StoredSnapshot {
   }
 
   /**
-   * Reads and verifies a part; undefined if it is missing or damaged. Peers would treat the sender of a damaged part as
-   * Byzantine.
+   * Reads and verifies a snapshot chunk; undefined if it is missing or damaged. Verifying matters because peers would
+   * treat the sender of a damaged chunk as Byzantine.
    */
   readPart(index: number): Uint8Array | undefined {
     const length = computePartLength(index, this.partsBytes);
@@ -213,7 +219,10 @@ export class StoredSnapshot {
     return decompress(readAt(this.#descriptor, from, Math.min(to - from, 2 * SNAPSHOT_PART_BYTES)), length);
   }
 
-  /** The anchor, decoded from the first parts. Throws if they are damaged. */
+  /**
+   * The snapshot's metadata (block header, producer sets and history summary), decoded from the first chunks. Throws if
+   * they are damaged.
+   */
   get anchor(): SnapshotAnchor {
     const reader = new SnapshotReader();
     for (const part of this.readParts()) {
@@ -242,7 +251,7 @@ export function getSnapshotPath(dir: string, height: number): string {
   return join(getSnapshotDir(dir), `${height}.snapshot`);
 }
 
-/** File with the signatures of a snapshot's root. */
+/** Returns the path of the file with the producers' signatures of a snapshot's root. */
 export function getProofPath(dir: string, height: number): string {
   return join(getSnapshotDir(dir), `${height}.proof`);
 }

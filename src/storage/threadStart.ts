@@ -4,7 +4,7 @@
  */
 import { type MessagePort, parentPort, receiveMessageOnPort, Worker, workerData } from "node:worker_threads";
 
-/** Memory of a thread. Its data are buffers outside the heap, so a small young generation is enough. */
+/** Heap limits of a writer thread. Its data is in buffers outside the heap, so a small young generation is enough. */
 const WORKER_LIMITS = { maxYoungGenerationSizeMb: 4, maxOldGenerationSizeMb: 256 };
 
 interface Thread {
@@ -16,7 +16,10 @@ interface Thread {
 /** Threads that were started ahead of time and wait for their parameters, by module URL. */
 const preparedThreads = new Map<URL, Thread>();
 
-/** Starts a thread for the next {@link startThread}. If that fails, `startThread` tries again and reports why. */
+/**
+ * Starts a thread in advance for the next {@link startThread}. A failure is ignored, since `startThread` tries again
+ * and reports the error.
+ */
 export function prepareThread(module: URL): void {
   try {
     const thread = spawnThread(module);

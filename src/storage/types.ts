@@ -11,11 +11,11 @@
 import type { StoredIrreversible } from "../../chain/storedRecords.ts";
 import type { TreeRow } from "../../chain/state/tree/treeStore.ts";
 
-/** Summary of the ids of deleted blocks (`PrunedIdsSummary`). */
+/** Merkle summary of the ids of pruned blocks (`PrunedIdsSummary`), as stored in chain.db. */
 export interface StoredDeletedIds {
-  /** The first block that is kept. */
+  /** Height of the first block that is not pruned. */
   readonly height: number;
-  /** The encoded frontier of the history tree over the deleted ids. */
+  /** The encoded frontier (right-edge hashes) of the Merkle tree over the pruned block ids. */
   readonly frontier: Uint8Array;
   /** The Merkle path of block 0, as concatenated hashes. */
   readonly path: Uint8Array;
@@ -29,7 +29,7 @@ export interface StoredChange {
   /** Height of the certified block, and its certificate. */
   readonly provenHeight: number;
   readonly certificate: Uint8Array;
-  /** The history path from the block that began the change to the certified block. */
+  /** The Merkle path that proves that the block which began the change is an ancestor of the certified block. */
   readonly path: Uint8Array;
 }
 
@@ -49,7 +49,7 @@ export interface ChainMeta {
   readonly record: StoredRecord;
 }
 
-/** Cost of a committed transaction, for metrics. */
+/** Size and duration of a committed database transaction, for metrics. */
 export interface CommitReport {
   /** Number of writes in the transaction. */
   readonly writes: number;

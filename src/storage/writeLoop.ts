@@ -1,10 +1,10 @@
 /**
- * The loop of a thread that writes a database: it takes everything that is queued, writes it in one transaction and
- * acknowledges it. Group commit needs no timer: while one transaction syncs, the next writes queue up and share the
- * following sync. Quiet time is for checkpoints and other upkeep.
+ * The main loop of a database's writer thread: writes everything that is queued in one transaction, and acknowledges
+ * it. Group commit needs no timer: while one transaction syncs, the next writes queue up and share the following sync.
+ * Checkpoints and other maintenance run while the queue is empty.
  *
- * If a write fails because the disk is full or the file is locked, it stays at the front and is tried again with growing
- * pauses; nothing behind it is written or acknowledged before it. Any other failure ends the loop (see errors.ts).
+ * A write that fails because the disk is full or the file is locked stays first in the queue, and is retried with
+ * backoff; no later write is stored or acknowledged before it. Any other failure ends the loop (see errors.ts).
  */
 import { readFileSync } from "node:fs";
 import { type MessagePort, parentPort, receiveMessageOnPort } from "node:worker_threads";
@@ -22,7 +22,7 @@ export interface Writer<W> {
   readonly connection: Connection;
   /** Number of pages in the write-ahead log that triggers a checkpoint. */
   readonly checkpointPages: number;
-  /** Sent to the store when the database is open. */
+  /** Data that is sent to the parent thread once the database is open. */
   readonly info: unknown;
   decode(message: ArrayBuffer): W;
   /** Returns the token or height with which a batch is acknowledged. */
@@ -299,7 +299,7 @@ export type FromWriter =
   | { readonly kind: "requestFailed"; readonly request: number; readonly error: PlainStorageError }
   | { readonly kind: "closed"; readonly unwrittenBytes: number };
 
-/** Runs a writer on this thread. `open` gets a function that wakes the loop for upkeep. */
+/** Runs a database's write loop on this thread. `open` receives a callback that wakes the loop for maintenance. */
 export function runWriter<W>(file: string, kind: FileKind, open: (wake: () => void) => Writer<W>): void {
   const port = parentPort;
   if (port === null) throw new Error("this module runs only as a worker thread");

@@ -9,7 +9,7 @@ import type { FromWriter, ToWriter } from "./writeLoop.ts";
 
 /** Queued bytes above which the caller should accept no more work (`hasCapacity`). */
 export const SOFT_LIMIT_BYTES = scaleToMemory(128 * 1024 * 1024);
-/** Queued bytes above which writes are refused. Only a caller that ignores `hasCapacity` gets there. */
+/** Hard limit on queued bytes, above which writes are refused. Only a caller that ignores `hasCapacity` reaches it. */
 const HARD_LIMIT_BYTES = 1024 * 1024 * 1024;
 /** Maximum number of requests without an answer. */
 const REQUEST_LIMIT = 4_096;
@@ -23,7 +23,9 @@ interface PendingRequest {
   reject(error: StorageError): void;
 }
 
-/** In the state `failed`, the loop has stopped for good, and the thread waits for `close`. */
+/**
+ * State of the writer thread. In `failed`, its write loop has stopped permanently, and the thread waits for `close`.
+ */
 type ThreadState = "starting" | "open" | "failed" | "closing" | "ended";
 
 export class WriterThread {

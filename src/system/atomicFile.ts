@@ -30,7 +30,7 @@ import { FILE_MAX_BYTES, TooLarge } from "./textFile.ts";
  */
 const RENAME_REFUSED_CODES: ReadonlySet<string | undefined> = new Set(["EBUSY", "EXDEV", "EACCES", "EPERM", "EROFS"]);
 
-/** Suffix of temporary files. It is one that no user would choose, because leftovers with it are deleted. */
+/** Suffix of temporary files. It is deliberately unusual, because leftover files with this suffix are deleted. */
 export const TEMPORARY_SUFFIX = ".cairn-new";
 
 /**
@@ -108,7 +108,9 @@ function copyOwnerAndMode(descriptor: number, { mode, uid, gid }: Stats): void {
   }
 }
 
-/** Writes in place. After an error the old content is put back, but a crash may leave a part of the new one. */
+/**
+ * Overwrites a file in place. Restores the old content after an error, but a crash may leave the file partly written.
+ */
 function overwrite(file: string, content: string | Uint8Array): void {
   const old = readFileSync(file);
   const put = (bytes: Uint8Array | string): void => {

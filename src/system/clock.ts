@@ -3,7 +3,7 @@
  * monotonic clock, and fire neither early nor late.
  */
 export interface Clock {
-  /** The time of the wall clock at the start plus the time since, in whole milliseconds. It never goes back. */
+  /** Returns monotonic time: the wall clock's time at startup plus the time elapsed since, in whole ms. */
   now(): number;
   /** The time of the wall clock, in whole milliseconds since the epoch. */
   wall(): number;

@@ -2,10 +2,10 @@
 import { closeSync, fsyncSync, openSync } from "node:fs";
 import { open } from "node:fs/promises";
 
-/** Windows cannot sync a directory. Its file system journals directory changes itself. */
+/** Whether directories can be synced. Windows cannot do that, but its file system journals directory changes itself. */
 const canSyncDirectories = (): boolean => process.platform !== "win32";
 
-/** Syncs a file that is not open. Windows syncs only through a descriptor that may write. */
+/** Opens a file and syncs it. The file is opened for writing, because Windows cannot sync a read-only descriptor. */
 export function syncFile(file: string): void {
   syncPath(file, "r+");
 }

@@ -2,7 +2,7 @@
 import { UNPRINTABLE } from "../../base/printable.ts";
 
 const UNSAFE_CHARACTERS = new RegExp(`[${UNPRINTABLE}\\p{Zl}\\p{Zp}]`, "gu");
-/** Harmful characters in a text of several lines. Line feeds and tabs are allowed there. */
+/** Matches the characters that are unsafe to print in multi-line text. Line feeds and tabs are allowed. */
 const UNSAFE_IN_MULTILINE = new RegExp(`(?![\\n\\t])${UNSAFE_CHARACTERS.source}`, "gu");
 /**
  * Matches one of Cairn's own colour codes, or an unsafe character. Other escape codes are not allowed, since they can
@@ -10,12 +10,15 @@ const UNSAFE_IN_MULTILINE = new RegExp(`(?![\\n\\t])${UNSAFE_CHARACTERS.source}`
  */
 const COLOUR_OR_UNSAFE = new RegExp(`\\x1b\\[(?:[012]|3[1236]|90)m|${UNSAFE_IN_MULTILINE.source}`, "gu");
 
-/** One line without harmful characters: each is replaced by U+FFFD. */
+/** Returns the text as one line, with each character that is unsafe for a terminal replaced by U+FFFD. */
 export function toPrintable(text: string): string {
   return text.replace(UNSAFE_CHARACTERS, "\u{fffd}");
 }
 
-/** One line in which harmful characters are escaped as in JSON, so JSON keeps its meaning. */
+/**
+ * Returns the text as one line, with characters that are unsafe for a terminal escaped as in JSON, so that JSON input
+ * keeps its meaning.
+ */
 export function escapeLine(text: string): string {
   return text.replace(UNSAFE_CHARACTERS, escapeCharacter);
 }
@@ -25,7 +28,7 @@ export function escapeMultiline(text: string): string {
   return text.replace(UNSAFE_IN_MULTILINE, escapeCharacter);
 }
 
-/** Like {@link escapeMultiline}, for output of this program, whose colours stay. */
+/** Like {@link escapeMultiline}, but preserves this program's own colour codes. */
 export function escapeKeepingColours(text: string): string {
   return text.replace(COLOUR_OR_UNSAFE, (found) => (found.length > 1 ? found : escapeCharacter(found)));
 }
@@ -65,7 +68,7 @@ export function shortenId(id: string): string {
   return id.slice(0, 12);
 }
 
-/** An id or a key, or the beginning of one, in lower case. Other text stays as it is. */
+/** Lower-cases a hex id, key or prefix of either. Returns other text unchanged. */
 export function normalizeHex(text: string): string {
   return /^[0-9a-f]{8,64}$/i.test(text) ? text.toLowerCase() : text;
 }

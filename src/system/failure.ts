@@ -16,7 +16,7 @@ export class Failure extends Error {
   }
 }
 
-/** The value of a result. Throws a Failure of this kind for an error. */
+/** Returns a result's value, or throws its error as a Failure of the given kind. */
 export function unwrapOrFail<T>(
   result: Result<T, string | { readonly message: string }>,
   kind: FailureKind = "unavailable",

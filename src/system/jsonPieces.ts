@@ -1,13 +1,13 @@
-/** Cuts JSON files of any size into pieces that are parsed one at a time. */
+/** Splits JSON files of any size into lines or top-level members, so that they can be parsed one at a time. */
 import { readTextChunks } from "./textFile.ts";
 
 const [NEWLINE, QUOTE, COMMA, BACKSLASH] = [0x0a, 0x22, 0x2c, 0x5c];
 const [OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = [0x5b, 0x5d, 0x7b, 0x7d];
 
 export interface JsonPiece {
-  /** The text of the piece, which is not validated as JSON yet. */
+  /** The text of one line or top-level member, not yet validated as JSON. */
   readonly text: string;
-  /** Line number at which the piece begins. */
+  /** Line number in the file at which the text begins. */
   readonly line: number;
 }
 

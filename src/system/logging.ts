@@ -16,7 +16,7 @@ export type LogFields = Readonly<Record<string, unknown>>;
 
 export interface Logger {
   write(level: LogLevel, layer: string, message: string, fields?: LogFields): void;
-  /** Returns a logging function bound to a layer. It is compatible with `LinkLog`. */
+  /** Returns a logging function that tags each line with a component name (layer). It is compatible with `LinkLog`. */
   layer(name: string): (level: LogLevel, message: string, fields?: LogFields) => void;
   isEnabled(level: LogLevel): boolean;
   /** Number of lines that could not be written, if the logger counts them. */
@@ -32,7 +32,7 @@ export interface LoggerOptions {
   readonly format: LogFormat;
   /** Gets each line; by default it goes to standard error. */
   readonly write?: (line: string) => void;
-  /** Colours in the text format; by default when standard error is a terminal. */
+  /** Whether the text format uses colours. Default: true if standard error is a terminal and NO_COLOR is not set. */
   readonly colours?: boolean;
 }
 

@@ -27,8 +27,8 @@ const FILE_CLOCK_LAG_MS = 20;
 const isRoot = (): boolean => process.geteuid?.() === 0;
 
 /**
- * Whether a directory belongs to a non-root user, who then gets root's new files. World-writable directories are
- * excluded.
+ * Whether a directory belongs to a non-root user, who should then own the files that root creates in it. World-writable
+ * directories are excluded.
  */
 function isOwnedByOtherUser({ uid, mode }: Stats): boolean {
   return uid !== 0 && (mode & 0o002) === 0;

@@ -3,7 +3,7 @@ import { freemem, totalmem } from "node:os";
 import { join } from "node:path";
 import { readText } from "./textFile.ts";
 
-/** Memory from which on buffers and caches have their full size. */
+/** Buffers and caches have their full size if the process may use at least this much memory, bytes. */
 const AMPLE_MEMORY_BYTES = 2 * 2 ** 30;
 /** Minimum fraction of its full size to which a buffer is scaled. Less would not hold the largest block or request. */
 const MIN_BUFFER_SHARE = 1 / 4;
@@ -14,9 +14,9 @@ export const MIN_MEMORY_BYTES = 512 * 2 ** 20;
 let cachedCgroupLimit: number | undefined;
 
 /**
- * The lowest memory limit of this process's cgroup and of those above it. Node.js reads only the process's own, and a
- * service's slice or a pod often has the limit.
- * @param root of the file system
+ * Returns the lowest memory limit of this process's cgroup and its ancestors. Node.js reads only the process's own
+ * cgroup, but the limit is often set on a systemd slice or a pod.
+ * @param root the root directory of the file system
  */
 export function readCgroupLimitBytes(root = "/"): number {
   const read = (...path: string[]): string => {
@@ -33,7 +33,7 @@ export function readCgroupLimitBytes(root = "/"): number {
 
 export function getMemoryLimitBytes(): number {
   cachedCgroupLimit ??= readCgroupLimitBytes();
-  // Without a limit, Node gives 0 or a huge number.
+  // Without a memory limit, `constrainedMemory` returns 0 or a huge number, so 0 is treated as unlimited.
   return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY, cachedCgroupLimit);
 }
 
@@ -50,7 +50,7 @@ export function getAvailableMemoryBytes(): number {
 }
 
 /**
- * V8 flags that a node needs. If they are missing, `bin/cairn.js` restarts the process, which loses its IPC channel to
- * the parent.
+ * V8 flags that a node needs. If they are missing, `bin/cairn.js` restarts the process with them, and the IPC channel
+ * to the parent is lost.
  */
 export const HEAP_FLAGS = ["--max-semi-space-size=16", "--heap-growing-percent=100"];

@@ -3,8 +3,8 @@ import { closeSync, openSync } from "node:fs";
 import { isatty } from "node:tty";
 
 /**
- * Signals that trigger a clean shutdown. Besides users and service managers, power failures, resource limits and timers
- * send them, and would otherwise kill the process.
+ * Signals that trigger a clean shutdown. The list includes those sent for power failures, resource limits and timers,
+ * which would otherwise kill the process.
  */
 export const TERMINATION_SIGNALS = [
   "SIGTERM",
@@ -21,7 +21,8 @@ export const TERMINATION_SIGNALS = [
 const IGNORED_SIGNALS = ["SIGUSR1", "SIGUSR2"] as const;
 
 /**
- * Delay after a SIGHUP before checking whether the terminal has closed, ms. An exiting shell sends the signal first.
+ * Delay after a SIGHUP before checking whether the terminal has closed, ms. An exiting shell sends SIGHUP before the
+ * terminal closes.
  */
 const HANGUP_CHECK_DELAY_MS = 1_000;
 

@@ -5,7 +5,7 @@ import { getEd25519Library, type Ed25519Library } from "./ed25519Libraries.ts";
 
 const LENGTH_BYTES = 4;
 
-/** Whether a claim has a signature of its key over its digest. */
+/** Whether `claim.signature` is a valid signature of `claim.digest` by `claim.key`. */
 export function verifySignature(claim: SignatureClaim): boolean {
   return verifyWith(getEd25519Library(), claim);
 }
@@ -15,8 +15,8 @@ export function verifyWith(library: Ed25519Library, { key, digest, signature }: 
 }
 
 /**
- * Packs each claim's key, digest and signature with length prefixes. Posting views would copy their whole backing
- * buffers.
+ * Packs the key, digest and signature of each check into one buffer, with length prefixes. Posting the views to a
+ * thread would copy their whole backing buffers.
  */
 export function packClaims(claims: readonly SignatureClaim[]): ArrayBuffer {
   let size = 0;

@@ -1,4 +1,7 @@
-/** A thread that checks batches of signatures for `signatures.ts`. It answers each batch with one byte for each claim. */
+/**
+ * A thread that verifies batches of signatures for `signatures.ts`. It answers with one byte per signature: 1 if valid,
+ * 0 if not.
+ */
 import { parentPort } from "node:worker_threads";
 import { unpackClaims, verifySignature } from "./signatureCheck.ts";
 

@@ -11,7 +11,10 @@ import { getErrorMessage, describeReadError } from "./systemError.ts";
 
 /** Default size limit of a file. */
 export const FILE_MAX_BYTES = 16 * 1024 * 1024;
-/** Size limit of a source module. A package's module may be far larger than the part of it that is packed. */
+/**
+ * Size limit of a source module. It is high because a dependency's module may be far larger than the part that gets
+ * bundled.
+ */
 const SOURCE_MAX_BYTES = 256 * 1024 * 1024;
 const CHUNK_BYTES = 64 * 1024;
 
@@ -174,7 +177,10 @@ function createNotUtf8Error(line: number): Error {
   return new Error(`it is not UTF-8 (line ${line}); if an editor wrote it, save it as UTF-8 there`);
 }
 
-/** The line with the first wrong byte. Lines can be checked one by one, since no character of UTF-8 contains a newline. */
+/**
+ * Returns the number of the first line with invalid UTF-8. Lines can be checked separately, since no multi-byte
+ * character contains a newline byte.
+ */
 function findInvalidUtf8Line(bytes: Uint8Array): number {
   const lines = Buffer.from(bytes).toString("latin1").split("\n");
   return 1 + lines.findIndex((line) => fromUtf8(Buffer.from(line, "latin1")) === undefined);

@@ -14,7 +14,8 @@ export function enableTypeScriptImports(): void {
 }
 
 /**
- * Strips TypeScript types, and suppresses Node.js's warning that the API may change. A test covers the use of the API.
+ * Strips TypeScript types, and suppresses Node.js's warning that this API is experimental. A test covers the use of the
+ * API.
  */
 export function stripTypes(source: string): string {
   const emitWarning = process.emitWarning.bind(process);

@@ -30,8 +30,8 @@ export function decompressUpTo(frame: Uint8Array, maxBytes: number): Buffer | un
 }
 
 /**
- * Decompresses the first 64 KiB of a compressed text file, enough for its first 128 KiB block. Throws the system's
- * error.
+ * Reads the first 64 KiB of a compressed text file and decompresses them. For text, that covers the first zstd block of
+ * 128 KiB. Throws a system error.
  */
 export function decompressFileStart(file: string, maxBytes: number): Buffer | undefined {
   const [descriptor, start] = [openSync(file, "r"), Buffer.alloc(64 * 1024)];

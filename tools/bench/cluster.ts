@@ -32,7 +32,7 @@ export function withCluster<T>(
     });
   };
   return withNetworkFrom(create, async (network) => {
-    // By default a node refuses transactions above 64 KiB.
+    // Raises the transaction size limit, because by default a node refuses transactions above 64 KiB.
     const limit = `production.transactionBytes=${HARD_LIMITS.transactionBytes}`;
     await network.startAll(["--log-level", "warn", "--set", limit]);
     return measure(await network.awaitLeader(), network);

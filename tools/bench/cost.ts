@@ -29,7 +29,7 @@ const PROFILE_MS = 60_000;
 const SETTLE_MS = 4_000;
 
 type WriteKind = Pick<ThroughputSettings, "inFlight" | "requests">;
-/** The measured kinds of writes. In the first kind each write has its own block. */
+/** The write workloads that are measured. In the first workload, each write gets its own block. */
 const WRITE_KINDS: readonly (WriteKind & { readonly name: string })[] = [
   { name: "alone", inFlight: 1, requests: "single" },
   { name: "a request each", inFlight: 256, requests: "single" },

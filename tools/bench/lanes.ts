@@ -1,7 +1,7 @@
 /**
- * `cairn bench lanes`: measures how much bulk transfer delays consensus messages on the same link, and how much pacing
- * slows the bulk transfer. One process sends short messages on lane `urgent`, which a second process echoes, while lane
- * `bulk` is loaded.
+ * `cairn bench lanes`: measures how much bulk transfer delays consensus messages on the same link, and how much flow
+ * control slows the bulk transfer. A lane is one channel within a link. One process sends short messages on the lane
+ * `urgent`, which a second process echoes, while the lane `bulk` is loaded.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { connect, createServer, type Socket } from "node:net";
@@ -101,7 +101,9 @@ function formatReport({ seconds, repeat, rtt }: Flags, rows: readonly ModeResult
   ];
 }
 
-/** Compares the results with the goals of the lanes: urgent messages hardly wait for bulk transfer. */
+/**
+ * Compares the results with the latency and throughput targets: urgent messages should hardly wait for bulk transfer.
+ */
 function describeVerdict(rows: readonly ModeResult[]): string[] {
   const named = (mode: string): ModeResult["median"] | undefined => rows.find((row) => row.mode === mode)?.median;
   const [idle, unpaced, paced, limited] = ["idle", "unpaced", "paced", "paced, 100 MB/s"].map(named);
@@ -114,18 +116,18 @@ function describeVerdict(rows: readonly ModeResult[]): string[] {
   ];
 }
 
-// Measurement modes: each combines link limits with a load on lane `bulk`.
+// Measurement modes: each combines flow-control limits with a load on the `bulk` channel (lane).
 
 const GiB = 2 ** 30;
 
 interface Mode {
   readonly name: string;
   readonly limits: Partial<LinkLimits>;
-  /** Load on lane `bulk`: as much as possible, none, or this number of MB/s. */
+  /** Load on the `bulk` channel: as much as possible, none, or this number of MB/s. */
   readonly bulk: "full" | "none" | number;
 }
 
-/** Credit limits so high that a lane never waits for credit; only the yamux window (16 MiB) limits it. */
+/** Flow-control credit so high that a sender never waits for it; only the yamux window (16 MiB) limits the transfer. */
 const UNPACED: Partial<LinkLimits> = {
   credit: { startBytes: 4096 * GiB, floorBytes: 4096 * GiB, maxBytes: 4096 * GiB, refillBytes: GiB },
 };
@@ -146,7 +148,7 @@ const MODES: readonly Mode[] = [
 
 const ECHO_BYTES = 200;
 const ECHO_EVERY_MS = 1;
-/** Size of a frame on lane `bulk`, like that of a range of blocks. */
+/** Size of a frame on the `bulk` channel, similar to a message with a range of blocks. */
 const BULK_FRAME_BYTES = 1024 * 1024;
 const BULK_QUEUED_BYTES = 4 * 1024 * 1024;
 /** Frame size for a rate-limited load. Small frames keep the rate even from one millisecond to the next. */
@@ -249,7 +251,7 @@ class TrafficSource {
   async measure(seconds: number, roundTripMs: number): Promise<LanesRow> {
     const peer = this.#peer ?? (await this.#waitForLink());
     const stopBulk = this.#startBulk(peer);
-    // Warm up first: the credit window takes several round trips to grow to its full size.
+    // Warms up first, because the flow-control window takes several round trips to grow to its full size.
     await this.#measureRoundTrips(peer, WARM_UP_MS + 40 * roundTripMs);
     await this.#fetchPeerPauses(peer);
     this.#pauses.drain();
@@ -306,7 +308,10 @@ class TrafficSource {
     };
   }
 
-  /** Starts the load on the bulk lane. @returns a function that stops the load */
+  /**
+   * Starts the load on the `bulk` channel.
+   * @returns a function that stops a rate-limited load
+   */
   #startBulk(peer: PeerKey): () => void {
     const { bulk } = this.#mode;
     if (bulk === "none") return () => {};
@@ -429,7 +434,7 @@ function makeInit(name: string): Init {
   };
 }
 
-// The child process: either echoes messages of lane `urgent` and drains lane `bulk`, or acts as a proxy that delays all
+// The child process: either echoes `urgent` messages and discards `bulk` messages, or acts as a proxy that delays all
 // bytes to simulate distance. Prints one line when ready, and exits when its standard input closes.
 
 /** Largest number of bytes that the proxy holds back in each direction. It is more than any measured link needs. */
@@ -450,7 +455,7 @@ async function runEchoPeer(target: string, limits: object): Promise<void> {
       onLinkUp: () => process.stdout.write("up\n"),
       onLinkDown: () => process.exit(0),
       onMessage: (peer, lane, payload) => {
-        // An empty message asks for the pauses of this process.
+        // An empty `urgent` message requests this process's garbage collection and event loop statistics.
         if (lane === "urgent" && payload.length === 0)
           links.send(peer, "chain", [Buffer.from(JSON.stringify(pauses.drain()))]);
         else if (lane === "urgent") links.send(peer, "urgent", [payload]);

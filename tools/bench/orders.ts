@@ -1,7 +1,8 @@
-/** The application with which benchmarks and soaks run signed operations. */
+/** The order application whose signed operations the benchmarks and soak tests submit. */
 
 /**
- * Shared source of the order applications. An order writes itself, its index entries, a history step and two totals.
+ * Source shared by the order applications. Placing an order writes the order, its index entries, a history entry and
+ * two totals.
  */
 const DECLARATION = `
 import { application, collection, event, fail } from "cairn-ledger/application";
@@ -60,7 +61,10 @@ export interface Order {
   readonly to: string;
 }
 
-/** The operation of the order with this number. @param to key or name of the recipient */
+/**
+ * Builds the operation that places order number `n`.
+ * @param to key or name of the recipient
+ */
 export function makeOrder(n: number, to: string): { readonly order: Order } {
   return { order: { id: `order ${n}`, goods: `goods ${n % 10}`, quantity: 1 + (n % 7), to } };
 }

@@ -50,7 +50,7 @@ async function measureStreams(network: NetworkProcesses, { streamsLoad, streams,
   const readers = Array.from({ length: streams }, () => new StreamReader(leader.url));
   await poll("streams", OPEN_MS, async () => readers.every(({ isOpen }) => isOpen) || undefined);
   let behind = 0;
-  // The measurement ends when all readers have all blocks. Otherwise a slow machine would seem to need less time.
+  // Measure until every reader has received all blocks, so that a slow machine's CPU cost is not underestimated.
   const read = await runUnderLoad(leader, streamsLoad, seconds, async (until) => {
     for (let left = 1; left > 0 || performance.now() < until; await sleep(SAMPLE_MS)) {
       const { height } = (await leader.fetchStatus()).irreversible;
@@ -101,7 +101,7 @@ async function waitForSettledLeader(network: NetworkProcesses): Promise<NodeProc
 }
 
 interface Load {
-  /** Time until `work` was done. */
+  /** Elapsed time until the load and the `work` callback had both finished. */
   readonly seconds: number;
   /** CPU time that the node used. */
   readonly cpuSeconds: number;

@@ -72,7 +72,7 @@ export async function withScratch<T>(work: (dir: string) => T | Promise<T>): Pro
 
 type Cell = string | number | undefined;
 
-/** Formats a Markdown table below an empty line. A column without words is aligned to the right. */
+/** Formats a Markdown table, preceded by an empty line. Right-aligns columns in which no cell begins with a letter. */
 export function formatCells(headings: readonly string[], rows: readonly (readonly Cell[])[]): string {
   const [head, ...body] = [headings, ...rows].map((cells) => `| ${cells.join(" | ")} |`);
   const rule = headings.map((_, at) => (rows.some((cells) => /^[a-z]/i.test(`${cells[at] ?? ""}`)) ? "---|" : "--:|"));

@@ -26,7 +26,9 @@ export default application("lots", {
   .operation("price", z.object({ cents: z.int() }), ({ cents }, { prices }) => prices.set("wheat", cents));
 `;
 
-/** Number of entries and versions at the small node, enough to fill every page, and number of rows per page. */
+/**
+ * `SMALL` is the number of entries and versions in the small state, enough for full pages. `PAGE` is the rows per page.
+ */
 const SMALL = 500;
 const PAGE = 20;
 /** Entries that one transaction writes, and the transactions in flight. */
@@ -56,7 +58,7 @@ export const run = defineBenchmark(makeCommand, (flags) => {
 
 interface FilledNode {
   readonly url: string;
-  /** Times between which the versions were written, ms. */
+  /** Start and end of the period in which the entry's versions were written, ms since the epoch. */
   readonly from: number;
   readonly to: number;
 }
@@ -82,7 +84,7 @@ async function fillNode({ url }: NodeProcess, entries: number, versions: number)
 
 const randomBetween = (from: number, to: number): number => Math.floor(from + Math.random() * (to - from));
 
-/** Paths below `/v1/collections`. Each asks for a full page. */
+/** The measured requests, as paths below `/v1/collections`. Each request returns a full page. */
 const REQUESTS: Readonly<Record<string, (node: FilledNode) => string>> = {
   "table, first page": () => "lots?",
   "... descending": () => "lots?reverse=true",

@@ -18,7 +18,7 @@ export interface ThroughputSettings {
    * connections and at least two per node.
    */
   readonly requests: "single" | "batch";
-  /** Time for which an outcome is awaited, ms. */
+  /** Timeout for a transaction's outcome, ms. */
   readonly timeoutMs?: number;
 }
 
@@ -56,7 +56,7 @@ export class Tally {
   readonly #latencies: number[] = [];
   readonly #counts = { irreversible: 0, failed: 0, expired: 0 };
 
-  /** Counts the answer to a request with `size` transactions. */
+  /** Records the latency and the results of one request that contained `size` transactions. */
   add(size: number, results: readonly LoadResult[], sentAt: number): void {
     this.#latencies.push(performance.now() - sentAt);
     const irreversible = results.filter(({ status }) => status === "irreversible").length;
@@ -86,8 +86,9 @@ const TIMEOUT_MS = 20_000;
 const REQUEST_BYTES = 15 * 1024 * 1024;
 
 /**
- * @param urls one node, or several among which the connections are spread
- * @param make returns the next transaction for in-flight slot `at`. By default it writes a new key
+ * Runs one throughput measurement.
+ * @param urls URL of one node, or of several nodes among which the connections are spread
+ * @param make returns the next transaction for in-flight slot `at`. By default the transaction writes a new key
  */
 export async function measureThroughput(
   urls: string | readonly string[],

@@ -18,7 +18,7 @@ import { openDirectory } from "../network/offlineChain.ts";
 import { Consortium, type ConsortiumOptions } from "./consortium.ts";
 import { OfflineChanges, type TransactionDraft } from "./offlineChanges.ts";
 
-/** Minimum numbers of blocks, state entries and governance changes of an aged chain. */
+/** Minimum numbers of blocks, state entries and governance changes in the generated chain. */
 export interface AgedChainSize {
   readonly blocks: number;
   readonly entries: number;
@@ -107,8 +107,8 @@ function addBuyer({ admin, buyer }: Organisation): TransactionDraft {
 }
 
 /**
- * Returns a block's transaction with the orders that are due. If none is due, it re-registers an article, which adds no
- * entry.
+ * Returns the transaction of block `number`, with enough purchase orders to grow the state evenly. If no order is
+ * needed, the transaction re-registers an article, which adds no state entry.
  */
 function makeBlockTransaction(
   organisations: readonly Organisation[],

@@ -16,7 +16,7 @@ interface Buyer {
   readonly key: NodeKey;
 }
 
-/** Totals by buyer, and by kind of goods. */
+/** Number of orders and total quantity, keyed by buyer name and by kind of goods. */
 type Sums = Record<string, { orders: number; quantity: number }>;
 
 /** Size of a signed order without padding, up to a few digits. */
@@ -53,7 +53,9 @@ export class Buyers {
     return new Buyers(chainId, await Promise.all(buyers));
   }
 
-  /** Signs a new order, padded to about `bytes`. The buyers take turns, and orders succeed in any sequence. */
+  /**
+   * Signs a new purchase order, padded to about `bytes`. Buyers sign round-robin, and orders succeed in any sequence.
+   */
   signOrder({ bytes = 0, expiresInMs }: { bytes?: number; expiresInMs?: number } = {}): PreparedTransaction {
     const number = this.#orderNumbersById.size;
     const { buyer, order } = this.#describeOrder(number);
@@ -64,8 +66,8 @@ export class Buyers {
   }
 
   /**
-   * Compares the state of each node with the orders in its blocks. An order that failed, or counts twice, is a fault.
-   * @param acknowledged least number of orders that each node must have
+   * Checks each node's totals against the purchase orders in its blocks, and reports failed or double-counted orders.
+   * @param acknowledged minimum number of orders that each node must have
    */
   async findFaults(nodes: readonly NodeProcess[], acknowledged: number): Promise<string[]> {
     const heights = await Promise.all(nodes.map(async (node) => (await node.fetchStatus()).irreversible.height));
@@ -101,7 +103,7 @@ export class Buyers {
     return { buyer: pickBuyer(number), ...makeOrder(number, pickBuyer(number + 1).name) };
   }
 
-  /** Returns the numbers of the orders in the blocks up to a height. */
+  /** Returns the sequence numbers of the purchase orders in the blocks up to height `last`. */
   async #readOrders(client: CairnClient, last: number): Promise<Set<number>> {
     const numbers = new Set<number>();
     for (let from: number | null = 1; from !== null && from <= last;) {

@@ -12,19 +12,21 @@ import { NetworkProcesses, NodeProcess, runProgram, withNetworkFrom } from "../n
 
 export interface ConsortiumOptions {
   /**
-   * An empty directory. Each member gets a subfolder with its `node` directory; a founder's also holds its staff's
-   * keys.
+   * An empty directory. Each member gets a subfolder with its `node` directory and, for a founder, its governance and
+   * administrator keys.
    */
   readonly dir: string;
   readonly producers: number;
-  /** Number of followers, which the first producer admits. */
+  /** Number of follower nodes. The first producer admits them to the private chain. */
   readonly followers: number;
   readonly basePort: number;
   /** Directory of the Cairn package that creates the chain. Default: this package. */
   readonly checkout?: string;
   /** Path of the `cairn` executable. Default: the built one in `checkout`. */
   readonly command?: string;
-  /** The TypeScript module of an application with accounts. Default: the orders of the buyers. */
+  /**
+   * TypeScript source of an application with accounts. Default: the purchase-order application `ORDERS_WITH_ACCOUNTS`.
+   */
   readonly source?: string;
   /** Path of an application module in an existing project; replaces `source`. */
   readonly module?: string;
@@ -34,7 +36,7 @@ export interface ConsortiumOptions {
   readonly isTrusted?: boolean;
   /** Time of the genesis, ms since the epoch. Default: the present. */
   readonly time?: number;
-  /** Called after founding and before the members join, so it may edit the genesis file. */
+  /** Called after `cairn found` and before the members run `cairn join`, so the callback may edit the genesis file. */
   readonly onFounded?: (genesisFile: string, packedFile: string) => void;
   /** Further flags of `cairn member`, by the index of the node. */
   readonly memberFlags?: (index: number) => readonly string[];
@@ -58,7 +60,8 @@ export class Consortium extends NetworkProcesses {
       Array.from({ length: producers + followers }, (_, index) => createMember(options, index, run)),
     );
     const files = nodes.map((node) => join(node.dir, `${node.name}.member.json`));
-    // Create the project after the members: inside a project, all their keys would be written to its root.
+    // Create the application project after the members: inside a project, `cairn member` would write all keys to its
+    // root.
     const { source = ORDERS_WITH_ACCOUNTS, isTrusted = false } = options;
     const module = options.module ?? writeProject(dir, source, checkout);
     const state = options.initialStateFile === undefined ? [] : ["--initial-state", options.initialStateFile];

@@ -22,7 +22,7 @@ export interface OfflineChainOptions {
   readonly onProgress: (text: string) => void;
 }
 
-/** Time from one block to the next, ms. The genesis must be old enough for all blocks. */
+/** Time between generated blocks, ms. The genesis time must be early enough that no block's time lies in the future. */
 export const BLOCK_INTERVAL_MS = 2;
 /** Number of blocks that are committed and written in one batch. */
 const BATCH_BLOCKS = 250;

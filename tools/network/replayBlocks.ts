@@ -1,6 +1,6 @@
 /**
  * Re-executes a chain's submitted transactions with changed application code. Scheduled calls are not copied, because
- * the new code schedules its own, which may differ in content, time or division into pieces.
+ * the new code schedules its own, which may differ in content, in time, or in how a job is split into calls.
  */
 import type { Block } from "../../chain/block/block.ts";
 import { listElements } from "../../chain/block/byteList.ts";
@@ -34,14 +34,14 @@ export class BlockReplay {
   }
 
   /**
-   * Replays one old block as at least one new block, because a client rejects a chain that is shorter than at its last
-   * write.
+   * Replays one old block as one or more new blocks. The chain must not get shorter, because a client rejects a chain
+   * below the height of its last write.
    */
   async replayBlock({ header, transactions }: Block): Promise<void> {
     const all = [...listElements(transactions)];
     const times = all.map(findScheduledTime);
-    // Add extra blocks only for calls due before the old block's own calls, so unchanged code gives the same heights
-    // and times.
+    // Add extra blocks only for scheduled calls that are due before the old block and before the calls in it. Unchanged
+    // code then reproduces the same block heights and times.
     await this.#runCallsBefore(times.reduce<number>((first, time = first) => Math.min(first, time), header.time));
     let waiting = all.filter((_, index) => times[index] === undefined);
     do waiting = await this.#addBlock(header.time, waiting);

@@ -15,24 +15,24 @@ export interface FaultHost {
   readonly queue: EventQueue;
   readonly network: Network;
   readonly nodes: readonly SimulatedNode[];
-  /** The Byzantine producer that attacks in each of its turns. */
+  /** The Byzantine producer, if any, that attacks in every view that it leads. */
   readonly relentless: SimulatedNode | undefined;
   getNode(index: number): SimulatedNode;
   crash(node: SimulatedNode, silent: boolean): void;
   start(node: SimulatedNode): void;
   /**
-   * Returns whether a node may violate its earlier votes, for example by forgetting them while the only nodes that know
-   * them are down.
+   * Returns whether a fault may make this node contradict its earlier votes, for example by erasing them while the only
+   * nodes that know them are down.
    */
   mayBreakPromises(node: SimulatedNode): boolean;
   startDuplicate(node: SimulatedNode, durationMs: number): void;
-  /** Proposes the next version of the rules at a node. */
+  /** Submits, at this node, a proposal to upgrade to the next version of the block validity rules. */
   upgrade(node: SimulatedNode): void;
   /**
    * Called when a node's disk is lost or replaced by an older copy, so that the node has forgotten votes and responses.
    */
   onDiskDamage(node: SimulatedNode, damage: Damage): void;
-  /** Called when the last fault is over. */
+  /** Called when fault injection ends. */
   onHeal(): void;
   logEvent(what: string): void;
 }
@@ -47,7 +47,7 @@ export const CLOCK_JUMP_MAX_MS = 366 * 24 * 3_600_000;
 /** The run into which faults are injected. */
 export interface FaultTarget extends FaultHost {
   readonly profile: FaultProfile;
-  /** For each node, the number of the process (`life`) that was last asked to stop. */
+  /** For each node, the incarnation number (`life`) of the process that was last asked to shut down gracefully. */
   readonly stoppingLives: Map<SimulatedNode, number>;
   /** Calls `act` after `ms`, unless fault injection has ended by then. */
   schedule(ms: number, act: () => void): void;
@@ -66,7 +66,7 @@ export interface FaultKind<Fields> {
   readonly fields: Readonly<Record<string, Codec>>;
   readonly describe: (fault: Fields) => string;
   readonly inject: (run: FaultTarget, fault: Fields) => void;
-  /** The ways to draw this fault, by the name of their random stream. */
+  /** The random generators of this fault, keyed by the name of the random stream that each one uses. */
   readonly sources: Readonly<Record<string, FaultSource<Fields>>>;
 }
 
@@ -106,9 +106,9 @@ function defineTimedFault(
 /**
  * An operator action.
  * - `passLead`: asks a leader to transfer its leadership.
- * - `stop`: stops a node after a handover, and starts it again later.
- * - `reject`: rejects a node's head block, and later accepts it again with a restart.
- * - `upgrade`: proposes the next version of the rules.
+ * - `stop`: stops a node after a leadership transfer, and starts it again later.
+ * - `reject`: makes a node reject its head block, and later lifts the rejection with a restart.
+ * - `upgrade`: proposes the next version of the block validity rules.
  */
 type OperatorAction = keyof typeof OPERATOR_ACTIONS;
 
@@ -167,7 +167,7 @@ export const FAULT_KINDS = {
       sources: { partition: { getMeanIntervalMs: ({ partition }) => partition.everyMs, draw: drawPartition } },
     },
   ),
-  /** Links break, and both ends know it at once. */
+  /** Closes a node's links to `peers`. Both ends detect this immediately. */
   breakLinks: defineKind(
     { node, peers: nodeList },
     {
@@ -187,13 +187,13 @@ export const FAULT_KINDS = {
     },
     ({ nodes }, dice) => [dice.pick(nodes)],
   ),
-  /** The process stands still with its links up, as in a long garbage collection. */
+  /** Suspends the process while its links stay open, as in a long garbage collection. */
   pause: defineTimedFault(
     "pause",
     (node) => `node ${node} pauses`,
     (node, ms) => node.pause(ms),
   ),
-  /** The node's virtual machine moves to another host. The process and its monotonic time stand still meanwhile. */
+  /** Simulates a virtual machine migration, during which the process and its monotonic clock are suspended. */
   migrate: defineTimedFault(
     "migration",
     (node) => `the machine of node ${node} moves`,
@@ -232,7 +232,7 @@ export const FAULT_KINDS = {
     (node) => `the disk of node ${node} is full`,
     (node, ms) => node.fillDisk(ms),
   ),
-  /** Irreversible blocks cannot be read, so they count as missing. */
+  /** Makes a node's disk reads fail, so that the node treats its irreversible blocks as missing. */
   readErrors: defineTimedFault(
     "readErrors",
     (node) => `the disk of node ${node} does not read`,
@@ -246,7 +246,7 @@ export const FAULT_KINDS = {
       sources: { clock: { getMeanIntervalMs: ({ clock }) => clock.jumpEveryMs, draw: drawClockJump } },
     },
   ),
-  /** An operator does something to a healthy node. `durationMs` is the time until it is undone. */
+  /** Applies the operator action `how` to a running node. `durationMs` is the time until the action is undone. */
   operate: defineKind(
     { node, how: oneOf(OPERATOR_ACTION_NAMES), durationMs: exactMs },
     {
@@ -306,7 +306,8 @@ function drawCrash(run: FaultTarget, dice: SeededRandom) {
     silent: dice.chance(crash.silent),
     midStep: dice.chance(crash.midStep),
     aloneMs: dice.chance(crash.afterIsolation) ? dice.between(1, 1_500) : 0,
-    // Never damage the disk of the producer that attacks in every turn: without its vote record it would get no turns.
+    // Never damage the disk of the producer that attacks in every view it leads: without its vote record it could not
+    // lead.
     damage: node === run.relentless ? "none" : drawDamage(node, run.profile, dice),
   }));
 }
@@ -337,8 +338,8 @@ function drawBlackout({ nodes, profile }: FaultTarget, dice: SeededRandom) {
 }
 
 /**
- * Draws a node that restarts from a backup or another old state: any follower, but always the same honest producer,
- * because a restored producer stops voting.
+ * Draws a crash after which a node restarts from a backup or another old state. Picks any follower, but only ever one
+ * particular honest producer, because a restored producer stops voting.
  */
 function drawRestore(run: FaultTarget, dice: SeededRandom) {
   const { amidFaults = false, damages = ["backup"] } = run.profile.restore;
@@ -358,7 +359,7 @@ function crashNode(run: FaultTarget, fault: ReturnType<typeof drawCrash>[number]
   const { life } = node;
   const die = (): void => {
     if (node.life === life) run.crash(node, silent);
-    // The node may have been restarted after another crash. The disk of a running node is never replaced.
+    // Damage the disk only if the node is down. After an unrelated crash, the node may already have been restarted.
     if (damage !== "none" && !node.isUp) {
       node.damageDisk(damage);
       run.onDiskDamage(node, damage);
@@ -401,7 +402,7 @@ export function acceptRejected(run: FaultHost, node: SimulatedNode): void {
   run.start(node);
 }
 
-/** Sets one clock wrong: the clock of any node by seconds, or the clock of one failing producer by a year. */
+/** Draws a clock jump: by seconds on any node, or by a year on one producer that is allowed to fail. */
 function drawClockJump({ nodes, profile }: FaultTarget, dice: SeededRandom) {
   const { jumpMs, yearAhead } = profile.clock;
   const failing = nodes.find((node) => node.mayFail && node.isProducer);
@@ -424,7 +425,7 @@ function drawPartition(run: FaultTarget, dice: SeededRandom) {
     listNodeDirections(run, victim),
     // One-way partition: the node can either only receive or only send.
     listNodeDirections(run, victim).filter((pair) => pair[end] === victim),
-    // Two neighbours lose their link, and can still talk to the rest.
+    // Cuts the link between two neighbours only, so that both can still reach the other nodes.
     pairBothWays([order[0]], dice.shuffled(listNeighbours(run, order[0])).slice(0, 1)),
   ];
   const pairs = dice.pick(shapes).filter(([from, to]) => run.network.isWired(from, to));

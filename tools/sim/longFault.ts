@@ -11,8 +11,8 @@ import type { SimulatedNode } from "./world/simulatedNode.ts";
 const SHORTEST_MS = 600_000;
 const LONGEST_MS = 24 * 3_600_000;
 /**
- * Number of steps after which a fault that has lasted SHORTEST_MS is fast-forwarded: all processes are paused until
- * shortly before its end. This bounds the CPU time of a run.
+ * Number of simulator steps after which a fault that has lasted SHORTEST_MS is fast-forwarded: all processes are paused
+ * until shortly before the fault ends. This bounds the CPU time of a run.
  */
 const STEPS_MAX = 100_000;
 /** Final period of a fault that is never fast-forwarded, ms. */
@@ -111,14 +111,14 @@ function* beginChange(simulation: Simulation, core: readonly SimulatedNode[], di
 function countUncommittedBlocks(node: SimulatedNode): number {
   if (!node.isUp) return 0;
   const { ledger } = node.replica;
-  // Under BFT count only the head's branch, because each view that commits nothing leaves another branch
-  // (docs/limits.md).
+  // Under BFT, count only the uncommitted blocks on the head's branch, because each view that commits nothing leaves
+  // another branch (docs/limits.md).
   if (node.engine === "bft") return ledger.head.height - ledger.committed.height;
   return [...ledger.listNodes()].filter(({ height }) => height > ledger.committed.height).length;
 }
 
 function assertNoBacklogGrowth(nodes: readonly SimulatedNode[], before: readonly number[]): void {
-  // Allow some growth: each leader may still open a few views on its own branch, and a follower may receive all
+  // Allow some growth: each leader may still start a few views on its own branch, and a follower may receive all
   // branches.
   const gainMax = (nodes.length + 1) * UNCOMMITTED_VIEWS_MAX;
   for (const [at, node] of nodes.entries()) {

@@ -1,8 +1,8 @@
 /**
  * Simulates the operators of a private chain in a randomized run. They admit most nodes as followers, so a removed
- * producer continues as a follower. They do not admit one outsider, nor some nodes that may fail, which therefore have
- * links only while they are current or pending producers. One node may be offline for most of the run, and return with
- * only the genesis.
+ * producer continues as a follower. They admit neither one designated outsider nor some fault-prone nodes, which
+ * therefore have links only while they are current or pending producers. One node may be offline for most of the run,
+ * and return with only the genesis.
  */
 import { isMember } from "../../chain/producers/producerSets.ts";
 import { getTermsInForce } from "../../chain/producers/terms.ts";
@@ -14,7 +14,9 @@ import type { SimulatedNode } from "./world/simulatedNode.ts";
 
 /** Probability that a node that may fail is not admitted as a follower. */
 const UNLISTED_SHARE = 0.6;
-/** Share of the runs in which the outsider is admitted at first, and revoked later. */
+/**
+ * Fraction of the runs in which the outsider (the node meant to stay excluded) is admitted at first, and revoked later.
+ */
 const REVOKED_SHARE = 0.3;
 /** Share of the runs in which one node is offline until the faults end. */
 const OFFLINE_SHARE = 0.6;
@@ -29,7 +31,10 @@ export class PrivateChain {
   readonly #gates: Gates;
   readonly #unlisted: readonly SimulatedNode[];
 
-  /** Draws the admissions, before any node starts. @param durationMs virtual time with faults */
+  /**
+   * Randomly chooses which nodes are admitted. Must run before any node starts.
+   * @param durationMs duration of fault injection in virtual time
+   */
   constructor(simulation: Simulation, gates: Gates, durationMs: number) {
     this.#simulation = simulation;
     this.#gates = gates;
@@ -58,7 +63,7 @@ export class PrivateChain {
 
   /**
    * Waits until the admitted nodes in `nodes` have all currently irreversible blocks, then admits the remaining nodes
-   * except the outsider. Throws RuleBroken if that takes longer than `boundMs`.
+   * except the permanently excluded one. Throws RuleBroken if that takes longer than `boundMs`.
    */
   *catchUp(nodes: readonly SimulatedNode[], boundMs: number): Coroutine<void> {
     const simulation = this.#simulation;
@@ -78,7 +83,7 @@ export class PrivateChain {
     this.#admit(this.#unlisted);
   }
 
-  /** Throws RuleBroken when the outsider has a link with one of these nodes, which are at rest. */
+  /** Throws RuleBroken if the non-admitted node (`outsider`) has a link to any of `nodes`. The network must be idle. */
   assertOutsiderUnlinked(nodes: readonly SimulatedNode[]): void {
     const { outsider, network } = this.#simulation;
     const linked =

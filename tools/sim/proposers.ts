@@ -1,7 +1,7 @@
 /**
- * Simulates the producers' operators in a run with gossip. They open proposals, and submit approvals and withdrawals to
- * any node. Each proposal only rotates the order of the producers, so the faults stay within what the set tolerates. It
- * also references new code by hash, if the rules version allows that.
+ * Simulates the producers' operators in a run with gossip. They open governance proposals, and submit approvals and
+ * withdrawals to any node. Each proposal only rotates the order of the producers, so the set still tolerates the run's
+ * faults. A proposal also references new application code by hash, if the rules version allows that.
  */
 import { utf8 } from "../../base/bytes.ts";
 import { sha256Hex } from "../../base/hash.ts";
@@ -31,10 +31,12 @@ import { SeededRandom } from "./world/seededRandom.ts";
 import type { GossipFiles } from "./world/gossipFiles.ts";
 import type { SimulatedNode } from "./world/simulatedNode.ts";
 
-/** Mean interval at which an operator does something, ms, and the share of these acts that open a proposal. */
+/** Mean interval between operator actions, ms, and the fraction of these actions that open a new proposal. */
 const ACT_EVERY_MS = 200;
 const OPENING_SHARE = 0.2;
-/** Share of proposals that are withdrawn, and share of the others whose last approval arrives around their expiry. */
+/**
+ * Fraction of proposals that are withdrawn, and fraction of the rest whose last approval arrives close to their expiry.
+ */
 const WITHDRAWN_SHARE = 0.35;
 const SHORT_LIVED_SHARE = 0.4;
 /**
@@ -48,17 +50,20 @@ const FLOOD_SHARE = 0.6;
 const LARGE_SHARE = 0.3;
 /** Time for which large proposals fill the links before the last proposal is opened, ms. */
 const FILL_MS = 2_000;
-/** Number of proposal slots that each proposer leaves free for the run's last proposal. */
+/** Number of open proposals in each proposer's quota that are reserved for the run's final proposal. */
 const RESERVED_SLOTS = 2;
-/** Time allowed on top of convergence, for resending lost frames and for the producers to take their turns, ms. */
+/**
+ * Extra time after convergence for the final proposal, ms: for resending lost frames, and for each producer in turn to
+ * try to submit it.
+ */
 const TURNS_MS = 45_000;
 /**
- * Longest time until reports and code reach all nodes of an idle network, ms. An older report may be dated a minute
- * ahead.
+ * Timeout for health reports and application code to reach all nodes of an idle network, ms. Allows for an earlier
+ * report with a timestamp up to a minute ahead.
  */
 const ARRIVAL_TIMEOUT_MS = 75_000;
 
-/** A proposal whose signatures are handed to nodes one by one. */
+/** A proposal whose approvals are still being submitted to nodes, one at a time. */
 interface PendingProposal {
   readonly tag: string;
   readonly position: string;
@@ -70,7 +75,8 @@ interface PendingProposal {
    */
   readonly left: SignedProposal[];
   /**
-   * The node that stored the withdrawal, and its gossip files at that time. Only this node receives the last approval.
+   * The node that stored the proposal's withdrawal, and its gossip store at that time. Only this node receives the last
+   * approval.
    */
   witness?: { readonly node: SimulatedNode; readonly files: GossipFiles };
 }
@@ -81,7 +87,7 @@ export class Proposers {
   readonly #oracle: GossipOracle;
   readonly #flood: ProposalFlood | undefined;
   readonly #pending = new Set<PendingProposal>();
-  /** Number of opened proposals, keyed by producer set position and proposer. */
+  /** Number of opened proposals, keyed by the current producer set (`getSetPosition`) and the proposer. */
   readonly #usedSlots = new Map<string, number>();
   #count = 0;
 
@@ -117,7 +123,8 @@ export class Proposers {
       if (newest === undefined) continue;
       const { producers } = readProducerSetRecord(newest.replica.ledger.read(PRODUCER_SET_KEY, "irreversible"));
       if (last !== undefined && producers[0]?.name === last.tag) return this.#flood?.end();
-      // If the flooder is the only producer, there are no other proposals to crowd out.
+      // Stop if the flooder is the only producer, because there are no other producers' proposals that it could
+      // displace.
       if (this.#listProposers(newest).length === 0) return this.#flood?.end();
       if (
         last === undefined ||
@@ -132,7 +139,8 @@ export class Proposers {
   }
 
   /**
-   * Waits until these idle nodes have the chain's current code and each other's reports. Throws RuleBroken on timeout.
+   * Waits until the idle nodes of `core` have the current application code and each other's health reports. Throws
+   * RuleBroken on timeout.
    */
   *awaitGossip(core: readonly SimulatedNode[]): Coroutine<void> {
     const simulation = this.#simulation;
@@ -206,7 +214,8 @@ export class Proposers {
       changesBefore: readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "irreversible")).changes,
       producers: order.map((key) => ({ key, name: tag, address: "" })),
       ...(rules >= TERMS_RULES ? { code: sha256Hex(file) } : order.length === 1 && { rulesVersion: rules + 1 }),
-      // Without `expiresAt` in the proposal itself, only the nodes enforce the expiry, and the chain does not.
+      // Include `expiresAt` in only half of the proposals. Without it, gossip enforces the expiry, but block validation
+      // does not.
       ...(rules >= EXPIRY_RULES && dice.chance(0.5) && { expiresAt }),
     };
     const getSigner = (producer: string): Signer => {
@@ -244,7 +253,7 @@ export class Proposers {
     if (signed === undefined || awake.length === 0) return;
     const node = witness?.node ?? this.#dice.pick(awake);
     if (!awake.includes(node) || getSetPosition(node) !== position) return;
-    // Withhold the last approval if the node has lost its gossip files, and with them the withdrawal.
+    // Withhold the last approval if the node has lost its gossip store, and with it the withdrawal.
     if (witness !== undefined && witness.files !== node.gossipFiles) return;
     if (!node.publish(signed)) return;
     left.shift();

@@ -1,4 +1,7 @@
-/** Proposes random changes of the chain's terms during the fault phase of a run. The last terms stay in force. */
+/**
+ * Proposes random changes of the chain's governance settings (`Terms`) during fault injection. The last settings stay
+ * in force.
+ */
 import { utf8 } from "../../base/bytes.ts";
 import { sha256Hex } from "../../base/hash.ts";
 import { countDelimitedBytes } from "../../chain/block/scan.ts";
@@ -12,9 +15,12 @@ import { CAP_RULES } from "../../chain/versions.ts";
 import type { Simulation } from "./simulation.ts";
 import { SeededRandom } from "./world/seededRandom.ts";
 
-/** Mean interval between proposals, ms. Each change ends the leader's turn and all open proposals. */
+/** Mean interval between proposals, ms. Each change ends the current view and invalidates all open proposals. */
 const PROPOSE_EVERY_MS = 2_500;
-/** Probability that a proposal sets a given clause. An omitted clause reverts to its value in the genesis. */
+/**
+ * Probability that a proposal sets a given governance setting (clause). An omitted setting reverts to its genesis
+ * value.
+ */
 const CLAUSE_SHARE = 0.5;
 /** Share of the proposals that make a private chain open, until a later change makes it private again. */
 const OPENING_SHARE = 0.1;
@@ -60,8 +66,8 @@ function drawTerms(simulation: Simulation, producers: readonly string[], dice: S
 }
 
 /**
- * Draws usage quotas that are reached at times, or never. Returns none in a run with producer changes: their proposals
- * set no clauses, so they could not remove a producer that has a quota.
+ * Draws per-producer usage quotas, either low enough to be reached or at the maximum. Returns none in a run with
+ * producer changes, because those proposals leave the quotas unchanged and so could not remove a producer that has one.
  */
 function drawCaps({ genesis, changes, seed, queue }: Simulation, producers: readonly string[]): [string, string][] {
   if (changes || genesis.versions.rules < CAP_RULES) return [];

@@ -11,7 +11,7 @@ export interface Codec<T extends Value = Value> {
   readonly what: string;
   write(value: T): string;
   /**
-   * Returns undefined for an invalid text.
+   * Parses a value, and returns undefined if the text is invalid.
    * @param nodes number of nodes in the run
    */
   read(text: string, nodes: number): T | undefined;
@@ -78,7 +78,7 @@ export const nodeList: Codec<readonly number[]> = {
   },
 };
 
-/** Directions of links, each from one node to another. */
+/** Encodes a list of directed links as (sender, receiver) pairs, such as `0-1+1-0`. */
 export const directions: Codec<readonly (readonly [number, number])[]> = {
   what: "directions like 0-1+1-0",
   write: (value) => value.map((pair) => pair.join("-")).join("+"),

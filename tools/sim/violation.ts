@@ -1,10 +1,10 @@
-/** A rule violation that an oracle has detected. */
+/** An invariant violation that an oracle (a checker in the simulator) has detected. */
 export interface Violation {
   /** Name of the oracle. */
   readonly oracle: OracleName;
-  /** The rule as one sentence. */
+  /** The violated invariant, as one sentence. */
   readonly rule: string;
-  /** The oracle's observation. */
+  /** The observed values that contradict the invariant. */
   readonly detail: string;
   /** Indices of the nodes whose last events a report shows. */
   readonly nodes: readonly number[];
@@ -32,7 +32,7 @@ export type OracleName =
   | "liveness"
   | "exception";
 
-/** Ends a run in which a rule was broken. */
+/** The error that an oracle throws to end a run in which an invariant is violated. */
 export class RuleBroken extends Error {
   override readonly name = "RuleBroken";
   readonly violation: Violation;

@@ -9,52 +9,58 @@ import { SCHEDULE_LIMITS } from "./limits.ts";
 export type PacedTier = Exclude<Tier, "priority">;
 
 /**
- * Fraction of execution time for the chain's own calls while transactions are submitted. A quorum has approved these
- * calls.
+ * Fraction of execution time for calls that migrations scheduled, while transactions are being submitted. A quorum has
+ * approved these calls.
  */
 const CHAIN_SHARE = 1 / 3;
 /**
- * Fraction of execution time for the calls of all parties together. It falls to half as the load rises to `HIGH_LOAD`.
+ * Fraction of execution time for the scheduled calls of all parties together. The fraction halves as the load rises to
+ * `HIGH_LOAD`.
  */
 const PARTIES_SHARE = 1 / 8;
 const HIGH_LOAD = 1 / 5;
-/** Time over which the load is averaged, ms. Longer than one BFT leader's turn, which a faulty leader can waste. */
+/**
+ * Time over which the load is averaged, ms. Longer than the time for which one BFT producer leads, which a faulty
+ * leader can waste.
+ */
 const LOAD_MS = 4_000;
-/** Burst allowance: paced calls may use their share of this much past time at once, ms. */
+/** Burst allowance, ms: rate-limited calls may use their share of this much past time at once. */
 const BURST_MS = 1_000;
 /**
- * Maximum time that calls must wait after exceeding their share, ms. A faulty leader cannot suspend them for longer.
+ * Maximum time that scheduled calls wait after exceeding their share of execution time, ms. Bounds how long a faulty
+ * leader can suspend them.
  */
 const AHEAD_MAX_MS = 4_000;
 /** Time for which the chain counts as busy after a submitted transaction, ms. */
 const BUSY_MS = 1_000;
 /**
- * Minimum time between two blocks with paced calls, ms. Cheap, endlessly repeating calls would otherwise fill the
- * disks.
+ * Minimum time between two blocks with rate-limited calls, ms. Cheap, endlessly repeating calls would otherwise fill
+ * the disks.
  */
 const PACED_INTERVAL_MIN_MS = 20;
 
 /**
- * Steps of paced calls after which a leader adds no more of them to a block. Bounds the delay of other transactions.
+ * Once rate-limited calls have used this many steps in a block, the leader adds no more. Bounds the delay of other
+ * transactions.
  */
 export const PACED_BLOCK_STEPS = 50 * STEPS_PER_MS;
 
-/** The pacing state of calls without priority. All times are block times, ms. */
+/** State of the rate limiter for scheduled calls without priority. All times are block times, ms. */
 export interface CallPace {
   /**
-   * For each tier, the time up to which its calls have consumed their share. While the chain is busy, they wait until
-   * then.
+   * For each tier, the time up to which its calls have used their share of execution time. On a busy chain, further
+   * calls wait until then.
    */
   readonly usedUntil: Readonly<Record<PacedTier, number>>;
   readonly busyUntil: number;
-  /** Time at which an ordinary node has executed the last of the chain's own calls. */
+  /** Estimated time at which a typical node finishes executing the latest call that the chain itself scheduled. */
   readonly chainDoneAt: number;
-  /** Part of a node's time that other transactions have recently taken. */
+  /** Fraction of a node's time recently spent on transactions other than rate-limited calls. */
   readonly load: number;
-  /** Steps that other transactions must use before a second uncommitted block may have paced calls. */
+  /** Steps that other transactions must still use before a second uncommitted block may contain rate-limited calls. */
   readonly owedSteps: number;
   /**
-   * The last block with paced calls: its height, the tier of its first paced call, and the estimated end of their
+   * The last block with rate-limited calls: its height, the tier of its first such call, and the estimated end of their
    * execution.
    */
   readonly last?: { readonly height: number; readonly tier: PacedTier; readonly doneAt: number } | undefined;
@@ -81,7 +87,8 @@ export interface BlockWork {
 }
 
 /**
- * Computes the pacing state after a block. While no transactions are submitted, calls are not charged to their share.
+ * Computes the rate limiter's state after a block. While no transactions are submitted, calls do not count against
+ * their time share.
  */
 export function advancePace(before: CallPace, work: BlockWork): CallPace {
   const { height, time, steps, tier } = work;
@@ -121,8 +128,8 @@ function measureStall({ last, busyUntil }: CallPace, { height, time, parentTime 
 }
 
 /**
- * Time from which the next call of a tier may run, ms.
- * @param chainRestMs minimum pause after each of the chain's own calls
+ * Returns the earliest time at which the rate limit allows the next call of a tier, ms.
+ * @param chainRestMs minimum pause after each call that the chain itself scheduled
  */
 export function findResumeTime(
   { usedUntil, busyUntil, chainDoneAt, last }: CallPace,

@@ -32,7 +32,7 @@ export interface SchedulerContext extends Omit<ScheduleChangeContext, "index"> {
    * False if producers could disagree on a call's result. Scheduling is then refused, and every due call fails [Q6].
    */
   readonly runsCalls: boolean;
-  /** Whether the rules are of version 7 or later. */
+  /** Whether the chain's rules are version 7 or later, in which scheduled calls have kinds and are rate-limited. */
   readonly hasShares: boolean;
   /** Charges the running transaction's budget, and throws if that is exceeded. */
   readonly charge: (operations: number, bytes: number) => void;
@@ -44,7 +44,7 @@ interface Caller {
   readonly author?: string | undefined;
   /** The running scheduled call; absent for a submitted transaction. */
   readonly call?: WaitingCall | undefined;
-  /** The cap account that pays for the transaction. */
+  /** The quota account that pays for the transaction. */
   readonly account?: number | undefined;
 }
 
@@ -54,7 +54,7 @@ export class CallScheduler {
   /** Number of calls that the caller has scheduled. */
   #ordinal = 0;
   /**
-   * Whether the transaction has not changed the schedule yet. Only its first change can be a repetition that survives a
+   * True until the transaction changes the schedule. Only its first change may schedule a repetition that survives a
    * rollback.
    */
   #isScheduleUnchanged = true;
@@ -182,7 +182,7 @@ export class CallScheduler {
   #retry(key: string): boolean {
     const { state, time, charge, hasShares } = this.#setting;
     const { transactionCalls } = SCHEDULE_LIMITS;
-    // One call too many exceeds the budget, which fails the transaction.
+    // Exceeding the limit of calls per transaction is charged as an infinite cost, so that the transaction fails.
     charge(this.#ordinal === transactionCalls ? Number.POSITIVE_INFINITY : OPERATIONS_PER_METHOD, key.length);
     const failed =
       hasShares && key.isWellFormed() && !findCallByKey(state, key) ? removeFailedCall(state, key) : undefined;

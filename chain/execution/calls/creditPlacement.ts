@@ -11,8 +11,8 @@ import type { CallRequest } from "./placement.ts";
 import { hasCapacity } from "./scheduleCapacity.ts";
 
 /**
- * Priority credit of a call from a submitted transaction. Descendants get less, so at most 128 calls of its tree have
- * priority.
+ * Priority credit of a call that a submitted transaction schedules. Each descendant call gets less credit and has
+ * priority only above 0, so at most 128 calls of the tree have priority.
  */
 export const INITIAL_CREDIT = 8;
 
@@ -35,6 +35,6 @@ export function placeByCredit(
   if (credit > 0 && hasCapacity(state, place(credit))) return ok(place(credit));
   if (parent === undefined) return err(SECOND_FULL_MESSAGE);
   if (hasCapacity(state, place(0))) return ok(place(0));
-  // The first call that a running call schedules replaces it, and needs no further capacity.
+  // The first call that a running call schedules takes the running call's place, so it needs no further capacity.
   return origin.ordinal === 0 ? ok({ ...place(0), booked: 0 }) : err(QUEUE_FULL_MESSAGE);
 }

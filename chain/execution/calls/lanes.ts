@@ -35,17 +35,19 @@ export interface ScheduleChangeContext {
   readonly time: number;
   readonly height: number;
   readonly index: number;
-  /** For each cap account, the time from the block's start until it is below its cap again, ms. */
+  /** For each quota account, the time from the block's start until its usage is below the quota again, ms. */
   readonly capWaitsMs?: ReadonlyMap<number, number> | undefined;
 }
 
 interface LaneTurn {
   readonly tier: Tier;
-  /** Start of the lane's turn, as a call's nonce in a binary string. */
+  /**
+   * Start time of the round-robin turn of a lane (one party's call queue), encoded as a call nonce in a binary string.
+   */
   readonly start: string;
   /**
-   * Steps used in the turn. Counts the calls' declared limits, because measured steps would differ in a replay with
-   * substitute code.
+   * Steps used in this round-robin turn. Sums the calls' declared limits, because measured steps would differ in a
+   * replay with other code.
    */
   readonly steps: number;
 }
@@ -59,8 +61,8 @@ export function enqueueCall(state: StateAccess, call: WaitingCall, moment: Sched
 }
 
 /**
- * Removes a call from the schedule and its lane. @param steps steps charged to the lane's turn; 0 if the call does not
- * run
+ * Removes a call from the schedule and from its party's queue (lane).
+ * @param steps steps charged to that queue's round-robin turn; 0 if the call does not run
  */
 export function dequeueCall(state: StateAccess, call: WaitingCall, moment: ScheduleChangeContext, steps = 0): void {
   removeCall(state, call);
@@ -71,8 +73,8 @@ export function dequeueCall(state: StateAccess, call: WaitingCall, moment: Sched
 }
 
 /**
- * Suspends a party's lane after a background call that far exceeded its declared steps, as one expensive entry of a job
- * can. The steps are rounded coarsely, so that a replay with substitute code rarely gets a different result.
+ * Suspends a party's call queue (lane) after a background call that far exceeded its declared steps, as one expensive
+ * entry can cause. The steps are rounded coarsely, so that a replay with other code rarely gets a different result.
  */
 export function suspendLane(state: StateAccess, call: WaitingCall, moment: ScheduleChangeContext, steps: number): void {
   const units = Math.floor(steps / SCHEDULE_LIMITS.blockSteps);
@@ -82,7 +84,9 @@ export function suspendLane(state: StateAccess, call: WaitingCall, moment: Sched
   updateTurn(state, lane, moment, 0);
 }
 
-/** The earliest turn of a tier, with the first call of its lane. */
+/**
+ * Finds the call queue (lane) that is next in a tier's round robin. Returns the start of its turn and its first call.
+ */
 export function findFirstTurn(state: StateView, tier: Tier): { start: string; call: WaitingCall } | undefined {
   const turn = findFirstSuffix(state, `${SCHEDULE_PREFIX}t${tier}`);
   if (turn === undefined) return undefined;
@@ -90,13 +94,17 @@ export function findFirstTurn(state: StateView, tier: Tier): { start: string; ca
   return call && { start: turn.slice(0, NONCE_BYTES), call };
 }
 
-/** Time until which an account's calls are delayed because its cap is used up, ms; 0 if it is below its cap [M3]. */
+/**
+ * Returns the time until which an account's calls are delayed because its quota is used up, ms; 0 if quota is left
+ * [M3].
+ */
 export function computeCapRecoveryTime(
   { time, capWaitsMs }: ScheduleChangeContext,
   account: number | undefined,
 ): number {
   const waitMs = account === undefined ? 0 : (capWaitsMs?.get(account) ?? 0);
-  // The added pause lets a capped member submit a transaction, for example to cancel its calls.
+  // The extra pause lets a member that has used up its quota submit a transaction first, for example to cancel its
+  // calls.
   return waitMs === 0 ? 0 : time + Math.min(waitMs + SCHEDULE_LIMITS.pauseMs, SCHEDULE_LIMITS.capPauseMaxMs);
 }
 
@@ -139,8 +147,8 @@ function chooseTurn(
   if (heldUntil > Math.max(dueAt, moment.time)) return queueAt(heldUntil);
   const isDue = dueAt <= moment.time;
   const start = toBinaryString(first.nonce);
-  // A call that fell due behind a backlog loses its priority. Otherwise overdue calls of many periods would all claim
-  // it at once.
+  // A call that became due while queued behind other calls loses its priority. Otherwise a large backlog of overdue
+  // calls would all have priority at once.
   if (first.booked > 0 && (!isDue || current?.tier === "priority")) return { tier: "priority", start, steps: 0 };
   if (!isDue) return { tier, start, steps: 0 };
   const hasBegun = current?.tier === tier && readNonceTime(fromBinaryString(current.start)) <= moment.time;

@@ -10,8 +10,8 @@ export const SCHEDULE_LIMITS = {
   /** Minimum delay before a call without priority repeats itself, ms. */
   pauseMs: 1_000,
   /**
-   * Maximum time for which an exhausted cap delays a call, ms. Without a bound, the call might not run even after the
-   * cap is raised.
+   * Maximum time for which a used-up quota delays a call, ms. Without a bound, the call might not run even after the
+   * quota is raised.
    */
   capPauseMaxMs: 86_400_000,
   /**
@@ -22,11 +22,14 @@ export const SCHEDULE_LIMITS = {
   stepsMin: 100_000,
   stepsMax: 10_000_000,
   /**
-   * Step limit for a single entry of a party's job. With a much higher limit, its block would outlast an honest BFT
-   * leader's turn.
+   * Step limit for processing one entry in a party's background job. With a much higher limit, the block would take
+   * longer than an honest BFT leader may lead.
    */
   entrySteps: 25_000_000,
-  /** Steps with priority that can be due in one period: those of deadlines, and those of flexible calls. */
+  /**
+   * Maximum total steps of the priority calls that are due in one five-second period, for deadline calls and for
+   * flexible calls.
+   */
   deadlineSteps: 100_000_000,
   flexibleSteps: 20_000_000,
   /**
@@ -40,10 +43,13 @@ export const SCHEDULE_LIMITS = {
   /** Maximum number of failed calls in the state: per party, and in total. */
   partyFailures: 10_000,
   failures: 100_000,
-  /** Maximum number of calls without priority in a block, and their total steps after which no further one starts. */
+  /**
+   * Maximum number of calls without priority in a block, and the total of their steps after which no further call
+   * starts.
+   */
   blockCalls: 32,
   blockSteps: BLOCK_STEPS_MAX / 2,
-  /** Time for which a lane is suspended per `blockSteps` steps that one of its calls has used, ms. */
+  /** Time for which a party's call queue is suspended per `blockSteps` steps that one of its calls has used, ms. */
   restMs: 10_000,
 } as const;
 

@@ -12,7 +12,7 @@ export interface NextCall extends WaitingCall {
   readonly readyAt: number;
 }
 
-/** For each tier, the queue of its calls that belong to no lane. */
+/** For each tier, the number of the queue whose calls run in time order, without a round robin between parties. */
 const LANELESS_QUEUES = { priority: 0, chain: undefined, parties: 1 } as const;
 
 /** Lists the first call of each tier. An empty schedule costs one state read and no range scan. */

@@ -12,7 +12,7 @@ import { SCHEDULE_LIMITS } from "./limits.ts";
 import { hasCapacity } from "./scheduleCapacity.ts";
 
 export interface CallRequest {
-  /** The call as the application requested it, with the steps that it would reserve if it gets priority. */
+  /** The call as the application requested it, with the steps that it reserves if it gets priority. */
   readonly call: Omit<WaitingCall, "nonce">;
   readonly at: number;
   readonly origin: ScheduleChangeContext & { readonly ordinal: number };
@@ -30,15 +30,15 @@ export function placeCall(state: StateView, request: CallRequest): Result<Waitin
   const { call: wanted, origin, parent } = request;
   const dueAt = Math.max(Math.ceil(request.at), origin.time + 1);
   const call = { ...wanted, kind: wanted.kind ?? "deadline", nonce: encodeScheduledNonce(dueAt, origin) };
-  // A deadline from a submitted transaction needs no storage slot, so no backlog can block it.
+  // A deadline call from a submitted transaction uses no storage slot, so a backlog of waiting calls cannot block it.
   if (call.kind === "deadline" && parent === undefined)
     return hasCapacity(state, call) ? ok(call) : err(PERIOD_FULL_MESSAGE);
   const places = countRequiredSlots(state, call, request);
   if (places === undefined) return err(NO_SLOT_MESSAGE);
   if (call.kind === "background") return ok({ ...call, places, booked: 0 });
   const isPaid = computeCapRecoveryTime(origin, call.account) <= dueAt;
-  // A call without a kind cannot regain priority, or endless repetitions would use their party's deadline capacity for
-  // ever.
+  // A call without a `kind` gets no priority if its parent call had none. Otherwise endless repetitions would
+  // permanently use their party's capacity for deadlines.
   const hasLostPriority = wanted.kind === undefined && parent !== undefined && !hasPriority(parent);
   if (isPaid && !hasLostPriority && hasCapacity(state, call)) return ok({ ...call, places });
   if (wanted.kind === "deadline") return err(isPaid ? PERIOD_FULL_MESSAGE : CAP_EXHAUSTED_MESSAGE);
@@ -54,8 +54,8 @@ function countRequiredSlots(state: StateView, call: WaitingCall, { parent, origi
   const places = Math.ceil(utf8(call.key + call.payload).length / SCHEDULE_LIMITS.placeBytes);
   if (hasCapacity(state, { ...call, booked: 0, places })) return places;
   if (parent === undefined) return undefined;
-  // A call's successor inherits its slots. Otherwise a party could stop its own recurring payments by exhausting its
-  // quota.
+  // A call's successor inherits its storage slots. Otherwise a party could stop its own recurring payments by
+  // exhausting its quota.
   const isSuccessor = parent.kind === "background" ? call.key === parent.key : origin.ordinal === 0;
   return isSuccessor ? (parent.places ?? 0) : undefined;
 }

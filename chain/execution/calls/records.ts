@@ -5,7 +5,7 @@ import type { StateAccess, StateView } from "../application.ts";
 /** Beginning of all keys of the schedule. No application may write them. */
 export const SCHEDULE_PREFIX = "\0cairn/schedule/";
 
-/** The party of the calls that a migration schedules, and of their descendants. */
+/** The party that owns the calls that a migration schedules, and all calls that these schedule in turn. */
 export const CHAIN_PARTY = "(chain)";
 
 /**

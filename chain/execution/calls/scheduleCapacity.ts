@@ -19,9 +19,9 @@ const PERIOD_KEY_PREFIX = `${SCHEDULE_PREFIX}r`;
 const COUNTERS_PRUNED_PER_CALL = 4;
 
 /**
- * Computes the steps that a call reserves in its period. With small chain limits this exceeds the call's step limit, so
- * that the calls of a period fit into two blocks, and into half of the duplicate window's rate. Otherwise calls could
- * fall due faster than the chain runs them.
+ * Computes the steps that a priority call reserves in the period in which it is due. With small chain limits this
+ * exceeds the call's step limit, so that the calls of a period fit into two blocks, and into half of the duplicate
+ * window's rate. Otherwise calls could become due faster than the chain runs them.
  * @param bytes size of the call in a block
  */
 export function computeReservedSteps(steps: number, bytes: number, limits: ChainLimits): number {
@@ -33,7 +33,10 @@ export function computeReservedSteps(steps: number, bytes: number, limits: Chain
   return Math.max(steps, Math.floor(SCHEDULE_LIMITS.deadlineSteps / Math.max(4, perSecond)));
 }
 
-/** Returns the state key of the period that contains `time`. The key holds the period's last second. */
+/**
+ * Returns the state key of the capacity counter for the period that contains `time`. The key includes the period's last
+ * second.
+ */
 function toPeriodKey(time: number, period = 1): string {
   return PERIOD_KEY_PREFIX + String((Math.floor(time / (1_000 * period)) + 1) * period - 1).padStart(12, "0");
 }
@@ -74,8 +77,8 @@ export function releaseCapacity(state: StateAccess, call: WaitingCall): void {
 }
 
 /**
- * Releases a call's storage slots when it runs. Its steps stay reserved until their period ends, so that its
- * descendants cannot reuse them.
+ * Releases a call's storage slots when it runs. Its steps stay reserved until the period ends, so that the calls that
+ * it schedules cannot reuse them.
  */
 export function consumeCapacity(state: StateAccess, call: WaitingCall, time: number): void {
   releaseCapacity(state, getCallQueue(call) === 1 ? call : { ...call, booked: 0 });

@@ -14,7 +14,7 @@ import { HASH_PREFIX, TREE_WIDTH } from "./prunedTree.ts";
 const BYTES_MAX = 128 * 1024 * 1024;
 /**
  * Cache memory allowed per state entry: three times what an entry with a short key needs, because a leaf that grows is
- * moved and leaves unused space. A small state may use more.
+ * moved and leaves unused space. A small state always gets `SMALL_CACHE_BYTES`.
  */
 const ENTRY_BYTES = 180;
 const SMALL_CACHE_BYTES = 16 * 1024 * 1024;
@@ -77,9 +77,9 @@ export class LeafCache {
   /** Number of the first chunk. */
   #firstChunkNumber = 0;
   #bytes = 0;
-  /** How many chunks were dropped so far. */
+  /** Number of buffers (chunks) evicted from the cache so far. */
   drops = 0;
-  /** The greatest id of a branch in the trees that share these leaves. */
+  /** The highest branch id assigned so far in the trees that share this cache. */
   lastBranchId = 0;
 
   constructor(bytesMax = BYTES_MAX) {
@@ -374,7 +374,7 @@ function compareKeyAt(bytes: BinaryBuffer, at: number, key: string, shared: numb
   return length - key.length;
 }
 
-/** Clears a leaf's stored hash, so that no earlier tree finds the changed leaf. */
+/** Clears a leaf's stored hash, so that an older version of the tree does not mistake the changed leaf for its own. */
 function clearLeafHash(bytes: BinaryBuffer, start: number): void {
   for (let at = start + LEAF_HASH_OFFSET; at < start + HASH_INPUT_OFFSET; at++) bytes[at] = 0;
 }
@@ -387,7 +387,7 @@ const nodeInput = makeBinaryBuffer(1 + TREE_WIDTH * HASH_BYTES);
 const nodeInputs = Array.from({ length: TREE_WIDTH + 1 }, (_, count) => nodeInput.subarray(0, 1 + count * HASH_BYTES));
 nodeInput[0] = HASH_PREFIX.node;
 
-/** Hash of a branch. @param children the hashes of its parts, one after the other */
+/** Computes the hash of a branch. @param children the concatenated hashes of its children */
 export function hashBranch(children: string): string {
   nodeInput.write(children, 1, "latin1");
   return sha256Binary(nodeInputs[children.length / HASH_BYTES] as Uint8Array);

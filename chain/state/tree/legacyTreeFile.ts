@@ -22,8 +22,8 @@ export function unpackBranches(bytes: BinaryBuffer, leaves: LeafCache): Branch {
     const { above, digit } = left.pop() as (typeof left)[number];
     const view = new DataView(bytes.buffer, bytes.byteOffset + at, BRANCH_HEADER_BYTES);
     const depth = view.getUint32(2);
-    // The key has one of two lengths, as it may end at the branch's depth. The 16-bit length field can overflow, so it
-    // only selects between them.
+    // The key's length is either `length` or, if the key ends at the branch's depth, one less. The stored 16-bit length
+    // can overflow, so it is only used to choose between the two.
     const length = (depth >> 2) + 1;
     const hashesAt = at + BRANCH_HEADER_BYTES + length - (view.getUint16(0) === (length & 0xffff) ? 0 : 1);
     const key = bytes.toString("latin1", at + BRANCH_HEADER_BYTES, hashesAt);

@@ -65,7 +65,10 @@ export class Branch {
   readonly id: number;
   /** Whether this copy has been passed to the state database for writing. */
   isSaved = false;
-  /** A present or former key of the branch, which gives its common prefix. */
+  /**
+   * A key that is or was in this branch. Only its first `depth` digits matter: they are the prefix that all keys of the
+   * branch share.
+   */
   readonly key: string;
   /** Length of the prefix that all keys of the branch share, in radix digits. */
   readonly depth: number;

@@ -20,7 +20,9 @@ export class TreeBuilder {
   #last: Subtree | undefined;
   #isOrdered = true;
 
-  /** @param start the lowest possible key; the empty key always has an entry */
+  /**
+   * @param start the lowest possible key. If it is the empty key, the entry that every tree has for that key is added
+   */
   constructor(leaves: LeafCache, start = "") {
     this.#leaves = leaves;
     if (start === "") this.#last = { key: "", size: 1, hashes: hashEntry("", EMPTY_BYTES) };
@@ -39,7 +41,10 @@ export class TreeBuilder {
     else this.#openBranches.push({ depth, parts: [closed] });
   }
 
-  /** @returns the branch above all entries; undefined: there are none, or they were not in order */
+  /**
+   * Finishes the tree.
+   * @returns the root branch; undefined if there are no entries, or if they were not added in key order
+   */
   end(): Branch | undefined {
     if (this.#last === undefined || !this.#isOrdered) return undefined;
     const all = (this.#last = this.#closeBelow(-1, this.#last));

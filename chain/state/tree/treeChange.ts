@@ -120,7 +120,7 @@ export class TreeChange {
     return branch;
   }
 
-  /** Hashes all that has changed, from the leaves up. @returns the root */
+  /** Rehashes all changed leaves and branches, from the leaves up. @returns the root */
   #finish(): Branch {
     const above: Branch[] = [];
     /** Sizes of the branches on the current path before the update, to compute their growth. */

@@ -1,12 +1,13 @@
 /**
- * Keeps the branches of the state tree as rows of the state database. Each flush carries the rows that its blocks have
- * changed, so state and tree survive a crash together. A start reads only the root, and other rows at their first use.
+ * Stores the branches of the state tree as rows of the state database. Each flush includes the rows that its blocks
+ * have changed, so state and tree stay consistent after a crash. Startup reads only the root, and other rows on first
+ * use.
  *
- * A change loads each branch that it touches, for all trees that share it. So a branch that is not loaded is equal in all
- * trees, and no flush has changed its row or its entries.
+ * A change loads each branch that it touches, for all trees that share it. So a branch that is not loaded is equal in
+ * all trees, and no flush has changed its row or its entries.
  *
  * A row begins with varints: depth + 1, entries, digits, the last id in use (only at the root), and for each digit the
- * id of the branch below, or 0. The hashes of the parts follow, and then the key up to where the branch divides.
+ * id of the branch below, or 0. The hashes of the children follow, and then the key up to where the branch divides.
  */
 import { HASH_BYTES } from "../../../base/hash.ts";
 import { toSuccessorKey } from "./prunedTree.ts";
@@ -50,7 +51,7 @@ export class TreeStore {
   readonly #range: ReadRange;
   /** Root of the tree that was opened or saved last. */
   #savedRoot: Branch | undefined;
-  /** Rows that replace damaged ones with the next flush. */
+  /** Rebuilt rows that overwrite damaged rows in the next flush. */
   #repairs: TreeRow[] = [];
 
   /** @param range reads the state database */

@@ -38,7 +38,7 @@ export class BlockAdmission {
   readonly #returned: Pick<ReturnedPromises, "onCertificate">;
   readonly #later: AdmissionDependencies;
   readonly #senders = new BlockSenders();
-  /** Certified blocks of the next engine, which enter when it begins. */
+  /** Certified blocks of the next consensus engine, which are added to the ledger once that engine starts. */
   #nextEngineBlocks: readonly Block[] = [];
   /** Hashes of former producer sets that have contradicted the chain. */
   readonly #byzantineFormerSets = new Set<string>();
@@ -63,12 +63,12 @@ export class BlockAdmission {
       if (outcome.kind === "rejected")
         effects.log("error", "storage", LOG_MESSAGES.invalidStoredBlock, { ...outcome.reason });
     }
-    // Under BFT, limit execution at startup, since a Byzantine leader's blocks can take hours. The rest runs in later
-    // steps, so a later view can replace them.
+    // Under BFT, limit the execution time at startup, since a Byzantine leader's blocks can take hours. The remaining
+    // blocks are executed after startup, so that a later view can replace them.
     const isLong = (): boolean => !kit().trustsProducers && stepTime.lastedMs >= HEAD_OVERDUE_MS;
     for (let more = true; more && !isLong();) more = ledger.executeBlocks(Number.POSITIVE_INFINITY, isLong).more;
-    // Apply the newest proof in the stored blocks, since the irreversible height on disk may lag. Otherwise former
-    // producers could certify another chain [P1].
+    // Apply the newest commit certificate in the stored blocks, since the irreversible height on disk may lag.
+    // Otherwise former producers could certify another chain [P1].
     let proving: BlockNode | undefined = ledger.best;
     while (proving !== undefined && proving.block.proof === undefined) proving = proving.parent;
     if (proving !== undefined) this.haltOnError(finality.onBlockAdded(proving));
@@ -96,7 +96,10 @@ export class BlockAdmission {
     this.#senders.onPeerDown(peer);
   }
 
-  /** Handles a new block and the orphans that it has connected. Each may have come from several peers. */
+  /**
+   * Handles a newly added block and the orphans that it has connected to the chain. Each block may have come from
+   * several peers.
+   */
   #onBlocksAdded(nodes: readonly BlockNode[]): void {
     for (const node of nodes) this.onBlockAdded(node);
     for (const { block } of nodes) this.#reportEarlierSenders(block);
@@ -129,7 +132,10 @@ export class BlockAdmission {
     if (last !== undefined) this.haltOnError(ledger.commit(last));
   }
 
-  /** Applies the proof in the next engine's first block, which makes this engine's last block irreversible [E2]. */
+  /**
+   * Applies the certificate in the next engine's first block, which makes the current engine's last block irreversible
+   * [E2].
+   */
   #endEngine(first: Block): void {
     const { getEngineKit: kit, start } = this.#core;
     const proof = kit().readBlockProof(first);
@@ -145,7 +151,10 @@ export class BlockAdmission {
     if (proven.length > 0) this.acceptProven(proven);
   }
 
-  /** Stores a block that has entered the ledger, reports it to the engine, and applies its proof. */
+  /**
+   * Stores a block that has entered the ledger, reports it to the engine, and applies the commit certificate that it
+   * contains.
+   */
   onBlockAdded(node: BlockNode): void {
     this.#core.effects.persistBlock(toStoredBlock(node.block));
     this.#later.getEngine().onHeader(node.block.header, node);
@@ -205,7 +214,9 @@ export class BlockAdmission {
     );
   }
 
-  /** Returns the id of the block at a height up to the committed one; undefined if it is not stored locally. */
+  /**
+   * Returns the id of this chain's block at a height up to the committed height; undefined if it is not stored locally.
+   */
   getIrreversibleId(height: number): string | undefined {
     const { ledger, start } = this.#core;
     return height < ledger.oldest.height
@@ -271,7 +282,10 @@ class BlockSenders {
     if (this.#senders.size > DEFERRED_BLOCKS_MAX) this.#senders.delete(this.#senders.keys().next().value as string);
   }
 
-  /** Forgets a peer. If it was killed before its disk had the blocks, it lacks them when it comes back. */
+  /**
+   * Removes a peer from the recorded senders. If it crashed before storing the blocks, it needs them again when it
+   * reconnects.
+   */
   onPeerDown(peer: PeerKey): void {
     for (const [id, from] of this.#senders) {
       const index = from.indexOf(peer);

@@ -10,7 +10,10 @@ import { UNCERTIFIED_BLOCKS_MAX, UNCERTIFIED_BYTES_MAX } from "../../bft/guarant
 import type { BftEngine } from "../../engine.ts";
 import type { Core } from "../core.ts";
 
-/** Time by which an uncertified block may be ahead of its parent and of the clocks, ms. Voters tolerate a minute at most. */
+/**
+ * Maximum time by which an uncertified block may be dated after both its parent and the clocks, ms. Far more than
+ * voters tolerate, which is a minute at most.
+ */
 const AHEAD_MAX_MS = 24 * 3_600_000;
 
 /**
@@ -21,7 +24,10 @@ export function isFarAhead({ header }: Block, parent: BlockNode, time = TIME_MAX
   return header.time > Math.max(parent.block.header.time, time) + AHEAD_MAX_MS;
 }
 
-/** Whether a block stays out of the ledger. It can enter later, with a certificate of itself or of a descendant. */
+/**
+ * Whether an uncertified block is kept out of the ledger: it cannot commit, is dated far ahead, or exceeds its leader's
+ * storage limit. It can enter later, once it or a descendant is certified.
+ */
 export function isOverQuota(core: Core, bft: BftEngine, block: Block, parent: BlockNode): boolean {
   // A block of an earlier view than the committed block can never be committed.
   const mayCommit = block.header.view >= core.ledger.committed.view && bft.hasValidOpening(block);
@@ -34,8 +40,8 @@ function isQuotaUsed(core: Core, bft: BftEngine, { header }: Block, parent: Bloc
   const { ledger } = core;
   const uncommitted = ledger.blockCount - (ledger.committed.height - ledger.oldest.height + 1);
   if (uncommitted < UNCERTIFIED_BLOCKS_MAX && ledger.blockBytes < UNCERTIFIED_BYTES_MAX) return false;
-  // Count the ancestor that the parent declares irreversible as certified: orphans enter together, before their proofs
-  // are applied.
+  // Count the ancestor that the parent declares irreversible as certified: buffered orphans are added in one batch,
+  // before their certificates are applied.
   const proven = findAncestorAt(parent, parent.block.header.irreversibleHeight);
   const certified = new Set<BlockNode>();
   for (const top of [ledger.committed, proven, ...listCertifiedIds(core, bft).map((id) => ledger.get(id))])

@@ -9,7 +9,7 @@ import type { SignatureClaim } from "../../../chain/block/signing.ts";
 import type { EngineKit } from "../../engines.ts";
 
 export class DeferredAttachmentChecks {
-  /** Blocks whose attachments are unchecked. */
+  /** Blocks whose consensus data (certificates) has not been verified yet. */
   readonly #unchecked = new WeakSet<Block>();
   readonly headerRule: HeaderRule;
 

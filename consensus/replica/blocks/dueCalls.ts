@@ -2,9 +2,9 @@
 import type { Core } from "../core.ts";
 
 /**
- * Time until a block is due for a scheduled call, ms; 0 or less if it is due. Infinity if no call waits, or while a block is
- * uncommitted: without a quorum, such blocks would pile up.
- * @param chainRestMs minimum pause after each of the chain's own calls
+ * Returns the time until a scheduled call needs a block, ms; 0 or less if it is due. Infinity if no call waits, or
+ * while a block is uncommitted, because blocks would pile up without a quorum.
+ * @param chainRestMs minimum pause after each call that the chain itself scheduled
  */
 export function computeCallBlockDelayMs({ ledger, getCommonTime: time, start }: Core, chainRestMs = 0): number {
   const { head, committed } = ledger;

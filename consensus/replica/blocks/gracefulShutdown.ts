@@ -13,7 +13,10 @@ export class GracefulShutdown {
   readonly #engine: () => Engine;
   readonly #watch: ProducerMonitor;
   readonly #certificates: CertificateBroadcast;
-  /** Time at which the node stops anyway, ms; undefined unless it is to be stopped. */
+  /**
+   * Time at which the node stops even if the leadership transfer is unfinished, ms; undefined unless a shutdown has
+   * begun.
+   */
   #forceStopAt: number | undefined;
 
   constructor(core: Core, engine: () => Engine, watch: ProducerMonitor, certificates: CertificateBroadcast) {
@@ -37,14 +40,17 @@ export class GracefulShutdown {
     if (this.#forceStopAt !== undefined) this.#engine().lead.transferLeadership();
   }
 
-  /** Ends the handover when it is complete or has timed out. Called at the end of every step. */
+  /**
+   * Finishes the shutdown preparation when the leadership transfer is complete or has timed out. Called after each
+   * input that the node handles.
+   */
   onStepEnd(): void {
     if (this.#forceStopAt === undefined) return;
     const { mempool, effects } = this.#core;
     const isDone = !this.#engine().lead.isTransferring && !mempool.hasLocal();
     if (!isDone && this.#core.now() < this.#forceStopAt) return;
     this.#forceStopAt = undefined;
-    // Other nodes may still lack the last certificate.
+    // Send any delayed certificate before stopping, because other nodes may still lack it.
     this.#certificates.flush();
     this.#watch.announceStop();
     effects.add({ kind: "handedOver", uncommitted: mempool.listLocal().length });

@@ -1,4 +1,7 @@
-/** Moves the next transaction from the mempool into the unfinished block, and charges its payer whatever the result. */
+/**
+ * Moves the next mempool transaction into the unfinished block, and charges the time spent to its payer's share of the
+ * mempool, even if it is refused.
+ */
 import type { BlockBuilder } from "../../../chain/blockBuilder.ts";
 import { computeFee } from "../../../chain/execution/cost.ts";
 import { STEPS_PER_MS } from "../../../chain/execution/isolation.ts";
@@ -17,8 +20,8 @@ import type { TransactionPlace } from "../types.ts";
  */
 const ANONYMOUS_WEIGHT = 3;
 /**
- * Cost multiplier under BFT for work that the leader had to interrupt, because a flooding member can also waste its own
- * turns.
+ * Cost multiplier under BFT for a transaction that the leader had to interrupt. A flooding member is charged more
+ * because it can also waste time while it leads.
  */
 const INTERRUPTED_WEIGHT = 2;
 
@@ -63,7 +66,7 @@ export function pushNextTransaction(core: Core, block: BlockBuilder): PoolEntry 
   const ended = stepTime.lastedMs;
   const kind = isSlow() ? "slow" : "quick";
   if (pushed?.ok === true) {
-    // Execution time beyond the step budget is charged twice, because it also delays every other producer's votes.
+    // Execution time beyond STEP_BUDGET_MS is charged twice, because it also delays every other producer's votes.
     charge(core, entry, ended - began + Math.max(0, ended - checked - STEP_BUDGET_MS), kind, block.parent.height + 1);
     return entry;
   }
@@ -97,13 +100,13 @@ function handleRefusal({ mempool, ledger, now }: Core, entry: PoolEntry, code: s
       mempool.markIncluded(entry, ledger.findTransaction(entry.idBytes) as TransactionPlace);
       return "passed";
     default:
-      // No block can include the transaction any more. Its submitter is notified once the expiry is proven.
+      // No block can include the transaction any more. Its submitter is notified once it has irreversibly expired.
       mempool.markExpiring(entry);
       return code === undefined ? "aborted" : "passed";
   }
 }
 
-/** Whether a payer is {@link ANONYMOUS_PAYER} on a private chain, where every node has a member. */
+/** Whether the payer is {@link ANONYMOUS_PAYER} and the chain is private, so that every node belongs to a member. */
 export function isAnonymousOnPrivateChain({ ledger, start }: Core, payer: string): boolean {
   return payer === ANONYMOUS_PAYER && getTermsInForce(ledger.head.setsAfter.current, start.genesis.terms).private;
 }
@@ -120,8 +123,7 @@ function charge(core: Core, entry: PoolEntry, ms: number, kind: TransactionWork[
 function computeWorkWeight(core: Core, payer: string, kind: TransactionWork["kind"]): number {
   const weight = isAnonymousOnPrivateChain(core, payer) ? ANONYMOUS_WEIGHT : 1;
   if (kind === "quick" || core.getEngineKit().trustsProducers) return weight;
-  // Under BFT a member's long work runs only in its own turns, so discount it to grant the share of a whole round of
-  // leaders.
+  // Under BFT a member's slow transactions run only while it leads, so divide their cost by the number of producers.
   if (payer === core.start.self) return 1 / core.ledger.head.setsAfter.members.length;
   return kind === "stopped" || kind === "tooLong" ? INTERRUPTED_WEIGHT * weight : weight;
 }

@@ -6,7 +6,10 @@ import { type HeightAndTime, type Retention, shouldRetainBlock } from "../../../
 import { findWindowExtensionAt } from "../../../chain/producers/producerSets.ts";
 
 export interface RetentionNeeds {
-  /** The newest block whose transactions have expired. The blocks above are needed to recognise repeated transactions. */
+  /**
+   * Height of the newest block whose transactions have expired. Later blocks are retained to detect duplicate
+   * transactions.
+   */
   readonly expired: number;
   /** Lowest height that sync and the engine may still read (`Replica.lowestAsked`). */
   readonly asked: number;
@@ -66,7 +69,7 @@ export interface PruningHost extends Retention {
 export class Pruning {
   readonly #host: PruningHost;
   readonly #stepBlocks: number;
-  /** Heights of the first block to retain, and of the oldest stored block. */
+  /** Height of the first block to retain. The field `#first` is the height of the oldest stored block. */
   #target = 0;
   #first = 0;
   #deletedBelow: number | undefined;
@@ -103,8 +106,8 @@ export class Pruning {
     );
     this.#newest = { height: applied, time: newest };
     const isOld = (height: number): boolean => !this.shouldRetain({ height, time: timeAt(height) ?? newest });
-    // With `keepDays`, retain the newest too-old block. Its timestamp shows the backfill that no wanted block is
-    // missing.
+    // With `keepDays`, also retain the last block before the retention period. From its timestamp the backfill can tell
+    // that no wanted block is missing.
     const wanted = findLast(this.#first - 1, applied, isOld) + (this.#host.keepDays === undefined ? 1 : 0);
     this.#target = computeRetainHeight(wanted, {
       expired,
@@ -119,7 +122,10 @@ export class Pruning {
     return (this.#deletedBelow = this.#first = Math.min(this.#target, this.#first + this.#stepBlocks));
   }
 
-  /** Whether the operator's retention settings cover a block. They alone decide which archived blocks stay. */
+  /**
+   * Whether the operator's retention settings cover a block. Only these settings decide which archived blocks are
+   * retained.
+   */
   shouldRetain(block: HeightAndTime): boolean {
     return this.#newest === undefined || shouldRetainBlock(this.#host, block, this.#newest);
   }

@@ -14,13 +14,13 @@ interface AncestorRequest {
   readonly name: string;
   readonly height: number;
   readonly anchor: Anchor;
-  /** Id of the ancestor, once it is proven. */
+  /** Id of the ancestor, once a response has been verified against the history root. */
   id: string | undefined;
 }
 
 export class AncestorLookup {
   readonly requests: RequestTable<AncestorRequest>;
-  /** Lookups by height and anchor, the newest last. */
+  /** Ancestor lookups, keyed by the requested height and the known block's id; the most recently used is last. */
   readonly #lookups = new Map<string, AncestorRequest>();
 
   constructor({ now }: Core, transport: Transport, sync: Sync) {
@@ -37,7 +37,8 @@ export class AncestorLookup {
   }
 
   /**
-   * Returns the id of the anchor's ancestor at a height. If it is not proven yet, requests it and returns undefined.
+   * Returns the id of the `anchor` block's ancestor at a height. If the id is not known yet, requests it and returns
+   * undefined.
    */
   findAncestorId(height: number, anchor: Anchor): string | undefined {
     if (height === anchor.height) return anchor.id;
@@ -54,7 +55,9 @@ export class AncestorLookup {
     return question.id;
   }
 
-  /** Whether this range was requested. All neighbours were asked, so more responses follow the first. */
+  /**
+   * Whether a lookup has requested this range. Stays true after the first response, because all neighbours were asked.
+   */
   wasRequested(range: Pick<RangeProof, "from" | "anchorHeight">): boolean {
     return this.#listMatchingLookups(range).length > 0;
   }

@@ -1,7 +1,7 @@
 /**
  * Fetches the blocks and receipts below a snapshot from neighbours, newest first (docs/design/protocol.md, section 8,
- * "History"). Each page is verified against the parent hash in the lowest stored block; nothing is executed. The shell
- * selects the next block to fetch, and stores the pages.
+ * "History"). Each page of blocks is verified against the parent hash in the lowest stored block; nothing is executed.
+ * The shell (the node's I/O layer) selects the next block to fetch, and stores the pages.
  */
 import { Backoff } from "../../../base/backoff.ts";
 import { concatBytes } from "../../../base/bytes.ts";
@@ -22,7 +22,10 @@ import type { TrustedRef } from "../start.ts";
  * Initial and maximum timeout for a page of history, ms. It doubles for a neighbour whenever that neighbour is late.
  */
 const PAGE_TIMEOUT_MS = { first: 3_000, max: 3_600_000 } as const;
-/** Penalty factor for the duration of a request that brings no page, and the minimum duration that is charged, ms. */
+/**
+ * A request that delivers no page counts against the neighbour as this many times its duration, taken as at least
+ * WASTED_MIN_MS.
+ */
 const WASTED_WEIGHT = 16;
 const WASTED_MIN_MS = 50;
 /** Blocks that are checked in one step, which takes about 3 ms. */
@@ -144,7 +147,7 @@ export class Backfill {
     if (this.#check?.next().done === false) return true;
     const wasChecking = this.#check !== undefined;
     this.#check = undefined;
-    // End the step first: the shell must receive the verified page before it can select the next missing block.
+    // Return first: the storage must receive the verified page before it can report the next missing block.
     if (wasChecking) return true;
     const wanted = this.#core.start.history?.findNewestMissing();
     for (const [key, { subject }] of this.#requests.open) {
@@ -173,7 +176,7 @@ export class Backfill {
   *#checkPage(peer: PeerKey, wanted: TrustedRef, bytes: Uint8Array): Generator<void, void, undefined> {
     const { start, effects } = this.#core;
     const refuse = (why: string): void => {
-      // Report only a refused message, since the neighbour may be honest: stored blocks can have wrong signatures, and
+      // Report only a minor fault, since the neighbour may be honest: its stored blocks can have wrong signatures, and
       // state.db has no checksums.
       this.#peerScore.reportFault(peer, "refusedMessage", `history up to block ${wanted.height}: ${why}`);
       const source = this.#sources.get(peer);

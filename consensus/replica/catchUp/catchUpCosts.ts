@@ -1,4 +1,7 @@
-/** Estimates of what replay and a snapshot cost, in ms of an ordinary machine. Only their rough proportions matter. */
+/**
+ * Estimates the time to catch up by replaying blocks and by installing a snapshot, in ms on an ordinary machine. Only
+ * the rough proportions matter.
+ */
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { estimateRetainedBlocks, type HeightAndTime, type Retention } from "../../../chain/history/retention.ts";
 
@@ -14,7 +17,7 @@ const TRANSACTION_COST_MS = 0.02;
 const BYTES_PER_MS = 50_000;
 const STEPS_PER_MS = 80_000;
 
-/** Estimates the replay of an executed block. All nodes get the same result. */
+/** Estimates the time to replay an executed block, ms. All nodes get the same result. */
 export function estimateReplayMs({ block, execution }: Pick<BlockNode, "block" | "execution">): number {
   const stepsMs = (execution?.steps ?? 0) / STEPS_PER_MS;
   return BLOCK_COST_MS + TRANSACTION_COST_MS * block.transactions.count + block.body.length / BYTES_PER_MS + stepsMs;
@@ -27,8 +30,8 @@ export interface RetainedHistory extends Retention {
 }
 
 /**
- * Estimates the backfill after a snapshot, ms. It covers the skipped and the node's own blocks, as far as they are
- * retained.
+ * Estimates the time to backfill the blocks from this node's oldest block up to a snapshot, limited by its retention
+ * settings, ms.
  */
 export function estimateBackfillMs(kept: RetainedHistory, snapshot: HeightAndTime, genesisTime: number): number {
   return (
@@ -45,7 +48,10 @@ const SAMPLE_MAX_MS = 500;
 const MEASURED_MIN_MS = 2_000;
 const MEASURED_BLOCKS_MIN = 8;
 
-/** Measures replay. Only time with blocks to execute counts, so a slow peer cannot make replay look expensive. */
+/**
+ * Measures the replay time per block. Only time with blocks to execute counts, so a slow peer cannot make replay look
+ * expensive.
+ */
 export class ReplaySpeedMeter {
   #last: { readonly now: number; readonly height: number; readonly isBusy: boolean } | undefined;
   #ms = 0;

@@ -23,7 +23,10 @@ export const PROGRESS_INTERVAL_BLOCKS = 1_024;
 /** Maximum number of ranges of wrongly signed blocks that wait for repair. At the bound, the check pauses. */
 export const BAD_RANGES_MAX = 1_024;
 
-/** Consecutive wrongly signed blocks. The last one is irreversible, and is the anchor that proves the replacements. */
+/**
+ * A range of consecutive blocks with wrong signatures. Replacement copies are verified against `anchor`, its last
+ * block, which is irreversible.
+ */
 interface BadBlockRange {
   from: number;
   anchor: Anchor;
@@ -36,7 +39,7 @@ export class SignatureRepair {
   readonly #runs: BadBlockRange[] = [];
   /** Highest height to check. Later blocks were verified on arrival. */
   readonly #checkUpToHeight: number;
-  /** Height up to which blocks are checked, and height up to which the disk records them as valid. */
+  /** Height up to which signatures have been checked. The field `#recorded` is the progress that is saved on disk. */
   #checked: number;
   #recorded: number;
   #checksAt = 0;

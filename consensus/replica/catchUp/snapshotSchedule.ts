@@ -1,12 +1,12 @@
 /**
- * Chooses the periods that begin with a snapshot (docs/design/protocol.md, section 8). Periods are grouped into aligned
- * spans; a span of level L has 2^L periods. A snapshot is due after a span that costs more to replay than a snapshot
- * costs to install. A span includes the work of both halves, so nodes that disagree on one span agree at the end of a
- * longer one.
+ * Decides in which snapshot periods a snapshot is taken (docs/design/protocol.md, section 8). Periods are grouped into
+ * aligned spans; a span of level L has 2^L periods. A snapshot is due after a span that takes longer to replay than a
+ * snapshot takes to install. A span's replay time includes both its halves, so nodes that decide differently on one
+ * span agree at the end of a longer one.
  */
 import { PART_COST_MS } from "./catchUpCosts.ts";
 
-/** A snapshot with at most this many parts is made in every period. */
+/** A snapshot of at most this many parts (chunks) is small enough to be taken in every period. */
 const SMALL_SNAPSHOT_PARTS = 16;
 /** Highest span level. The longest span always ends with a snapshot, so that pruning can continue. */
 const LEVEL_MAX = 7;
@@ -72,7 +72,7 @@ export class SnapshotSchedule {
 
   #decide(level: number, parts: number): SnapshotDecision {
     if (level === this.#workMs.length - 1) return "yes";
-    // A node without a snapshot does not know the size of the state.
+    // Without an earlier snapshot the state's size is unknown, so this node cannot tell whether the others take one.
     if (parts === 0) return "maybe";
     if (parts <= SMALL_SNAPSHOT_PARTS || (this.#workMs[level] as number) >= parts * PART_COST_MS) return "yes";
     const isRetry = this.#awaitedProof !== undefined && level >= this.#retryLevel;

@@ -1,7 +1,7 @@
 /**
  * Joins a chain from a snapshot (docs/design/protocol.md, section 8) when that is faster than replay. First fetches the
- * blocks that the snapshot needs, because neighbours may prune them soon, and then the snapshot's parts. The shell
- * stores both, replaces this node's databases, and starts a new replica on them.
+ * blocks that the snapshot needs, because neighbours may prune them soon, and then the snapshot's chunks ("parts"). The
+ * shell (the node's I/O layer) stores both, replaces the databases, and starts a new replica on them.
  */
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import type { Block } from "../../../chain/block/block.ts";
@@ -53,11 +53,14 @@ export class SnapshotSync {
   #triedAt = Number.NEGATIVE_INFINITY;
   /** Height above which neighbours report having no blocks, and the time of the first such report, ms. */
   #blocksUnavailable = { height: -1, since: 0 };
-  /** Whether any snapshot is accepted, because no peer has the next blocks any more. */
+  /** Whether a snapshot is accepted regardless of its cost, because no peer has the next blocks any more. */
   #acceptsAnySnapshot = false;
-  /** Whether the cost comparison is skipped, because this node has no blocks and no neighbour has block 1. */
+  /**
+   * Whether a snapshot's cost is not compared with replay, because this node has no blocks and no neighbour has block
+   * 1.
+   */
   #cannotReplay = false;
-  /** Time that an offered snapshot must save, ms. */
+  /** Minimum time that an offered snapshot must save compared with replay, ms. */
   #minGainMs = 0;
   readonly #pace = new ReplaySpeedMeter();
   /** Time of the snapshot sync's last progress, ms. */
@@ -67,8 +70,8 @@ export class SnapshotSync {
   /** One byte for each snapshot part: 1 if the disk has it from an earlier attempt. */
   #storedParts: Uint8Array = EMPTY_BYTES;
   /**
-   * Roots of snapshots found invalid, which are not fetched again. Needed because their signers may still be the newest
-   * known producers.
+   * Roots of snapshots found invalid, which are not fetched again. A signature check would not exclude them, since
+   * their signers may still be the newest known producers.
    */
   readonly #invalidRoots = new Set<string>();
   /** True while fetched blocks are being written to disk. Further blocks wait in the range pull. */
@@ -282,7 +285,8 @@ export class SnapshotSync {
   step(): void {
     if (this.#phase === "blocks") this.#pullBlocks(this.#anchor as Anchor);
     if (this.#phase !== "snapshot") return;
-    // Offers cannot be judged until a long chain proof has finished, so abort now and allow an immediate retry.
+    // Snapshot offers cannot be evaluated while a long chain proof is still downloading, so abort and allow an
+    // immediate retry.
     if (this.progress === undefined && this.#chains.isProving) {
       this.#triedAt = Number.NEGATIVE_INFINITY;
       return this.#abort();
@@ -335,7 +339,7 @@ export class SnapshotSync {
   }
 
   #pullBlocks(anchor: Anchor): void {
-    // The node's own chain may have reached the snapshot's height meanwhile.
+    // Abort if this node has meanwhile committed blocks up to the snapshot's height.
     if (this.#core.ledger.committed.height >= anchor.height) return this.#abort();
     const { firstHeight, chain } = this.#snapshot.chosen as SnapshotOffer;
     if (!this.#blocks.isPulling) {
@@ -365,8 +369,8 @@ export class SnapshotSync {
   }
 
   /**
-   * Whether a block is consistent with the offer's unsigned first height. A snapshot's blocks must begin with the
-   * newest block outside the duplicate window, or with block 1.
+   * Checks a block against the offer's `firstHeight`, which is not signed. The blocks that come with a snapshot must
+   * begin with the newest block outside the duplicate window, or with block 1.
    */
   #isNeeded(block: Header): boolean {
     const { firstHeight, header, chain } = this.#snapshot.chosen as SnapshotOffer;
@@ -396,10 +400,10 @@ export class SnapshotSync {
   #install(header: Header): void {
     const { height } = header;
     const { ledger, finality, effects } = this.#core;
-    // A replay that went on beside the download may have been quicker.
+    // Abort if the replay that ran in parallel with the download has already reached the snapshot's height.
     if (ledger.committed.height >= height) return this.#abort();
-    // Installing discards local blocks, which may be acknowledged. That is safe only if a committed block outranks them
-    // all: they are then its ancestors, or can never be committed [T4].
+    // Installing discards local blocks that this node may have acknowledged. That is safe only if a committed block
+    // ranks above them all: each is then an ancestor of that block, or can never be committed [T4].
     const greatest = [...ledger.listNodes()].reduce((a, b) => (isRankGreater(b, a) ? b : a));
     const committed = this.#chains.anchor ?? finality.newest ?? header;
     if (!isRankGreater(header, greatest) && !isRankGreater(committed, greatest)) return this.#abort();

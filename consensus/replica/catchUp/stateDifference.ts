@@ -1,6 +1,6 @@
 /**
- * Finds the first part in which this node's snapshot differs from a quorum's, to aid diagnosis, and then halts the
- * node. A neighbour with the quorum's snapshot supplies the hashes of its parts.
+ * Finds the first chunk in which this node's snapshot differs from a quorum's, to aid diagnosis, and then halts the
+ * node. A neighbour with the quorum's snapshot supplies the chunk hashes.
  */
 import { matchesSnapshotRoot, type SnapshotRoot } from "../../../chain/snapshot.ts";
 import { PIECE_INDEX, type SnapshotPiece } from "../../sync/bulk/snapshotMessages.ts";
@@ -57,7 +57,7 @@ export class StateDifference {
     this.#requests.tick();
   }
 
-  /** True if this piece has the hashes that were asked for. */
+  /** Whether a snapshot response carries the requested chunk hashes of the quorum's snapshot. */
   awaitsPiece({ height, piece }: Pick<SnapshotPiece, "height" | "piece">): boolean {
     return piece === PIECE_INDEX.hashes && height === this.#found?.theirs.height;
   }

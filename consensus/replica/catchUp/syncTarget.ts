@@ -1,11 +1,12 @@
 /**
- * Chooses the sync target of a node that is far behind. Neighbours prove their chains, and the newest certified block
- * of the best one is the anchor for ranges and snapshots. Only the last chain of each neighbour counts.
+ * Chooses the sync target of a node that is far behind. Each neighbour sends a "chain proof": the certificates of its
+ * chain's producer changes and newest block, in pages if it is long. The best chain's newest block is the target for
+ * range sync and snapshots. Only each neighbour's latest proof counts.
  *
- * Stolen keys of former producers may sign another chain. So chains are compared by their changes of the producers
- * [J1], and all neighbours get time to answer before one is chosen.
+ * Stolen keys of former producers may sign a competing chain. So chains are compared by their producer changes [J1],
+ * and all neighbours get time to answer before a chain is chosen.
  *
- * A certified block may be unavailable. Its chain is then abandoned, and the neighbour that proved it ranks last [J2].
+ * If no peer delivers a chain's blocks, the chain is abandoned, and the neighbour that sent its proof ranks last [J2].
  */
 import { computeBackoffMs } from "../../../base/backoff.ts";
 import {
@@ -78,14 +79,14 @@ export class TrustedBlock {
 
 interface Neighbour {
   chain: ProvenChain | undefined;
-  /** Number of unanswered proof requests, and time of the next one, ms. */
+  /** Number of unanswered chain proof requests. The field `askAt` is the earliest time of the next request, ms. */
   asks: number;
   askAt: number;
   /** Certified height that the neighbour last claimed while it was ahead. */
   claimed: number;
   /**
-   * Progress of a paged proof: time of the first request in ms, proven height, and number of changes at the last
-   * comparison.
+   * Progress of a chain proof that arrives in pages: when it was first requested (ms), the height reached, and its
+   * number of producer changes when chains were last compared.
    */
   proof: { readonly askedAt: number; height: number; compared: number };
   /** The checkpoint above which the neighbour was last asked for a snapshot offer. */
@@ -98,7 +99,7 @@ export class SyncTarget {
   readonly #admission: BlockAdmission;
   readonly #past: AncestorLookup;
   readonly #trusted: TrustedBlock;
-  /** Proven chains and open requests, by connected neighbour. */
+  /** State of each connected neighbour: its verified chain proof and its open proof requests. */
   readonly #neighbours = new Map<PeerKey, Neighbour>();
   /**
    * Neighbours whose chain could not be fetched: the number of failures, and the time until which they rank last, ms.
@@ -107,24 +108,27 @@ export class SyncTarget {
   #chosen: ProvenChain | undefined;
   /** Height at which the current producer set took over. Neighbours prove their chains from there. */
   #producersSince: number;
-  /** Time of the first link to a neighbour, and time since which a neighbour has been far ahead, ms. */
+  /**
+   * Time at which this node connected to its first neighbour, ms. `#aheadAt` is the time since which a neighbour has
+   * been far ahead.
+   */
   #linkedAt = Number.POSITIVE_INFINITY;
   #aheadAt = Number.POSITIVE_INFINITY;
   #ahead: readonly PeerKey[] = [];
-  /** This node's committed height when it got its first link. */
+  /** This node's committed height when it connected to its first neighbour. */
   #linkedHeight = -1;
-  /** Whether a neighbour has sent a certificate of unknown producers since this node got its first link. */
+  /** Whether a neighbour has sent a certificate signed by an unknown producer set since this node first connected. */
   #hasUnknownProducers = false;
   /**
-   * Whether every peer that might know of a producer change has reported its chain. Reset when the node gets a link
-   * after having none [J4].
+   * Whether every peer that might know of a producer change has reported its chain. Reset when the node connects to a
+   * peer after having none [J4].
    */
   #haveAllResponded = false;
   /** Whether a neighbour has proven a chain since chains were last compared. */
   #hasNewProof = false;
   /**
-   * Set while two chains disagree on where a producer set ended; `since` in ms. Proof pages below `height` may resolve
-   * this by showing that the set served twice.
+   * Set while two chain proofs disagree on the block at which a producer set was replaced; `since` in ms. Proof pages
+   * below `height` may resolve this by showing that the set was in force twice.
    */
   #dispute: { readonly since: number; readonly height: number } | undefined;
   /** Time until which the choice of a chain waits for further proof pages, ms. */
@@ -149,13 +153,13 @@ export class SyncTarget {
   }
 
   /**
-   * Records that a snapshot offer is requested from a neighbour. @returns height above which it must prove the producer
-   * changes
+   * Records that a snapshot offer is requested from a neighbour.
+   * @returns height above which the offer must prove the producer changes
    */
   expectOffer(peer: PeerKey): number {
     const neighbour = this.#neighbours.get(peer);
-    // Prefer the neighbour's own proof. The chosen proof may omit changes, leaving its checkpoints too far apart for an
-    // honest offer.
+    // Base the offer on this neighbour's own chain proof. The chosen proof may skip producer changes, so an honest
+    // offer might not fit between its checkpoints.
     const own = neighbour === undefined || hasNextPage(neighbour) ? undefined : neighbour.chain;
     const { ends = [], checkpoints: [, from] = [] } = own ?? this.#chosen ?? {};
     const isAhead = from !== undefined && from.height > this.#core.ledger.committed.height;
@@ -169,8 +173,8 @@ export class SyncTarget {
   }
 
   /**
-   * Whether no chain is chosen yet, and a proof has more pages to come, or more producer changes than fit in a snapshot
-   * offer.
+   * Whether no sync target is chosen yet, and a neighbour's chain proof has more pages to come, or more producer
+   * changes than fit in a snapshot offer.
    */
   get isProving(): boolean {
     if (this.#chosen !== undefined) return false;
@@ -178,7 +182,7 @@ export class SyncTarget {
     return this.#paging.length > 0 || this.#ahead.some(isLong);
   }
 
-  /** Whether no chain is chosen yet, and the next page of a proof is due. */
+  /** Whether no sync target is chosen yet, and another page of a neighbour's chain proof is expected. */
   get isPaging(): boolean {
     return this.#chosen === undefined && this.#paging.length > 0;
   }
@@ -196,7 +200,7 @@ export class SyncTarget {
   get anchor(): KnownCertificate | undefined {
     return this.#chosen?.newest;
   }
-  /** Height of the highest proven chain, chosen or not; 0 if there is none. */
+  /** Highest block height that any chain proof certifies, whether its chain is chosen or not; 0 if there is none. */
   get highest(): number {
     return Math.max(this.#chosen?.newest.height ?? 0, ...[...this.#neighbours.values()].map(getProvenHeight));
   }
@@ -239,8 +243,8 @@ export class SyncTarget {
   onProducersChanged({ height: since, setsAfter }: BlockNode): void {
     this.#producersSince = since;
     for (const neighbour of this.#neighbours.values()) {
-      // Drop a chain that lacks this change: a later end of a former set in it would be mistaken for the end of the new
-      // set.
+      // Drop a neighbour's chain that lacks this producer change: a later replacement of a former set in that chain
+      // would be mistaken for a replacement of the new set.
       const passed = neighbour.chain?.ends.findLast(({ height }) => height <= since);
       const hasChange = passed?.next.hash === setsAfter.current.hash;
       neighbour.chain = hasChange ? this.#trimPassedChanges(neighbour.chain as ProvenChain) : undefined;
@@ -249,9 +253,9 @@ export class SyncTarget {
   }
 
   /**
-   * Removes the producer changes that this node has already passed, so that all chains are compared from the same
-   * producer set.
-   * @returns undefined if a passed change conflicts with the local chain
+   * Removes from a chain proof the producer changes that this node has already applied, so that all chains are compared
+   * from the same producer set.
+   * @returns undefined if one of those changes conflicts with the local chain
    */
   #trimPassedChanges<T extends ChainSummary>(chain: T): T | undefined {
     const passed = chain.ends.slice(0, countBelow(chain.ends, this.#producersSince + 1));
@@ -264,7 +268,7 @@ export class SyncTarget {
     return (this.#neighbours.get(peer)?.asks ?? 0) > 0;
   }
 
-  /** The chain that a neighbour has proven last. */
+  /** Returns the chain from a neighbour's latest verified chain proof. */
   getPeerChain(peer: PeerKey): ProvenChain | undefined {
     return this.#neighbours.get(peer)?.chain;
   }
@@ -274,13 +278,13 @@ export class SyncTarget {
     const neighbour = this.#neighbours.get(peer);
     if (neighbour === undefined) return;
     neighbour.asks = 0;
-    // Drop the proof until a committed producer change is irreversible locally, because new and stored proofs start
-    // from different sets until then. It is requested again.
+    // Drop the proof while a committed producer change is not yet irreversible locally: until then, new and stored
+    // proofs start from different producer sets. The proof is requested again later.
     const { committed, irreversible } = this.#core.ledger;
     if (committed.setsAfter !== irreversible.setsAfter) return;
     neighbour.chain = this.#trimPassedChanges(chain);
-    // The next page is requested at once only after progress. Otherwise repeated pages could keep this node verifying
-    // signatures.
+    // Request the next proof page at once only if this page reached a higher block. Otherwise repeated pages could keep
+    // this node verifying signatures.
     const { proof } = neighbour;
     const goesOn = hasNextPage(neighbour) && chain.newest.height > proof.height;
     proof.height = Math.max(proof.height, chain.newest.height);
@@ -295,10 +299,10 @@ export class SyncTarget {
   }
 
   /**
-   * Requests chain proofs from neighbours, and chooses a chain.
+   * Requests chain proofs from neighbours, and chooses the chain to sync to.
    * @param ahead neighbours that are far ahead, with the heights that they claim to have
    * @param planned height up to which blocks are already requested
-   * @param isCompared whether hellos have compared a neighbour's chain with the local one
+   * @param isCompared whether the exchange of hello messages has compared a neighbour's chain with the local one
    */
   refresh(ahead: ReadonlyMap<PeerKey, number>, planned: number, isCompared: (peer: PeerKey) => boolean): void {
     this.#ahead = [...ahead.keys()];
@@ -327,7 +331,7 @@ export class SyncTarget {
     if ((this.#hasNewProof || isUsedUp || this.#dispute !== undefined) && this.#canChoose()) this.#choose(planned);
   }
 
-  /** Height above which a neighbour is to prove its chain; undefined if it has proven enough. */
+  /** Returns the height from which to request a neighbour's chain proof; undefined if no request is needed. */
   #findProofStartHeight(neighbour: Neighbour, planned: number): number | undefined {
     const { chain, claimed } = neighbour;
     if (chain === undefined) return this.#producersSince;
@@ -358,7 +362,9 @@ export class SyncTarget {
     this.#core.effects.log("info", "sync", "leaves a chain, because nobody gives its blocks", { height, id });
   }
 
-  /** Whether a chain's changes of the producers agree with the chosen chain, or refute it. */
+  /**
+   * Whether a snapshot offer's producer changes agree with the chosen chain, or show that the chosen chain is forged.
+   */
   isCompatible(offered: ChainSummary): boolean {
     const chosen = this.#chosen;
     const chain = this.#trimPassedChanges(offered);
@@ -372,8 +378,8 @@ export class SyncTarget {
   }
 
   /**
-   * Whether the chosen chain has replaced this chain's last producers. Their keys may be compromised, so a snapshot
-   * signed by them is not trusted.
+   * Whether the offered chain's last producer set is replaced later on the chosen chain. That set's keys may be
+   * compromised, so its snapshot is not trusted.
    */
   hasReplacedProducers(chain: ChainSummary): boolean {
     const ends = this.#trimPassedChanges(chain)?.ends ?? [];
@@ -381,16 +387,16 @@ export class SyncTarget {
   }
 
   /**
-   * Time until which this node may wait for neighbours before it chooses a chain, ms. A producer suspects no leader
-   * meanwhile. Counted from the first link, so that no neighbour can extend it.
+   * Time until which this node may wait for neighbours before it chooses a chain, ms. Until then a producer does not
+   * treat the leader as failed. Counted from the first connection, so that no neighbour can extend the wait.
    */
   get waitsUntil(): number {
     return this.#ahead.length === 0 ? Number.NEGATIVE_INFINITY : this.#linkedAt + 2 * CHAIN_PROOF_WAIT_MS;
   }
 
   /**
-   * Whether this node has committed no block since its first link. If so, it may have missed a producer change while
-   * offline.
+   * Whether this node has committed no block since it first connected. If so, it may have missed a producer change
+   * while offline.
    */
   get isFresh(): boolean {
     return this.#core.ledger.committed.height === this.#linkedHeight;
@@ -404,14 +410,15 @@ export class SyncTarget {
     return this.isFresh && this.isJustLinked;
   }
 
-  /** Reports a hello with a block of this height that unknown producers have certified. */
+  /** Records that a peer's hello message carried a block of this height, certified by an unknown producer set. */
   onUnknownProducers(height: number): void {
     this.#hasUnknownProducers ||= height > this.#core.ledger.committed.height;
   }
 
   /**
-   * Whether the chosen chain, an unfinished proof or a hello suggests a change of the producers that this node lacks. A
-   * hello proves nothing, so it counts only for a fixed time after the first link, and until a block is committed [J3].
+   * Whether the chosen chain, an unfinished proof or a hello message suggests a producer change that this node has
+   * missed. A hello cannot be verified, so it counts only briefly after the first connection, and until a block is
+   * committed [J3].
    */
   get mayBeSuperseded(): boolean {
     const end = this.#chosen?.ends.at(-1);
@@ -421,15 +428,16 @@ export class SyncTarget {
   }
 
   /**
-   * Whether the grace period after the first link is still running, in which neighbours send hellos and chain proofs.
+   * Whether this node is in the grace period after its first connection, in which neighbours send hello messages and
+   * chain proofs.
    */
   get isJustLinked(): boolean {
     return this.#core.now() < this.#linkedAt + 2 * CHAIN_PROOF_WAIT_MS;
   }
 
   /**
-   * Whether a newly connected node still chooses or fetches its chain. A neighbour can falsely claim to be ahead, so
-   * this lasts only for a fixed time after the first link [J3].
+   * Whether a newly connected node is still choosing or fetching the chain to sync to. A neighbour can falsely claim to
+   * be ahead, so this lasts only for a fixed time after the first connection [J3].
    */
   get isChoosing(): boolean {
     if (!this.isArriving || this.#ahead.length === 0) return false;
@@ -441,7 +449,7 @@ export class SyncTarget {
     return this.isArriving && this.#ahead.length === 0;
   }
 
-  /** Whether neighbours are ahead, but none has proven a chain with the trusted block. */
+  /** Whether neighbours are ahead, but none has sent proof of a chain that contains the operator's trusted block. */
   get lacksTrusted(): boolean {
     return (
       this.#chosen === undefined &&
@@ -514,7 +522,10 @@ export class SyncTarget {
       if (neighbour.chain !== undefined && neighbour.asks === 0) neighbour.askAt = this.#core.now();
   }
 
-  /** The proven chains that contain the trusted block. Unfinished proofs are skipped while that block is awaited. */
+  /**
+   * The neighbours' verified chains that contain the operator's trusted block. Unfinished proofs are skipped until this
+   * node has reached that block.
+   */
   get #credibleChains(): ProvenChain[] {
     const skipped = this.#core.start.trusted !== undefined && this.#trusted.isAwaited ? this.#paging : [];
     return [...this.#neighbours.values()]
@@ -523,8 +534,8 @@ export class SyncTarget {
   }
 
   /**
-   * Drops the chains that other chains refute.
-   * @returns false if one producer set has signed two different handovers
+   * Compares all chain proofs in pairs, and drops each chain that another proof shows to be forged.
+   * @returns false if one producer set has signed two conflicting producer changes
    */
   #compareChains(): boolean {
     this.#hasNewProof = false;
@@ -558,7 +569,8 @@ export class SyncTarget {
       .filter((chain) => chain.newest.height > planned && !unfinished.includes(chain))
       .sort((a, b) => (doubts.get(a) ?? 0) - (doubts.get(b) ?? 0) || b.newest.height - a.newest.height);
     if (best === undefined) return undefined;
-    // The wait for proof pages is bounded: neither a new link nor endless changes can extend it [J5].
+    // Wait longer for a proof with more producer changes, but only up to a limit, so that new connections or endless
+    // changes cannot stall sync [J5].
     const earned = this.#paging.map((each) => Math.min(countChanges(each), best.ends.length + PROOF_EXTRA_CHANGES_MAX));
     return this.#awaitsPagesUntil(earned.map((changes) => this.#choosesAt + changes * PROOF_WAIT_PER_CHANGE_MS))
       ? undefined
@@ -568,7 +580,8 @@ export class SyncTarget {
   /** Whether to keep waiting for unfinished proofs that are still below a height. */
   #awaitsPagesBelow(height: number): boolean {
     const below = this.#paging.filter((each) => getProvenHeight(each) < height);
-    // New links cannot prolong a dispute [J5].
+    // Count the wait from no later than shortly after the conflict was found, so that newly connected peers cannot
+    // prolong it [J5].
     const latest = (this.#dispute?.since ?? Number.POSITIVE_INFINITY) + CHAIN_PROOF_WAIT_MS;
     return this.#awaitsPagesUntil(
       below.map(
@@ -584,7 +597,10 @@ export class SyncTarget {
     return this.#core.now() < this.#pagesAwaitedUntil;
   }
 
-  /** The conflict of two chains, unless the chain of another neighbour shows that they only omit changes. */
+  /**
+   * Returns the conflict between two chain proofs; undefined if there is none, or a third neighbour's proof shows that
+   * they merely skip different producer changes.
+   */
   #findConflict(first: ChainSummary, second: ChainSummary): Conflict | undefined {
     const conflict = findChainConflict(first, second);
     const others = [...this.#neighbours.values()].flatMap(({ chain }) => chain ?? []);
@@ -602,12 +618,12 @@ export class SyncTarget {
     return this.#core.now() < failed.until ? failed.times : 0;
   }
 
-  /** Drops a chain that a producer set has continued after it was replaced [J1]. */
+  /** Drops a forged chain, which a producer set has continued after that set was replaced [J1]. */
   #dropRefutedChain(wrong: ProvenChain, end: ProducerSetEnd): void {
     if (this.#chosen === wrong) this.#chosen = undefined;
     for (const neighbour of this.#neighbours.values()) {
-      // Retain an unfinished proof, because former producers can forge a handover below any page. Its next page exposes
-      // the conflict.
+      // Retain a proof whose next page is expected, because former producers can forge a producer change below any
+      // page. The next page exposes the conflict.
       if (neighbour.chain !== wrong || isPageAwaited(neighbour)) continue;
       neighbour.chain = undefined;
       neighbour.askAt = this.#core.now() + PROOF_RETRY_MAX_MS;
@@ -627,11 +643,12 @@ export class SyncTarget {
   }
 
   /**
-   * Halts the node when one producer set has signed two different handovers. Only an operator can tell which is
-   * genuine.
+   * Halts the node when one producer set has signed two conflicting producer changes. Only an operator can tell which
+   * is genuine.
    */
   #haltOnConflict({ first, second }: Extract<Conflict, { kind: "changes" }>, ...chains: readonly ChainSummary[]): void {
-    // While a trusted block is awaited, only a conflict between chains that contain it halts the node.
+    // Until this node reaches the operator's trusted block, it halts only if both conflicting chains contain that
+    // block.
     if (this.#trusted.isAwaited && chains.some(({ newest }) => this.#trusted.isInChain(newest) !== true)) return;
     this.#core.effects.halt(
       { code: "TWO_CHAINS", first, second },
@@ -662,7 +679,10 @@ function countChanges({ chain }: Neighbour): number {
   return chain?.ends.length ?? 0;
 }
 
-/** Finds the height up to which a proof must go to explain all changes that these chains omit. */
+/**
+ * Returns the height of the last producer change in any of these chains. A proof that reaches it covers every change
+ * that they may skip.
+ */
 function findLastEnd(...chains: readonly ChainSummary[]): number {
   return Math.max(...chains.map(({ ends }) => ends.at(-1)?.height ?? 0));
 }
@@ -680,8 +700,8 @@ function hasNextPage({ chain, claimed }: Neighbour): boolean {
 }
 
 /**
- * Whether the next proof page is still expected. After one unanswered request, the chain counts only as far as it is
- * proven.
+ * Whether the next page of a neighbour's chain proof is still expected. After one request has timed out, only the pages
+ * received so far count.
  */
 function isPageAwaited(neighbour: Neighbour): boolean {
   return hasNextPage(neighbour) && neighbour.asks <= 1;

@@ -19,7 +19,7 @@ interface Search {
   /** All copies that may exist, each with the index of its recipient. */
   readonly candidates: readonly (DocumentCopy & { readonly recipient: number })[];
   readonly marks: Map<PeerKey, Uint8Array>;
-  /** The probes that have no answer yet. */
+  /** The queries to other nodes about their copies that have no answer yet. */
   readonly probes: Set<{ readonly node: PeerKey; readonly cancel: () => void }>;
 }
 

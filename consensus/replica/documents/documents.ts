@@ -10,7 +10,10 @@ import { DocumentFetcher } from "./fetcher.ts";
 import { DocumentHolder, type HolderDependencies } from "./holder.ts";
 import type { DocumentInput, DocumentsView } from "./types.ts";
 
-/** Intervals of a holder's timer, ms: the regular one, and the minimum when a new block triggers it. */
+/**
+ * Timer intervals of a node that stores documents, ms: the regular one, and the minimum when a new block triggers the
+ * timer.
+ */
 const TICK_MS = { idle: 250, afterBlock: 50 } as const;
 
 export class Documents {
@@ -21,8 +24,8 @@ export class Documents {
   readonly #fetcher: DocumentFetcher | undefined;
   readonly #copies: CopyFinder | undefined;
   /**
-   * Earliest time at which a new irreversible block triggers a tick, ms; Infinity while this node follows no change
-   * feed.
+   * Earliest time at which a new irreversible block triggers a tick, ms; Infinity while this node tracks no
+   * organisation's documents.
    */
   #blockTickAt = Number.POSITIVE_INFINITY;
 

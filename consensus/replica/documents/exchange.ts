@@ -1,7 +1,7 @@
 /**
- * Routes document requests to their holders, and answers back along the same links. Frames follow the transport's
- * routes without its envelope, because a relay that lacks the feature would penalize an unknown payload. A relay stores
- * no file data.
+ * Routes document requests to the nodes that store the document ("holders"), and routes answers back over the same
+ * connections. Frames follow the transport's routes but omit its envelope, because a relay without this feature would
+ * penalize an unknown payload. A relay stores no file data.
  */
 import { EMPTY_BYTES, toHex } from "../../../base/bytes.ts";
 import type { PeerKey } from "../../../base/key.ts";
@@ -22,24 +22,24 @@ import {
   hashQuery,
 } from "./messages.ts";
 
-/** Time for which askers and relays wait for an answer, ms. */
+/** Time for which the requesting node and the relays wait for an answer, ms. */
 export const ANSWER_TIMEOUT_MS = 10_000;
 /** Response time above which a path or a holder counts as slow, ms. */
 export const SLOW_ANSWER_MS = 2_000;
 /** Maximum difference between a request's timestamp and the common time, ms. */
 const REQUEST_AGE_MAX_MS = 60_000;
 /**
- * Limits on open requests per pair of incoming link and next hop. They are per hop because a relay can replay another
- * node's request, and requests for a silent node must not exhaust the slots of other hops.
+ * Limits on open requests per pair of incoming connection and next hop. The limits are per hop because a relay can
+ * replay another node's request, and requests for an unresponsive node must not block requests to other hops.
  */
 export const OPEN_REQUEST_LIMITS = { perLink: 64, perMember: 16 } as const;
-/** Number of holders whose paths and delays are remembered. */
+/** Number of document-storing nodes whose network paths and delays are remembered. */
 export const TRACKED_HOLDERS_MAX = 1_024;
 /** Number of path ids. The id seeds every choice of a hop, so a path that has worked can be reused. */
 const PATH_ID_COUNT = 2 ** 30;
 /**
- * Fee per byte for reading and hashing a served piece, in execution steps. The shell does that work, so it is not
- * metered otherwise.
+ * Fee per byte for reading and hashing a served file chunk, in execution steps. That work runs outside the replica, so
+ * it is not metered otherwise.
  */
 const READ_BYTE_FEE = 0.15;
 
@@ -89,7 +89,10 @@ export class DocumentExchange {
   readonly #peers = new Set<PeerKey>();
   readonly #asked = new Map<string, PendingRequest>();
   readonly #received = new Map<string, IncomingRequest>();
-  /** The path that has last led to each holder. After a slow answer, one request tries another. */
+  /**
+   * The last working path to each node that stores documents. After a slow answer, the next request tries a random
+   * path.
+   */
   readonly #paths = new RecentMap<PeerKey, { readonly path: number; readonly isSlow: boolean }>(TRACKED_HOLDERS_MAX);
 
   /** @param serve gets the requests for this node whose time and signature are valid */
@@ -126,8 +129,8 @@ export class DocumentExchange {
   }
 
   /**
-   * Fails the requests that were sent to the peer. Requests from the peer keep their slots, because their answers are
-   * still under way.
+   * Fails the requests that were sent to the peer. Requests from the peer still count towards the limits, because their
+   * answers are under way.
    */
   onPeerDown(peer: PeerKey): void {
     this.#peers.delete(peer);
@@ -143,7 +146,8 @@ export class DocumentExchange {
     const { path: known = 0, isSlow = false } = this.#paths.get(holder) ?? {};
     const path = question.isDetour || isSlow ? this.#random.below(PATH_ID_COUNT) : known;
     if (isSlow) this.#paths.set(holder, { path: known, isSlow: false });
-    // Followers have no routes, so a request goes towards a producer that may have a link to the holder.
+    // The routing table has no routes to followers, so send the request via a producer that may be connected to the
+    // target node.
     const [admitter] = path === 0 ? (start.findAdmitters?.(holder) ?? []) : [];
     const via = admitter ?? pickPeer(ledger.head.setsAfter.members, path) ?? holder;
     const nonce = this.#random.below(2 ** 32);
@@ -204,8 +208,8 @@ export class DocumentExchange {
   }
 
   /**
-   * Remembers the path of a valid answer. A slow path replaces only a failed one, so a relay cannot capture requests by
-   * answering late.
+   * Remembers the path of a valid answer. A slow path replaces only a failed path, so that a relay cannot attract
+   * requests and then answer them late.
    */
   #recordPath({ question: { query, isDetour }, to, path, askedAt }: PendingRequest): void {
     const isSlow = this.#core.now() > askedAt + SLOW_ANSWER_MS;
@@ -214,8 +218,8 @@ export class DocumentExchange {
   }
 
   /**
-   * Drops expired requests and looks for a free slot. @returns the member charged for the request; undefined if no slot
-   * is free
+   * Drops expired requests, and checks a new request against OPEN_REQUEST_LIMITS.
+   * @returns the member charged for the request; undefined if a limit is reached
    */
   #findFreeSlot(from: PeerKey, to: PeerKey, asker: PeerKey): string | undefined {
     const now = this.#core.now();
@@ -233,7 +237,7 @@ export class DocumentExchange {
 
   /**
    * Chooses a request's next hop.
-   * @param from undefined at the asker, which follows the routing table only for path 0
+   * @param from the previous hop; undefined on the requesting node, which follows the routing table only for path 0
    */
   #findHop({ asker, holder, via, path }: DocumentQuery, from: PeerKey | undefined, ttl: number): PeerKey | undefined {
     if (ttl <= 1) return undefined;

@@ -1,6 +1,7 @@
 /**
- * Fetches missing document files from other holders. Payers take turns, so a sender that delivers nothing delays only
- * its own documents. A *round* requests a piece from each holder in turn.
+ * Fetches missing document files, in chunks ("pieces"), from other nodes that store them. Each file counts towards the
+ * quota of one organisation, its "payer". Payers are served round-robin, so a sender that delivers nothing delays only
+ * its own documents. A "round" requests a chunk from each candidate node, one after another.
  */
 import { computeBackoffMs } from "../../../base/backoff.ts";
 import type { PeerKey } from "../../../base/key.ts";
@@ -12,18 +13,23 @@ import { ANSWER_TIMEOUT_MS, type DocumentExchange, TRACKED_HOLDERS_MAX, SLOW_ANS
 import { DISK_RETRY_MS, type DocumentHolder } from "./holder.ts";
 import { type DocumentTask, FILE_OVERHEAD_BYTES, type StoredFile } from "./types.ts";
 
-/** Concurrency limits: files in all, files of one payer, and pieces of one file that are requested or being written. */
+/**
+ * Concurrency limits: files in total, files per paying organisation, and chunks per file that are requested or being
+ * written.
+ */
 export const TRANSFER_LIMITS = { all: 8, perPayer: 2, pieces: 2 } as const;
-/** Number of a payer's due files that are scanned for a small one while a large one is being fetched. */
+/** Number of an organisation's pending files that are scanned for a small file while a large one is being fetched. */
 const DUE_FILES_SCAN_MAX = 16;
 /**
- * Number of rounds for a piece before its file is deferred. Deferring discards fetched pieces, so a begun file gets
- * more.
+ * Number of times that all sources are asked for a chunk before its file is postponed. Postponing discards fetched
+ * chunks, so a partly fetched file gets more attempts.
  */
 const PIECE_ROUNDS = { atFirst: 3, whenBegun: 20, pauseMs: 1_000 } as const;
-/** The delay of a deferred file doubles with each try. All files together are tried again at a limited rate. */
+/** The retry delay of a postponed file doubles with each attempt. Retries of all files share one rate limit. */
 const RETRY_POLICY = { firstMs: 250, longestMs: 3_600_000, untilMissing: 5, perSecond: 20 } as const;
-/** A holder slower than `afterMs` ranks last for `forMs`, and is skipped in a file's first `skippedTries` tries. */
+/**
+ * A source node slower than `afterMs` ranks last for `forMs`, and is skipped in a file's first `skippedTries` attempts.
+ */
 const SLOW_HOLDER_POLICY = { afterMs: SLOW_ANSWER_MS, forMs: 60_000, skippedTries: 2 } as const;
 
 interface Transfer {
@@ -36,7 +42,7 @@ interface Transfer {
   readonly pieces: Set<Piece>;
   nextPiece: number;
   list?: Uint8Array;
-  /** The holder that sent the last piece. */
+  /** The node that sent the most recent chunk of the file. */
   source?: PeerKey;
 }
 
@@ -45,7 +51,7 @@ interface Piece {
   readonly number: number;
   readonly key: string;
   round: number;
-  /** Time at which the pause between two rounds ends, ms; Infinity outside a pause. */
+  /** Time at which all sources are asked for this chunk again, ms; Infinity if no retry is scheduled. */
   retryAt: number;
   cancel?: () => void;
 }
@@ -56,7 +62,9 @@ export class DocumentFetcher {
   readonly #holder: DocumentHolder;
   readonly #exchange: DocumentExchange;
   readonly #requests: RequestTable<Piece>;
-  /** Active transfers. Each keeps its slot until the store has finished or deferred its file. */
+  /**
+   * Active transfers. Each counts towards the concurrency limits until the store has completed or postponed its file.
+   */
   readonly #transfers = new Set<Transfer>();
   readonly #slowUntil = new RecentMap<PeerKey, number>(TRACKED_HOLDERS_MAX);
   #lastPayer = "";
@@ -110,8 +118,8 @@ export class DocumentFetcher {
   }
 
   /**
-   * Finds a payer's next due file. A payer gets only one multi-part transfer at a time, so that its small files do not
-   * wait for large ones.
+   * Finds the next file to fetch for a paying organisation. Each gets only one multi-chunk transfer at a time, so that
+   * its small files do not wait for large ones.
    */
   #findDue(payer: string): (StoredFile & { readonly tries: number }) | undefined {
     const running = this.#listRunning();
@@ -155,8 +163,8 @@ export class DocumentFetcher {
   }
 
   /**
-   * Requests the next pieces. The first is requested alone, because it finds the source and is needed to verify the
-   * others.
+   * Requests the file's next chunks. The first is requested alone, because it selects the source node and is needed to
+   * verify the others.
    */
   #requestPieces(transfer: Transfer): void {
     const { file, pieces, source } = transfer;
@@ -188,10 +196,11 @@ export class DocumentFetcher {
     const rank = (node: PeerKey): number => (isSlow(node) ? 2 : 0) + (node === source ? 0 : 1);
     const nodes = [...new Set(listed)].sort((a, b) => rank(a) - rank(b));
     if (source !== undefined) return nodes;
-    // An early try gives up quickly: a holder that refused may have the file by now, and a recipient can list many
+    // End a file's early attempts quickly: a node that refused may have the file by now, and a recipient can list many
     // unresponsive nodes.
     if (tries < SLOW_HOLDER_POLICY.skippedTries && this.#now() > begunAt + SLOW_HOLDER_POLICY.afterMs) return [];
-    // Until the first piece arrives, later rounds only try other paths, so they skip direct neighbours.
+    // Before the first chunk has arrived, repeated requests serve only to try other network paths, so they skip direct
+    // neighbours.
     return nodes.filter(
       (node) =>
         (round === 0 || !this.#exchange.isNeighbour(node)) &&

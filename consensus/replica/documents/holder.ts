@@ -12,13 +12,13 @@ import type { Reply } from "./exchange.ts";
 import { type DocumentQuery, hashCopy } from "./messages.ts";
 import type { DocumentsOptions, DocumentsView, DocumentTask, StoredFile } from "./types.ts";
 
-/** Maximum number of rows of a change feed in one task. */
+/** Maximum number of rows of an organisation's document change feed that one storage task applies. */
 const FEED_ROWS_MAX = 64;
 /** Time for which a node may be out of sync and still serve documents, ms. On a busy chain every node lags briefly. */
 const LAG_MAX_MS = 1_000;
 /** Pause after a task that has failed, ms. */
 export const DISK_RETRY_MS = 1_000;
-/** Number of open storage tasks at which a node refuses to read pieces for peers. */
+/** Number of open storage tasks at which a node refuses to read file chunks for peers. */
 export const READ_TASKS_MAX = 256;
 
 export interface HolderDependencies {
@@ -38,7 +38,7 @@ export class DocumentHolder implements DocumentsView {
   #phase: "behind" | "reading" | "caughtUp" = "behind";
   #syncedAt = 0;
   #listed: { readonly height: number; readonly organisations: readonly string[] } | undefined;
-  /** Irreversible height at which all feeds were found to be applied. */
+  /** Irreversible height at which all document change feeds were last found to be fully applied. */
   #drainedHeight = -1;
   /** Earliest time for the next batch of a change feed, ms; Infinity while a batch is being applied. */
   #applyAt = 0;
@@ -82,8 +82,8 @@ export class DocumentHolder implements DocumentsView {
   }
 
   /**
-   * Lists the organisations whose change feeds this node follows. Includes those it no longer holds documents for, so
-   * that their erasures still apply.
+   * Lists the organisations whose document change feeds this node applies. Includes organisations whose documents it
+   * has stopped storing, so that their erasures still apply.
    */
   listFollowedFeeds(): string[] {
     return [...new Set([...this.holdsFor, ...this.start.index.readCursors().keys()])];
@@ -207,8 +207,8 @@ export class DocumentHolder implements DocumentsView {
 }
 
 /**
- * Assigns a payer to each file. Whoever shares a document with this node pays for its existing files, so sharing cannot
- * spend the author's quota.
+ * Decides which organisation's quota each file counts towards. The organisation that shares a document with this node
+ * pays for the files that existed by then, so sharing cannot spend the author's quota.
  */
 function listStoredFiles(id: string, { files, recipients }: DocumentRecord, followed: readonly string[]): StoredFile[] {
   const first = recipients.find(({ organisation }) => followed.includes(organisation));

@@ -46,7 +46,7 @@ export function hashQuery(chainId: string, query: DocumentQuery): Uint8Array {
   return computeSigningDigest("documentRequest", chainId, documentQueryMessage.encode(query));
 }
 
-/** Computes the digest that a holder signs when it answers a probe. */
+/** Computes the digest that a node signs when it reports whether it stores a copy of a document. */
 export function hashCopy(chainId: string, request: string, data: Uint8Array): Uint8Array {
   return computeSigningDigest("documentCopy", chainId, concatBytes(fromTrustedHex(request), data));
 }

@@ -1,4 +1,4 @@
-/** The interface between the protocol of private documents and the shell, which stores their files. */
+/** The interface between the private document protocol and the shell (the node's I/O layer), which stores the files. */
 import type { DocumentState, FileReference } from "../../../chain/documents/records.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 
@@ -22,25 +22,31 @@ export interface StoredFile extends FileReference {
 
 export type FileState = "held" | "fetching" | "missing" | "overQuota";
 
-/** Synchronous reads of the file index. They reflect every task that has been answered. */
+/** Synchronous reads of the file index. The results reflect every completed storage task. */
 export interface DocumentIndex {
   /** Reads the change feed cursor of every organisation for which this node has ever held documents. */
   readCursors(): ReadonlyMap<string, number>;
   /** A file is "held" once it is synced to the disk. */
   findState(id: string, root: string): FileState | undefined;
-  /** Lists the payers of the files that are not held. */
+  /** Lists the organisations whose quota is charged for files that are not stored locally yet. */
   listPayers(): string[];
-  /** Lists files that are not held and are due at `time`, the earliest first. New files are due at 0. */
+  /**
+   * Lists an organisation's files that are not stored yet and are due to be fetched at `time`, earliest first. New
+   * files are due at 0.
+   */
   listDue(payer: string, time: number, limit: number): (StoredFile & { readonly tries: number })[];
-  /** Sums up a payer's held files, each with {@link FILE_OVERHEAD_BYTES}. */
+  /** Returns the quota that an organisation's stored files use, including {@link FILE_OVERHEAD_BYTES} for each. */
   countBytes(payer: string): number;
   /** Whether these bytes fit on the disk without using the space reserved for the chain. */
   hasSpace(bytes: number): boolean;
 }
 
-/** Tasks are idempotent, and those of one document run in order. */
+/** A storage task for document files. Tasks are idempotent, and the tasks of one document run in order. */
 export type DocumentTask =
-  /** Deletes `erased`. Adopts each new file from the uploads or the disk, or marks it "fetching". Then moves the cursor. */
+  /**
+   * Deletes the documents in `erased`. Takes each new file from the uploads or the disk, or else marks it "fetching".
+   * Then advances the change feed cursor.
+   */
   | {
       readonly kind: "apply";
       readonly organisation: string;
@@ -68,7 +74,7 @@ export interface DocumentCopy {
 }
 
 export type DocumentEffect =
-  /** The shell answers every task by `documentTaskDone`, also one that fails. */
+  /** Requests a storage task. The I/O layer answers every task with `documentTaskDone`, even if it fails. */
   | { readonly kind: "documentTask"; readonly request: number; readonly task: DocumentTask }
   | { readonly kind: "documentCopies"; readonly request: number; readonly copies: readonly DocumentCopy[] };
 
@@ -83,7 +89,7 @@ export interface DocumentsView {
   readonly isCurrent: boolean;
   /** Whether all irreversible changes are applied to the disk. */
   readonly isDrained: boolean;
-  /** The organisations that list this node as a holder, and whose documents its operator agrees to hold. */
+  /** The organisations that list this node for storing their documents, and that its operator has agreed to serve. */
   readonly holdsFor: readonly string[];
   /** Reads the irreversible state. The result is valid until the next step. */
   readState(): DocumentState;

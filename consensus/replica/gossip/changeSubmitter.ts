@@ -12,11 +12,16 @@ import type { Submissions } from "../requests/submissions.ts";
 import type { AcceptedChange } from "./proposalBoard.ts";
 import { encodeProposalText } from "./signedProposal.ts";
 
-/** Lifetime of the transaction that submits a proposal, ms. A withdrawal cannot stop it, so it is short. */
+/**
+ * Lifetime of the transaction that submits a proposal, ms. Kept short, because withdrawing the proposal cannot stop the
+ * transaction.
+ */
 const SUBMISSION_TTL_MS = 10_000;
 /** Fixed nonce that marks a change as submitted by a node. Retries still differ, because each has its own expiry. */
 const NODE_NONCE = new Uint8Array(NONCE_BYTES);
-/** Refusal codes that allow a retry: they mean only that another transaction came first, or that this one was late. */
+/**
+ * Refusal codes that allow a retry: they mean only that another transaction came first, or that the submission expired.
+ */
 const TRANSIENT_REFUSALS: ReadonlySet<string> = new Set([
   "BASE_REPLACED",
   "CHANGE_UNDER_WAY",
@@ -65,7 +70,10 @@ export class ChangeSubmitter {
     if (answer.status === "invalid") this.#onRefused(answer.code, answer.detail);
   }
 
-  /** Looks for the receipt of the last transaction. To be called before the mempool forgets these blocks' transactions. */
+  /**
+   * Checks the receipt of the last submitted transaction for a refusal. Call before the mempool drops these blocks'
+   * transactions.
+   */
   onIrreversible(nodes: readonly BlockNode[]): void {
     const place = this.#lastSubmission && this.#core.mempool.get(this.#lastSubmission.id)?.place;
     const node = place && nodes.find(({ height }) => height === place.height);

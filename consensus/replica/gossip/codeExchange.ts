@@ -10,7 +10,7 @@ import { RequestTable } from "../../sync/requests.ts";
 import type { GossipHost } from "./host.ts";
 import { encodeGossip, type GossipMessageByKind } from "./messages.ts";
 
-/** Maximum number of files fetched per round, and of received files retained after nothing references them. */
+/** Maximum number of code files fetched in one pass, and of received files retained after nothing references them. */
 export const CODE_FILES_MAX = 16;
 /** Time after which another neighbour is asked if one does not answer, ms. */
 const ANSWER_TIMEOUT_MS = 15_000;
@@ -40,9 +40,9 @@ export class CodeExchange {
   readonly #peers = new Set<PeerKey>();
   /** Requests for code files. Only one is open at a time. */
   readonly #requests: RequestTable<string>;
-  /** Hashes of the missing files that this round has not requested yet. */
+  /** Hashes of the missing files that the current pass has not requested yet. */
   #queuedHashes: string[] = [];
-  /** Neighbours that have not answered. They are not asked for the other files of this round. */
+  /** Neighbours whose request has timed out. They are skipped for the remaining files of the current pass. */
   readonly #unresponsivePeers = new Set<PeerKey>();
 
   constructor(host: CodeHost) {
@@ -57,7 +57,7 @@ export class CodeExchange {
     });
   }
 
-  /** Number of missing files that this round has not requested yet. */
+  /** Number of missing files that the current pass has not requested yet. */
   get size(): number {
     return this.#queuedHashes.length;
   }
@@ -96,7 +96,7 @@ export class CodeExchange {
       if (file.length > 0) this.#host.reportFault(from, "refusedMessage", `another file than the code ${code}`);
       return this.#requests.onRefused(code, from);
     }
-    // The next file waits for the next tick: a Byzantine producer can propose new files without end.
+    // Request the next file only at the next tick, because a Byzantine producer can propose new files without end.
     this.#requests.end(code);
     this.#host.storeCode(code, file);
   }

@@ -55,7 +55,7 @@ export class Gossip {
   readonly #core: Core;
   readonly #around: GossipDependencies;
   readonly #submitter: ChangeSubmitter;
-  /** Features of the neighbours that have any. */
+  /** The gossip protocols that each neighbour supports. Neighbours that support none have no entry. */
   readonly #features = new Map<PeerKey, readonly Feature[]>();
   #tickAt = 0;
 

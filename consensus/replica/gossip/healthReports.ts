@@ -10,7 +10,7 @@ import type { GossipHost } from "./host.ts";
 import { readJson } from "./jsonShape.ts";
 import { encodeGossip, type GossipFrame, type GossipMessageByKind, type NodeReport, reportShape } from "./messages.ts";
 
-/** Interval of a node's reports, and the shortest time between two, ms. */
+/** Regular interval between a node's health reports, ms. REPORT_INTERVAL_MIN_MS is the minimum interval. */
 const REPORT_INTERVAL_MS = 10_000;
 const REPORT_INTERVAL_MIN_MS = 1_000;
 /** Maximum difference between a report's time and the receiver's, ms. Beyond it the report counts as a replay. */
@@ -19,14 +19,16 @@ const CLOCK_SKEW_MAX_MS = 60_000;
 export const STALE_AFTER_MS = 3 * REPORT_INTERVAL_MS;
 /** Age up to which the height in a report is compared with the height of the chain, ms. */
 const HEIGHT_FRESH_MS = 1_000;
-/** Nodes that are not producers are forgotten after this time, ms. */
+/** Time after which a follower's health report is deleted, ms. */
 const FOLLOWER_REPORT_TTL_MS = 3_600_000;
 /** Maximum number of followers whose reports are remembered. */
 export const FOLLOWER_REPORTS_MAX = 256;
-/** Factor by which a leader's included steps must grow to trigger an early report. */
+/**
+ * Factor by which the execution steps that a leader has included in blocks must grow to trigger an early health report.
+ */
 export const REPORTED_USE_FACTOR = 1.25;
 
-/** A node's report on itself. The time is added when it signs. */
+/** This node's health report without its timestamp, which is added when the report is signed. */
 export type OwnReport = Omit<NodeReport, "at">;
 
 export interface KnownReport {
@@ -64,15 +66,15 @@ export class HealthReports {
   readonly #held = new Map<PeerKey, StoredReport>();
   readonly #peers = new Set<PeerKey>();
   /**
-   * Neighbours that sent an invalid report. Their further reports on this link are ignored, so each costs at most one
-   * check.
+   * Neighbours that sent an invalid report. Their further reports on this connection are ignored, so each wastes at
+   * most one signature check.
    */
   readonly #muted = new Set<PeerKey>();
   #sentAt = Number.NEGATIVE_INFINITY;
   #lastAt = 0;
   /** The newest report of this node. */
   #ownReportFrame: GossipFrame | undefined;
-  /** Fingerprint of the last sent report: idle height, voting status, problems and code. */
+  /** Fingerprint of the last sent report: the height (unless it is growing), voting status, problems and code. */
   #lastSentFingerprint: string | undefined;
   #saidSteps = 0;
   /** This node's height at the previous check. */
@@ -82,7 +84,7 @@ export class HealthReports {
     this.#host = host;
   }
 
-  /** Number of nodes whose report is held. */
+  /** Number of nodes whose health report is stored. */
   get size(): number {
     return this.#held.size;
   }
@@ -139,7 +141,7 @@ export class HealthReports {
     // set.
     if (this.#muted.has(from) || signer === self || (signer !== from && !isProducer(signer))) return;
     const report = readJson(reportShape, content);
-    // An unreadable report is a minor fault, because a correct node may exceed the length limit of a text.
+    // An unreadable report is only a minor fault, because a correct node may exceed the length limit of a text field.
     if (report === undefined) return this.#mute(from, "refusedMessage", "a report that cannot be read");
     const known = this.#held.get(signer)?.report.at ?? 0;
     if (report.at < known + REPORT_INTERVAL_MIN_MS || Math.abs(report.at - time()) > CLOCK_SKEW_MAX_MS) return;

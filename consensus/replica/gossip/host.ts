@@ -9,7 +9,7 @@ export const GOSSIP_TICK_MS = 1_000;
 export interface GossipHost {
   /** Monotonic time, ms. */
   readonly now: () => number;
-  /** Sends a frame to a neighbour. A full lane drops it. */
+  /** Sends a frame to a neighbour. The frame is dropped if the connection's send queue is full. */
   readonly send: (to: PeerKey, frame: GossipFrame) => void;
   /** Charges a fault to a neighbour's peer score. */
   readonly reportFault: (peer: PeerKey, what: FaultClass, detail: string) => void;

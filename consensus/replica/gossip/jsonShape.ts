@@ -1,4 +1,6 @@
-/** Readers of the JSON in gossip frames. The core has no schema library, and these few shapes are all that it needs. */
+/**
+ * Validators for the JSON in gossip frames. The consensus core has no schema library, and needs only these few types.
+ */
 import { fromUtf8 } from "../../../base/bytes.ts";
 
 export interface Shape<T> {
@@ -70,7 +72,7 @@ export function object<M extends ShapeFields>(others: "refused" | "ignored", mem
   return { read, members, bounds: { kind: "object" } };
 }
 
-/** Reads JSON in UTF-8; undefined for anything else, and for another shape. */
+/** Parses UTF-8 JSON and validates it against `shape`. Returns undefined if it is invalid or does not match. */
 export function readJson<T>(shape: Shape<T>, bytes: Uint8Array): T | undefined {
   let value: unknown;
   try {

@@ -1,7 +1,7 @@
 /**
- * Gossip messages: first byte, lane, feature, encoder and decoder of each (`proto/gossip.proto`). They are sent without
- * an envelope to neighbours that list the feature. Their first bytes are unambiguous, because no envelope is long
- * enough to begin with one.
+ * Defines each gossip message's first byte, lane (channel of the connection), feature name, encoder and decoder
+ * (`proto/gossip.proto`). Gossip is sent without a routing envelope, to neighbours that list the feature. The first
+ * bytes are unambiguous, because no envelope is long enough to begin with one of them.
  */
 import { concatBytes, EMPTY_BYTES, fromTrustedHex, toHex, utf8 } from "../../../base/bytes.ts";
 import { HASH_BYTES } from "../../../base/hash.ts";
@@ -43,13 +43,16 @@ const BY_FIRST_BYTE = new Map<number | undefined, Feature>(
 
 /** Maximum size of a frame with a report. */
 const REPORT_MAX_BYTES = 4 * 1024;
-/** Maximum number of payers in a report, and the length of their abbreviated keys. More might not fit the frame. */
+/**
+ * Maximum number of paying members listed in a health report, and the length of their abbreviated keys. More might not
+ * fit the frame.
+ */
 export const REPORTED_PAYER_LIMITS = { count: 16, digits: 16 } as const;
 /** Maximum size of a frame with a governance position (producer set hash and number of changes). */
 const POSITION_MAX_BYTES = 256;
 /** Longest encoded proposal in base64url. A proposal of 200 producers with the longest names and addresses fits. */
 export const PROPOSAL_MAX_CHARACTERS = 100_000;
-/** Second byte of the frames about code. */
+/** Message kinds of the code exchange protocol, as encoded in the second byte of a frame. */
 const CODE_KINDS = { codeRequest: 0, codeResponse: 1 } as const;
 
 const countShape = integer(0);

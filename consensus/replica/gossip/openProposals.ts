@@ -29,13 +29,16 @@ import {
 import { ProposalExchange } from "./proposalExchange.ts";
 import { listActiveApprovals, isLive, decodeProposedChange } from "./signedProposal.ts";
 
-/** Time between the turns of two nodes to submit an approved proposal, ms. A chain usually commits much sooner. */
+/** Delay between successive nodes' attempts to submit an approved proposal, ms. A chain usually commits much sooner. */
 export const SUBMIT_STAGGER_MS = 3_000;
-/** Followers take their turns after the producers, spread over this many turns by their keys. */
+/**
+ * Number of time slots, after those of the producers, in which followers submit an approved proposal. A follower's key
+ * selects its slot.
+ */
 const FOLLOWER_SUBMIT_SLOTS = 16;
 /**
- * Burst size of the rate limit for log lines about proposals. Each tick allows one more, so a Byzantine producer fills
- * no disk.
+ * Burst size of the rate limit for log lines about proposals. Each tick allows one more line, so a Byzantine producer
+ * cannot fill the disk.
  */
 const LOG_LINES_MAX = 8;
 
@@ -59,7 +62,10 @@ export class OpenProposals {
   #board: ProposalBoard;
   /** The proposals as they were last stored. */
   #savedBoard: ProposalBoard;
-  /** Since when an approved proposal has waited while the chain could commit, by {@link ProposalsHost.now}. */
+  /**
+   * Time since which an approved proposal has been ready for submission while the chain could commit, by
+   * {@link ProposalsHost.now}.
+   */
   #dueSince: number | undefined;
   #logLinesLeft = LOG_LINES_MAX;
 
@@ -89,16 +95,17 @@ export class OpenProposals {
     return interleaveByProposer(this.#listLive()).flatMap(({ difference }) => difference.code?.to ?? []);
   }
 
-  /** Lists the hashes of the code whose proposals have most of the approvals that they need. */
+  /** Lists the code hashes of proposals that have more than half of the approvals that they need. */
   listExpectedCodes(): string[] {
     const likely = this.#listLive().filter(({ approvedBy, missing }) => approvedBy.length > missing);
     return likely.flatMap(({ difference }) => difference.code?.to ?? []);
   }
 
   /**
-   * Validates an operator's signed proposal, and changes nothing. The shell stores the result, so that it can report a
-   * failure of the disk, and then feeds the input `proposalPublished`.
-   * @returns the updated board, unless nothing is new, and the proposal's state; or the reason for a refusal
+   * Validates an operator's signed proposal, and changes nothing. The caller stores the result, so that it can report a
+   * disk failure, and then sends the replica the input `proposalPublished`.
+   * @returns the updated list of proposals, unless nothing is new, and the proposal's state; or the reason for a
+   * refusal
    */
   validate(
     signed: SignedProposal,
@@ -116,7 +123,7 @@ export class OpenProposals {
     );
   }
 
-  /** Adds and gossips an operator's signed proposal that the shell has validated and stored. */
+  /** Adds and gossips an operator's signed proposal that the node has already validated and stored. */
   onPublished(signed: SignedProposal): void {
     const judged = this.validate(signed, this.#host.getCommonTime());
     const { board, view } = judged.ok ? judged.value : {};
@@ -177,7 +184,9 @@ export class OpenProposals {
     this.save();
   }
 
-  /** Stores and gossips changed proposals, and submits an approved one in this node's turn. */
+  /**
+   * Stores and gossips changed proposals, and submits an approved proposal once this node's staggered delay has passed.
+   */
   tick(): void {
     this.#logLinesLeft = Math.min(LOG_LINES_MAX, this.#logLinesLeft + 1);
     // A node that has just started may hold proposals that its chain has already superseded.
@@ -186,7 +195,8 @@ export class OpenProposals {
     this.#exchange.tick();
     this.#gossipProposals();
     const approved = this.#listLive().find(({ state }) => state === "approved");
-    // The wait to submit restarts after a stall. Otherwise the transactions of all nodes would pile up.
+    // Reset the submission delay while the chain cannot accept a change. Otherwise the transactions of all nodes would
+    // pile up.
     if (approved === undefined || !this.#canSubmit()) {
       this.#dueSince = undefined;
       return;
@@ -233,7 +243,7 @@ export class OpenProposals {
     );
   }
 
-  /** Replaces the board, and logs proposals that are new or have another state. */
+  /** Replaces the list of proposals, and logs those that are new or whose state has changed. */
   #setBoard(board: ProposalBoard): void {
     const before = this.#board;
     this.#board = board;

@@ -1,7 +1,7 @@
 /**
- * A node's stored proposals, and pure functions over them. Signatures are only ever added, and each producer has a
- * fixed number of slots for its newest proposals. Nodes thus converge regardless of message order, and an old message
- * cannot revive an ended proposal.
+ * A node's list of stored proposals (the "board"), and pure functions over it. Signatures are only ever added, and only
+ * a fixed number of each producer's newest proposals is retained. Nodes thus converge regardless of message order, and
+ * an old message cannot revive an ended proposal.
  */
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
@@ -69,7 +69,7 @@ export interface StoredProposal {
   readonly height: number;
   /** Hash of the proposed configuration. */
   readonly next: string;
-  /** The set that approves the proposal, and the number of approvals that it needs. */
+  /** The producers that may approve the proposal. The field `needed` is the number of approvals required. */
   readonly producers: readonly NamedKey[];
   readonly needed: number;
   readonly difference: ProducerDifference;
@@ -103,7 +103,10 @@ export interface GovernanceState {
 
 export interface Refusal {
   readonly why: string;
-  /** True if a correct node would not relay the proposal, unless its stored copy is damaged. */
+  /**
+   * True if the refusal is the sender's fault: a correct node relays such a proposal only if its stored copy is
+   * damaged.
+   */
   readonly isForged?: boolean;
 }
 
@@ -115,7 +118,7 @@ export function getGovernancePosition({ base }: Pick<GovernanceState, "base">): 
   return `${base.configuration.hash}/${base.changes}`;
 }
 
-/** Adds a proposal, or those of its signatures that are new. The board is the same object if nothing is new. */
+/** Adds a proposal to the stored list, or adds its new signatures. Returns the same list object if nothing is new. */
 export function mergeProposal(
   board: ProposalBoard,
   signed: SignedProposal,
@@ -203,7 +206,7 @@ export interface AcceptedChange {
 }
 
 /**
- * Closes the proposals for a producer set that has since changed. Returns the same board if there are none.
+ * Closes the proposals for a producer set that has since changed. Returns the same list object if there are none.
  * @param accepted finds the changes in the blocks that have just become irreversible
  */
 export function closeSettledProposals(
@@ -275,7 +278,7 @@ export function toProposalSnapshot(
   };
 }
 
-/** Finds a live proposal that was evicted between two versions of the board. */
+/** Finds an open or approved proposal that is in the list `before` but was evicted from `after`. */
 export function findEvictedProposal(
   before: ProposalBoard,
   after: ProposalBoard,

@@ -9,18 +9,21 @@ import { encodeGossip, type SignedProposal } from "./messages.ts";
 import type { ProposalBoard, StoredProposal } from "./proposalBoard.ts";
 
 /**
- * Maximum bytes of proposals sent to a neighbour per tick. Votes share the lane, and the neighbour charges this node
- * for the proposals of all producers.
+ * Maximum bytes of proposals sent to a neighbour per tick. Limited because votes share the same channel, and the
+ * neighbour charges all relayed proposals to this node's rate limit.
  */
 const BYTES_PER_TICK = 64 * 1024;
-/** Time from a change until everything is sent again, because a full lane drops frames, ms. It doubles up to the maximum. */
+/**
+ * Time from a change until all proposals are resent, ms, because a full send queue drops frames. The delay doubles up
+ * to RESEND_MAX_MS.
+ */
 const RESEND_MS = 5_000;
 const RESEND_MAX_MS = 600_000;
 
 interface Neighbour {
   /** The governance position (producer set and number of changes) that was last sent to the neighbour. */
   told?: string | undefined;
-  /** The governance position that the neighbour has announced. */
+  /** The producer set hash and number of changes that the neighbour has announced. */
   position?: string;
   /** Number of signatures that the neighbour has of each proposal, by id. */
   readonly has: Map<string, number>;
@@ -31,14 +34,17 @@ interface Neighbour {
   sentBytes: number;
   repeatAt: number;
   repeats: number;
-  /** True after a forged proposal. Further proposals on this link are ignored, so a forger costs only one check. */
+  /**
+   * True once the neighbour has sent a forged proposal. Its further proposals on this connection are ignored, so it
+   * wastes only one signature check.
+   */
   isMuted?: boolean;
 }
 
 export class ProposalExchange {
   readonly #host: GossipHost;
   readonly #neighbours = new Map<PeerKey, Neighbour>();
-  /** The proposals and the governance position that were last gossiped. */
+  /** The proposals that were last gossiped, and the producer set hash and number of changes announced with them. */
   #lastGossiped: { readonly board: ProposalBoard; readonly position: string } | undefined;
 
   constructor(host: GossipHost) {
@@ -67,7 +73,7 @@ export class ProposalExchange {
       if (now >= neighbour.repeatAt) {
         neighbour.repeatAt = now + computeBackoffMs(RESEND_MS, RESEND_MAX_MS, ++neighbour.repeats);
         neighbour.has.clear();
-        // Announcing the position again makes the neighbour resend all its proposals.
+        // Announce this node's producer set again, which makes the neighbour resend all its proposals.
         neighbour.told = undefined;
       }
       neighbour.sentBytes = 0;
@@ -127,7 +133,7 @@ export class ProposalExchange {
   }
 
   /**
-   * Handles a neighbour's proposal, unless that neighbour is muted.
+   * Handles a neighbour's proposal, unless that neighbour has sent a forged one before.
    * @param take merges the proposal, and returns its stored form
    */
   onProposal(from: PeerKey, signed: SignedProposal, take: () => StoredProposal | "forged" | undefined): void {
@@ -136,7 +142,8 @@ export class ProposalExchange {
     const held = take();
     if (held === "forged") neighbour.isMuted = true;
     else if (held !== undefined) {
-      // Never lower the count: the neighbour may have sent this frame before it received a newer one from this node.
+      // Never lower the neighbour's signature count: it may have sent this frame before it received more signatures
+      // from this node.
       neighbour.has.set(held.id, Math.max(countSignatures(signed), neighbour.has.get(held.id) ?? 0));
     }
   }

@@ -23,7 +23,10 @@ export interface Signer {
 export type SignatureJson = SignedProposal["approvals"][number];
 type UnsignedProposal = Pick<SignedProposal, "proposal" | "proposer" | "openedAt" | "expiresAt">;
 
-/** The id of a proposal is the digest that its proposer signs. So a proposal that is made again has another id. */
+/**
+ * Computes a proposal's id, the digest that its proposer signs. The digest covers the opening time, so a repeated
+ * proposal gets a new id.
+ */
 export function computeProposalId(
   chainId: string,
   { proposal, proposer, openedAt, expiresAt }: UnsignedProposal,
@@ -80,7 +83,7 @@ export function toProposerClaim(id: string, { proposer, signature }: SignedPropo
   return { key: proposer, digest: fromTrustedHex(id), signature: decodeOrEmpty(signature) };
 }
 
-/** Signatures of approvals and withdrawals, which have to be checked. */
+/** Lists the signatures to verify in a proposal's approvals and withdrawals. */
 export function listApprovalClaims(
   chainId: string,
   id: string,

@@ -1,6 +1,7 @@
 /**
- * Queues frames, undecoded and in order, while their flow's work account is empty. Meanwhile the lane is paused, which
- * applies backpressure to the sender. Relayed frames do not pause it, because the relaying neighbour may be honest.
+ * Queues the undecoded frames of a flow (one kind of traffic from one peer), in order, while the flow exceeds its rate
+ * limit. Meanwhile reading from its lane (channel of the connection) is paused, which applies backpressure. Relayed
+ * frames do not pause the lane, because the relaying neighbour may be honest.
  */
 import type { PeerKey } from "../../../base/key.ts";
 import { UNVERIFIED_PATH_TTL } from "../../../net/transport/constants.ts";
@@ -22,7 +23,10 @@ interface Queue {
   bytes: number;
 }
 
-/** Finds the flow of a frame without reading its payload. */
+/**
+ * Returns the flow (a peer's separately rate-limited kind of traffic) that a frame belongs to, without decoding its
+ * payload.
+ */
 export function classifyFrame(
   { accounts, ledger, start, sync }: ReplicaParts,
   from: PeerKey,
@@ -34,13 +38,15 @@ export function classifyFrame(
   if (feature === "documents/1") return accounts.findFlow(from, "documents");
   if (feature !== undefined) return accounts.findFlow(from, lane === "urgent" ? "gossip" : lane);
   const kind = lane === "urgent" ? "relayedUrgent" : "relayedBulk";
-  // A read index reply is charged as relayed, because anybody can provoke one by asking in another node's name.
+  // A read index reply counts as relayed traffic, because any peer can trigger one with a request that claims another
+  // node as its source.
   if (isReadIndexReply(frame[findEnvelopeEnd(frame) ?? 0])) return accounts.findFlow(from, kind);
   if (hasSource(frame, from)) return accounts.findFlow(from, lane);
   const { source = from, ttl = 0 } = decodeEnvelope(frame)?.envelope ?? {};
   if (ttl <= UNVERIFIED_PATH_TTL || source === start.self || sync.getConnections().has(source))
     return accounts.findFlow(from, kind);
-  // A producer and its followers get separate flows, so that a follower's traffic cannot delay the producer's votes.
+  // A producer and its followers are rate-limited separately, so that a follower's traffic cannot delay the producer's
+  // votes.
   const origin = ledger.isVoter(source) ? source : `followers of ${start.findAdmitters?.(source).join() ?? ""}`;
   return accounts.findFlow(from, kind, origin);
 }
@@ -65,7 +71,10 @@ export class Backlog {
     return this.#queues.has(flow);
   }
 
-  /** @returns false if the flow's or the link's backlog has no capacity for the frame */
+  /**
+   * Queues a frame.
+   * @returns false if the memory limit of its queue or of its connection would be exceeded
+   */
   push(flow: Flow, frame: Uint8Array): boolean {
     const queue = this.#queues.get(flow) ?? { incoming: [], outgoing: [], bytes: 0 };
     const bytes = frame.length + FRAME_OVERHEAD_BYTES;
@@ -88,7 +97,10 @@ export class Backlog {
     return frame;
   }
 
-  /** Pauses the lane of a flow that waits, and resumes it when none of its flows does. */
+  /**
+   * Pauses reading from a connection's channel (lane) while any of its traffic is held back by the rate limit, and
+   * resumes reading afterwards.
+   */
   updateLane(flow: Flow): void {
     const { lane, isRelayed } = FLOWS[flow.kind];
     if (isRelayed || isWaiting(flow) === this.#paused.has(flow)) return;

@@ -33,15 +33,18 @@ export interface ValidatedFrame {
   readonly take?: ((source: PeerKey) => void) | undefined;
   /** Called in place of blaming the neighbour when a signature is not valid. */
   readonly onForged?: (source: PeerKey) => void;
-  /** Whether a message that skipped verification as a duplicate is still a duplicate. */
+  /** Whether a message that skipped verification as a duplicate is still a duplicate when it is delivered. */
   readonly isStillKnown?: () => boolean;
-  /** Whether this node still waits for this answer, which then costs its sender nothing. */
+  /**
+   * Whether this node is still waiting for this response, in which case it does not count against the sender's rate
+   * limit.
+   */
   readonly isAwaited?: () => boolean;
   /** Ids of the forwarded transactions whose signatures are in `claims`. */
   readonly signedIds?: ReadonlySet<string> | undefined;
   /** True if the signatures will reappear in certificates, so that their verification is cached. */
   readonly isCertified?: boolean;
-  /** The message, if it came on the chain lane. */
+  /** The decoded message, if it is a block sync message (from the "chain" lane). */
   readonly sync?: SyncMessage;
   /** The envelope, if it must be relayed to other nodes. */
   readonly onward?: Delivery;
@@ -76,7 +79,7 @@ export type Handlers = {
   ) => ValidatedFrame | RefusedFrame;
 };
 
-/** Checks that handlers share with the messages of the chain lane. */
+/** Validation helpers that these handlers share with the validation of block sync messages. */
 interface SharedChecks {
   readonly digests: VoteDigests;
   readonly transactions: Pick<VerifiedTransactions<unknown>, "has">;
@@ -85,15 +88,15 @@ interface SharedChecks {
 }
 
 /**
- * Message kinds accepted without a signature check if they arrive over their signer's own link [S14]. Only acks are
- * ever passed to other nodes, and are verified before that.
+ * Message kinds accepted without a signature check if they arrive directly over their signer's connection [S14]. Of
+ * these, only acks are ever passed to other nodes, and they are verified first.
  */
 const PROVEN_BY_LINK: ReadonlySet<MessageKind> = new Set(["ack", "heartbeat", "heartbeatReply", "commitNotice"]);
 
 export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handlers {
   const { getEngineKit: kit, ledger, catchUp, snapshotRoots, reads, start } = parts;
   const { chainId } = start.genesis;
-  /** A producer's message must have its signer as the envelope's source. Any neighbour may bring it. */
+  /** Refuses a producer's message unless its signer is the envelope's source. Any neighbour may relay the message. */
   const refuseIfNotSigner = (source: PeerKey, signer: PeerKey, kind: MessageKind): RefusedFrame | undefined => {
     // Accept this node's own messages too: it may have been a producer on a part of the chain that it does not have
     // yet.
@@ -103,9 +106,9 @@ export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handler
   const isKnown = (id: Uint8Array): boolean =>
     parts.mempool.get(toHex(id)) !== undefined || ledger.findTransaction(id) !== undefined;
   /**
-   * Applies a verified certificate as if it had arrived separately, and relays it to all neighbours. This node waits
-   * for the blocks of a proven producer change [J3], which no peer would serve if a Byzantine leader had sent the
-   * certificate only here.
+   * Applies a chain proof's verified certificate as if it had arrived separately, and relays it to all neighbours. This
+   * node waits for the blocks of a certified producer change [J3], and no peer would serve them if a Byzantine leader
+   * had sent the certificate only to this node.
    */
   const publish = (from: PeerKey, certificate: Uint8Array): void => {
     const validated = checks.validateCertificate(from, certificate);
@@ -138,8 +141,8 @@ export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handler
         digest: checks.digests.get(vote),
         signature: vote.signature,
       }));
-      // Filter again at delivery: the engine may have dropped the quorum meanwhile, and an unverified vote must not
-      // count then.
+      // Votes beyond a quorum skipped verification. Filter again at delivery: if the engine has dropped that quorum
+      // meanwhile, they must not count.
       const take = (): void =>
         parts.engine.bft?.onVotes({ signer, votes: votes.filter((vote) => checked.has(vote) || isSurplus(vote)) });
       return { claims: checks.filterUnverified(claims), isCertified: true, take };
@@ -152,8 +155,8 @@ export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handler
       return { claims: evidence.value.claims, take: (source) => parts.evidence.onEvidence(evidence.value, source) };
     },
     transactionForward({ transactions, vouchers = [] }, { from }) {
-      // Drop vouchers until the rules support usage caps, because a node of earlier rules would penalize this one for
-      // relaying them.
+      // Drop transactions with vouchers until the chain's rules support usage caps, because a node on earlier rules
+      // would penalize this node for relaying them.
       if (vouchers.length > 0 && parts.ledger.nextVersions.rules < CAP_RULES) return "drop";
       const findClaims = () => listForwardClaims(chainId, transactions, isKnown, checks.transactions);
       const take = (source: PeerKey): void => parts.submissions.onForward(source, transactions, from, vouchers);
@@ -174,7 +177,8 @@ export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handler
       if (!opened.ok) return toRefusal("a proof", opened.error);
       const { chain, certificates } = opened.value;
       const take = (): void => {
-        // Check again: several responses to one request may have been queued for verification together.
+        // Check again that the proof is still awaited: several responses to one request may have been queued for
+        // verification together.
         if (!catchUp.awaitsProof(source)) return;
         for (const certificate of certificates) parts.returned.onCertificate(certificate);
         if (chain.ends.length > 0 && !kit().trustsProducers) publish(source, chain.newest.bytes);
@@ -244,7 +248,8 @@ function deliverToEngine(parts: ReplicaParts, message: ConsensusMessage, from: P
   if (message.signer === parts.start.self) return parts.returned.onMessage(message);
   if (parts.catchUp.mayBeSuperseded || !isSignerAllowed(message, parts)) return;
   if ("view" in message.content && ignoresView(parts, message.content.view)) return;
-  // A relayed message may be a replay, so only a direct one shows liveness. Notices cover the other producers.
+  // A relayed message may be a replay, so only a direct one shows liveness. Other producers show theirs by periodic
+  // announcements.
   if (from === message.signer) {
     parts.watch.onSignedMessage(from);
     if ("clock" in message.content && message.content.clock !== undefined)
@@ -275,8 +280,8 @@ function isSignerAllowed({ kind, signer, content }: ConsensusMessage, { ledger, 
 }
 
 /**
- * Converts a decoding error to a refusal. A proof by unknown producers is dropped without a fault, because it may be
- * valid.
+ * Converts a decoding error to a refusal. Data signed by an unknown producer set is dropped without a penalty, because
+ * it may be valid.
  */
 export function toRefusal(what: string, { code, detail }: CertificateError | EvidenceError): RefusedFrame {
   return code === "PRODUCERS_UNKNOWN" ? "drop" : { fault: "invalidCertificate", detail: `${what}: ${detail}` };

@@ -1,6 +1,6 @@
 /**
  * One producer's decisions to admit or revoke followers. Each decision is signed separately, and the newest one for a
- * key wins. Lists can thus be merged in any order, and a producer that has forgotten decisions undoes none.
+ * key wins. Lists can thus be merged in any order, and a producer that has lost some decisions does not undo them.
  */
 import { bool, type Decoded, fixedBytes, hash, message, nested, repeated, text, uint } from "../../../base/codec.ts";
 import type { PeerKey } from "../../../base/key.ts";
@@ -16,7 +16,8 @@ export const FOLLOWERS_MAX = 64;
 export const DECISIONS_MAX = 96;
 export const FOLLOWER_NAME_BYTES = 64;
 /**
- * Timestamp of the decision by which a rotation's next key admits the current key. Only the final revocation is later.
+ * Timestamp of the decision by which a rotating producer's new key admits its current key as a follower. Only the old
+ * key's final revocation is later.
  */
 export const ROTATED_KEY_AT = Number.MAX_SAFE_INTEGER - 1;
 

@@ -8,8 +8,8 @@ import { type FollowerDecision, DECISIONS_MAX, mergeDecisions } from "./follower
 /** Number of former producers whose last follower lists a node retains. */
 const FORMER_LISTS_MAX = 16;
 /**
- * Size up to which a list accepts inherited revocations. The remaining slots are reserved for a key rotation's
- * decisions.
+ * List size up to which revocations inherited from earlier keys are added. The remaining entries are reserved for a key
+ * rotation's decisions.
  */
 const INHERITED_LIST_MAX = DECISIONS_MAX - 2;
 /** Maximum time by which the clock of a former key's machine may be ahead, ms. */
@@ -23,7 +23,7 @@ export function listFormerProducers(history: SetHistory, current: ReadonlySet<Pe
   return [...new Set(history.flat().reverse())].filter((key) => !current.has(key)).slice(0, FORMER_LISTS_MAX);
 }
 
-/** The keys that left the producers in the change by which a key first joined them. */
+/** Returns the keys that were removed from the producer set by the change that first added `key`. */
 export function listReplacedKeys(history: SetHistory, key: PeerKey): PeerKey[] {
   const joined = history.findIndex((set) => set.includes(key));
   return (history[joined - 1] ?? []).filter((each) => !history[joined]?.includes(each));
@@ -59,8 +59,8 @@ export function withRevocations(
   };
   for (const list of earlier) {
     for (const { key, name, at, admitted } of list) if (!admitted) take({ key, name, at, admitted });
-    // An admission that is older than every entry of a full list was revoked, because valid ones are renewed before
-    // eviction.
+    // Treat an admission as revoked if the earlier key's list is full, lacks it, and has only newer entries: valid
+    // admissions are renewed before they would be evicted.
     const oldestAt = list[DECISIONS_MAX - 1]?.at ?? 0;
     for (const each of own)
       if (each.admitted && each.at < oldestAt && !list.some(({ key }) => key === each.key))

@@ -1,8 +1,8 @@
 /**
- * Admission control for links: only admitted nodes may connect, and they are sent the membership
+ * Admission control for connections: only admitted nodes may connect, and they are sent the membership
  * (docs/design/network.md, "Private chains"). A node that admits its peer sends its producer change proofs and follower
- * lists, and then a confirmation. The peer uses them to decide on an unknown node, so both agree on the members before
- * any block is sent. Long proofs are paged on request.
+ * lists, and then a confirmation. From these the peer decides whether to admit a node that it does not know, so both
+ * agree on the members before any block is sent. Long proofs are sent in pages, on request.
  */
 import { bool, type Decoded, message, nested, optional, uint } from "../../../base/codec.ts";
 import type { PeerKey } from "../../../base/key.ts";
@@ -13,11 +13,17 @@ import { type FollowerDecision, type FollowerList, followerListMessage } from ".
 import { producersStepMessage, collectPage } from "./producerChangeTree.ts";
 import { Members, type MembersHost, RECENT_STEPS_BYTES } from "./members.ts";
 
-/** Maximum number of bytes from a peer before its link is up. Proof pages may use half, and follower lists the rest. */
+/**
+ * Maximum number of bytes accepted from a peer during the admission handshake. Proof pages may use half, and follower
+ * lists the rest.
+ */
 const HANDSHAKE_MAX_BYTES = 8 * 1024 * 1024;
 /** Size at which a page of proofs ends. A change of four producers takes less than 1 KB. */
 const PAGE_BYTES = 64 * 1024;
-/** Maximum size of the stored proofs. A restarted node gets later ones from its peers. */
+/**
+ * Maximum size of the producer change proofs that are stored on disk. A restarted node gets later proofs from its
+ * peers.
+ */
 const STORED_PROOFS_MAX_BYTES = 4 * 1024 * 1024;
 /** Maximum number of peers whose unfinished proofs can resume on their next connection. */
 const CURSORS_MAX = 256;
@@ -38,7 +44,10 @@ export const gateFrameMessage = message("GateFrame", {
   admits: optional(bool(3)),
   /** True if the sender requests all follower lists again, because it has learned of a producer change. */
   asks: bool(4),
-  /** A former producer's follower list; used only on disk. Links carry it as `list`, which release 0.3.0 can decode. */
+  /**
+   * A former producer's follower list; used only on disk. On the network it is sent as `list`, which release 0.3.0 can
+   * decode.
+   */
   formerList: optional(nested(5, followerListMessage)),
   /** True if the sender has more proofs, which the receiver must request with `above`. */
   hasMore: optional(bool(6)),
@@ -62,14 +71,17 @@ interface Connection {
   isAdmitted: boolean;
   hasPassed: boolean;
   handshakeBytes: number;
-  /** The version of the producer proofs, and the follower lists, that the peer was last sent. */
+  /**
+   * Version of the producer change proofs that the peer was last sent. The field `told` has the follower lists that it
+   * was last sent.
+   */
   stage: string | undefined;
   readonly told: Map<PeerKey, FollowerList>;
   /** Height up to which the peer was sent this node's stored changes of the producers. */
   toldHeight: number;
   /** Height above which the next proof page begins; undefined unless the peer still has to request that page. */
   nextPage: number | undefined;
-  /** Hash of the producers for which this node has received the peer's follower lists. */
+  /** Hash of the producer set for which this node has received the peer's follower lists. */
   producersHash: string;
   hasAsked: boolean;
   /** The peer's newest follower lists that exceeded the rate limit, by producer. They are applied at the next tick. */
@@ -201,7 +213,8 @@ export class MemberGate implements Gate {
     if (!this.#connections.has(connection)) return;
     const refusal = this.members.describeRefusal(connection.link.peer);
     if (refusal !== undefined) {
-      // If neither node knows the other, the node that dialed waits for the refusal, so that it can show the reason.
+      // If neither node admits the other, the dialing node waits for the peer to close the connection, so that it can
+      // show the peer's reason.
       if (admits || !connection.link.isDialed) this.#close(connection, "notAdmitted", refusal);
       return;
     }
@@ -283,7 +296,8 @@ export class MemberGate implements Gate {
         ? this.#readPage(toldHeight)
         : collectPage(members.proveAbove(Math.max(toldHeight, stored.above)), RECENT_STEPS_BYTES + 8 * PAGE_BYTES);
       if (hasMore && link.hasPages) {
-        // Most peers have nearly all changes, so even the first page waits for a request.
+        // Only announce that proofs are available: most peers have nearly all producer changes, so even the first page
+        // is sent on request.
         connection.nextPage = toldHeight;
         return link.send(encodeFrame({ hasMore }));
       }

@@ -28,8 +28,8 @@ import { ProducerChangeTree, measureStep, type ProducersStep } from "./producerC
 import { listFormerProducers, listPredecessors, type SetHistory, withRevocations } from "./inheritedRevocations.ts";
 
 /**
- * Total size of the newest proofs cached in memory. Peers of releases up to 0.4.0 are sent only these, and cannot hold
- * more.
+ * Total size of the newest producer change proofs that are cached in memory. Peers on releases up to 0.4.0 are sent
+ * only these, because they cannot store more.
  */
 export const RECENT_STEPS_BYTES = 2.5 * 1024 * 1024;
 
@@ -59,7 +59,10 @@ export class Members {
   #ownDecisions: readonly FollowerDecision[] = [];
   /** The follower list signed by this node's next key, until that key is known locally as a producer. */
   #nextList: FollowerList | undefined;
-  /** The newest proofs that the disk has, their size, and the height of the last proof before them. */
+  /**
+   * Cache of the newest stored producer change proofs, with their total size and the height of the last proof before
+   * them.
+   */
   readonly #recentProofs = { steps: [] as ProducersStep[], bytes: 0, above: 0 };
   /** The keys of all stored producer sets. Consecutive sets with equal keys appear once. */
   readonly #storedKeys: (readonly PeerKey[])[] = [];
@@ -76,7 +79,7 @@ export class Members {
   /** Former producers whose follower lists are retained for their successors, and the history of producer sets. */
   #formerProducers: readonly PeerKey[] = [];
   #history: SetHistory = [];
-  /** New producers of a waiting change, or of a change whose first block is not irreversible yet. */
+  /** Incoming producers of a producer change that is still pending, or whose first block is not irreversible yet. */
   #newcomers: readonly PeerKey[] = [];
   /** Cache of the producers that admit each follower, with the membership version for which it is valid. */
   #admitters = { version: 0, byFollower: new Map<PeerKey, PeerKey[]>() };
@@ -102,7 +105,7 @@ export class Members {
   get keptVersion(): number {
     return this.#keptVersion;
   }
-  /** A fingerprint that changes whenever {@link proveAbove} proves more than before. */
+  /** A fingerprint that changes whenever {@link proveAbove} has new proofs to yield. */
   get stage(): string {
     return this.#stage;
   }
@@ -113,13 +116,13 @@ export class Members {
   get lists(): FollowerList[] {
     return [...this.#lists.values()].filter(({ producer }) => this.#producers.has(producer));
   }
-  /** The last lists of former producers. They admit nobody. */
+  /** The last follower lists of former producers. These lists admit no node. */
   get formerLists(): FollowerList[] {
     return [...this.#lists.values()].filter(({ producer }) => !this.#producers.has(producer));
   }
   /**
-   * The follower lists that are sent to peers. They include that of this node's next key, which peers may know as a
-   * producer.
+   * The follower lists that are sent to peers. During a key rotation they include the list of this node's next key,
+   * which peers may already know as a producer.
    */
   get shownLists(): FollowerList[] {
     const former = this.#producers.has(this.#host.self) ? this.formerLists : [];
@@ -127,7 +130,7 @@ export class Members {
     // spread.
     return [...former, ...this.lists, ...(this.#nextList === undefined ? [] : [this.#nextList])];
   }
-  /** Proofs of changes that this node's own chain does not have yet. */
+  /** Proofs of producer changes that this node's own chain does not contain yet. */
   get laterSteps(): ProducersStep[] {
     return this.#later.steps;
   }
@@ -138,7 +141,10 @@ export class Members {
     return this.findAdmitters(key).length > 0;
   }
 
-  /** Finds the producers that admit a node. The next key of a rotation admits the old key, so both are one member. */
+  /**
+   * Returns the producers that admit a follower. During a key rotation the next key admits the old key, so both count
+   * as one member.
+   */
   findAdmitters(follower: PeerKey): readonly PeerKey[] {
     if (this.#admitters.version !== this.#version) {
       const byFollower = new Map<PeerKey, PeerKey[]>();
@@ -162,7 +168,7 @@ export class Members {
     return `the chain is private, and node ${key.slice(0, 12)} ${why}`;
   }
 
-  /** Recomputes the membership if the ledger has moved. The check alone is cheap. */
+  /** Recomputes the membership if the ledger has changed since the last call. Cheap if it has not. */
   refresh(): void {
     const { ledger, newestCertificate } = this.#host.replica;
     const { irreversible, head } = ledger;
@@ -287,9 +293,9 @@ export class Members {
   }
 
   /**
-   * Signs the operator's decisions, and the revocations inherited from earlier keys. During a rotation the new key
-   * admits the old key, because the node needs its links to learn that the new key has taken over. After the switch it
-   * revokes the old key permanently.
+   * Signs the operator's follower decisions, and the revocations inherited from earlier keys. During a key rotation the
+   * new key admits the old key, because the node must stay connected to learn that the new key is in force. After the
+   * switch the new key revokes the old key permanently.
    */
   #signOwnDecisions(): void {
     const { self, sign, getSecondKey: otherKey, getTime: time } = this.#host;

@@ -25,7 +25,7 @@ import {
 
 /**
  * Size at which the tree of producer changes accepts no more proofs, since former producers can sign any number. Each
- * branch may still grow to its share of this size, so that a forged branch cannot shut out the genuine one.
+ * branch may still grow to its equal share of this size, so that a forged branch cannot crowd out the genuine one.
  */
 const TREE_MAX_BYTES = 64 * 1024 * 1024;
 /** Memory overhead of one node in the tree of producer changes, without its proofs. */
@@ -47,13 +47,13 @@ export type ProducersStep = Decoded<typeof producersStepMessage>;
  */
 interface ChangeNode {
   readonly height: number;
-  /** The only set, or the old and the new set. */
+  /** The producer sets in force: a single set, or the old and the new set during a change. */
   readonly sets: readonly Configuration[];
   readonly known: KnownSigners;
   readonly children: ChangeNode[];
   /** Total size of the tree's nodes from the root to this one. */
   pathBytes: number;
-  /** Proofs that the change has begun, and that it has ended. */
+  /** Proof that the producer change has begun. The field `end` is the proof that it has ended. */
   readonly begin?: ProducersStep;
   end?: ProducersStep;
 }
@@ -80,7 +80,7 @@ export class ProducerChangeTree {
     return this.#nodes.length > 1 || this.#nodes[0].end !== undefined;
   }
 
-  /** The proofs that are held, by height. */
+  /** All producer change proofs in the tree, ordered by height. */
   get steps(): ProducersStep[] {
     const steps = this.#nodes.flatMap(({ begin, end }) => [begin, end].filter((step) => step !== undefined));
     return steps.sort((a, b) => a.height - b.height);
@@ -115,7 +115,8 @@ export class ProducerChangeTree {
   #moveRoot(root: ChangeNode): boolean {
     const stages = this.#nodes;
     const isReached = (at: number): boolean => stages[at]?.sets.at(-1)?.hash === root.sets.at(-1)?.hash;
-    // A change that has begun on the local chain may have its proof at a later height, so try the next node too.
+    // A producer change that has begun on the local chain may have its proof at a later height, so try the next tree
+    // node too.
     const passed = countBelow(stages, root.height + 1);
     const at = isReached(passed - 1) ? passed - 1 : passed;
     if (this.#tips.length > 1 || !isReached(at) || at === stages.length - 1) return false;
@@ -167,7 +168,7 @@ export class ProducerChangeTree {
     return "new";
   }
 
-  /** Finds the newest known change below a proof whose producers may have signed that proof. */
+  /** Finds the newest tree node below a proof's height whose producer sets may have signed that proof. */
   #findSigningNode({ height, certificate }: ProducersStep, next: Configuration | undefined): ChangeNode | undefined {
     let named: string | undefined;
     // The decoder runs only to capture the hash of the producer sets in the certified header.

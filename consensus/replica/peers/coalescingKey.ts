@@ -1,7 +1,7 @@
 /**
- * Decides which waiting messages a newer one replaces when a lane is full (docs/design/network.md, "Lanes"): older consensus
- * messages of the same sender, recipients and kind, and older hellos. Blocks, requests and transactions are never
- * replaced.
+ * Decides which queued outgoing messages a newer one replaces when a connection's send queue is full
+ * (docs/design/network.md, "Lanes"): older consensus messages of the same sender, recipients and kind, and older hello
+ * messages. Blocks, requests and transactions are never replaced.
  */
 import { toHex } from "../../../base/bytes.ts";
 import type { Lane } from "../../../net/types.ts";

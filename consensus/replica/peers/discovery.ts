@@ -41,7 +41,7 @@ interface Neighbour {
   /** Token bucket for checks of the neighbour's address records: the tokens left, and the time of the last refill. */
   left: number;
   at: number;
-  /** True once the neighbour's own record was passed on to others. */
+  /** True once the neighbour's own address record has been relayed to other neighbours. */
   isIntroduced: boolean;
 }
 
@@ -159,7 +159,9 @@ export class Discovery {
     return this.#followers.countReservedLinks(peer);
   }
 
-  /** Picks a neighbour's records whose signatures are worth checking. */
+  /**
+   * Selects a neighbour's address records to verify: those that this node would use, up to the neighbour's rate limit.
+   */
   selectRecordsToVerify(from: PeerKey, records: readonly AddressRecord[]): AddressRecord[] {
     const neighbour = this.#neighbours.get(from);
     if (neighbour === undefined) return [];
@@ -217,7 +219,8 @@ export class Discovery {
     this.#outbound.onAddressesChanged(record.node);
     if (this.#outbound.isOutbound(record.node)) this.#markReachable(record.node);
     if (record.node !== from) return;
-    // Introduce a new neighbour at once: nodes that join together find each other without waiting for the next round.
+    // Relay a new neighbour's own record at once, so that nodes that join together find each other without waiting for
+    // the periodic gossip.
     if (neighbour.isIntroduced) return;
     neighbour.isIntroduced = true;
     for (const [peer, scope] of this.#sampleNeighbours(NEW_ADDRESS_FANOUT, from))
@@ -237,7 +240,7 @@ export class Discovery {
     return sequence > this.#own.sequence && sequence <= this.#core.getCommonTime() + ADDRESS_CLOCK_SKEW_MS;
   }
 
-  /** Whether the own address record needs no renewal: it is neither too old nor dated in the future. */
+  /** Whether this node's own address record needs no renewal: it is neither too old nor dated in the future. */
   #isFresh({ sequence }: AddressRecord): boolean {
     const time = this.#core.getCommonTime();
     return sequence > time - ADDRESS_RENEW_INTERVAL_MS && sequence <= time + ADDRESS_CLOCK_SKEW_MS;
@@ -246,7 +249,8 @@ export class Discovery {
   /** Signs this node's addresses with a sequence number above `above`, and sends them to all neighbours. */
   #announce(addresses: readonly string[], above: number): void {
     const { start } = this.#core;
-    // Peers drop a record that is dated far ahead, so the next record need not exceed its sequence number.
+    // Ignore the previous sequence number if it is stale or dated far ahead. Peers drop a record from the future, so
+    // the next one need not exceed it.
     const before = this.#own !== undefined && this.#isFresh(this.#own) ? this.#own.sequence : 0;
     const sequence = Math.max(Math.floor(this.#core.getCommonTime()), before + 1, above + 1);
     this.#own = makeAddressRecord(start.self, sequence, addresses, (content) =>

@@ -1,15 +1,15 @@
 /**
- * Determines who pays for the work that a node causes. A payer is a member, identified by its producer's key, or
- * {@link ANONYMOUS_PAYER}.
+ * Determines which "payer" is charged for the work that a node causes: a member, identified by its producer's key, or
+ * else {@link ANONYMOUS_PAYER}.
  */
 import type { PeerKey } from "../../../base/key.ts";
 import { ANONYMOUS_PAYER } from "../../mempool/fairScheduler.ts";
 import type { Core } from "../core.ts";
 
 /**
- * Finds the member to which a node belongs.
- * @param countDebt decides among several producers that have admitted a follower. The one with the least debt pays, so that no
- *   member can harm another's follower by admitting it, too.
+ * Finds the member that is charged for a node's work.
+ * @param countDebt returns a member's used rate limit. If several producers admit a follower, the one that has used
+ * least is charged, so that no member can throttle another's follower by also admitting it.
  */
 export function findPayer(
   core: Pick<Core, "ledger" | "start">,
@@ -23,12 +23,12 @@ export function findPayer(
   );
 }
 
-/** Source of a relayed message for whose origin the relay cannot vouch. No node has this key. */
+/** Placeholder source of a relayed message whose origin the relay cannot confirm. No node has this key. */
 export const NO_SOURCE: PeerKey = "0".repeat(64);
 
 /**
- * Lists the members that may pay for a message. Under BFT, a neighbour's claim about the source is trusted only within
- * its own member.
+ * Lists the members that may be charged for a relayed message. Under BFT, the source that a neighbour claims is trusted
+ * only if both belong to the same member.
  */
 export function listSourcePayers(
   core: Pick<Core, "ledger" | "start" | "getEngineKit">,
@@ -41,8 +41,8 @@ export function listSourcePayers(
 }
 
 /**
- * Chooses the source under which this node relays transactions. Under BFT it hides a source of its own member that an
- * outside neighbour claims, so that the member is not charged.
+ * Chooses the source that this node states when it relays transactions. Under BFT it uses NO_SOURCE if another member's
+ * neighbour claims a source within this node's member, so that this member is not charged.
  */
 export function chooseRelaySource(
   core: Pick<Core, "ledger" | "start" | "getEngineKit">,

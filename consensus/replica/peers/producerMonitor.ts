@@ -21,12 +21,15 @@ import type { ProducerState } from "../types.ts";
 interface MonitoredProducer {
   /** Time of the producer's last signed message, ms. */
   heardAt: number;
-  /** Timestamp in the producer's newest notice. An older notice is a replay. */
+  /** Timestamp in the producer's newest liveness announcement. An older announcement is treated as a replay. */
   announcedAt: number;
   state: ProducerState["state"];
   /** Time at which the state began, ms. */
   since: number;
-  /** Misbehaviour that evidence proves. It is never forgotten. */
+  /**
+   * Description of the producer's misbehaviour, if there is evidence of any. Once set, the producer stays marked as
+   * faulty.
+   */
   evidence: string | undefined;
 }
 
@@ -86,7 +89,10 @@ export class ProducerMonitor {
     }));
   }
 
-  /** Schedules a presence notice after a new link. A producer that has just started announces its start at once. */
+  /**
+   * Schedules a presence announcement after a peer connects. A producer that has just started announces its start at
+   * once.
+   */
   onPeerUp(): void {
     const now = this.#core.now();
     this.#presenceAt = now;
@@ -112,7 +118,7 @@ export class ProducerMonitor {
     this.#announce("nodePresence");
   }
 
-  /** Notes a signed message that came over its signer's own link. */
+  /** Records that a producer is alive, because its signed message arrived over the direct connection. */
   onSignedMessage(signer: PeerKey): void {
     const watched = this.#watched.get(signer);
     // Messages still in flight must not reactivate a producer that announced its stop.
@@ -122,7 +128,8 @@ export class ProducerMonitor {
   }
 
   /**
-   * True if the notice is newer than the last one and its time is close to this node's clock. Others may be replays.
+   * Whether a liveness announcement is newer than the signer's last one and dated close to this node's time. Any other
+   * may be a replay.
    */
   isFreshLivenessNotice({ signer, at }: Notice): boolean {
     const announcedAt = this.#watched.get(signer)?.announcedAt;
@@ -130,11 +137,15 @@ export class ProducerMonitor {
     if (this.#core.commonTime.agreed === undefined) return at > announcedAt;
     const time = this.#core.commonTime.now;
     if (Math.abs(at - time) > NOTICE_SKEW_MAX_MS) return false;
-    // Also accept it if the last notice is dated far ahead, which can happen before the common time is known.
+    // Also accept an earlier timestamp if the signer's last announcement is dated far ahead, which can be accepted
+    // before the cluster's time is known.
     return at > announcedAt || announcedAt > time + NOTICE_SKEW_MAX_MS;
   }
 
-  /** Applies a verified notice. @returns whether it was new */
+  /**
+   * Updates a producer's state from its verified liveness announcement.
+   * @returns whether the announcement was new
+   */
   onNotice(notice: Notice): boolean {
     if (!this.isFreshLivenessNotice(notice)) return false;
     const { kind, signer, at } = notice;
@@ -168,7 +179,7 @@ export class ProducerMonitor {
   #announce(kind: NoticeKind): void {
     const { start, commonTime } = this.#core;
     const time = commonTime.now;
-    // Peers drop a notice that is dated far ahead, so the next notice need not be later than that one.
+    // If the last announcement was dated far ahead, peers have dropped it, so restart from the current time.
     const isBelieved = this.#lastAt <= time + NOTICE_SKEW_MAX_MS;
     this.#lastAt = isBelieved ? Math.max(this.#lastAt + 1, time) : time;
     const notice = { kind, signer: start.self, at: this.#lastAt, clock: commonTime.reading };

@@ -1,10 +1,10 @@
 /**
- * Checks this producer's own votes and acks when peers return them over a new link or in a certificate. One that the
- * vote record lacks proves that the record is an old backup (docs/design/protocol.md, section 4, "Lost and old
+ * Checks this producer's own votes and acks when peers send them back over a new connection or in a certificate. If the
+ * vote record lacks one of them, the record is an old backup (docs/design/protocol.md, section 4, "Lost and old
  * records").
  *
- * Neighbours return them only once per link, when a catching-up node may still run an earlier engine or not be a
- * producer yet. So they are retained, and checked again when the producers or the engine change.
+ * Neighbours send them back only once per connection, when a catching-up node may still run an earlier engine or not be
+ * a producer yet. So they are retained, and checked again when the producers or the engine change.
  */
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import type { Certificate } from "../../certificate.ts";
@@ -16,7 +16,7 @@ import { isPromise } from "../../record/voteRecord.ts";
 export class ReturnedPromises {
   readonly #self: string;
   readonly #engine: () => Engine;
-  /** This node's newest returned promise of each kind. */
+  /** This node's newest vote or ack of each kind that a peer has sent back. */
   readonly #newest = new NewestPromises<ConsensusMessage>();
 
   constructor(self: string, engine: () => Engine) {
@@ -31,7 +31,10 @@ export class ReturnedPromises {
     this.#engine().onMessage(message);
   }
 
-  /** Treats this producer's signature in an irreversible block's certificate as its returned ack of that block. */
+  /**
+   * Treats this producer's signature in an irreversible block's certificate as its ack of that block, and checks it
+   * against the vote record.
+   */
   onCertificate({ height, id, header: { view }, claims }: Certificate): void {
     const signature = claims.find(({ key }) => key === this.#self)?.signature;
     if (signature === undefined) return;

@@ -1,7 +1,7 @@
 /**
- * One account per payer, charged for the work outside blocks that its nodes cause on this node (docs/design/network.md,
- * "Work accounts"). Accounts are token buckets in execution steps. While an account is empty its flows wait, and then
- * resume by fair queueing.
+ * Rate-limits the work outside blocks that peers cause on this node (docs/design/network.md, "Work accounts"). Each
+ * member has an account, a token bucket in execution steps, which all its nodes share. A "flow" is one kind of traffic
+ * from one peer. While an account is empty its flows wait, and then resume by fair queueing.
  */
 import type { PeerKey } from "../../../base/key.ts";
 import { VOUCHER_IDS_MAX } from "../../../chain/block/bill.ts";
@@ -15,22 +15,28 @@ import type { PeerWork } from "../types.ts";
 import { findPayer } from "./payers.ts";
 
 /**
- * Fixed fees in steps for unmeasured work: a frame and a byte on a link, in either direction, and a read of the disk.
+ * Fixed costs, in execution steps, of work that is not timed: sending or receiving a frame and a byte, and a disk read
+ * for a request.
  */
 export const WORK_FEES = { frame: 800, byte: 0.25, request: 8_000 } as const;
 
-/** Refill rates as shares of this node's time: of an account on a busy and on an idle chain, and of a reserve. */
+/**
+ * Token bucket refill rates, as shares of this node's time: for a member's bucket on a busy and on an idle chain, and
+ * for a flow's reserved bucket.
+ */
 const WORK_SHARES = { busy: 0.06, idle: 0.4, reserve: 0.01 } as const;
-/** Capacity of a work account and of a reserve, ms. */
+/** Capacity of a member's token bucket, in ms of work. RESERVE_CAPACITY_MS is that of a flow's reserved bucket. */
 const ACCOUNT_CAPACITY_MS = 200;
 const RESERVE_CAPACITY_MS = 100;
-/** Capacity of the documents' account and of each reserve for them, ms. More would let a large file begin with a burst. */
+/**
+ * Capacity of the token buckets for document transfers, in ms of work. More would let a large file begin with a burst.
+ */
 const DOCUMENT_BURST_MS = 5;
 /** Time for which a chain counts as busy after a block with transactions, ms. */
 const BUSY_WINDOW_MS = 5_000;
 /**
- * Steps credited per byte of an applied block, to pay for forwarding its transactions, for a second copy, or for
- * serving it.
+ * Execution steps added to the token buckets per byte of an applied block, to cover forwarding its transactions, a
+ * second copy, or serving it.
  */
 const BLOCK_BYTE_INCOME = 2;
 /** Steps for reading, checking and counting a vote. */
@@ -44,12 +50,12 @@ const MEASURED_BYTES_PER_MS = 1_024;
 /** Number of signature checks over which this node's speed is averaged, and the maximum slowdown that is assumed. */
 const SPEED_SAMPLE_CHECKS = 500;
 const SLOWDOWN_MAX = 10;
-/** Weight of a throttled peer's work in the fair queue. */
+/** Multiplier for a throttled peer's work in the fair queue, which makes the peer wait longer. */
 const THROTTLED_WEIGHT = 16;
 
 /**
- * The flow kinds of a link. Relayed frames have separate flows, because an honest peer does not control how much it
- * relays.
+ * The kinds of traffic ("flows") on a connection that are rate-limited separately. Relayed frames have their own flows,
+ * because an honest peer does not control how much it relays.
  */
 export const FLOWS = {
   urgent: { lane: "urgent", isRelayed: false },
@@ -62,12 +68,15 @@ export const FLOWS = {
 } as const;
 type FlowKind = keyof typeof FLOWS;
 
-/** Frames of one peer that keep their order. */
+/** One kind of traffic from one peer. Its frames are processed in order and rate-limited together. */
 export interface Flow {
   readonly peer: PeerKey;
   readonly kind: FlowKind;
   account: Account;
-  /** A token bucket that is charged before the account, so that a flood in other flows does not delay this flow. */
+  /**
+   * A token bucket reserved for this flow and charged before the member's shared bucket, so that a flood in other flows
+   * does not delay this flow.
+   */
   reserve: TokenBucket | undefined;
   /** Virtual time of fair queueing, in steps. */
   position: number;
@@ -83,11 +92,14 @@ interface Account {
   steps: number;
 }
 
-/** A token bucket that can be overdrawn. All buckets of a kind share one sum of income, so none needs a refill. */
+/**
+ * A token bucket that can be overdrawn. All buckets of a kind read one cumulative counter of added tokens, so none
+ * needs its own refill.
+ */
 class TokenBucket {
   readonly #capacity: () => number;
   readonly #income: { readonly steps: number };
-  /** Cumulative income at which this bucket is full again. */
+  /** Value of the cumulative token counter at which this bucket is full again. */
   #fullAt = 0;
 
   constructor(capacity: () => number, income: { readonly steps: number }) {
@@ -110,7 +122,7 @@ class TokenBucket {
 export class WorkAccounts {
   readonly #core: Core;
   readonly #isSlowed: (peer: PeerKey) => boolean;
-  /** Accounts outlive links, so a new link clears no debt. */
+  /** Rate limit account of each member. Accounts outlive connections, so reconnecting does not reset a limit. */
   readonly #accounts = new Map<string, Account>();
   readonly #flows = new Map<PeerKey, Map<string, Flow>>();
   readonly #income = { account: { steps: 0 }, reserve: { steps: 0 }, votes: { steps: 0 }, relayed: { steps: 0 } };
@@ -118,7 +130,7 @@ export class WorkAccounts {
   readonly #documentAccount = this.#makeAccount(DOCUMENT_BURST_MS);
   #incomeAt: number;
   #busyUntil = Number.NEGATIVE_INFINITY;
-  /** Accounts with waiting flows, the next one first. */
+  /** Accounts that have traffic waiting for their rate limit, in the order in which they are served. */
   readonly #backlogged = new Set<Account>();
   #turn: Flow | undefined;
   /** Moving average of the time of a signature check, ms. */
@@ -145,7 +157,7 @@ export class WorkAccounts {
   }
 
   /**
-   * Finds a peer's flow, and assigns the account that pays for it from now on.
+   * Returns the flow for one kind of a peer's traffic, and selects the rate limit account that is charged for it.
    * @param origin the member from which relayed frames come; empty if that is uncertain
    */
   findFlow(peer: PeerKey, kind: FlowKind, origin = ""): Flow {
@@ -168,7 +180,7 @@ export class WorkAccounts {
     return [...(this.#flows.get(peer)?.values() ?? [])];
   }
 
-  /** Whether work may be done for a flow at once. If not, the flow waits for {@link serveNextFlow}. */
+  /** Whether a flow's rate limit allows work at once. If not, queues the flow for {@link serveNextFlow}. */
   admitOrEnqueue(flow: Flow): boolean {
     this.#addIncome();
     const { account } = flow;
@@ -182,8 +194,8 @@ export class WorkAccounts {
 
   enqueue(flow: Flow): void {
     const { account } = flow;
-    // An idle flow earns no credit in the fair queue, and the work that it caused without contention counts only up to
-    // a bound.
+    // Clamp the flow's virtual time: an idle flow earns no credit in the fair queue, and its earlier uncontended work
+    // counts only up to a bound.
     if (!isWaiting(flow))
       flow.position = Math.min(
         Math.max(flow.position, account.position),
@@ -194,8 +206,8 @@ export class WorkAccounts {
   }
 
   /**
-   * Lets the next waiting flow that can pay do one piece of work.
-   * @returns false if there is none
+   * Calls `work` once for the next waiting flow whose rate limit allows it.
+   * @returns false if there is no such flow
    */
   serveNextFlow(work: (flow: Flow) => void): boolean {
     this.#addIncome();
@@ -219,8 +231,8 @@ export class WorkAccounts {
     this.#addIncome();
     const { account, reserve } = flow;
     account.steps += steps;
-    // Overdraw the reserve rather than spill into the account, which this flow could otherwise keep empty for all
-    // others.
+    // Overdraw the flow's reserved bucket rather than charge the shared one, which this flow could otherwise keep empty
+    // for all others.
     if (reserve !== undefined && reserve.balance > 0) return reserve.charge(steps);
     account.bucket.charge(steps);
     flow.position += this.#isSlowed(flow.peer) ? THROTTLED_WEIGHT * steps : steps;
@@ -259,7 +271,10 @@ export class WorkAccounts {
     return this.#stepsPerMs * Math.min(ms, MEASURED_MAX_MS + bytes / MEASURED_BYTES_PER_MS);
   }
 
-  /** Updates the estimate of this node's speed. A node short of CPU would otherwise spend all of it on a flood. */
+  /**
+   * Updates the estimate of this node's speed, which scales the rate limits. A node short of CPU would otherwise spend
+   * all of it on a flood.
+   */
   onChecksTimed(checks: number, ms: number): void {
     this.#checkMs += (Math.min(ms, SLOWDOWN_MAX * MEASURED_MAX_MS) - checks * this.#checkMs) / SPEED_SAMPLE_CHECKS;
   }
@@ -274,8 +289,8 @@ export class WorkAccounts {
   }
 
   /**
-   * Credits all accounts for the honest messages that a block causes, so that budgets scale with the chain's
-   * throughput.
+   * Adds tokens to all rate limit accounts for the honest messages that a block causes, so that the limits scale with
+   * the chain's throughput.
    */
   onBlockApplied(block: Block): void {
     this.#addIncome();
@@ -327,8 +342,9 @@ export class WorkAccounts {
   }
 
   /**
-   * Finds the reserve bucket of a flow. A producer has one per flow of its own, and a member a small one per origin
-   * that its nodes relay. Their other urgent frames share one reserve, and their documents another.
+   * Finds a flow's reserved token bucket, if it has one. A producer has one for each flow of its own, and a member has
+   * a small one for each origin that its nodes relay. The member's other urgent frames share one bucket, and its
+   * document frames share another.
    */
   #findReserve({ reserves }: Account, kind: FlowKind, origin: string, isProducer: boolean): TokenBucket | undefined {
     const isShared = kind !== "documents" && origin === "" && (!isProducer || FLOWS[kind].isRelayed);

@@ -1,7 +1,7 @@
 /**
- * Excludes transactions whose payer has exhausted its usage cap from pending work, so that they cause neither empty
- * blocks nor view changes. Locally submitted ones are refused or held. Forwarded ones are dropped, and their sender
- * resends them.
+ * Excludes transactions whose paying member has exhausted its usage cap from pending work, so that they cause neither
+ * empty blocks nor view changes. Locally submitted ones are refused, or held back until the cap recovers. Forwarded
+ * ones are dropped, and their sender resends them.
  */
 import { RecentMap } from "../../../base/recentMap.ts";
 import type { Voucher } from "../../../chain/block/bill.ts";
@@ -18,35 +18,38 @@ import type { SubmitAnswer } from "../types.ts";
 import { hasCaps, listSponsors, switchVoucher } from "./vouchers.ts";
 
 /**
- * Time for which an exhausted cap recovers before held transactions are retried, ms. Otherwise all of them would be
- * resent whenever a single one fits.
+ * Time for which an exhausted usage cap recovers before held-back transactions are retried, ms. Otherwise all of them
+ * would be resent whenever a single one fits.
  */
 const RECOVERY_MS = 250;
 
 /**
- * Minimum interval between forwarded batches under caps, ms. One voucher per transaction would exhaust the member's
- * work account at the leader.
+ * Minimum interval between forwarded batches while usage caps apply, ms. Each batch needs a signed voucher, and one per
+ * transaction would exhaust the member's rate limit at the leader.
  */
 const BATCH_INTERVAL_MS = 4;
 
 /**
- * Number of authors whose last submission is remembered, and number of held transactions up to which an infrequent
- * author may add one.
+ * Number of authors whose last submission time is remembered. An infrequent author may exceed the usage cap while fewer
+ * than HELD_MAX transactions are held back.
  */
 const TRACKED_AUTHORS_MAX = 1_024;
 const HELD_MAX = 64;
 
 export class CapGate {
   readonly #core: Core;
-  /** Cache of the cap accounts for one head and time. */
+  /** Cache of the members' usage cap balances, valid for one head block and time. */
   #accountCache:
     { readonly head: string; readonly time: number; readonly accounts: Map<number, CapAccount> } | undefined;
-  /** Capped producers whose vouchers may be in the mempool. */
+  /** Producers with a usage cap whose vouchers (signed agreements to pay for transactions) may be in the mempool. */
   readonly #signers = new Set<string>();
   /** Time of each author's last accepted transaction, ms. */
   readonly #acceptedAt = new RecentMap<string, number>(TRACKED_AUTHORS_MAX);
   #releaseAt = Number.POSITIVE_INFINITY;
-  /** Time of the next batch, ms, and whether transactions wait for it. */
+  /**
+   * Earliest time at which the next batch is forwarded, ms. `#isBatchAwaited` is true while transactions wait for that
+   * time.
+   */
   #batchAt = 0;
   #isBatchAwaited = false;
 
@@ -59,7 +62,10 @@ export class CapGate {
     return waits ? Math.min(this.#releaseAt, this.#batchAt) : this.#releaseAt;
   }
 
-  /** Asks to forward a batch. @returns false if it has to wait for more transactions */
+  /**
+   * Rate-limits the forwarding of batches.
+   * @returns false if the next batch must wait
+   */
   requestBatch(): boolean {
     const now = this.#core.now();
     this.#isBatchAwaited = now < this.#batchAt;
@@ -76,8 +82,8 @@ export class CapGate {
     if (!hasCaps(this.#core) || isProducerChange(payload) || expiresAt < time) return undefined;
     const account = this.#findOwnAccount(time, waiting);
     if (account === undefined) return undefined;
-    // A client's retry loop would consume the cap as fast as it recovers. So held transactions go first, and only
-    // infrequent authors may join them.
+    // A client's retry loop would consume the usage cap as fast as it recovers. So transactions that are already held
+    // back have priority, and only an infrequent author may add one.
     const [waitMs, { size }] = [account.computeWaitMs(waiting), this.#core.mempool.held];
     if (waitMs === 0 && size === 0) return undefined;
     const isQuiet = this.#core.now() >= (this.#acceptedAt.get(author) ?? Number.NEGATIVE_INFINITY) + INCLUSION_MAX_MS;
@@ -107,7 +113,10 @@ export class CapGate {
     return isOwn && this.findRefusal("", transaction, NO_COST) === undefined;
   }
 
-  /** Whether a block of this node could bill a forwarded transaction to the signer of its voucher. */
+  /**
+   * Whether this node could include a forwarded transaction in a block and charge its usage to the producer that signed
+   * its voucher.
+   */
   isPayable(voucher: Voucher | undefined): boolean {
     const { ledger, start, getCommonTime: time } = this.#core;
     const sets = ledger.head.setsAfter;
@@ -117,8 +126,9 @@ export class CapGate {
   }
 
   /**
-   * Attaches a voucher to a forwarded transaction, and retains earlier ones as spares, so that a capped member cannot
-   * delay another member's transaction by also vouching for it.
+   * Attaches a voucher (a producer's signed agreement to pay) to a forwarded transaction. Earlier vouchers are retained
+   * as fallbacks, so that a member at its usage cap cannot delay another member's transaction by also signing a voucher
+   * for it.
    */
   attachVoucher(entry: PoolEntry, voucher: Voucher | undefined): void {
     if (voucher === undefined || entry.source === undefined || !this.isPayable(voucher)) return;
@@ -131,8 +141,8 @@ export class CapGate {
   }
 
   /**
-   * Holds or drops the transactions that no member can pay for after a block has exhausted a cap or changed the
-   * producers.
+   * Holds back or drops the transactions that no member can pay for, after a block has exhausted a usage cap or changed
+   * the producers.
    * @returns whether the producers changed, so that other nodes may have dropped this node's transactions
    */
   onBlockApplied({ block, sets, setsAfter }: BlockNode): boolean {
@@ -158,15 +168,19 @@ export class CapGate {
     return isChange;
   }
 
-  /** Gives a transaction a spare voucher whose signer can pay. @returns false if it has none */
+  /**
+   * Switches a transaction to a fallback voucher whose signer has usage cap left.
+   * @returns false if there is none
+   */
   #switchToPayable(entry: PoolEntry): boolean {
     while (switchVoucher(entry)) if (this.isPayable(entry.voucher)) return true;
     return false;
   }
 
   /**
-   * Makes held transactions pending once their cap has recovered, or once they have expired and need a block to prove
-   * it. @returns the released transactions
+   * Returns held-back transactions to the pending queue once the usage cap has recovered, or once they have expired and
+   * need a block to prove the expiry.
+   * @returns the released transactions
    */
   releaseHeld(): PoolEntry[] {
     const { mempool, now, getCommonTime: time } = this.#core;
@@ -181,7 +195,7 @@ export class CapGate {
     return released;
   }
 
-  /** The account that can pay soonest for this node's transactions; undefined if they are free. */
+  /** Returns the usage cap account that can pay soonest for this node's transactions; undefined if no cap applies. */
   #findOwnAccount(time: number, waiting = NO_COST): CapAccount | undefined {
     const accounts = listSponsors(this.#core, this.#core.start.self).map((key) => this.#findAccount(key, time));
     const waitsMs = accounts.map((account) => account?.computeWaitMs(waiting) ?? 0);

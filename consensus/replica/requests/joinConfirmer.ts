@@ -1,7 +1,7 @@
 /**
- * Confirms a producer change that waits for this node, once the node has caught up and can vote [N1]. Only the node
- * itself knows when it is ready, and the chain depends on it afterwards. A producer that rotates its key confirms with
- * the next key.
+ * Submits a transaction that confirms a pending producer change which adds this node, once the node has caught up and
+ * can vote [N1]. Only the node itself knows when it is ready, and the chain needs its votes afterwards. A producer that
+ * rotates its key confirms with the next key.
  */
 import { EMPTY_BYTES, equalBytes } from "../../../base/bytes.ts";
 import { prepareForSigning } from "../../../chain/block/transaction.ts";
@@ -50,7 +50,7 @@ export class JoinConfirmer {
   #neededConfirmation: Confirmation | undefined;
   #known: { readonly stored: Uint8Array; readonly record: ProducerSetRecord } | undefined;
   #lookAt = 0;
-  /** Id of the last confirmation. */
+  /** Transaction id of the last submitted confirmation. */
   #submittedId = "";
 
   constructor(core: Core, submissions: Submissions, rotation: KeyRotation, engine: () => Engine) {
@@ -81,8 +81,8 @@ export class JoinConfirmer {
   }
 
   /**
-   * Whether a Byzantine producer has pushed this node to a view that BFT may never reach. The node cannot vote below
-   * that view [E3].
+   * Whether this node's view is far above its head's, as a Byzantine producer can cause. The node cannot vote in lower
+   * views [E3], and BFT may never reach that view.
    */
   get #isAhead(): boolean {
     const { bft, state } = this.#engine();

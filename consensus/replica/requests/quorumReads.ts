@@ -14,7 +14,7 @@ import type { Core } from "../core.ts";
 import type { ReadRefusal } from "../types.ts";
 
 export interface Read {
-  /** The id of the shell's read, or the callback of a read from within the replica. */
+  /** The id of a read from outside the replica, or the callback of an internal read. */
   readonly request: number | ((isReadable: boolean) => void);
   /** Time at which the read is refused, ms. */
   readonly until: number;
@@ -35,7 +35,7 @@ export class QuorumReads {
   readonly #drawNumber: () => number;
   /** Open read requests, oldest first. */
   #requests: QuorumReadRequest[] = [];
-  /** Times at which the newest request was first sent, and at which it is sent again, ms. */
+  /** Time at which the newest request was first sent, ms. `#againAt` is the time at which it is resent. */
   #requestedAt = Number.NEGATIVE_INFINITY;
   #againAt = Number.POSITIVE_INFINITY;
 
@@ -58,7 +58,9 @@ export class QuorumReads {
     return first === undefined ? Number.POSITIVE_INFINITY : Math.min(first.until, this.#againAt);
   }
 
-  /** Earliest time of the next read request, ms. Each one costs every producer a signature. */
+  /**
+   * Earliest time of the next read request, ms. Requests are spaced out because each costs every producer a signature.
+   */
   get nextRequestAt(): number {
     return this.#requestedAt + (this.size === 0 ? QUORUM_READ_INTERVAL_MS : QUORUM_READ_OVERLAP_MS);
   }
@@ -119,8 +121,8 @@ export class QuorumReads {
   }
 
   /**
-   * Sends the request to the producers whose reply is missing or too high. A high reply can drop, because a prepared
-   * block may be abandoned.
+   * Sends the request to the producers that have not replied, or reported a height that is not irreversible locally.
+   * Such a height can drop, because a prepared block may be abandoned.
    */
   #send(question: QuorumReadRequest): void {
     const { ledger, now } = this.#core;

@@ -15,8 +15,8 @@ const RECHECK_DELAY_MS = 100;
 /** Maximum number of waiting transactions that a recheck rejects in one step. */
 const REFUSALS_PER_STEP_MAX = 250;
 /**
- * Share of its time that a node spends on rechecking waiting transactions, and the window in ms for which it may spend
- * in advance.
+ * Share of its time that a node may spend on rechecking waiting transactions. It may use the share of the next
+ * RECHECK_RESERVE_MS in advance.
  */
 const RECHECK_TIME_SHARE = 1 / 50;
 const RECHECK_RESERVE_MS = 1_000;
@@ -48,7 +48,7 @@ export function screenEntry(
 
 export class Screening {
   readonly #core: Core;
-  /** The next transaction, and the time of its next check in ms. */
+  /** The next transaction to recheck, and the time of that check, ms. */
   #nextCheck: { readonly entry: PoolEntry; readonly checkAt: number } | undefined;
   /**
    * Whether the last check rejected a transaction. If so, the next one is checked at once, because the cause often
@@ -63,16 +63,17 @@ export class Screening {
   }
 
   /**
-   * Sets aside waiting transactions that the application refuses. The leader drops them, so under BFT they must not count as
-   * work. One admitted transaction is enough work for a block, so only the first is checked.
+   * Sets aside waiting transactions that the application rejects. The leader drops them, so under BFT they must not
+   * count as pending work. One valid transaction is enough to justify a block, so checking stops at the first valid
+   * one.
    * @returns the transactions that were set aside
    */
   recheckPending(): PoolEntry[] {
     const { mempool, start, ledger, stepTime } = this.#core;
     const refused: PoolEntry[] = [];
     if (mempool.pendingCount === 0 || start.application.screen === undefined) return refused;
-    // No check runs while blocks above the head execute. It would read their state, and its refusal would stand if they
-    // were undone.
+    // Skip the check while blocks above the head execute. It would read their state, and a rejection would persist even
+    // if they were undone.
     if (!ledger.isIdle) return refused;
     do {
       const first = mempool.firstPending;

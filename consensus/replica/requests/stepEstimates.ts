@@ -1,4 +1,4 @@
-/** Estimates the steps of a transaction from earlier ones that began with the same operation. */
+/** Estimates a transaction's execution steps from earlier transactions that began with the same operation. */
 import { toBinaryString } from "../../../base/bytes.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 

@@ -23,16 +23,22 @@ export const BATCH_STEPS_MAX = BLOCK_STEPS_MAX;
  * get busy.
  */
 const WAIT_SHARE_MAX = 1 / 8;
-/** Share of a node's speed that sandboxed code is assumed to get, until a higher throughput is measured. */
+/**
+ * Share of a node's execution speed that sandboxed applications are assumed to reach, until a higher throughput is
+ * measured.
+ */
 const ISOLATED_SPEED_SHARE = 1 / 6;
 /** Backlog in steps that is accepted however slow the chain is: some dozens of ordinary operations. */
 const BACKLOG_MIN_STEPS = 4_000_000;
 /** Time in which a measurement decays to 1/e, ms. */
 const DECAY_MS = 10_000;
-/** Weight of the nominal speed beside the measured one, and time that any block takes without its transactions, ms. */
+/**
+ * Weight of the assumed speed relative to measurements, as ms of samples. BLOCK_OVERHEAD_MS is the time that a block
+ * takes without its transactions.
+ */
 const NOMINAL_WEIGHT_MS = 20;
 const BLOCK_OVERHEAD_MS = 2;
-/** Shortest time to retry, ms. */
+/** Minimum retry delay that is reported to a throttled submitter, ms. */
 const RETRY_MIN_MS = 50;
 
 interface PendingCost {
@@ -73,7 +79,7 @@ export class SubmissionThrottle {
     this.#stepEstimates = core.start.application.usedSteps && new StepEstimates();
   }
 
-  /** Estimates the time until a transaction would be accepted, ms; 0 if it is. */
+  /** Estimates the time until a transaction would be accepted, ms; 0 if it can be accepted at once. */
   findRetryMs({ author = "", payload, expiresAt }: Transaction, fee: number): number {
     if (this.#waitingCost < BACKLOG_MIN_STEPS) return 0;
     const rate = this.#rate;

@@ -3,9 +3,9 @@
  * waiting transactions rebroadcasts them to all producers: soon if no block arrives, and otherwise every view timeout
  * (docs/design/protocol.md, section 4, "Transactions").
  *
- * One transaction is enough for that, and a batch after each block would fill a slow link. Only a follower's overdue
- * transactions are sent as a batch, and also to its neighbouring followers, because its routes may lead through a
- * Byzantine node.
+ * Normally one transaction is sent, which is enough to signal pending work; a batch after each block would fill a slow
+ * connection. Only a follower sends its overdue transactions as a batch, also to neighbouring followers, because its
+ * routes may lead through a Byzantine node.
  */
 import { listBlockAndChildVoters } from "../../../chain/producers/producerSets.ts";
 import { HOPS_MAX } from "../../../net/transport/constants.ts";
@@ -33,7 +33,10 @@ export class TransactionRebroadcast {
   /** Time since which transactions wait and no block has come, ms; undefined while none waits. */
   #silentSince: number | undefined;
   #headId = "";
-  /** Times of the next rebroadcast because no block has come, and of the next one for overdue transactions, ms. */
+  /**
+   * Time of the next rebroadcast because no block has arrived, ms. `#overdueAt` is the time of the next periodic
+   * rebroadcast of overdue transactions.
+   */
   #stallRebroadcastAt = Number.POSITIVE_INFINITY;
   #overdueAt = Number.POSITIVE_INFINITY;
   #wasLarge = false;
@@ -103,8 +106,8 @@ export class TransactionRebroadcast {
         : [];
       const all = [...producers, ...followers];
       this.#transport.forward({ source, payload, onward: all.filter((key) => key !== source), ttl: HOPS_MAX }, "bulk");
-      // The source gets an anonymous copy: it may have lost the transactions in a crash, and drops frames in its own
-      // name.
+      // Send the original source a copy without a source: it may have lost the transactions in a crash, and it drops
+      // frames that carry its own key as source.
       if (all.includes(source))
         this.#transport.forward({ source: NO_SOURCE, payload, onward: [source], ttl: HOPS_MAX }, "bulk");
     }
@@ -114,8 +117,8 @@ export class TransactionRebroadcast {
 interface Batch {
   readonly payload: Uint8Array;
   /**
-   * The source under which the batch is sent, so that this node's member does not pay for others; undefined for this
-   * node itself.
+   * The source that the batch is sent under, so that this node's member is not charged for other nodes' transactions;
+   * undefined for this node itself.
    */
   readonly source: string | undefined;
 }
@@ -134,8 +137,8 @@ function buildBatch(core: Core, entries: Iterable<PoolEntry>, arrivedBy: number,
   }
   const [first] = batch;
   if (first === undefined) return undefined;
-  // Keep the source only if it is authenticated: another member can also admit this member's follower, and send
-  // transactions in its name.
+  // Keep the original source only if it is authenticated: another member can also admit this member's follower, and
+  // then send transactions that claim that follower as source.
   const isProven = batch.every(
     ({ source = "", payer }) =>
       source === first.source && payer !== ANONYMOUS_PAYER && chooseRelaySource(core, source, payer) === source,

@@ -27,8 +27,8 @@ export function findFollower(core: Core, voucher: Voucher | undefined): string |
 }
 
 /**
- * Lists the nodes to which this node forwards its transactions: its reachable sponsors under caps, otherwise the
- * leader.
+ * Lists the nodes to which this node forwards its transactions: the reachable producers that pay for it while usage
+ * caps apply, otherwise the leader.
  */
 export function listReceivers(core: Core, leader: string, reaches: (node: string) => boolean): string[] {
   const { self } = core.start;
@@ -37,7 +37,8 @@ export function listReceivers(core: Core, leader: string, reaches: (node: string
 }
 
 /**
- * Encodes transactions for forwarding. Under caps, signs a voucher for the locally submitted ones that have none yet.
+ * Encodes transactions for forwarding. While usage caps apply, signs a voucher (an agreement to pay) for the locally
+ * submitted ones that have none yet.
  */
 export function encodeForward(core: Core, entries: readonly PoolEntry[]): Uint8Array {
   const list = encodeList(entries.map(({ bytes }) => bytes));
@@ -66,12 +67,18 @@ export function indexVouchers(vouchers: readonly Voucher[]): Map<string, Voucher
   return new Map(copies.flatMap((voucher) => voucher.ids.map((id) => [id, voucher])));
 }
 
-/** The voucher with which a transaction enters this node's block; undefined if this node pays. */
+/**
+ * Returns the voucher that says which producer is charged for a transaction in this node's block; undefined if this
+ * node pays.
+ */
 export function chooseVoucher({ source, voucher }: PoolEntry): Voucher | undefined {
   return source === undefined ? undefined : (voucher ?? NO_VOUCHER);
 }
 
-/** Replaces the voucher of a forwarded transaction with a spare one. @returns false if it has none */
+/**
+ * Replaces a forwarded transaction's voucher with a fallback voucher from another signer.
+ * @returns false if it has none
+ */
 export function switchVoucher(entry: PoolEntry): boolean {
   const spare = entry.source === undefined ? undefined : entry.spareVouchers?.pop();
   if (spare !== undefined) entry.voucher = spare;

@@ -24,7 +24,7 @@ interface Request {
   readonly name: string;
   /** Time at which the request was sent, ms. */
   readonly at: number;
-  /** Time since which the request is first in the peer's queue, as far as is known, ms. */
+  /** Estimated time since which this request has been first in the peer's queue, ms. */
   dueSince: number;
 }
 
@@ -34,7 +34,10 @@ export class DownloadSources {
   readonly #maxTimeoutMs: number;
   readonly #lostAfterMs: number;
   readonly #sources = new Map<PeerKey, Source>();
-  /** Unanswered requests of each peer, oldest first. A late answer is allowed, even if nobody needs it any more. */
+  /**
+   * Unanswered requests of each peer, oldest first. Retained so that a late answer is not treated as unrequested, even
+   * if it is no longer needed.
+   */
   readonly #unanswered = new Map<PeerKey, Request[]>();
 
   /** @param lostAfterMs longest time that a link takes for one answer */
@@ -93,7 +96,7 @@ export class DownloadSources {
     const repeated = requests.findLast((each) => each.name === name) as Request;
     const place = requests.indexOf(request);
     requests.splice(place, 1);
-    // A peer answers in order, so later requests have waited for this answer.
+    // A peer answers in order, so restart the timers of later requests, which have waited for this answer.
     for (const later of requests.slice(place)) later.dueSince = this.#now();
     const source = this.#getSource(peer);
     source.tookMs = this.#now() - request.at;

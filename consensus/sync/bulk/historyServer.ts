@@ -19,8 +19,8 @@ export interface PageSource {
 }
 
 /**
- * Reads the entries of the page that ends with block `to`, in ascending order. Either all of them have receipts or none
- * has. A page has as many bytes as two ranges, unless it has only one block.
+ * Reads the blocks of the history page that ends with block `to`, in ascending order. Either all of them have receipts
+ * or none has. A page has at most twice `limits.rangeBytes`, unless it has only one block.
  */
 export function readEntries(source: PageSource, to: number, limits: SyncLimits): PageEntry[] {
   const entries: PageEntry[] = [];
@@ -38,7 +38,10 @@ export function readEntries(source: PageSource, to: number, limits: SyncLimits):
   return entries.reverse();
 }
 
-/** Reads the requested piece of a history page. @returns undefined if the history tree must be extended first */
+/**
+ * Reads the requested chunk of a page of old blocks.
+ * @returns undefined if the Merkle tree of block ids must be extended first
+ */
 export function readPiece(
   source: PageSource,
   tree: HistoryTree,

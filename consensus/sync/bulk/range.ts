@@ -1,7 +1,7 @@
 /**
- * Ranges of irreversible blocks, for nodes that are far behind (docs/design/protocol.md, section 3, "Far behind"). A range is
- * proven by hashes: each block is the parent of the next one, and the last one is in the history of a block with a
- * checked certificate, the anchor.
+ * Ranges of irreversible blocks, for nodes that are far behind (docs/design/protocol.md, section 3, "Far behind"). A
+ * range is verified by hashes: each block is the parent of the next, and a Merkle path links the last one to the
+ * history root of a block with a verified certificate, the "anchor".
  */
 import { type DecodeError, type Decoded, fixedBytes, hash, message, repeated, uint } from "../../../base/codec.ts";
 import { fromTrustedHex } from "../../../base/bytes.ts";
@@ -17,7 +17,7 @@ export const RANGE_BLOCKS_MAX = 1024;
 /** Maximum length of a Merkle path, for a tree with 2^53 leaves. */
 const MERKLE_PATH_MAX = 53;
 
-/** Requests the irreversible blocks `from` to `to`, with a proof for this anchor. */
+/** Requests the irreversible blocks `from` to `to`, with a Merkle proof against the certified block `anchorId`. */
 export const rangeRequestMessage = message("RangeRequest", {
   from: uint(1),
   /** Last requested block. The answer may end earlier. */
@@ -27,7 +27,7 @@ export const rangeRequestMessage = message("RangeRequest", {
 });
 export type RangeRequest = Decoded<typeof rangeRequestMessage>;
 
-/** Connects the last block of a range with the anchor. */
+/** Merkle proof that the last block of a range is an ancestor of a certified block, the "anchor". */
 export const rangeProofMessage = message("RangeProof", {
   from: uint(1),
   anchorHeight: uint(2),

@@ -46,7 +46,10 @@ export class RangeServer {
     return this.#sendRange(peer, request);
   }
 
-  /** Whether the request's anchor block is slightly above the local irreversible height, so the request can wait. */
+  /**
+   * Whether the certified block that the request refers to is slightly above the local irreversible height, so the
+   * request can wait for it.
+   */
   #isEarly({ anchorHeight }: RangeRequest): boolean {
     const { irreversibleHeight } = this.#host.chain;
     return anchorHeight > irreversibleHeight && anchorHeight <= irreversibleHeight + this.#host.limits.farBehindBlocks;
@@ -63,7 +66,7 @@ export class RangeServer {
     const blocks = this.#host.log.readRange(from, Math.min(to, from + rangeBlocks - 1), rangeBytes);
     const last = from + blocks.length - 1;
     const path = last === anchorHeight ? [] : this.history.proveInclusion(last, anchorHeight);
-    // The blocks are damaged or were deleted.
+    // Refuse the request if the blocks are damaged or were deleted.
     if (blocks.length === 0 || path === undefined) return this.#refuse(peer, request);
     return this.#host.send(peer, blocks, { from, anchorHeight, path });
   }

@@ -1,8 +1,8 @@
 /**
- * Fetches a snapshot (docs/design/protocol.md, section 8). Asks all neighbours for offers, and chooses the newest
- * quorum-signed one. Then fetches the part hashes from one neighbour, and the parts from all that have the snapshot.
- * Neighbours that time out or send invalid data are asked last. If no neighbour has the snapshot any more, the search
- * restarts, and identical parts are reused.
+ * Fetches a snapshot (docs/design/protocol.md, section 8). Asks all neighbours to offer one, and chooses the newest
+ * that a quorum has signed. Then fetches the hashes of its chunks ("parts") from one neighbour, and the chunks from all
+ * neighbours that have the snapshot. Neighbours that time out or send invalid data are asked last. If no neighbour has
+ * the snapshot any more, the search restarts, and identical chunks are reused.
  */
 import { invariant } from "../../../base/invariant.ts";
 import type { PeerKey } from "../../../base/key.ts";
@@ -33,9 +33,9 @@ export interface SnapshotPullHost {
   isChainKnown(): boolean;
   request(peer: PeerKey, request: SnapshotRequest): void;
   reportFault(peer: PeerKey, what: "invalidSnapshot" | "unrequested", detail: string): void;
-  /** Prepares for the parts of a snapshot. Answered by {@link SnapshotPull.onStoreReady}. */
+  /** Prepares the storage for a snapshot's chunks. The host then calls {@link SnapshotPull.onStoreReady}. */
   prepareStore(offer: SnapshotOffer, hashes: Uint8Array): void;
-  /** Writes a part to the disk. Answered by {@link SnapshotPull.onPartStored}. */
+  /** Writes a snapshot chunk to disk. The host then calls {@link SnapshotPull.onPartStored}. */
   storePart(index: number, part: Uint8Array): void;
 }
 
@@ -77,7 +77,10 @@ type PullState =
 export class SnapshotPull {
   readonly #host: SnapshotPullHost;
   readonly #sources: DownloadSources;
-  /** The offer of the snapshot being fetched, or the best offer so far; its first sender; the peers that have it. */
+  /**
+   * The offer of the snapshot being fetched, or the best offer so far. `#teller` is its first sender, and `#holders`
+   * are the peers that have the snapshot.
+   */
   #offer: SnapshotOffer | undefined;
   #teller: PeerKey | undefined;
   readonly #holders = new Set<PeerKey>();
@@ -202,7 +205,7 @@ export class SnapshotPull {
     this.scheduleRequests();
   }
 
-  /** Whether this neighbour has not answered a request for this piece. */
+  /** Whether a request to this neighbour for this snapshot offer, hash list or chunk is unanswered. */
   awaitsPiece(peer: PeerKey, { height, piece }: PieceKey): boolean {
     return this.#sources.awaitsResponse(peer, toRequestKey(height, piece));
   }
@@ -230,7 +233,10 @@ export class SnapshotPull {
     this.scheduleRequests();
   }
 
-  /** Starts to fetch parts. @param held 1 for each part that is on the disk already */
+  /**
+   * Starts fetching the snapshot's chunks.
+   * @param held one byte per chunk: 1 if it is already on disk
+   */
   onStoreReady(held: Uint8Array): void {
     const state = this.#state;
     if (state.kind !== "opening") return;

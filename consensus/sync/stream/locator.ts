@@ -38,16 +38,16 @@ export function narrowLocator({ low, high }: Interval, headHeight: number, idAt:
   return buildEntries(heights, idAt);
 }
 
-/** The nearest common ancestor is at `low` or above, and below `high`. */
+/** A range of heights in which the nearest common ancestor lies: at `low` or above, and below `high`. */
 export interface Interval {
   readonly low: number;
   readonly high: number;
 }
 
 /**
- * Finds the interval in which two chains separate, from a peer's locator.
- * @param has whether the own best chain contains a block
- * @returns undefined if no entry is on the own chain
+ * Finds the range of heights in which the local chain and a peer's chain diverge, from the peer's locator.
+ * @param has whether the local best chain contains a block
+ * @returns undefined if no entry is on the local chain
  */
 export function findForkInterval(
   locator: readonly LocatorEntry[],
@@ -60,7 +60,7 @@ export function findForkInterval(
   return { low: common.height, high: above?.height ?? common.height + 1 };
 }
 
-/** Whether the interval contains only the ancestor. */
+/** Whether the search interval has narrowed to a single height, that of the common ancestor. */
 export function isExact({ low, high }: Interval): boolean {
   return high - low <= 1;
 }

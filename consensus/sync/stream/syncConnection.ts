@@ -1,13 +1,14 @@
 /**
- * Sync with one peer by hellos and blocks (docs/design/protocol.md, section 3). It finds the nearest common ancestor of both
- * chains, streams the better chain to the side that lacks it, and then pushes new blocks. "Mine" belongs to this node,
- * "theirs" to the peer.
+ * Block sync with one peer (docs/design/protocol.md, section 3). The two nodes exchange Hello messages to find the
+ * nearest common ancestor of their chains. The node with the better chain streams it to the other, and then pushes new
+ * blocks. In field names, "mine" refers to this node and "theirs" to the peer.
  *
- * Which side streams is decided only by a matched pair of hellos: my newest one, and one of theirs that echoes it [H1].
- * What is sent depends on the blocks that the peer is known to have [H3], so fork switches need no special case.
+ * Which side streams is decided only by a matched pair of Hellos: this node's newest, and one from the peer that echoes
+ * its sequence number [H1]. The blocks to send follow from those that the peer is known to have [H3], so fork switches
+ * need no special case.
  *
- * Over a backup link blocks are only announced, not streamed. If no other link delivers an announced block, it is
- * requested by a graft, which makes the link active (as in Plumtree, "Epidemic Broadcast Trees").
+ * Over a backup link, outside the broadcast tree, blocks are only announced. If no other link delivers an announced
+ * block, a graft message requests it and makes the link active (as in Plumtree, "Epidemic Broadcast Trees").
  */
 import { invariant } from "../../../base/invariant.ts";
 import { type BlockRef, compareRanks, compareRefs, toBlockRef } from "../../../chain/block/header.ts";
@@ -26,7 +27,7 @@ import { type Interval, isExact, findForkInterval, type LocatorEntry, makeLocato
 import { PeerKnowledge } from "./peerKnowledge.ts";
 
 export type SyncPhase =
-  /** No matched pair of hellos yet. */
+  /** The two nodes have not yet exchanged a matched pair of Hello messages. */
   | "start"
   /** The peer's chain is better. The peer streams, and this node waits. */
   | "initLow"
@@ -40,12 +41,14 @@ export type SyncPhase =
 /** The complete state of a connection, for tests. */
 export interface ConnectionState {
   readonly phase: SyncPhase;
-  /** Newest hellos of both sides. */
+  /** The newest Hello message that this node has sent. The field `theirs` is the peer's newest. */
   readonly mine: Hello | undefined;
   readonly theirs: Hello | undefined;
   readonly lastSent: BlockRef | undefined;
   readonly lastReceived: BlockRef | undefined;
-  /** Newest block that this node announced, and newest one that the peer announced. */
+  /**
+   * Id of the newest block that this node has announced. The field `theirAnnounced` is the peer's newest announcement.
+   */
   readonly announced: string | undefined;
   readonly theirAnnounced: BlockRef | undefined;
   /** A block that the peer has announced and this node still lacks. */
@@ -76,7 +79,7 @@ export interface ConnectionOutput {
   isKnown(id: string): boolean;
   /** Whether this node would drop the stream of a peer that has more irreversible blocks. */
   refusesStream?(): boolean;
-  /** Reports that both sides have different irreversible blocks at one height. */
+  /** Reports that this node and the peer have different irreversible blocks at the same height. */
   onFinalityConflict(height: number, theirs: string, mine: string): void;
 }
 
@@ -175,7 +178,7 @@ export class SyncConnection {
     return this.#phase === "initLow" && certified !== undefined && this.#chain.isFarAhead(certified);
   }
   get deadline(): number {
-    // During a pull, no streamed block is expected.
+    // While the peer is far ahead, its blocks come by range sync, so no timeout applies to announced blocks.
     return this.isFarAhead ? this.#getStallDeadline() : Math.min(this.#getStallDeadline(), this.#awaited.deadline);
   }
 
@@ -196,8 +199,8 @@ export class SyncConnection {
     if (now < this.#getStallDeadline()) return undefined;
     this.#progressAt = now;
     this.#sendHello();
-    // Request no block while the peer's stream is refused: it would be dropped, and would delay the ranges on that
-    // link.
+    // Request no block while this node refuses the peer's stream: the block would be dropped, and would delay range
+    // sync on that connection.
     return this.#phase === "initLow" && !this.isFarAhead && !this.#withholdsEcho ? this.#getPeerHead() : undefined;
   }
 
@@ -234,7 +237,8 @@ export class SyncConnection {
     this.#peerView = Math.max(this.#peerView, hello.head.view);
     this.#progressAt = now;
     if (before === undefined || hello.seq > before.seq) {
-      // Only `openStream` may send a withheld Hello echo, because this step may still start a range sync.
+      // Once this node delays acknowledging the peer's Hello, only `openStream` ends the delay, because this step may
+      // still start a range sync.
       const wantsNoStream = this.#withholdsEcho || this.#out.refusesStream?.() === true;
       this.#withholdsEcho = this.#chain.hasMoreIrreversible(hello) && wantsNoStream;
       this.#answerHello(hello, before);
@@ -249,7 +253,10 @@ export class SyncConnection {
     this.#progressAt = now;
   }
 
-  /** Reports the late acceptance of a block that the peer sent earlier. Its stream may have continued since. */
+  /**
+   * Reports that a block which the peer sent earlier has now been accepted. The peer may have streamed later blocks
+   * since.
+   */
   onLateAccept(block: BlockRef, now: number): void {
     this.#refreshPeerKnowledge();
     this.#known.addBlock(block);
@@ -257,7 +264,10 @@ export class SyncConnection {
     this.#progressAt = now;
   }
 
-  /** Reports a block announcement. The peer has the block and its ancestors, and streams them after a graft. */
+  /**
+   * Reports a block announcement. The peer has the block and its ancestors, and streams them if this node asks (a
+   * Plumtree graft).
+   */
   onAnnouncement(block: BlockRef, now: number): void {
     this.#refreshPeerKnowledge();
     this.#awaited.onAnnouncement(toBlockRef(block), now);
@@ -276,7 +286,7 @@ export class SyncConnection {
     return this.isFarAhead ? undefined : this.#awaited.findOverdue(now);
   }
 
-  /** Reports that the overdue block was requested, from this peer by a graft, or from another one. */
+  /** Reports that the overdue block was requested: from this peer if `here` is true, otherwise from another peer. */
   onOverdueRequested(now: number, here: boolean): void {
     this.#awaited.onRequested(now, here);
   }
@@ -323,7 +333,7 @@ export class SyncConnection {
     }
   }
 
-  /** Returns bytes to the budget, because the link has sent them. */
+  /** Adds bytes that the connection has sent back to the send budget, and continues sending. */
   onDrained(bytes: number): void {
     this.#budgetBytes = Math.min(SEND_BUDGET_BYTES, this.#budgetBytes + bytes);
     this.#answerRequests();
@@ -337,7 +347,7 @@ export class SyncConnection {
     invariant(this.#mine !== undefined && this.#theirs !== undefined, "blocks follow the hellos of both sides");
     if (!this.#out.isActive()) return this.#announce();
     for (let sent = 0; this.#budgetBytes > 0; sent++) {
-      // Reading thousands of small blocks in one step would delay consensus messages.
+      // Limit the blocks sent per step, because reading thousands of small blocks would delay consensus messages.
       this.#hasMore = sent === PUSH_BLOCKS_MAX;
       if (this.#hasMore) return;
       const known = this.#getKnownHeight();
@@ -360,8 +370,8 @@ export class SyncConnection {
   }
 
   /**
-   * Announces the head instead of streaming. `lastSent` stays as it is, because another link may have delivered the
-   * blocks.
+   * Announces the head instead of streaming it. Leaves `lastSent` unchanged, because another connection may have
+   * delivered the blocks.
    */
   #announce(): void {
     const known = this.#getKnownHeight();
@@ -381,7 +391,7 @@ export class SyncConnection {
     return block.height > this.#chain.irreversibleHeight && !this.#out.isKnown(block.id);
   }
 
-  /** True if a push stopped early, though the budget is not used up. It continues in the next step. */
+  /** True if sending stopped at the per-step block limit, with send budget left. Sending continues in the next step. */
   get hasMore(): boolean {
     return this.#hasMore;
   }
@@ -423,8 +433,8 @@ export class SyncConnection {
       (Math.sign(compareChains(current, theirs)) !== Math.sign(compareChains(mine, theirs)) &&
         !this.#hasStreamPassed(theirs.head));
     if (stale) return this.#sendHello();
-    // Send a narrowed locator only if the two Hellos confirm the phase. If both sides always sent new Hellos, no pair
-    // would match.
+    // Narrow the search for the common ancestor only if both Hellos still show that the peer's chain is better. If both
+    // sides always answered with a new Hello, no pair would ever match.
     if (this.#phase === "initLow" && before?.head.id === theirs.head.id && compareChains(mine, theirs) < 0) {
       const interval = this.#locateAncestor(theirs);
       if (interval !== undefined) return this.#sendHello(this.#buildNarrowedLocator(interval));
@@ -433,8 +443,8 @@ export class SyncConnection {
   }
 
   /**
-   * Whether the peer has streamed blocks at or beyond the head in its Hello. A new Hello would then always arrive
-   * stale.
+   * Whether the peer has streamed blocks at or beyond the head in its Hello. If so, a new Hello from this node would
+   * always be stale on arrival.
    */
   #hasStreamPassed(theirHead: BlockRef): boolean {
     const received = this.#lastReceived;
@@ -474,7 +484,7 @@ export class SyncConnection {
 
   /** Starts the stream to a peer that has this chain at least up to `told`. A peer that is far behind pulls instead. */
   #startStream(mine: Hello, told: number): void {
-    // The stream may already have passed the height in the peer's hello.
+    // Use the higher of both heights, because the stream may already have passed the height in the peer's Hello.
     const known = Math.max(told, this.#getKnownHeight() ?? told);
     this.#phase = "syncing";
     this.#isPeerPulling = this.#chain.isFarBehind(known);
@@ -490,8 +500,8 @@ export class SyncConnection {
   #endWaitIfCaughtUp(): void {
     const head = this.#getPeerHead();
     const certified = this.#theirs?.certified;
-    // While this node withholds its Hello echo, the peer's Hello is stale. Acting on it would send the peer its own
-    // blocks.
+    // Keep waiting while this node delays acknowledging the peer's Hello, which is then stale. Acting on it would send
+    // the peer its own blocks.
     if (head === undefined || certified === undefined || this.#withholdsEcho) return;
     // The peer's highest block may be on a branch that it has left, so also require the head from its Hello. A
     // descendant of the local head counts as arrived, since it only awaits execution.

@@ -21,7 +21,10 @@ export class WithheldBlocks {
   readonly #announced = new Map<PeerKey, Map<string, Announcement>>();
   #deadline = Number.POSITIVE_INFINITY;
 
-  /** @param lacks whether a block is needed and missing. An orphan is missing, because its sender can evict it. */
+  /**
+   * @param lacks whether a block is needed and missing. An orphan block counts as missing, because its sender can cause
+   * its eviction.
+   */
   constructor(lacks: (block: BlockRef) => boolean) {
     this.#lacks = lacks;
   }
@@ -32,8 +35,9 @@ export class WithheldBlocks {
   }
 
   /**
-   * Schedules the request for an announced block. The first two announcers get the same delay, since one is honest if f
-   * is 1. The delay doubles for each further announcer, to limit duplicates on a slow network.
+   * Schedules the request for an announced block. The first two producers that announce it get the same delay, since
+   * one of them is honest if at most one is Byzantine. The delay doubles for each further one, to limit duplicates on a
+   * slow network.
    */
   onAnnouncement(peer: PeerKey, block: BlockRef, now: number): void {
     const own = this.#announced.get(peer) ?? new Map<string, Announcement>();

@@ -30,7 +30,10 @@ type Change = "attached" | "shared" | "renewed" | "erased";
 /** The collections and the event that `documents` adds. Read them freely, and never write or migrate them. */
 export type DocumentParts = {
   readonly documentRecords: CollectionPart<DocumentRecord, string>;
-  /** The feed that nodes follow. It has one row for each document and recipient, at the document's last change. */
+  /**
+   * The change feed from which nodes learn which documents to store or erase. It has one row for each document and
+   * recipient, at the document's last change.
+   */
   readonly documentChanges: CollectionPart<{ readonly id: string }, readonly [organisation: string, change: number]>;
   readonly documentCounters: CollectionPart<{ readonly last: number }, string>;
   readonly documentNodes: CollectionPart<{ readonly nodes: readonly string[] }, string>;
@@ -111,8 +114,8 @@ export function shareDocument(
 }
 
 /**
- * Makes every holder delete a document, for all recipients. A second erasure does nothing. Your operation decides who may
- * erase which document.
+ * Makes every node that stores a document delete it, for all recipients. A second erasure does nothing. Your operation
+ * decides who may erase which document.
  * @param terms `by` must be a recipient, and may have been removed from the chain since
  */
 export function eraseDocument(state: State, id: string, terms: { readonly by: string }): void {
@@ -141,7 +144,10 @@ function requireOrganisations({ organisations }: State, names: readonly string[]
     if (!organisations.has(name)) failOperation("NO_ORGANISATION", `there is no organisation ${name}`);
 }
 
-/** Stores a record, and moves it to the end of each recipient's feed. @param record has its previous `change`, or 0 */
+/**
+ * Stores a document's record, and moves the document to the end of each recipient's change feed.
+ * @param record has its previous `change`, or 0
+ */
 function writeRecord(state: State, id: string, record: DocumentRecord, what: Change): void {
   const change = (state.documentCounters.get("change")?.last ?? 0) + 1;
   state.documentCounters.set("change", { last: change });

@@ -1,4 +1,6 @@
-/** The part that `use` adds to an application: the collections, operations and query of documents. */
+/**
+ * The extension that adds the collections, operations and query for private documents to an application, through `use`.
+ */
 import { type DocumentGrant, type DocumentRecord, NODES_MAX } from "../../../chain/documents/records.ts";
 import type { Calls, DefinedApplication, Merged, Parts } from "../../application/index.ts";
 import { object } from "../v1/shapes.ts";

@@ -10,7 +10,7 @@ import {
 } from "../../../chain/documents/records.ts";
 import { object, type Shape, shape, text } from "../v1/shapes.ts";
 
-/** Length of the header at the start of a body's plaintext. It holds the salt, the name and the type. */
+/** Length of the header at the start of a document's plaintext. The header contains the salt, the name and the type. */
 export const HEADER_BYTES = 1_024;
 export const SUBJECT_LENGTH_MAX = 200;
 
@@ -63,11 +63,13 @@ export const grantShape = object<DocumentGrant>({
   audience: audienceShape,
 });
 
-/** Whether a value has the form of a reference, and no other fields: `z.custom<DocumentReference>(isDocument)`. */
+/**
+ * Whether a value has the form of a document reference, and no other fields: `z.custom<DocumentReference>(isDocument)`.
+ */
 export function isDocument(value: unknown): value is DocumentReference {
   if (referenceShape.issueOf(value) !== undefined) return false;
   const reference = value as DocumentReference;
-  // The overhead is bounded, so an operation that limits `size` also limits the stored bytes.
+  // Bound the stored size beyond the content, so that an operation that limits `size` also limits the stored bytes.
   const overhead = reference.body.bytes - reference.size - HEADER_BYTES;
   return (
     reference.id === `${reference.by}-${reference.hash}` &&

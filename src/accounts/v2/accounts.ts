@@ -82,11 +82,14 @@ export interface AccountsOptions<Role extends string, Inbox extends boolean = bo
   /** Roles that, like `admin`, need `adminApprovals` approvals to be granted or revoked. */
   readonly protectedRoles?: readonly NoInfer<Role>[];
   /**
-   * Number of administrators who must approve a change of keys or protected roles. Each organisation must retain this
-   * many. Default: 2.
+   * Number of administrators who must approve a change of keys or protected roles. Each organisation must always have
+   * at least this many administrators. Default: 2.
    */
   readonly adminApprovals?: number;
-  /** True: one approval for an administrator's new key may come from another organisation. Default: false. */
+  /**
+   * If true, one of the approvals for replacing an administrator's key may come from another organisation's
+   * administrator. Default: false.
+   */
   readonly outsideWitness?: boolean;
   /** The first organisations, by name, if accounts are added in a later version. Default: `organisations` of `initialState`. */
   readonly organisations?: Readonly<Record<string, Founding>>;

@@ -9,7 +9,10 @@ type AdminGuard = ReturnType<typeof createApprovalGuard<unknown>>;
 
 const adminGuards = new WeakMap<object, AdminGuard>();
 
-/** Finds the guard of the last call of `accounts`, in this version or an earlier one. */
+/**
+ * Finds the administrators' guard that the last call of `accounts` created, in this application version or an earlier
+ * one.
+ */
 export function findAdminGuard(application: object | undefined): AdminGuard | undefined {
   return (
     application && (adminGuards.get(application) ?? findAdminGuard((application as { previous?: object }).previous))

@@ -22,7 +22,7 @@ export function computeKeyTag(encryptionKey: string): string {
   return encryptionKey.slice(-10);
 }
 
-/** Reads the tags in an armored age file; undefined if it has none. */
+/** Reads the recipients' key tags from the header of an ASCII-armored age file; undefined if it has none. */
 export function readKeyTags(age: string): string[] | undefined {
   let [text, bits, count] = ["", 0, 0];
   for (let at = age.indexOf("\n"); at < Math.min(age.length, ARMOR_PREFIX_LENGTH); at++) {

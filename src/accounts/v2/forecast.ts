@@ -10,7 +10,10 @@ export interface ForecastRequest {
 
 export interface ForecastPage {
   readonly requests: readonly { readonly operation: string; readonly outlasts: boolean }[];
-  /** False if the requests' parties were not checked, because the new policies cannot read the unmigrated state. */
+  /**
+   * False if the requests' required approvers were not checked, because the new policies cannot read the unmigrated
+   * state.
+   */
   readonly arePartiesChecked: boolean;
   readonly next: readonly [requester: string, id: string] | undefined;
 }

@@ -70,7 +70,8 @@ export type Approval = {
 } & ({ readonly status: "waiting" } | { readonly status: "executed"; readonly result?: unknown });
 
 /**
- * Result of `approve` if the policy now requires different parties than the request. The request ends without running.
+ * Result of `approve` if the operation's policy requires different approvers than when the request was made. The
+ * request ends without running.
  */
 export interface Voided {
   readonly status: "void";
@@ -80,7 +81,7 @@ export interface Voided {
 }
 
 export interface Approved<Role extends string = string> {
-  /** The account that has asked for the operation. `author` is the key with which it did. */
+  /** The account that requested the operation. The context's `author` is the key that signed that request. */
   readonly caller: Caller<Role>;
   /** Names of all accounts that have approved, beginning with the caller. */
   readonly approvedBy: readonly string[];
@@ -93,7 +94,10 @@ export interface AllowOptions<P, Input> {
   readonly organisation?: (input: Input, state: ViewOf<P>) => string;
 }
 
-/** The parties that must approve an operation, or a function that returns them. The first party makes the request. */
+/**
+ * The parties (groups of accounts) that must approve an operation, or a function that returns them. The requester must
+ * belong to the first party.
+ */
 export type Policy<P, Input> =
   Some<Party<RoleOf<P>>> | ((input: Input, state: ViewOf<P>, requester: Caller<RoleOf<P>>) => Some<Party<RoleOf<P>>>);
 
@@ -101,11 +105,12 @@ export type Policy<P, Input> =
  * The accounts that authorize an operation. The outermost guard resolves them, and guards of nested calls reuse them.
  */
 class Identity implements Principal {
-  /** The operation runs for the first of these signers. */
+  /** The accounts that authorize the operation. The first is its caller. */
   declare readonly signers: readonly Signer[];
   declare readonly author: string;
   /**
-   * The organisation, against which scheduled calls are counted, because it can create any number of accounts and keys.
+   * The caller's organisation. Scheduled calls are counted per organisation, because it can create any number of
+   * accounts and keys.
    */
   declare readonly party: string;
   declare readonly [CONSENT]?: Consent;
@@ -208,12 +213,15 @@ export interface RequiredApprovals {
   readonly keys?: readonly string[];
   /** The account that the operation changes. */
   readonly subject?: string;
-  /** True if the parties depend on the list of all organisations. */
+  /**
+   * True if the required approvers depend on the list of all organisations, so that a change of that list voids the
+   * request.
+   */
   readonly namesAll?: boolean;
 }
 
 interface ApprovalRule<Input> {
-  /** Roles of which the requester needs one. Nodes reject other requests before they enter a block. */
+  /** The requester must have one of these roles. Nodes reject other requests before they enter a block. */
   readonly roles: readonly string[] | undefined;
   readonly withinMs?: number;
   readonly isAdministration?: boolean;
@@ -283,7 +291,7 @@ export function createApprovalGuard<Input>(
   };
 }
 
-/** Counts a call as an approval of an equal waiting request, if the request still needs that signer. */
+/** Treats a call as an approval of an identical pending request, if that request still needs this signer. */
 function joinEqualRequest(
   { id, request }: RequestWithId,
   signer: Signer,
@@ -325,8 +333,8 @@ function findTermsChange<Input>(
   } catch (error) {
     const { name, code } = Object(error) as { readonly name?: string; readonly code: string };
     if (name === "TransactionFailed") return code;
-    // Treat a TypeError as changed parties, since a failed lookup in the policy throws one. Rethrow other errors, which
-    // may be node faults.
+    // Treat a TypeError as a change of the required approvers, since a failed lookup in the policy throws one. Rethrow
+    // other errors, which may be node faults.
     if (name !== "TypeError") throw error;
   } finally {
     currentCall.state = outer;
@@ -356,7 +364,8 @@ export function findRefusal(
     if (!checksParties) return undefined;
     return findTermsChange(request, rule, read.value, toCaller(request.approvals[0] as Signer), state);
   } catch (error) {
-    // One input on which the new code throws must not stop the job for all others.
+    // Treat an exception from the new code as invalid input, so that one request cannot stop the job that reviews all
+    // requests. Rethrow only state read errors.
     if ((Object(error) as Error).name === "StateReadError") throw error;
     return "INVALID_INPUT";
   }
@@ -457,7 +466,8 @@ export const approveGuard: Guard<AccountParts, unknown, { readonly isAlone: bool
 };
 
 /**
- * Approves a request. If its parties have changed, this voids it instead of failing, because a failure records nothing.
+ * Approves a request. If its required approvers have changed, voids the request instead of failing, because a failed
+ * transaction records nothing.
  */
 export function approveRequest(
   id: string,
@@ -490,8 +500,8 @@ export function runWithApprovals(
 ): Approval | Voided {
   const approving = new ApprovalHandoff(id, { ...request, version: context.version, approvals });
   const result = context.call(request.operation, state.requestInputs.get(id)?.input, approving) as Approval | Voided;
-  // Fail if no approval guard received the request, as after a code change within a version. The operation has then run
-  // as the approver.
+  // Fail if no approval guard received the request, as after a code change within a version. The operation would
+  // otherwise have run with the approver as its caller.
   if (!approving.isReceived)
     failOperation(
       "PARTIES_CHANGED",
@@ -506,8 +516,8 @@ function endAsVoid(
   state: State,
   context: CallContext & { readonly isAlone: boolean },
 ): Voided {
-  // Fail a transaction with other operations, such as a payment. They would proceed as if the approved operation had
-  // run.
+  // Fail if the transaction has other operations, such as a payment, because they would proceed as if the approved
+  // operation had run.
   if (!context.isAlone)
     failOperation(
       "PARTIES_CHANGED",

@@ -51,7 +51,7 @@ export type ApprovalOutcome =
 
 export type InboxOperations = {
   readonly approveEach: { readonly input: { requests: readonly string[] }; readonly result: ApprovalOutcome[] };
-  /** Runs a waiting request as if all had approved. It succeeds only in a dry run. */
+  /** Runs a pending request as if all required accounts had approved it. Succeeds only in a dry run. */
   readonly previewRequest: { readonly input: { request: string }; readonly result: Approval };
 };
 

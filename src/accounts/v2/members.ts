@@ -13,7 +13,7 @@ import {
 } from "./state.ts";
 
 export const ORGANISATIONS_MAX = 100;
-/** Most keys that an account has at a time. */
+/** Maximum number of keys that an account has at a time. */
 export const KEYS_MAX = 8;
 
 /** The initial settings and administrators of a new organisation. */
@@ -25,7 +25,7 @@ export interface Founding {
   readonly encryptionKey?: string | undefined;
 }
 
-/** The account for which a key signs at present; undefined if there is none. */
+/** Returns the account that a key currently signs for; undefined if there is none. */
 export function findSigner(state: View, key: string): Signer | undefined {
   const name = state.authorNames.get(key)?.name;
   if (name === undefined) return undefined;

@@ -1,4 +1,6 @@
-/** Resolves the parties of an approval policy, and counts their approvals. */
+/**
+ * Resolves the parties of an approval policy (the groups of accounts that must approve), and counts their approvals.
+ */
 import { getOrganisation, findRemoval } from "./members.ts";
 import { type Caller, type NamedParty, failOperation, type Terms, type View } from "./state.ts";
 
@@ -8,11 +10,17 @@ export const APPROVALS_MAX = 100;
 /** Accounts whose approval an operation needs, such as `{ organisation: "bank", role: "treasurer", count: 2 }`. */
 export type Party<Role extends string = string> =
   | {
-      /** The organisation, or several of which any will do. Without this field, it is that of the requester. */
+      /**
+       * The organisation whose accounts may approve, or a list of organisations of which any qualifies. Default: the
+       * requester's organisation.
+       */
       readonly organisation?: string | readonly string[];
-      /** The role, or several of which one is enough. Without this field, any account will do. */
+      /**
+       * The role that an approving account needs, or a list of roles of which one is enough. Default: any account
+       * qualifies.
+       */
       readonly role?: Role | readonly Role[];
-      /** Number of different accounts. Default: 1. */
+      /** Number of different accounts that must approve. Default: 1. */
       readonly count?: number;
       readonly account?: never;
     }
@@ -77,8 +85,8 @@ function resolveParty(party: Party, requester: Caller, state: View): NamedParty 
   requireCount("approvedBy: the count of a party", count, APPROVALS_MAX);
   const organisations = account === undefined ? toArray(organisation) : [getAccountOrganisation(account, state)];
   if (organisations.length === 0) throw new TypeError("approvedBy: a party has no organisation");
-  // Fail only for an organisation that never existed. A removed one stays a party, because the other parties may
-  // suffice.
+  // Fail only for an organisation that never existed. A removed organisation stays in the policy, because the other
+  // approvals may suffice.
   for (const name of organisations)
     if (!state.organisations.has(name) && findRemoval(state, name) === undefined) getOrganisation(state, name);
   return {

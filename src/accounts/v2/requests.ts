@@ -1,8 +1,9 @@
 /**
  * The lifecycle of an approval request, which is pending and then ends exactly once.
  *
- * Some endings are derived rather than written at once: no transaction marks an expiry, and a removed organisation can
- * have too many requests for one transaction. These endings follow from irreversible facts, so they are final, too.
+ * Some endings are computed on reading rather than written at once: no transaction records an expiry, and a removed
+ * organisation can have too many requests for one transaction. Their causes cannot be undone, so these endings are
+ * final, too.
  */
 import { sha256 } from "../../application/index.ts";
 import { getAccount, findRemoval, listRetainedRoles } from "./members.ts";
@@ -30,15 +31,21 @@ import {
 
 /** Maximum number of pending requests per account, without the option `inbox`. */
 const REQUESTS_MAX = 20;
-/** With the option `inbox`, the most requests that a change of an account checks at once. A job checks the rest. */
+/**
+ * With the option `inbox`, the maximum number of an account's requests that are rechecked at once when the account
+ * changes. A background job checks the rest.
+ */
 const SETTLE_BATCH_SIZE = 5;
-/** Number of expired requests that each new request of an account cleans up. Above 1, a backlog shrinks. */
+/**
+ * Number of an account's expired requests that each of its new requests cleans up. More than 1, so that a backlog
+ * shrinks.
+ */
 const SWEEP_BATCH_SIZE = 2;
 /**
  * Maximum number of organisations and roles in a request's parties. Bounds the reads needed to remove its requester.
  */
 const NAMES_MAX = 500;
-/** Most entries in the answer of a query. */
+/** Maximum number of entries in one page of a query's result. */
 export const PAGE_SIZE = 100;
 /**
  * Number of characters of requests and inputs after which a page ends. Bounds the query's cost, since other
@@ -52,7 +59,7 @@ export interface Block extends Moment {
   readonly height: number;
 }
 
-/** A request as queries show it while it waits. */
+/** A pending approval request, as queries return it. */
 export interface WaitingRequest extends Pick<
   OpenRequest,
   "status" | "operation" | "requester" | "height" | "expiresAt" | "parties"
@@ -89,7 +96,10 @@ export function survivesUpgrade({ operation }: OpenRequest, kept: KeptRequests |
   return kept?.from !== undefined && kept.operations?.includes(operation) !== false;
 }
 
-/** The parties without the organisations that have declined, or that were removed before the request expired. */
+/**
+ * Returns a request's parties (groups of approvers) without the organisations that have declined, or that were removed
+ * before the request expired.
+ */
 export function listRemainingParties(request: OpenRequest, state: View): NamedParty[] {
   const isRemoved = (name: string) =>
     !state.organisations.has(name) && isBeforeExpiry(request, findRemoval(state, name), state);
@@ -102,7 +112,9 @@ export function listRemainingParties(request: OpenRequest, state: View): NamedPa
   }));
 }
 
-/** Whether the requester's organisation is still a party, and enough others are. */
+/**
+ * Whether a request can still get enough approvals: the requester still qualifies, and enough other approvers remain.
+ */
 export function canComplete(request: OpenRequest, state: View): boolean {
   const parties = listRemainingParties(request, state);
   return (
@@ -130,9 +142,9 @@ export function requireWaitingRequest(id: string, state: View, now: Moment): Ope
 }
 
 /**
- * Returns an approval with the signer's remaining roles; undefined if the signer has lost its key, or a role that its
- * party requires. Other roles are ignored: a single administrator can revoke those, and could thus block their own
- * removal.
+ * Returns an approval with the signer's remaining roles; undefined if the signer has lost its key, or a role that the
+ * request requires of it. The loss of other roles is ignored, because a single administrator can revoke those, and
+ * could thus block their own removal.
  */
 function revalidateApproval(signer: Signer, parties: readonly NamedParty[], state: View): Signer | undefined {
   const roles = listRetainedRoles(state, signer);
@@ -258,7 +270,10 @@ export function requireWithinLimits(request: OpenRequest, state: State, block: B
   }
 }
 
-/** Fails if a quota is full, after ending expired requests. It reads only the oldest, so its cost is bounded. */
+/**
+ * Fails if a quota of pending requests is full, after ending expired requests. Reads only the oldest requests, so its
+ * cost is bounded.
+ */
 function enforceQuotas(request: OpenRequest, state: State & InboxState, block: Block): void {
   const index = state.operationRequests.by("quota");
   const endById = (id: string) => endIfExpiredOrVoid(id, state.operationRequests.get(id) as OpenRequest, state, block);
@@ -318,7 +333,10 @@ export function withdrawApproval(id: string, { name }: Caller, state: State, blo
   state.operationRequests.set(id, { ...request, approvals });
 }
 
-/** Refuses a request for the signer's party. The request ends unless the other parties are enough. */
+/**
+ * Declines a request on behalf of the signer's organisation. The request ends unless the remaining parties can give
+ * enough approvals.
+ */
 export function declineRequest(
   id: string,
   signer: Signer,
@@ -373,13 +391,13 @@ export function toRequestView(
 }
 
 export interface PendingFilter {
-  /** Lists the requests of which this organisation is a party. */
+  /** Lists the requests that name this organisation among their approvers. */
   readonly organisation?: string | undefined;
   /** Lists the requests that wait for the approval of this account. */
   readonly account?: string | undefined;
-  /** The field `next` of the page before. */
+  /** Cursor for paging: the field `next` of the previous page. */
   readonly after?: string | undefined;
-  /** With the option `inbox`, the most requests that the page reads. Default and maximum: 100. */
+  /** With the option `inbox`, the maximum number of requests that the page reads. Default and maximum: 100. */
   readonly limit?: number | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** The checks that an operation can make of a sealed value, which it cannot read. */
+/** The checks that an operation can make on a sealed (encrypted) value, whose content it cannot read. */
 import { currentCall } from "../../application/running/operations.ts";
 import { readKeyTags, computeKeyTag } from "./encryptionKeys.ts";
 import { type Disclosure, isDisclosureOf, isSealed, type Sealed } from "./sealedFormat.ts";
@@ -45,7 +45,10 @@ export function requireSealed(sealed: Sealed, { by, about, to = [] }: SealedTerm
   if (state !== undefined && hasInbox(state)) requireCurrentKeys(sealed, state);
 }
 
-/** Fails if a value was sealed for a replaced key. A value without key tags passes until a recipient replaces a key. */
+/**
+ * Fails if a value was encrypted for a key that a recipient has since replaced. A value that does not list its
+ * recipients' key tags passes until a recipient replaces a key.
+ */
 function requireCurrentKeys({ to, age }: Sealed, { organisations }: View): void {
   const tags = readKeyTags(age);
   for (const [at, name] of to.entries()) {
@@ -58,7 +61,7 @@ function requireCurrentKeys({ to, age }: Sealed, { organisations }: View): void 
   }
 }
 
-/** Returns the value of a disclosure, and fails unless it is the one that was sealed. */
+/** Returns a disclosure's plaintext value, and fails unless it matches the sealed value's hash. */
 export function disclosed<T>(sealed: Pick<Sealed, "by" | "about" | "hash">, disclosure: Disclosure<T>): T {
   if (!isDisclosureOf(sealed, disclosure))
     failOperation("WRONG_DISCLOSURE", "this value and salt are not those that were sealed");

@@ -1,10 +1,10 @@
-/** The form of a sealed value, which the client makes and opens, and which operations check. */
+/** The format of a sealed (encrypted) value, which clients encrypt and decrypt, and which operations check. */
 import { findNonJson } from "../../application/json.ts";
 import { saltedHash } from "../../application/saltedHash.ts";
 
-/** A value that only some organisations can read. */
+/** An encrypted value that only the recipient organisations can read. */
 export interface Sealed<T = unknown> {
-  /** The organisation that has sealed it. */
+  /** The organisation that has encrypted the value. */
   readonly by: string;
   /** The purpose of the value, such as `bid/17`. */
   readonly about: string;

@@ -61,7 +61,7 @@ export interface Organisation {
 export interface Account<Role extends string = string> extends Account1<Role> {
   /** Number of times that the account has lost roles; absent for none. */
   readonly demotions?: number;
-  /** The roles that it has ever lost, each with the value of `demotions` after its last loss. */
+  /** Every role that the account has ever lost, with the value of `demotions` after the last loss of that role. */
   readonly lostRoles?: Readonly<Record<string, number>>;
 }
 
@@ -76,23 +76,23 @@ export interface OrganisationChange extends Moment {
   readonly what: "added" | "removed";
 }
 
-/** A party as a request stores it: `count` different accounts of these organisations. */
+/** A group of approvers, as stored in a request: `count` different accounts of these organisations must approve. */
 export interface NamedParty {
   readonly organisations: readonly string[];
-  /** Roles of which an account needs one; absent if any account will do. */
+  /** An approving account must have one of these roles; absent if any account qualifies. */
   readonly roles?: readonly string[];
   /** If set, only this account can approve for the party. */
   readonly account?: string;
   readonly count: number;
 }
 
-/** The parties of a request, and the number of approvals with which it runs. */
+/** The groups of accounts that may approve a request, and the number of approvals that it needs. */
 export interface Terms {
   readonly parties: readonly NamedParty[];
   readonly needed: number;
 }
 
-/** An account as it was when it signed. */
+/** An account's name, roles and key at the time when it approved or declined a request. */
 export interface Signer {
   readonly name: string;
   readonly organisation: string;
@@ -130,8 +130,8 @@ export interface OpenRequest extends Requested, Terms {
   /** True if the request changes accounts or organisations. */
   readonly isAdministration?: boolean;
   /**
-   * With the option `inbox`, the hash by which an identical call finds the request. Only requests with a digest are in
-   * `requestCounts`.
+   * With the option `inbox`, the hash by which an identical call finds this request. Only requests with a digest are
+   * counted in `requestCounts`.
    */
   readonly digest?: string;
 }
@@ -164,7 +164,7 @@ export type AccountParts<Role extends string = string> = Pick<
     string,
     { readonly role: readonly [organisation: string, role: string] }
   >;
-  /** The changes since the first organisations, numbered from 1. */
+  /** Log of the organisations that were added or removed after the initial ones, numbered from 1. */
   readonly organisationChanges: CollectionPart<OrganisationChange, number, { readonly removed: string }>;
   readonly operationRequests: CollectionPart<
     OpenRequest | EndedRequest,
@@ -287,7 +287,10 @@ export type InboxState = StateOf<typeof INBOX_PARTS> & {
   readonly $voidRequests: Job<{ name: string }, undefined>;
 };
 
-/** Whether a state or a set of parts belongs to a version with the option `inbox`, whose job has a reserved name. */
+/**
+ * Whether a state or an application's definition has the option `inbox`, detected by the reserved name of that option's
+ * job.
+ */
 export function hasInbox<T extends object>(state: T): state is T & InboxState {
   return "$voidRequests" in state;
 }

@@ -1,6 +1,7 @@
 /**
- * Handles pending requests in an upgrade. They expire when the new version begins, unless it uses `keepRequests`. A job
- * records the expired ones and revalidates the preserved ones. An approval that precedes the job does the same check.
+ * Handles pending approval requests in an upgrade. They expire when the new version begins, unless that version uses
+ * `keepRequests`. A background job records the expired ones and revalidates the preserved ones. An approval that
+ * arrives before the job reaches its request does the same check.
  */
 import { type CallContext, collection, type DefinedApplication, type Job } from "../../application/index.ts";
 import { findOperation } from "../../application/running/operations.ts";
@@ -21,11 +22,15 @@ import {
 type AnyDefinedApplication = DefinedApplication<{}, {}, {}>;
 
 const KEPT = { keptRequests: collection<KeptRequests, number>({ key: "version" }) };
-/** Number of requests per page of a forecast. Checking each can run a schema and a policy. */
+/**
+ * Number of requests per page of the query that predicts which requests survive an upgrade. Checking each can run a
+ * schema and a policy.
+ */
 const FORECAST_PAGE_SIZE = 10;
 
 /**
- * The settings of {@link keepRequests} by application, so that a forecast can read them before they are in the state.
+ * The settings of {@link keepRequests} by application, so that an upgrade's effect can be predicted before they are in
+ * the state.
  */
 const keepDecisions = new WeakMap<object, KeptRequests>();
 

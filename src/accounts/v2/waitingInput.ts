@@ -3,11 +3,17 @@
  */
 import { failOperation, hasInbox, type View } from "./state.ts";
 
-/** Maximum size of a waiting input as JSON. The receipt of the last approval repeats the input. */
+/** Maximum size of a pending request's input as JSON, because the receipt of the last approval repeats the input. */
 const BYTES_MAX = 16_384;
-/** With the option `inbox`, an input can fill half of that receipt, which is enough for an electronic invoice in XML. */
+/**
+ * Maximum input size with the option `inbox`: half of a receipt's limit, which is enough for an electronic invoice in
+ * XML.
+ */
 const INBOX_BYTES_MAX = 32_768;
-/** Maximum nesting of a waiting input. A query result may have 100 levels, and needs some of them around the input. */
+/**
+ * Maximum nesting depth of a pending request's input. A query result may have 100 levels, and needs some of them around
+ * the input.
+ */
 const DEPTH_MAX = 64;
 /**
  * Allowed magnitude of non-zero numbers. The runtime takes tens of thousands of steps to parse or print one such as

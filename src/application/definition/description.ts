@@ -1,4 +1,4 @@
-/** Describes an application: for clients by its schemas, and for the packer by its functions. */
+/** Describes an application: its schemas for clients, and its functions for the tool that packs its code. */
 import type { ApplicationDescription } from "../../../chain/execution/application.ts";
 import { listHistoryKeyNames, listVersionedCollections } from "../history/declarations.ts";
 import { toHistoryName } from "../history/entryVersions.ts";
@@ -9,7 +9,9 @@ import type { Operation } from "../running/operations.ts";
 import { toJsonSchema, type Schema } from "../schema.ts";
 import { VersionDefinition, type Query } from "./versionDefinition.ts";
 
-/** The parts and functions of a version, linked to the versions from which it inherits. */
+/**
+ * The collections, events, jobs and functions of an application version, linked to the versions from which it inherits.
+ */
 export interface Lineage {
   readonly version: number;
   readonly parts: Parts;
@@ -72,8 +74,8 @@ function listCollections(parts: Parts): string[] {
 
 /**
  * Describes the collections of all versions, since the state can still have entries of each.
- * @param versions the parts of each version, oldest first
- * @param before the description of a hand-written version before them
+ * @param versions the collections, events and jobs of each version, oldest first
+ * @param before the description of an earlier version that implements `Application` directly
  */
 function describeCollections(versions: readonly Parts[], before: Partial<ApplicationDescription> = {}) {
   let { collections = [], keyNames = {}, versioned = [] } = before;

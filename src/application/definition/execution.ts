@@ -50,7 +50,8 @@ function executeJson(
   context: ExecutionContext,
 ): Uint8Array {
   const operations = readOperations(json);
-  // The receipt gives no reason, because another release might word it differently.
+  // Fail without a detailed reason, because another release might word it differently and so produce a different
+  // receipt.
   if (!operations.ok || findNonJson(json) !== undefined)
     return failTransaction("NOT_AN_OPERATION", `no transaction of ${definition.application.name}`);
   const scope = beginTransaction(definition, access, context);
@@ -88,7 +89,8 @@ function beginTransaction(
 }
 
 /**
- * Precomputes the payload-independent setup of transactions and queries, so that it is in the runtime's memory image.
+ * Precomputes the payload-independent setup of transactions and queries, so that it is part of the runtime's memory
+ * snapshot, from which each call starts.
  * @returns the function that executes one transaction, once `context` is filled in
  */
 export function prepareExecution(

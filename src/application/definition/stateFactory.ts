@@ -36,8 +36,8 @@ export class StateFactory {
   }
 
   /**
-   * Caches the query view of a state. Safe only in the QuickJS runtime, where no call can leave data in it for the
-   * next.
+   * Caches the read-only state object for queries. Safe only in the QuickJS runtime, where no call can leave data in
+   * that object for the next.
    */
   cacheView(access: StateView): void {
     this.#viewed = { access, view: this.getView(access) };

@@ -25,7 +25,8 @@ export function initializeState(
     (later) => later.inherited !== undefined && later.genesis === undefined,
   );
   if (heirs.length > 0) {
-    // An initial state may come in several lines, and migrating after each would convert earlier entries twice.
+    // Refuse a state that is already migrated: an initial state may be loaded line by line, and migrating after each
+    // line would convert earlier entries twice.
     const repeated = heirs.findLast((each) => readStateVersion(access) >= each.version);
     if (repeated !== undefined)
       throw new Error(

@@ -20,7 +20,7 @@ export interface Query {
 export interface UpgradeHook {
   /** Runs when a version begins, if jobs can run on the chain. */
   onSwitch(application: never, state: never): void;
-  /** Name of the query by which the trial of an upgrade calls {@link forecast}. */
+  /** Name of the query through which an upgrade's test run calls {@link forecast}. */
   readonly query: string;
   /** Predicts the effects of the upgrade. The newest version answers, although the state may have an earlier form. */
   forecast(application: never, input: never, state: never, now: { time: number; version: number }): unknown;
@@ -42,7 +42,7 @@ export class VersionDefinition {
   watcher: OperationWatcher | undefined;
 
   previous: Application | undefined;
-  /** The definition of {@link previous}; undefined if that version is hand-written. */
+  /** The definition of {@link previous}; undefined if that version implements `Application` directly. */
   earlier: VersionDefinition | undefined;
   /** Operations and queries of the previous version; undefined if this version does not inherit. */
   inherited: ReadonlySet<unknown> | undefined;
@@ -87,7 +87,10 @@ export class VersionDefinition {
   }
 }
 
-/** Gives a context another version without copying it, because a copy would call its getters. */
+/**
+ * Returns a context with a different `version`. Uses prototype inheritance, because copying the context would call its
+ * getters.
+ */
 export function replaceVersion<C extends { readonly version: number }>(context: C, version: number): C {
   return context.version === version ? context : (Object.create(context, { version: { value: version } }) as C);
 }

@@ -52,7 +52,7 @@ export function compileSchema(schema: Schema, libraries: readonly Zod[], budget:
   }
 }
 
-/** Deeper schemas are not compiled, because an overflow of the stack would undo the whole warm-up. */
+/** Maximum depth of a compiled schema, because a stack overflow would discard the runtime's whole warm-up. */
 const DEPTH_MAX = 16;
 
 /**

@@ -1,6 +1,6 @@
 /**
- * Inspects a loaded application for the packer, inside the runtime. `../packing/examination.ts` is the other side.
- * Packed files omit this module.
+ * Inspects a loaded application inside the runtime, for the tool that packs it. `../packing/examination.ts` is the host
+ * side. Packed files omit this module.
  */
 import type { Application } from "../../../chain/execution/application.ts";
 import type { Lineage } from "../definition/description.ts";

@@ -25,7 +25,11 @@ interface Host {
   ) => string;
   readonly propose: (keys: string) => string;
   readonly hash: (data: string, salt: string) => string;
-  /** @param call JSON of `at` and the terms, a line break and the payload; or `retry`; or empty, to cancel */
+  /**
+   * Schedules, retries or cancels a scheduled call.
+   * @param call to schedule: JSON of `at` and the call's options, a line break and the payload; to retry: `retry`; to
+   * cancel: empty
+   */
   readonly schedule: (key: string, call: string) => string;
   readonly log: (text: string) => void;
   readonly refuse: (what: "Math.random()") => never;

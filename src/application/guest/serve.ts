@@ -169,7 +169,8 @@ function createCallHandlers(
     warmUp: () => {
       const { operations, queries } = application.schemas;
       warmUp(operations, queries, zods);
-      // Abort the call after a fatal failure, to discard the warm-up: a package may have cached the failure.
+      // Abort the warm-up after an uncatchable failure, so that its memory is discarded: a package may have cached the
+      // failure.
       if (fatalRefusal.error) host.refuse("Math.random()");
       execute = application.prepareExecution(state, blockContext);
       return "";

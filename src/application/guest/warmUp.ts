@@ -5,7 +5,7 @@
 import { toJsonSchema, type Schema, validate } from "../schema.ts";
 import { compileSchema, type Zod } from "./compiledSchemas.ts";
 
-/** Most union variants and nesting levels for which sample inputs are made. */
+/** Maximum number of union variants, and maximum nesting depth, for which sample inputs are generated. */
 const VARIANTS_MAX = 8;
 const DEPTH_MAX = 8;
 /**
@@ -50,7 +50,8 @@ function estimateWarmUpCost(json: unknown): number {
 }
 
 /**
- * Runs all operation schemas once, and initializes the built-ins. Query schemas and compiling use the remaining budget.
+ * Validates sample inputs with every operation schema, and initializes the built-ins. Query schemas are warmed up, and
+ * schemas compiled, only while the warm-up budget lasts.
  */
 export function warmUp(operations: readonly Schema[], queries: readonly Schema[], zods: readonly Zod[]): void {
   const schemas = [...new Set([...operations, ...queries])];

@@ -10,15 +10,17 @@ export function listVersionedCollections(parts: Parts): string[] {
   return Object.keys(parts).filter((name) => isVersioned(parts[name]));
 }
 
-/** Returns the names of the key elements of each history, for the collections that name their keys. */
+/**
+ * Returns the element names of the keys of each history collection, for versioned collections that declare key names.
+ */
 export function listHistoryKeyNames(parts: Parts): Readonly<Record<string, readonly string[]>> {
   const named = Object.entries(listKeyNames(parts)).filter(([name]) => isVersioned(parts[name]));
   return Object.fromEntries(named.map(([name, keyNames]) => [toHistoryName(name), [...keyNames, "number"]]));
 }
 
 /**
- * Throws a TypeError if a history would have a gap, or share its name.
- * @param before the parts of all earlier versions
+ * Throws a TypeError if a collection stops being versioned, or if its history's name is already in use.
+ * @param before the definitions (collections, events and so on) of all earlier application versions
  */
 export function requireValidHistories(parts: Parts, before: Parts): void {
   const all = { ...before, ...parts };

@@ -17,7 +17,7 @@ import { toCollectionPrefix } from "../collection.ts";
 import { toCountKey, toIndexPrefix, readStateNumber } from "../indexes.ts";
 import { encodeKey, type Key } from "../key.ts";
 
-/** An entry as a transaction, a migration or the genesis has left it. */
+/** One version in an entry's history: the entry after a transaction, a migration or the genesis wrote it. */
 export interface Version<V = unknown> {
   /** The versions of an entry count from 1. */
   readonly number: number;
@@ -26,7 +26,7 @@ export interface Version<V = unknown> {
   readonly time?: number;
   /** Id of the transaction; absent for the genesis and for migrations. */
   readonly transaction?: string;
-  /** The last operation of the transaction that has changed the entry, and the author that it saw. */
+  /** The transaction's last operation that changed the entry, and the author as whom that operation ran. */
   readonly operation?: string;
   readonly author?: string;
   /**
@@ -36,35 +36,38 @@ export interface Version<V = unknown> {
   readonly request?: string;
   readonly approvedBy?: readonly string[];
   readonly declinedBy?: readonly string[];
-  /** Version of the application whose form the value has; absent for version 1. */
+  /** Version of the application that wrote the value, which determines its format; absent for version 1. */
   readonly applicationVersion?: number;
-  /** The value in the present form. Absent if the entry was deleted, or if the version is `unconverted`. */
+  /** The value in the current application version's format. Absent if the entry was deleted or is `unconverted`. */
   readonly value?: V;
   readonly deleted?: true;
   /** The value as it is stored, and the version of the application that wrote it. Absent if that equals `value`. */
   readonly original?: { readonly applicationVersion: number; readonly value: unknown };
-  /** The reason why the original cannot be converted to the present form. */
+  /** The reason why the stored value cannot be converted to the current application version's format. */
   readonly unconverted?: string;
 }
 
-/** The end of a block, or a time in ms since the epoch. */
+/** A point in a history: the end of the block at a height, or a time in ms since the epoch. */
 export type Moment = { readonly height: number } | { readonly time: number };
 
-/** The versions to read. Every member narrows them. */
+/** Filters for reading an entry's versions. A version must match all fields that are set. */
 export interface VersionRange {
   /** Only versions with lower numbers. */
   readonly before?: number | undefined;
-  /** Only versions up to this height or time. The first one then is the entry as it was. */
+  /** Only versions written up to this height or time. The first result is then the entry's state at that point. */
   readonly height?: number | undefined;
   readonly time?: number | undefined;
   readonly limit?: number | undefined;
 }
 
-/** The methods that a `versioned()` collection has besides the others. */
+/** The methods that a `versioned()` collection adds for reading past values. */
 export interface History<V, K extends Key> {
   /** Versions of an entry, the newest first. */
   history(key: K, range?: VersionRange): IterableIterator<Version<V>>;
-  /** The value that an entry had, in the present form; undefined if there was none. Fails with OLD_FORM if it is `unconverted`. */
+  /**
+   * Returns an entry's value at a past height or time, in the current format; undefined if it did not exist. Fails with
+   * OLD_FORM if the value cannot be converted to that format.
+   */
   asOf(key: K, moment: Moment): V | undefined;
 }
 
@@ -74,7 +77,7 @@ export interface HistoryStart {
   readonly time?: number;
 }
 
-/** Name of the collection that holds the versions of another. */
+/** Returns the name of the collection that stores the history of `collection`. */
 export function toHistoryName(collection: string): string {
   return `${collection}_history`;
 }
@@ -120,7 +123,7 @@ export class EntryVersions<V = unknown> {
 
   /**
    * @param key the encoded key of the entry
-   * @param pending a version that follows the stored ones
+   * @param pending the newest version, if a background migration has not stored it yet
    */
   constructor(state: StateView, collection: string, key: string, pending?: Version<V>) {
     this.#pending = pending;
@@ -173,7 +176,7 @@ export class EntryVersions<V = unknown> {
     return this.findLast(last, isLater);
   }
 
-  /** Finds the number of the last version up to `last` that is not later, by a binary search; 0 if there is none. */
+  /** Binary search for the highest version number up to `last` for which `isLater` is false; 0 if there is none. */
   findLast(last: number, isLater: (version: Version<V>) => boolean): number {
     let [low, high] = [0, last];
     while (low < high) {

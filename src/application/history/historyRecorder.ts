@@ -1,4 +1,4 @@
-/** Writes the versions of entries, with the transaction, the migration or the genesis that causes them. */
+/** Writes the history versions of entries, and records which transaction, migration or genesis wrote each. */
 import { fromUtf8 } from "../../../base/bytes.ts";
 import type { ExecutionContext, StateAccess } from "../../../chain/execution/application.ts";
 import { readStateNumber, writeSlabs } from "../indexes.ts";
@@ -9,20 +9,20 @@ import { type HistoryPrefixes, type HistoryStart, toHistoryStartKey, type Versio
 export type VersionOrigin = HistoryStart & Pick<ExecutionContext, "version" | "author" | "transactionId">;
 
 /**
- * The key under which a principal holds its {@link Consent}. A symbol, so that an application's guard cannot set it by
- * accident.
+ * The property under which a principal carries an approval request's id and votes ({@link Consent}). A symbol, so that
+ * an application's guard cannot set it by accident.
  */
 export const CONSENT = Symbol("consent");
 
 export type Consent = Required<Pick<Version, "request" | "approvedBy" | "declinedBy">>;
 
-/** A transaction that has written a version. */
+/** The running transaction, and the history versions that it has written so far. */
 interface WritingTransaction {
   readonly id: string;
   readonly encodedId: string;
   /** The encoded version number that the transaction has written for each entry, by the key of the entry's counter. */
   readonly numbers: Map<string, string>;
-  /** Whether an approved request has written one of the transaction's versions. */
+  /** Whether the transaction has written a history version while executing an approval request. */
   hasConsent?: true;
 }
 
@@ -32,7 +32,7 @@ export class HistoryRecorder {
   #principal: string | undefined;
   #consent: Consent | undefined;
   #writer: WritingTransaction | undefined;
-  /** The JSON with which each version of the running operation begins. */
+  /** Cached JSON prefix (height, time, author and so on) of every history version that the running operation writes. */
   #metadataJson: string | undefined;
 
   constructor(cause?: VersionOrigin) {
@@ -44,7 +44,9 @@ export class HistoryRecorder {
     this.#operation = this.#principal = this.#consent = this.#writer = this.#metadataJson = undefined;
   }
 
-  /** Sets the running operation, and the author that its guard has put in place of the signer. */
+  /**
+   * Sets the operation and author to record in history versions. A guard's `principal` overrides the signer as author.
+   */
   runs(
     operation: string | undefined,
     principal: { readonly author: string | undefined; readonly [CONSENT]?: Consent | undefined } | undefined,
@@ -90,8 +92,8 @@ export class HistoryRecorder {
   }
 
   /**
-   * Appends a version to an entry's history. A second write of the same transaction replaces it, unless that would lose
-   * the approvers of another request.
+   * Appends a version to an entry's history. A transaction's second write to the entry overwrites its first version,
+   * unless a different approval request wrote that version.
    * @param key the encoded key
    * @param value undefined for a deletion
    */

@@ -23,9 +23,9 @@ export function endDeferral(state: StateAccess, collection: string): void {
 }
 
 /**
- * Finds the version that the migration has yet to write for an entry.
+ * Returns the history version that a background migration has not yet stored for an entry; undefined if there is none.
  * @param key the encoded key
- * @param readEntry gives the entry in the new form
+ * @param readEntry returns the entry in the migrated format
  */
 export function findPendingVersion(
   state: StateView,
@@ -45,7 +45,10 @@ export function findPendingVersion(
   return { number: count + 1, ...block, applicationVersion: version, value: JSON.parse(text) as unknown };
 }
 
-/** Writes the pending version of an entry, if it has one. @param value the entry in the new form */
+/**
+ * Stores the history version that a background migration has deferred for an entry, if any.
+ * @param value the entry in the migrated format
+ */
 export function recordPendingVersion(state: StateAccess, collection: string, key: string, value: Uint8Array): void {
   const pending = findPendingVersion(state, collection, key, () => value);
   if (pending === undefined) return;

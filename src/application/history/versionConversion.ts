@@ -12,19 +12,19 @@ import { callWithFixedClock } from "../running/fixedClock.ts";
 type Converter = (value: unknown, key: unknown) => unknown;
 export type Converters = Readonly<Record<string, Converter | undefined>>;
 
-/** An upgrade that may change the form of a collection's values. */
+/** An application upgrade that may change the format of a collection's values. */
 export interface FormChange {
   readonly version: number;
-  /** Converts one value; undefined if the migration is a generator. */
+  /** Converts one value to the new format; undefined if a generator function migrates the data instead. */
   readonly convert: Converter | undefined;
 }
 
-/** The changes of each versioned collection, oldest first. */
+/** The format changes of each versioned collection by name, oldest first. */
 export type FormChangesByCollection = ReadonlyMap<string, readonly FormChange[]>;
 
 /**
- * Appends an upgrade's converters to those of each versioned collection.
- * @param versioned the collections that had a history before it
+ * Appends an upgrade's value converters to the format changes of each versioned collection.
+ * @param versioned the collections that had a history before the upgrade
  */
 export function appendFormChanges(
   forms: FormChangesByCollection,
@@ -39,12 +39,15 @@ export function appendFormChanges(
   return extended;
 }
 
-/** Returns the state key which marks that a version's migration generator has not changed a collection. */
+/** Returns the key of the marker that an upgrade's migration function (a generator) left a collection unchanged. */
 export function toUnchangedMarkerKey(collection: string, version: number): string {
   return toCountKey(toHistoryName(collection), "spared", `${version}`);
 }
 
-/** The value of a version in the present form, or the reason why there is none. Both are absent if the form is the same. */
+/**
+ * A historical value in the current format, or the reason why it cannot be converted. Both are absent if the value
+ * needs no conversion.
+ */
 export interface Conversion {
   readonly converted?: { readonly applicationVersion: number; readonly value: unknown };
   readonly unconverted?: string;
@@ -95,7 +98,10 @@ function tryConvert(convert: Converter, text: string, key: string): string | und
   }
 }
 
-/** Whether a value remained current after the migration to a version, and so is valid in that version's format. */
+/**
+ * Whether a history version was still the entry's newest after an upgrade's migration, and so is valid in the upgraded
+ * format.
+ */
 function survivedUpgrade(versions: EntryVersions, { number }: Version, upgrade: number): boolean {
   if (number === versions.count()) return true;
   const { applicationVersion = 1, transaction } = versions.get(number + 1);

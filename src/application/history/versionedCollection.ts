@@ -19,9 +19,9 @@ import {
   EntryVersions,
 } from "./entryVersions.ts";
 
-/** Number of entries that get their first versions in one step. */
+/** Number of entries whose first history version is written before a migration yields. */
 const PAGE_SIZE = 16;
-/** Length of an encoded number, which follows the entry's key in the key of a version. */
+/** Length of the encoded version number, which is appended to the entry's key to form a history key. */
 const NUMBER_BYTES = 9;
 /** Size of the JSON at which a page of history versions ends. */
 const PAGE_CHARACTERS = 65_536;
@@ -43,8 +43,8 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
   #isWritten = false;
 
   /**
-   * @param recorder undefined: writes leave no versions
-   * @param changes undefined in the first version of an application
+   * @param recorder writes the history; if undefined, writes record no history versions
+   * @param changes the format changes of past upgrades; undefined in an application's first version
    */
   constructor(
     name: string,
@@ -82,7 +82,7 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
     return new EntryVersions(state, this.#name, key, pending);
   }
 
-  /** Reads versions as they are stored, each with its conversion. */
+  /** Reads a page of an entry's stored history versions, each with its value converted to the current format. */
   readPage(key: K, range: VersionRange): VersionPage {
     const versions = this.#openVersions(encodeKey(key));
     const storedCount = new EntryVersions(this.store.state, this.#name, versions.key).count();
@@ -112,7 +112,9 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
     this.#recorder?.record(state, this.#prefixes, key, value);
   }
 
-  /** Marks a non-empty collection as unchanged if the migration generator has written nothing to it. */
+  /**
+   * Marks a non-empty collection as unchanged if the migration wrote nothing to it, so its old versions stay readable.
+   */
   noteIfSpared(version: number): void {
     if (this.#changes?.at(-1)?.version !== version || this.#isWritten || this.count({ limit: 1 }) === 0) return;
     (this.store.state as StateAccess).put(toUnchangedMarkerKey(this.#name, version), utf8("true"));

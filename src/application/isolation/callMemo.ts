@@ -1,6 +1,7 @@
 /**
- * Memoizes runtime calls for tests and `cairn dev`. A call's result and steps depend only on its input and on the
- * host's answers. So the recorded host calls are replayed, and the runtime runs only if an answer differs.
+ * Memoizes calls into the QuickJS runtime for tests and `cairn dev`. A call's result and step count depend only on its
+ * input and on what host functions return. So the recorded host calls are replayed, and QuickJS runs only if a return
+ * value differs.
  */
 import { equalBytes } from "../../../base/bytes.ts";
 import type { Host, Machine } from "./machine.ts";
@@ -36,7 +37,10 @@ export class CallMemo {
   readonly #recordings = new Map<string, Recording>();
   #bytes = 0;
 
-  /** Memoized {@link Machine.call} for a freshly reset machine. The host receives the same calls, each exactly once. */
+  /**
+   * Memoized {@link Machine.call} for a freshly reset runtime. Each host function call happens exactly once, as without
+   * the cache.
+   */
   call(machine: Machine, texts: CallArguments, steps: number, makeHost: (meter: Meter) => Host): string {
     const key = `${steps} ${texts[0]} ${texts[2]}\n${texts[1]}`;
     const ask = createMeteredHost(makeHost, steps);
@@ -76,7 +80,7 @@ export class CallMemo {
   }
 }
 
-/** Makes a host that counts its steps without a machine. */
+/** Creates host functions that count their steps without a QuickJS instance, for replaying recorded calls. */
 function createMeteredHost(makeHost: (meter: Meter) => Host, stepsMax: number) {
   const meter = {
     stepsSoFar: 0,

@@ -1,6 +1,6 @@
 /**
  * Loads code that needs more than V8's default stack while loading, such as the compiler of a large schema. A child
- * process with a larger stack loads it, and returns the memory image.
+ * process with a larger stack loads it, and returns a snapshot of the runtime's memory.
  */
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
@@ -28,7 +28,7 @@ const V8_STACK_KIB = 1_000;
 /** Path of the child process's entry, which the build bundles with the command. */
 const LOAD_PROCESS_PATH = import.meta.url.endsWith(".ts") ? "loadProcess.ts" : "../../../command/loadProcess.js";
 
-/** Evaluates the modules in a new machine. Throws Stopped, or a NodeFault. */
+/** Evaluates the modules in a new QuickJS instance. Throws Stopped, or a NodeFault. */
 export function loadProgram({ entry, modules, loadsDeeply }: Program, room = CHAIN_RESOURCES): Machine {
   const host = createHost({}, () => undefined);
   if (!loadsDeeply) return Machine.load(createModuleLoader(entry, modules), host, room);

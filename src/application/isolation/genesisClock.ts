@@ -1,6 +1,6 @@
 /**
- * Checks that the initial state does not depend on the clock, which packages may read without needing it. If the clock
- * was read, the call is replayed at another time, and must read and write the same.
+ * Checks that the initial state does not depend on the clock, which npm packages may read incidentally. If the clock
+ * was read, initialization is replayed with a different time, and must make the same reads and writes.
  */
 import { createHash } from "node:crypto";
 import type { StateAccess } from "../../../chain/execution/application.ts";

@@ -10,7 +10,7 @@ export interface GuestModule {
   readonly text: string;
 }
 
-/** Path of the module that a specifier such as `cairn-ledger/application` names. */
+/** Returns the module path for a package specifier such as `cairn-ledger/application`. */
 export function toPackagePath(specifier: string): string {
   return `node_modules/${specifier.replace(/^node:/, "")}.js`;
 }

@@ -7,7 +7,7 @@ import { createFault } from "./runtimeErrors.ts";
 
 /** Length to which codes, messages and stacks are cut. */
 const TEXT_MAX = 2_000;
-/** Most operations, queries or collections of an application, and most bytes of their description. */
+/** Maximum number of an application's operations, queries or collections, and maximum size of its description. */
 const NAMES_MAX = 1_000;
 const DESCRIPTION_MAX = 1024 * 1024;
 

@@ -22,22 +22,22 @@ import { type Host, HOST_CALL_STEPS, type HostFunction } from "./machine.ts";
 import { MEMORY_BYTES } from "./meter.ts";
 import { createFault, createNondeterminismError, createMemoryLimitError } from "./runtimeErrors.ts";
 
-/** Most entries of one call of `range`. */
+/** Maximum number of entries that one `range` call returns. */
 const RANGE_MAX = 100;
 /** Steps for a hash, besides one for each byte. */
 const HASH_STEPS = 5_000;
-/** Steps for a proposal of producers, which hashes up to two sets of them. */
+/** Steps charged for proposing a producer set, which hashes up to two producer sets. */
 const PROPOSAL_STEPS = 100_000;
 /** Steps for scheduling or cancelling a call, which reads and writes several entries. */
 const SCHEDULE_STEPS = 20_000;
 const KEY_MAX_BYTES = 4_096;
-/** Most bytes that a migration writes. They stay in memory until its block is irreversible. */
+/** Maximum bytes that a migration may write, because its writes stay in memory until its block is irreversible. */
 const WRITTEN_MAX_BYTES = 512 * 1024 * 1024;
-/** Memory of an entry besides its key and value. */
+/** Estimated memory overhead of a written entry, in addition to its key and value. */
 const ENTRY_BYTES = 128;
 /** Matches the prefix of a state key. The group matches only for an index or a counter (indexes.ts). */
 const KEY_PREFIX_PATTERN = /^[A-Za-z]\w{0,63}([.#]\w{0,64})?\0/;
-/** Keys of ASCII texts and of numbers that are not negative. They are valid without being decoded. */
+/** Matches state keys made of ASCII strings and non-negative numbers. They are valid, so decoding is skipped. */
 // oxlint-disable-next-line no-control-regex -- keys are binary strings
 const SIMPLE_KEY_PATTERN = /^[A-Za-z]\w{0,63}(?:[.#]\w{0,64})?\0(?:\x02[\x01-\x7f]*\0|\x21[\x80-\xfe][\0-\xff]{7})+$/;
 /** Matches the state keys under which the library stores the progress of jobs and migrations. */
@@ -47,7 +47,7 @@ const PROGRESS_KEY_PATTERN = /^\0(?:job\/|migration)/;
  * Matches short integers and `true`, the values of indexes and counters. They are valid JSON, so parsing is skipped.
  */
 const SIMPLE_VALUE_PATTERN = /^(?:true|0|[1-9]\d{0,20})$/;
-/** Most lines that one call of an application prints, and their length. More is dropped. */
+/** Maximum number and length of the console lines of one application call. The excess is dropped. */
 const LOG_LINES_MAX = 20;
 const LOG_LINE_LENGTH_MAX = 1_000;
 
@@ -63,10 +63,10 @@ export interface CallCapabilities {
   readonly piece?: ExecutionContext["piece"];
   readonly savepoint?: ExecutionContext["savepoint"];
   readonly isDryRun?: boolean | undefined;
-  /** Version of the rules, in a transaction or a migration. */
+  /** Version of the chain's protocol rules; set in transactions and migrations. */
   readonly rules?: number;
   readonly query?: QueryContext;
-  /** The time that an admission check sees, in ms since the epoch. */
+  /** The current time for the check that admits a transaction to the mempool, in ms since the epoch. */
   readonly now?: number | undefined;
 }
 
@@ -158,7 +158,8 @@ export function createHost(
 
 /**
  * Schedules, retries or cancels a call for the application.
- * @param call JSON of the time and the terms, a line break and the payload; or `retry`; or empty, to cancel
+ * @param call to schedule: JSON of the time and options, a line break and the payload; to retry: `retry`; to cancel:
+ * empty
  */
 function applyScheduleRequest(scheduler: Scheduler, key: string, call: string, hasPieces: boolean): string {
   if (call === "") return String(scheduler.cancel(key));

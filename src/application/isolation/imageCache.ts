@@ -1,6 +1,7 @@
 /**
- * Caches applications' memory images and descriptions on disk, for other processes. An image determines results and
- * steps, so a file is used only if it is intact, matches the key, and no other user can have written it.
+ * Caches snapshots of loaded applications' runtime memory ("images"), and their descriptions, on disk for other
+ * processes. An image affects execution results, so a file is used only if it is intact, matches the key, and no other
+ * user can have written it.
  */
 import { createHash, randomUUID } from "node:crypto";
 import {
@@ -29,7 +30,7 @@ const FILE_MIN_BYTES = 64 * 1024;
 const CHECKSUM_BYTES = 32;
 const SUFFIX = ".image";
 
-/** A cache of memory images on disk. No method throws, because a miss only makes loading slower. */
+/** A disk cache of snapshots of the runtime's memory. No method throws, because a miss only makes loading slower. */
 export class ImageCache {
   readonly #folder: string;
   readonly #build: string;

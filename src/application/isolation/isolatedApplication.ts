@@ -29,7 +29,10 @@ import type { Host, Machine } from "./machine.ts";
 import { createFault, Stopped, createStepLimitError } from "./runtimeErrors.ts";
 import { FOUNDER_RESOURCES } from "./meter.ts";
 
-/** Step limit for removing unknown fields. Beyond it the payload stays unchanged, and the next check warns of them. */
+/**
+ * Step limit for stripping unknown fields from a payload. If exceeded, the payload stays unchanged, and the next check
+ * warns of the fields.
+ */
 const TRIM_STEPS_MAX = CALL_STEPS_MAX / 10;
 
 export interface IsolationOptions {
@@ -39,7 +42,10 @@ export interface IsolationOptions {
   readonly tracesStops?: boolean;
   /** Is called with the error of a call before it is thrown. */
   readonly onError?: (error: Error) => void;
-  /** Whether the application gets {@link FOUNDER_RESOURCES}. Blocks must never be executed with this option. */
+  /**
+   * Whether to use the larger limits for building the genesis state, {@link FOUNDER_RESOURCES}. Never set for executing
+   * blocks.
+   */
   readonly isFounding?: boolean;
   /** Memoizes repeated calls, in tests and in `cairn dev`. */
   readonly memo?: CallMemo | undefined;
@@ -58,7 +64,7 @@ export function recordOutput(output: Output[]): IsolationOptions {
   };
 }
 
-/** The handle by which queries and dry runs of isolated code can move to another thread. */
+/** A handle to a loaded isolated application, used to move its queries and dry runs to another thread. */
 export interface Isolate {
   readonly code: IsolatedCode;
   readonly tracesStops: boolean;
@@ -75,7 +81,7 @@ export interface Isolate {
   emit(output: readonly Output[]): void;
 }
 
-/** The member of an application that holds its {@link Isolate}. */
+/** The property under which an application exposes its {@link Isolate}. */
 export const ISOLATE = Symbol("isolate");
 
 export function findIsolate(application: Application): Isolate | undefined {
@@ -127,7 +133,7 @@ class IsolatedApplication implements Isolate {
   #watcher: OperationWatcher | undefined;
   #usedSteps = 0;
   #foundingMachine: Machine | undefined;
-  /** Number of used steps at which the work of {@link tryWithin} ends. */
+  /** The value of the step counter at which {@link tryWithin} aborts its work. */
   #trialStepLimit = Number.POSITIVE_INFINITY;
 
   constructor(isolated: IsolatedCode, options: IsolationOptions) {
@@ -151,7 +157,7 @@ class IsolatedApplication implements Isolate {
   ): T | undefined {
     const [options, output] = [this.#options, [] as Output[]];
     let bytes = 0;
-    // Bytes are limited too, because a dry run reads the values that it replaces without using steps.
+    // Limit the bytes read too, because a dry run reads the values that it overwrites without being charged steps.
     const get: StateView["get"] = (key) => {
       const value = state.get(key);
       if ((bytes += value?.length ?? 0) > steps) throw READ_LIMIT_EXCEEDED;
@@ -237,7 +243,8 @@ class IsolatedApplication implements Isolate {
     steps = CALL_STEPS_MAX,
   ): string {
     const machine = this.#options.isFounding === true ? this.#getFoundingMachine() : getMachine(this.#isolated);
-    // A description is cached, so it must not depend on the budget that `tryWithin` has left.
+    // `describe` always gets the full step limit: its result is cached, so must not depend on the budget of
+    // `tryWithin`.
     const allowed = kind === "describe" ? steps : Math.max(0, Math.min(steps, this.#trialStepLimit - this.#usedSteps));
     const texts = [kind, input, JSON.stringify(facts)] as const;
     const { memo } = this.#options;
@@ -337,7 +344,10 @@ class IsolatedApplication implements Isolate {
     });
   }
 
-  /** Runs a migration in its own machine, because its variables must survive the queries between its steps. */
+  /**
+   * Runs a migration in its own QuickJS instance, because its variables must survive queries that run while it is
+   * paused.
+   */
   #prepare(state: StateAccess, facts: readonly unknown[], reach: CallCapabilities): Iterator<unknown> | undefined {
     if (facts[0] === 1) return undefined;
     const machine = getMachine(this.#isolated).copy();
@@ -382,7 +392,7 @@ function decodeSubmittedPayload(payload: Uint8Array): string {
   throw new TransactionFailed("NOT_AN_OPERATION", `the transaction's JSON ${loss}`);
 }
 
-/** Turns whatever an application throws into a refusal. */
+/** Runs a function, and converts any exception except a NodeFault into an error result. */
 function catchAsRefusal<T>(
   run: () => Result<T, { readonly code: string; readonly message: string }>,
 ): ReturnType<typeof run> {

@@ -16,14 +16,17 @@ export interface IsolatedCode extends Program {
   readonly changesProducers?: boolean | undefined;
 }
 
-/** Most machines that stay in memory. A node that replays many upgrades loads an earlier one again if it needs it. */
+/** Maximum number of loaded QuickJS instances in the cache. Evicted code is loaded again when it is needed. */
 const MACHINES_MAX = 4;
-/** LRU cache of machines by code hash, the most recently used last. */
+/** LRU cache of loaded QuickJS instances by code hash, the most recently used last. */
 const machines = new Map<string, Machine>();
 
 let cache = openCache();
 
-/** Opens the image cache within Node's compile cache. Unbuilt sources get none, because no version identifies them. */
+/**
+ * Opens the disk cache of runtime memory snapshots, inside Node's compile cache. Disabled when running from source,
+ * because no version identifies that code.
+ */
 function openCache(): ImageCache | undefined {
   const { NODE_COMPILE_CACHE: folder, NODE_DISABLE_COMPILE_CACHE: disabled } = process.env;
   const user = process.geteuid?.();
@@ -32,15 +35,14 @@ function openCache(): ImageCache | undefined {
 }
 
 /**
- * Disables the image cache in this thread, so that verifying a node's results does not rely on that node's cached
- * images.
+ * Disables cached runtime memory snapshots in this thread, so that verifying a node does not rely on that node's cache.
  */
 export function disableImageCache(): void {
   cache = undefined;
   machines.clear();
 }
 
-/** Returns the cached machine of some code, or loads one. Throws Stopped if the code cannot be loaded. */
+/** Returns the cached QuickJS instance for the code, or loads one. Throws Stopped if the code cannot be loaded. */
 export function getMachine(isolated: IsolatedCode): Machine {
   const { code } = isolated;
   const machine = machines.get(code) ?? loadMachine(isolated, cache);
@@ -52,8 +54,8 @@ export function getMachine(isolated: IsolatedCode): Machine {
 }
 
 /**
- * Restores a machine from the image cache, unless that would evict another. @returns false if the image cache is
- * enabled and lacks the code
+ * Restores the code's QuickJS instance from the disk cache, unless the in-memory cache is full.
+ * @returns false if the disk cache is enabled and lacks the code
  */
 export function restoreMachine(code: string): boolean {
   if (cache === undefined || machines.has(code)) return true;
@@ -62,7 +64,7 @@ export function restoreMachine(code: string): boolean {
   return image !== undefined;
 }
 
-/** Fills the image cache for other processes, and ignores code that cannot be loaded. */
+/** Loads the code and caches its runtime memory on disk for other processes. Ignores code that cannot be loaded. */
 export function cacheImage(isolated: IsolatedCode): void {
   try {
     if (cache !== undefined) loadMachine(isolated, cache);
@@ -81,7 +83,10 @@ export function cacheResult<T>({ code }: IsolatedCode, name: string, work: () =>
   return result;
 }
 
-/** Makes a new machine. Throws Stopped if the code cannot be loaded. */
+/**
+ * Creates a QuickJS instance from a cached memory snapshot, or by loading and warming up the code. Throws Stopped if it
+ * cannot be loaded.
+ */
 export function loadMachine({ code, ...program }: IsolatedCode, images: ImageCache | undefined): Machine {
   const image = images?.read(code) as Image | undefined;
   if (image !== undefined) return Machine.restore(image);
@@ -91,7 +96,7 @@ export function loadMachine({ code, ...program }: IsolatedCode, images: ImageCac
     machine.call(["warmUp", "", "[]"], CALL_STEPS_MAX, host);
     machine.keep();
   } catch (error) {
-    // A failed warm-up only makes the application slower.
+    // Ignore a failed warm-up, which only makes the application slower.
     if (!(error instanceof Stopped)) throw error;
     machine.reset();
   }

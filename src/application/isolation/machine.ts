@@ -1,8 +1,8 @@
 /**
- * An instance of the QuickJS runtime with an application loaded. Every call starts from the same memory image, so its
- * result and steps depend only on its input and the host's responses. Only strings pass between host and guest, and
- * every guest address is bounds-checked. Each call into the runtime costs steps, so their order is part of the chain's
- * rules.
+ * An instance of the QuickJS runtime with an application loaded. Every call starts from the same memory snapshot (the
+ * "image"), so its result and step count depend only on its input and the host's responses. Only strings pass between
+ * host and guest, and every guest address is bounds-checked. Each call into the runtime costs steps, so changing their
+ * order changes the chain's rules.
  */
 import { isUtf8 } from "node:buffer";
 import { NodeFault } from "../../../chain/nodeFault.ts";
@@ -45,7 +45,10 @@ export interface Modules {
   text(path: string): string;
 }
 
-/** Stack limit, in the meter's units. V8's own stack holds twice as much, under each of its compilers. */
+/**
+ * Stack limit, in the units that `meter.ts` charges per frame. V8's own stack fits twice as much with any of its
+ * compilers.
+ */
 const STACK_MAX = 40_000;
 /** Steps charged per host call, and per byte passed between host and guest. */
 export const HOST_CALL_STEPS = 500;
@@ -57,7 +60,7 @@ const GC_THRESHOLD_BYTES = 4 * 1024 * 1024;
 const EVALUATE_MODULE = 1;
 const FULFILLED = 1;
 const ADDRESS_BYTES = 4;
-/** Longest name of a module, message or stack. */
+/** Maximum length of a module name, error message or stack trace read from the runtime. */
 const TEXT_MAX = 1_024;
 const STACK_TRACE_STEPS = 500_000;
 
@@ -71,7 +74,7 @@ interface RuntimeAddresses {
   readonly list: Address;
 }
 
-/** The whole state of a machine between two calls. */
+/** A snapshot of the runtime's complete state between two calls. */
 export interface Image {
   readonly memory: Uint8Array;
   readonly stackPointer: number;
@@ -90,7 +93,9 @@ export class Machine {
   #imageStackPointer = 0;
   /** The module loader; undefined once loading has finished. */
   #modules: Modules | undefined;
-  /** The host of the running call. It is unset during a host function, because reentry would use unmetered stack. */
+  /**
+   * The host functions of the running call. Unset while one of them runs, because re-entry would use unmetered stack.
+   */
   #host: Host | undefined;
   #stepsMax = 0;
 
@@ -125,8 +130,8 @@ export class Machine {
           return at;
         }),
     });
-    // Provide a fixed clock and no entropy while loading, when the runtime and packages seed their hash tables. Later
-    // calls fail.
+    // Provide a fixed clock and no entropy while loading, when the runtime and packages seed their hash tables. After
+    // loading, reading either one fails the call.
     Object.assign(imports["wasi_snapshot_preview1"] as object, {
       clock_time_get: (_: number, __: bigint, at: Address) => {
         if (this.#modules === undefined) throw createNondeterminismError("new Date()");
@@ -149,7 +154,7 @@ export class Machine {
     return machine;
   }
 
-  /** Creates a machine from a memory image. */
+  /** Creates a runtime instance from a memory snapshot. */
   static restore(image: Image, room = CHAIN_RESOURCES): Machine {
     const machine = Machine.#fromImage(image, room);
     machine.#captureImage();
@@ -157,8 +162,8 @@ export class Machine {
   }
 
   /**
-   * Evaluates more modules on top of an image. The steps differ from those of {@link load}, so such a machine must
-   * never execute a block.
+   * Restores a memory snapshot and evaluates more modules in it. Step counts then differ from those after {@link load},
+   * so the instance must never execute a block.
    */
   static loadOnto(image: Image, modules: Modules, host: Host): Machine {
     const machine = Machine.#fromImage(image, CHAIN_RESOURCES);
@@ -183,7 +188,7 @@ export class Machine {
     return { memory, stackPointer: this.#imageStackPointer, places: this.#places };
   }
 
-  /** Creates another machine from this one's image. The copy cannot be reset. */
+  /** Creates a second runtime instance from this one's memory snapshot. The copy cannot be reset. */
   copy(): Machine {
     return Machine.#fromImage(this.image, this.#room);
   }
@@ -214,7 +219,7 @@ export class Machine {
     return text;
   }
 
-  /** Reads the application's stack trace after a stop, if that is still possible. This may run application code. */
+  /** Reads the application's stack trace after an aborted call; empty if that fails. This may run application code. */
   stoppedAt(): string {
     try {
       return this.#runWithLimits(STACK_TRACE_STEPS, undefined, () =>
@@ -232,17 +237,20 @@ export class Machine {
     return this.#runtime.qjs_is_string(value) ? this.#readGuestString(value).slice(0, TEXT_MAX) : "";
   }
 
-  /** Restores the memory from the image. */
+  /** Restores the memory from the saved snapshot. */
   reset(): void {
     const runtime = this.#runtime;
-    // Mark the last card as dirty, because some CPUs partly execute a store across the end of memory before they trap.
+    // Mark the last bytes of memory as dirty, because some CPUs partly execute a store across the end of memory before
+    // they trap.
     runtime.mark(this.#memory.length - 1, 1);
     runtime.reset();
     runtime.pages.value = this.#imagePages;
     runtime.__stack_pointer.value = this.#imageStackPointer;
   }
 
-  /** Runs garbage collection, and saves the current memory as the image. Throws Stopped. */
+  /**
+   * Runs garbage collection, and saves the current memory as the snapshot that {@link reset} restores. Throws Stopped.
+   */
   keep(): void {
     const runtime = this.#runtime;
     this.#runWithLimits(LOAD_STEPS_MAX, undefined, () => {
@@ -260,7 +268,7 @@ export class Machine {
     this.reset();
   }
 
-  /** Whether every byte of the memory equals the image. */
+  /** Whether every byte of the memory equals the saved snapshot. */
   get isReset(): boolean {
     return this.#memory.equals(this.#image);
   }
@@ -318,7 +326,8 @@ export class Machine {
       return run();
     } catch (error) {
       if (error instanceof RuntimeError) throw this.#classifyTrap();
-      // V8 has run out of stack or memory. That concerns only this node, so it must not become a receipt.
+      // V8 has run out of stack or memory. That is not deterministic, so it is a node fault and not a transaction
+      // failure.
       if (error instanceof RangeError)
         throw new NodeFault(`the runtime cannot run: ${error.message}`, { cause: error });
       throw error;

@@ -39,24 +39,24 @@ export const CHAIN_RESOURCES: ResourceLimits = { pages: 512, countsSteps: true }
 export const FOUNDER_RESOURCES: ResourceLimits = { pages: 24_576, countsSteps: false };
 
 export const MEMORY_BYTES = CHAIN_RESOURCES.pages * PAGE_BYTES;
-/** Dirty memory is tracked in cards of 256 bytes. A store marks the card in which it begins. */
+/** Dirty memory is tracked in 256-byte regions ("cards"). A store marks the card that contains its first byte. */
 const CARD_BITS = 8;
 const CARD_BYTES = 1 << CARD_BITS;
 /**
- * Returns the offset of the image in the shadow memory, which the module's own code cannot address. The card table, one
- * byte per card, precedes it.
+ * Returns the offset of the memory snapshot in the shadow memory, which the module's own code cannot address. The table
+ * of dirty flags, one byte per 256 bytes of memory, precedes it.
  */
 export const computeImageStart = ({ pages }: ResourceLimits): number => (pages * PAGE_BYTES) / CARD_BYTES;
 const VECTOR_BYTES = 16;
 /** Bulk memory copies and fills cost one step per 32 bytes. */
 const BYTES_PER_STEP_BITS = 5;
-/** Size of a frame without its locals, in the units of the global `stack`. */
+/** Stack budget that a call frame costs in addition to its locals, in the units of the global `stack`. */
 const EMPTY_FRAME_SIZE = 8;
 
-/** Values of the global `limit` after a trap. */
+/** Values of the global `limit`, which tell after a trap which limit was exceeded. */
 export const EXCEEDED_LIMIT = { none: 0, steps: 1, stack: 2, memory: 3 };
 
-/** Exports that the meter adds. */
+/** The exports that instrumentation adds to the WebAssembly module. */
 export interface MeterExports {
   /** The remaining step budget. */
   readonly steps: Global;
@@ -66,9 +66,9 @@ export interface MeterExports {
   /** Size of the memory as the module sees it. The real memory has its full size from the start, so growing never fails. */
   readonly pages: Global;
   readonly shadow: Memory;
-  /** Marks memory that the host has written. */
+  /** Marks a range that the host has written as dirty, so that `reset` restores it. */
   readonly mark: (at: number, length: number) => void;
-  /** Copies the marked cards back from the image. */
+  /** Restores all dirty memory regions from the snapshot. */
   readonly reset: () => void;
 }
 
@@ -89,9 +89,9 @@ const emitLocalTee = (local: number): Code => [OP.localTee, encodeUnsignedLeb(lo
 const emitGlobalGet = (global: number): Code => [OP.globalGet, encodeUnsignedLeb(global)];
 const emitGlobalSet = (global: number): Code => [OP.globalSet, encodeUnsignedLeb(global)];
 const emitIf = (...body: Code[]): Code => [OP.if, TYPE.none, body, OP.end];
-/** Repeats a body as long as it leaves a true value. */
+/** Emits a loop that repeats while its body leaves a true value on the stack. */
 const emitLoop = (...body: Code[]): Code => [OP.loop, TYPE.none, body, OP.brIf, 0, OP.end];
-/** Operand of a load or a store that addresses the second memory. */
+/** Emits the operand of a load or store that addresses the shadow memory (memory 1). */
 const emitShadowOperand = (offset = 0): Code => [0x40, 1, encodeUnsignedLeb(offset)];
 const ADDRESS_TO_CARD: Code = [emitI32Const(CARD_BITS), OP.shiftRight];
 const MARK_CARD_DIRTY: Code = [emitI32Const(1), OP.store8, emitShadowOperand()];
@@ -177,9 +177,9 @@ function emitCharge(name: "steps" | "stack", amount: Code, added: MeterIndexes):
   ];
 }
 
-/** Types of the locals that each function gets: two operands, and a value of each type. */
+/** Types of the scratch locals added to each function: two i32 operands, and one value of each type. */
 const SCRATCH_LOCAL_TYPES = [TYPE.i32, TYPE.i32, TYPE.i32, TYPE.i64, TYPE.f32, TYPE.f64];
-/** Types of the values of the store instructions, in their order. */
+/** The value type of each store instruction, in opcode order. */
 const STORED_TYPES = [TYPE.i32, TYPE.i64, TYPE.f32, TYPE.f64, TYPE.i32, TYPE.i32, TYPE.i64, TYPE.i64, TYPE.i64];
 const F32_NAN: Code = [OP.f32Const, 0, 0, 0xc0, 0x7f];
 const F64_NAN: Code = [OP.f64Const, 0, 0, 0, 0, 0, 0, 0xf8, 0x7f];
@@ -226,7 +226,7 @@ class MeteredFunction {
       : [];
     const leave = this.#hasCalls ? [emitGlobalGet(added.stack), frame, OP.add, emitGlobalSet(added.stack)] : [];
     const locals = [encodeUnsignedLeb(groups.length), groups.map(([count, type]) => [encodeUnsignedLeb(count), type])];
-    // The last `end` of the body closes this block.
+    // Wrap the body in a block, which the body's own final `end` closes, so that `leave` runs on every return.
     return encodeCode([locals, enter, OP.block, this.#result, body.bytes, leave, OP.end]);
   }
 
@@ -272,7 +272,10 @@ class MeteredFunction {
     return this.#localCount + SCRATCH_LOCAL_TYPES.lastIndexOf(type);
   }
 
-  /** Makes a store mark its card afterwards. An out-of-bounds store traps first, so no mark can land in the image. */
+  /**
+   * Emits a store that then marks its memory region as dirty. An out-of-bounds store traps first, so no dirty flag can
+   * overwrite the snapshot.
+   */
   #emitMarkedStore(op: number, offset: number, from: number): Code {
     const [address, value] = [this.#localCount, this.#getScratchLocal(STORED_TYPES[op - OP.firstStore] as number)];
     const store = [emitLocalSet(value), emitLocalTee(address), emitLocalGet(value), this.#sliceCodeFrom(from)];
@@ -327,7 +330,7 @@ function emitGrowBody(added: MeterIndexes): Code {
   return [0, check, pages, pages, emitLocalGet(0), OP.add, emitGlobalSet(added.pages), OP.end];
 }
 
-/** Emits `mark(at, length)`, which marks the cards of a memory range as dirty. */
+/** Emits `mark(at, length)`, which sets the dirty flags of a memory range. */
 function emitMarkBody(): Code {
   const [first, last] = [0, 1];
   const cards = [
@@ -355,7 +358,7 @@ function emitMarkBody(): Code {
   return [0, emitLocalGet(1), emitIf(cards, marks), OP.end];
 }
 
-/** Emits `reset()`, which restores dirty cards from the image, and skips clean ones in groups of 16. */
+/** Emits `reset()`, which restores dirty 256-byte regions from the snapshot, and skips clean ones in groups of 16. */
 function emitResetBody(imageAt: number): Code {
   const [card, at] = [0, 1];
   const copyVector = (offset: number): Code => [
@@ -374,7 +377,7 @@ function emitResetBody(imageAt: number): Code {
       emitLocalSet(at),
     ],
     Array.from({ length: CARD_BYTES / VECTOR_BYTES }, (_, index) => copyVector(index * VECTOR_BYTES)),
-    // Also restore the start of the next card, because a store can extend into it without marking it.
+    // Also restore the start of the next region, because a store can extend into it without marking it dirty.
     [emitLocalGet(card), emitI32Const(imageAt - 1), OP.less, emitIf(copyVector(CARD_BYTES))],
   ];
   const restoreGroup = emitLoop(

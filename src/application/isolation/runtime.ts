@@ -1,4 +1,4 @@
-/** The runtime of isolated applications: QuickJS as WebAssembly, with the meter built in. */
+/** The runtime of isolated applications: QuickJS as WebAssembly, instrumented to count steps and enforce limits. */
 import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
@@ -44,7 +44,10 @@ export interface RuntimeExports extends MeterExports {
   qjs_free_value(value: Address): void;
 }
 
-/** The build copies QuickJS here, because old blocks depend on its bytes. Unbuilt sources read it from its npm package. */
+/**
+ * The QuickJS binary, which the build copies into the package because old blocks depend on its exact bytes. Unbuilt
+ * sources read it from its npm package.
+ */
 export const QUICKJS_FILE = new URL("quickjs.wasm", import.meta.url);
 /** The build writes the result of {@link buildRuntime} here. */
 export const METERED_FILE = new URL("runtime.wasm", import.meta.url);

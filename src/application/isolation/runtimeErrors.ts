@@ -1,4 +1,6 @@
-/** The ways in which the runtime ends a call. Receipts contain these texts, so they stay the same in all releases. */
+/**
+ * Error codes with which the runtime aborts a call. Receipts contain them, so they must not change between releases.
+ */
 import { TransactionFailed } from "../../../chain/execution/application.ts";
 import { MEMORY_BYTES } from "./meter.ts";
 
@@ -10,7 +12,7 @@ export const STOP_CODES = [
   "ENGINE_FAULT",
 ] as const;
 
-/** Ends a call at once. The application cannot catch it. */
+/** An error that aborts an application call immediately. The application cannot catch it. */
 export class Stopped extends TransactionFailed {
   declare readonly code: (typeof STOP_CODES)[number];
 }

@@ -1,4 +1,7 @@
-/** The binary format of WebAssembly (webassembly.github.io/spec/core/binary), as far as the meter reads and writes it. */
+/**
+ * Reads and writes the subset of the WebAssembly binary format that `meter.ts` needs
+ * (webassembly.github.io/spec/core/binary).
+ */
 
 /** Bytes, which may be grouped in lists of any depth. */
 export type Code = number | Uint8Array | readonly Code[];
@@ -7,7 +10,7 @@ export const SECTION = { custom: 0, type: 1, import: 2, function: 3, memory: 5, 
 export const EXPORT = { function: 0, memory: 2, global: 3 };
 export const TYPE = { i32: 0x7f, i64: 0x7e, f32: 0x7d, f64: 0x7c, function: 0x60, none: 0x40 };
 
-/** Instructions. Arithmetic without a type in its name is that of i32. */
+/** WebAssembly opcodes. Arithmetic opcodes without a type in their name operate on i32. */
 export const OP = {
   unreachable: 0x00,
   nop: 0x01,

@@ -1,4 +1,7 @@
-/** Types for the part of the global `WebAssembly` that the runtime uses. TypeScript has them only among those of browsers. */
+/**
+ * Types for the subset of the global `WebAssembly` that the runtime uses. TypeScript declares it only in its browser
+ * libraries.
+ */
 
 export interface Global {
   value: number;

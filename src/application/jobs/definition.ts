@@ -31,7 +31,7 @@ export function defineJob(
     throw new TypeError(`job ${name}: it needs the functions over and each`);
   const lost = findNonJson(total);
   if (lost !== undefined) throw new TypeError(`job ${name}: its total${lost}, which JSON cannot represent`);
-  // Runs the whole job as one operation. Used only by the search for uses of removed fields, on stubs.
+  // Runs the whole job as one operation. Only the check for uses of removed fields calls this, with stub arguments.
   const run = (input: unknown, state: unknown, context: unknown): void => {
     for (const entry of over(input, state).entries()) each(entry, state, context as never);
     done?.(context, state, context as never);

@@ -1,7 +1,7 @@
 /**
- * Splits jobs and migrations into pieces that run over many blocks. Each piece is a scheduled background call, which
- * schedules the next. The caller stores its cursor in the state, and throws on a failure.
- * `chain/execution/pieceSize.ts` is the chain's side.
+ * Splits jobs and migrations into batches ("pieces") that run over many blocks. Each piece is a scheduled background
+ * call, which schedules the next. The caller stores its cursor in the state, and throws on a failure. The chain sizes
+ * the pieces in `chain/execution/pieceSize.ts`.
  */
 import {
   type ExecutionContext,
@@ -10,13 +10,13 @@ import {
   TransactionFailed,
 } from "../../../chain/execution/application.ts";
 
-/** Step limit of one piece of background work. The chain normally ends a piece far earlier. */
+/** Step limit of one batch of background work. The chain normally ends a batch far earlier. */
 const PIECE_STEPS = 10_000_000;
-/** Most rows that are read ahead. */
+/** Maximum number of state rows that are prefetched at a time. */
 const READ_AHEAD_ROWS = 32;
 
 export interface PieceCall {
-  /** Key of the call. It begins with `cairn/`, which applications cannot use. */
+  /** Key of the scheduled call. Its prefix `cairn/` is reserved, so applications cannot use it. */
   readonly key: string;
   /**
    * Name of the call's operation. It has a dot, so that no application has such an operation, and nobody can submit it.
@@ -28,24 +28,24 @@ export interface PieceCall {
 
 type Row = ReturnType<StateView["range"]>[number];
 
-/** Schedules a piece for the next block, in place of a call with the same key. */
+/** Schedules a batch of background work for the next block, replacing any scheduled call with the same key. */
 export function schedulePiece(scheduler: Scheduler, { key, name, input, party }: PieceCall): void {
   const terms = { steps: PIECE_STEPS, party, kind: "background" } as const;
   const refusal = scheduler.schedule(key, 0, JSON.stringify({ [name]: input }), terms);
   if (refusal !== undefined) throw new TransactionFailed(refusal.code, refusal.message);
 }
 
-/** One scheduled call of a job or migration, which admits entries until its budget is used. */
+/** One batch of a job or migration: a scheduled call that processes entries until its budget is used up. */
 export class Piece {
-  /** Whether this piece has run out of budget, so that the work continues in the next piece. */
+  /** Whether this batch has run out of budget, so that the work continues in the next batch. */
   isFull = false;
   readonly #context: ExecutionContext;
   readonly #key: string;
   #entries = 0;
-  /** Whether budget is reserved for an entry that has not begun. */
+  /** Whether budget is already reserved for the next entry. */
   #hasReservedBudget = false;
 
-  /** Schedules the next piece first, so that the entries cannot use up the budget for it. */
+  /** Schedules the next batch first, so that processing entries cannot use up the budget needed for scheduling. */
   constructor(context: ExecutionContext, call: PieceCall) {
     this.#context = context;
     this.#key = call.key;
@@ -53,8 +53,8 @@ export class Piece {
   }
 
   /**
-   * Returns whether the piece has budget for another entry. The first entry always fits.
-   * @param label names the entry in a failure
+   * Returns whether the batch has budget for another entry. The first entry always fits.
+   * @param label identifies the entry in an error message
    */
   admit(label: () => string): boolean {
     if (!this.reserve()) return false;
@@ -63,7 +63,10 @@ export class Piece {
     return true;
   }
 
-  /** Makes sure that the next {@link admit} succeeds. Call it before reading an entry, which may be large. */
+  /**
+   * Reserves budget for the next {@link admit}; false if none is left. Call it before reading an entry, which may be
+   * large.
+   */
   reserve(): boolean {
     if (!this.#hasReservedBudget && !this.isFull)
       this.#hasReservedBudget = this.#context.piece?.admit() ?? this.#entries === 0;
@@ -72,7 +75,7 @@ export class Piece {
   }
 
   /**
-   * Yields rows with `start <= key < end` until the piece's budget is used. Rows are prefetched, so do not modify later
+   * Yields rows with `start <= key < end` until the batch's budget is used. Rows are prefetched, so do not modify later
    * rows.
    */
   *rows(state: StateView, start: string, end: string, label: (key: string) => string): Generator<Row, void, undefined> {
@@ -88,7 +91,7 @@ export class Piece {
     }
   }
 
-  /** Cancels the next piece, because the work is complete. */
+  /** Cancels the next batch, because the work is complete. */
   end(): void {
     this.#context.scheduler?.cancel(this.#key);
   }

@@ -16,7 +16,7 @@ import type { PieceCall } from "./pieces.ts";
 import type { JobProgress } from "./types.ts";
 
 const RECORD_PREFIX = "\0job/r";
-/** The operations that work on a job's entries, and that delete its set of visited entries. */
+/** Names of the internal operations that process a job's entries, and that delete its set of visited entries. */
 export const JOB_OPERATION = "cairn.job";
 export const SWEEP_OPERATION = "cairn.sweep";
 /** The rejection code by which `check` reports that a job's call is valid, but can only be scheduled, not submitted. */
@@ -37,13 +37,15 @@ export interface JobRecord extends JobName {
   entries: number;
   /** Key of the last entry that was read. */
   cursor?: Key | undefined;
-  /** Describes the range and the order to which the cursor belongs. It is absent before the first piece. */
+  /** Identifies the range and order that `cursor` refers to. Absent until the job's first batch has run. */
   source?: string;
-  /** The collection whose visited entries the job records, if it iterates a whole index. */
+  /** Name of the collection, if the job iterates a whole index of it and so records the entries that it has visited. */
   noted?: string | undefined;
   /** Key prefix of the index that the job iterates. */
   watched?: string;
-  /** Encoded key of the last moved entry that was read. It is absent until the cursor has passed the range. */
+  /**
+   * Cursor in the list of entries that moved within the index during the job. Absent until the main scan has finished.
+   */
   movedCursor?: string | undefined;
 }
 
@@ -69,7 +71,7 @@ export function readRecord(state: StateView, job: JobName): JobRecord | undefine
   return stored === undefined ? undefined : (JSON.parse(fromUtf8(stored) as string) as JobRecord);
 }
 
-/** Reads a job's status. A job without a scheduled piece has failed. */
+/** Reads an unfinished job's status: running if its next batch is scheduled, and otherwise failed. */
 export function readStatus(state: StateView, job: JobName): Pick<JobProgress, "status" | "failure"> {
   const { key } = toPieceCall(job);
   if (state.get(toCallIndexKey(key)) !== undefined) return { status: "running" };
@@ -86,7 +88,7 @@ export function isJobName({ name, id }: Partial<JobName>): boolean {
   return isShortText(name) && isShortText(id);
 }
 
-/** A job as nodes list it, with the key of its scheduled calls. */
+/** A job in a node's job listing, with the key of the scheduled call that runs it. */
 export type ListedJob = JobName & Omit<JobProgress, "input" | "total"> & { readonly key: string };
 
 /** Lists jobs by name and id. Invalid records are skipped, because applications can write them directly. */
@@ -100,7 +102,7 @@ export function listJobs(state: StateView, limit: number, after?: JobName): List
   });
 }
 
-/** An empty state is enough to check an operation: `check` looks only at its shape. */
+/** An empty state for validating an operation, which is enough because `check` examines only the operation's shape. */
 export const NO_STATE: StateView = { get: () => undefined, range: () => [] };
 
 /** Returns why an application version cannot run a waiting or failed scheduled call; undefined if it can. */

@@ -25,7 +25,10 @@ import {
 } from "./progress.ts";
 import { toSweepCall, endJob, type JobScope, unwatchIndex, writeRecord } from "./storedJob.ts";
 
-/** Characters of events after which a piece ends. A character has at most three bytes. */
+/**
+ * Total JSON length of events after which a job's batch ends, so that its receipt fits. A character takes at most three
+ * bytes.
+ */
 const EVENTS_LENGTH = RECEIPT_MAX_BYTES / 4;
 
 export interface PieceEnvironment {
@@ -40,14 +43,17 @@ export function isJobOperation(name: string): boolean {
   return name === JOB_OPERATION || name === SWEEP_OPERATION;
 }
 
-/** Runs a scheduled piece of a job, or of its cleanup. @returns the result for the receipt */
+/** Runs one scheduled batch of a job, or of its cleanup. @returns the result for the receipt */
 export function runJobOperation(setting: PieceEnvironment, { name, value }: NamedValue): unknown {
   if (name === SWEEP_OPERATION) return sweepVisitedSet(setting, value as JobRecord);
   const record = readRecord(setting.access, value as JobRecord);
   return record && runPiece(setting, record);
 }
 
-/** Refuses a submitted piece of a job. The code says whether this application version could continue the job. */
+/**
+ * Rejects a job's internal operation that a client submitted. The error code says whether this application version
+ * could continue the job.
+ */
 export function refusePiece(parts: Parts, view: unknown, record: unknown): ApplicationRefusal {
   try {
     openJob(parts, view, Object(record) as JobRecord);
@@ -124,7 +130,7 @@ function runPiece({ scope, parts, access, events }: PieceEnvironment, record: Jo
 
 type WholeIndex = IndexedEntries<unknown, Key>;
 
-/** An entry that a piece has read. */
+/** An entry that a job has read while scanning. */
 interface ScannedEntry {
   /** The entry; undefined if it was already visited or is out of range. */
   readonly entry: [Key, unknown] | undefined;
@@ -149,7 +155,7 @@ function* readRemainingEntries(
     }
 }
 
-/** Reads the rest of a range in a whole index, and then the entries that have moved. */
+/** Yields the remaining entries of an index range, and then the entries that moved within the index during the job. */
 function* readUnvisitedEntries(
   access: StateAccess,
   index: WholeIndex,
@@ -180,7 +186,7 @@ function markVisited(access: StateAccess, key: string): boolean {
 function copyEvents(events: NamedValue[], from: number): number {
   let length = 0;
   for (let i = from; i < events.length; i++) {
-    // An event that is not JSON ends the piece, and encoding the receipt then reports it.
+    // Return the length limit for a non-JSON event, which ends the batch. Encoding the receipt then reports the error.
     if (findNonJson(events[i]) !== undefined) return EVENTS_LENGTH;
     const text = JSON.stringify(events[i]);
     events[i] = JSON.parse(text) as NamedValue;

@@ -32,7 +32,7 @@ export interface JobScope {
     readonly scheduler?: Scheduler | undefined;
   };
   readonly principal?: Principal | undefined;
-  /** The job whose piece is running, until it is cancelled. */
+  /** The job that this transaction is running; undefined once the job is cancelled or done. */
   job?: JobRecord | undefined;
 }
 
@@ -42,7 +42,9 @@ export class StoredJob implements Job<unknown, unknown> {
   readonly #state: StateAccess;
   readonly #findScope: (() => JobScope | undefined) | undefined;
 
-  /** @param findScope absent where nothing can be scheduled, as in a query */
+  /**
+   * @param findScope returns the running transaction or upgrade; absent where nothing can be scheduled, as in a query
+   */
   constructor(name: string, job: DefinedJob, state: StateView, findScope?: () => JobScope | undefined) {
     this.#name = name;
     this.#job = job;

@@ -6,9 +6,9 @@ import type { Key } from "../key.ts";
 export interface JobProgress<Input = unknown, Total = unknown> {
   readonly status: "running" | "failed";
   readonly input: Input;
-  /** The total after the entries that are done. */
+  /** The accumulated value after the entries processed so far. */
   readonly total: Total;
-  /** Number of entries that are done. */
+  /** Number of entries processed so far. */
   readonly entries: number;
   /** Time of the block that has started the job, ms. */
   readonly startedAt: number;
@@ -18,13 +18,13 @@ export interface JobProgress<Input = unknown, Total = unknown> {
   readonly failure?: { readonly code: string; readonly message: string };
 }
 
-/** A job in a query. Several can run at once, under different ids. */
+/** Read-only access to a job's progress, as in a query. Several instances can run at once, under different ids. */
 export interface JobView<Input, Total> {
   /** Undefined if the job was never started, is done, or was cancelled. */
   get(id: string): JobProgress<Input, Total> | undefined;
 }
 
-/** A job in an operation. */
+/** A job as operations access it: they can also start, cancel and retry it. */
 export interface Job<Input, Total> extends JobView<Input, Total> {
   /**
    * Schedules the job to begin in a later block. Fails with `JOB_EXISTS` if a job with this id is running or has
@@ -39,7 +39,7 @@ export interface Job<Input, Total> extends JobView<Input, Total> {
   retry(id: string): boolean;
 }
 
-/** A job among the parts of an application. */
+/** A job's declaration in an application's definition, with the types of its input and its accumulated total. */
 export interface JobPart<Input, Total> {
   readonly kind: "job";
   readonly types?: readonly [Input, Total];
@@ -66,7 +66,7 @@ export interface JobDefinition<State, Context, Input, Total, V, K extends Key, B
    * blocks.
    */
   readonly total?: Total;
-  /** Works on an entry. It returns the new total, or nothing if it has changed the total in place or left it alone. */
+  /** Processes one entry. Returns the new total, or nothing if the total was modified in place or is unchanged. */
   readonly each: (
     entry: [key: K, value: V],
     state: State,
@@ -76,7 +76,10 @@ export interface JobDefinition<State, Context, Input, Total, V, K extends Key, B
   readonly done?: (total: Total, state: State, context: Context & JobContext<Input, Total>) => void;
 }
 
-/** A job that replaces an inherited one has to convert the totals of unfinished jobs, if their type changes. */
+/**
+ * Requires a `migrate` function if a redefined job changes the type of its total, to convert the totals of unfinished
+ * jobs.
+ */
 export type TotalMigration<Part, Total> =
   Part extends JobPart<infer _Input, infer Old>
     ? { readonly migrate?: (total: Old) => Total } & ([Old] extends [Total] ? unknown : { readonly migrate: unknown })

@@ -1,9 +1,12 @@
-/** Records what a call of an application does with the state, so that the same call can run again without the state. */
+/** Records the state reads and writes of an application call, so that the call can be replayed without the state. */
 import { toBinaryString } from "../../../base/bytes.ts";
 import type { StateAccess, StateView } from "../../../chain/execution/application.ts";
 
 export class CallRecording {
-  /** Recorded results by their arguments, in order. The last is never removed, because the replay may repeat a read. */
+  /**
+   * Recorded read results, in order, keyed by the read's arguments. The last result is never removed, because the
+   * replay may repeat a read.
+   */
   readonly #results = new Map<string, unknown[]>();
   /** Whether a state access has thrown, for example because the budget was exceeded. */
   hasThrown = false;
@@ -54,7 +57,7 @@ export class CallRecording {
     return (answers.length > 1 ? answers.shift() : answers[0]) as T;
   }
 
-  /** Clears the recording. @returns whether both runs have written the same */
+  /** Clears the recording. @returns whether the original run and the replay made the same writes */
   finish(): boolean {
     const isSame = JSON.stringify(this.#recorded) === JSON.stringify(this.#replayed);
     [this.#recorded, this.#replayed] = [[], []];

@@ -1,4 +1,6 @@
-/** Runs source files as isolated code, which is packed in memory: for tests, for `cairn dev`, and for replays of a chain. */
+/**
+ * Bundles source files in memory and runs them in the QuickJS runtime: for tests, `cairn dev` and replays of a chain.
+ */
 import inspector from "node:inspector";
 import { join } from "node:path";
 import { err, ok, type Result } from "../../../base/result.ts";
@@ -13,9 +15,9 @@ import { withStepLimit } from "../trusted/sandbox.ts";
 import { repeatInNode } from "./repeatInNode.ts";
 
 export interface SourceListeners {
-  /** Receives a warning if a debugger cannot show what the runtime has executed. */
+  /** Receives a warning if the call that a debugger sees in Node.js is missing, or differs from the call in QuickJS. */
   readonly warn: (text: string) => void;
-  /** Receives the error and source location of a call that the runtime has stopped. */
+  /** Receives the error and source location of a call that the runtime has aborted. */
   readonly stopped?: (text: string) => void;
 }
 
@@ -58,7 +60,7 @@ export function isDebuggedOrCovered(): boolean {
   return inspector.url() !== undefined || Boolean(process.env["NODE_V8_COVERAGE"]);
 }
 
-/** Gives an error from the runtime its built-in class, and the whole paths of the application's files. */
+/** Restores the built-in class of an error from the runtime, and makes the file paths in its stack trace absolute. */
 function restoreErrorDetails(error: Error, folder: string): void {
   const { prototype } = ERROR_CLASSES.find(({ name }) => name === error.name) ?? {};
   if (prototype !== undefined) Object.setPrototypeOf(error, prototype);

@@ -18,7 +18,7 @@ import { isPackedFile, type Packed, readPacked } from "./packedFile.ts";
 /** Whether unpacked source files run as isolated or as trusted code. */
 export type SourceKind = "isolated" | "trusted";
 
-/** The listeners of {@link isolateAllSources}; undefined until it is called. */
+/** The callbacks passed to {@link isolateAllSources}; undefined until that function is called. */
 let sourceListeners: SourceListeners | undefined;
 const isolatedSources = new Map<string, Application>();
 
@@ -43,7 +43,8 @@ export function replaceSource(source: PackedSource): void {
 }
 
 /**
- * @param name a path, such as `./src/application.ts`, the name of a package, or that of a built-in application
+ * Loads an application.
+ * @param name a path such as `./src/application.ts`, a package name, or a built-in application's name
  * @param from the folder from which the path or the package is resolved
  */
 export function loadApplication(name: string, from: string, kind: SourceKind = "trusted"): Result<Application, string> {
@@ -61,7 +62,7 @@ export function loadApplication(name: string, from: string, kind: SourceKind = "
   return why === undefined ? loaded : err(`application ${name}: ${why}`);
 }
 
-/** Finds the file of a path or a package, and runs nothing. */
+/** Resolves a path or package name to a file, without running any code. */
 export function resolveSource(name: string, from: string): Result<string, string> {
   try {
     return ok(createRequire(resolve(from, "noop.js")).resolve(name));
@@ -86,7 +87,9 @@ function loadIsolated(file: string): Result<Application, string> {
   return loaded;
 }
 
-/** Evaluates a packed file. If it is trusted code, the caller has decided by its hash that it may run. */
+/**
+ * Evaluates a packed application. Trusted code runs with the node's rights, so the caller must have verified its hash.
+ */
 export function loadPacked(packed: Packed): Result<Application, string> {
   const taken = findNameConflict(packed.name);
   if (taken !== undefined) return err(`application code ${packed.code}: ${taken}`);

@@ -28,7 +28,7 @@ import { decodeFileText } from "../../../base/fileText.ts";
 // oxlint-disable-next-line no-restricted-imports -- A packed file is hashed as bytes, after `restoreOriginalBytes` has decoded it.
 import { readBytes, readFirstLine } from "../../system/textFile.ts";
 
-/** Beginning of the lines that divide the file. */
+/** Prefix of the separator lines, which begin the header and each module of a packed file. */
 const SEPARATOR_PREFIX = "//// cairn ";
 const FIRST_LINE = `${SEPARATOR_PREFIX}packed `;
 const [TRUSTED_FORMAT, ISOLATED_FORMAT, DEEP_FORMAT] = ["1 ", "2 ", "3 "];
@@ -45,13 +45,13 @@ export interface PackedModule {
 export interface PackedContent {
   readonly name: string;
   readonly version: number;
-  /** Whether the application runs in the runtime. Otherwise it is trusted code, which can do whatever the node can. */
+  /** Whether the application runs in the QuickJS sandbox. Otherwise it runs in Node.js, with all rights of the node. */
   readonly isIsolated: boolean;
-  /** Whether isolated code may propose producers, which needs no approvals. Trusted code always may. */
+  /** Whether sandboxed code may change the producer set, without the producers' approval. Trusted code always may. */
   readonly changesProducers?: true | undefined;
   /** Whether isolated code needs a deeper stack while it loads. */
   readonly loadsDeeply?: true | undefined;
-  /** Path of the module that is evaluated. */
+  /** Path of the entry module. */
   readonly entry: string;
   readonly modules: readonly PackedModule[];
 }
@@ -125,7 +125,7 @@ function isKnownFormat(head: string): boolean {
   return [TRUSTED_FORMAT, ISOLATED_FORMAT, DEEP_FORMAT].some((format) => head.startsWith(format));
 }
 
-/** Parses the header of a packed file, and throws if it is damaged. */
+/** Parses the header line of a packed file, and throws if the line is malformed. */
 function parsePackedHeader(head: string): PackedHeader {
   const isIsolated = !head.startsWith(TRUSTED_FORMAT);
   const loadsDeeply = head.startsWith(DEEP_FORMAT);
@@ -137,7 +137,7 @@ function parsePackedHeader(head: string): PackedHeader {
   };
 }
 
-/** Reads only the first line of a packed file. If that fails, {@link readPacked} tells why. */
+/** Reads only the header line of a packed file; undefined on failure. {@link readPacked} reports the reason. */
 export function readPackedHeader(file: string): PackedHeader | undefined {
   try {
     // A compressed file has no first line of text, so its start is decompressed.

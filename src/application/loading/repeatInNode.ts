@@ -1,6 +1,6 @@
 /**
- * Runs each call in the QuickJS runtime, whose result counts, and repeats it in Node.js, where breakpoints and coverage
- * work.
+ * Runs each call in the QuickJS runtime, whose result is used, and repeats it in Node.js, where breakpoints and
+ * coverage work.
  */
 import inspector from "node:inspector";
 import { fromUtf8 } from "../../../base/bytes.ts";
@@ -15,7 +15,7 @@ import { ISOLATE } from "../isolation/isolatedApplication.ts";
 import { STOP_CODES, Stopped } from "../isolation/runtimeErrors.ts";
 import { CallRecording } from "./callRecording.ts";
 
-/** Longest result that a warning shows. */
+/** Maximum length of a result that is quoted in a warning. */
 const DISPLAY_LENGTH_MAX = 200;
 
 /** @param warn receives a message for the first call whose result differs in Node.js */
@@ -41,7 +41,7 @@ function formatOutcome(outcome: Outcome<unknown>): string {
   return name === "TransactionFailed" ? `${code}: ${message}` : (name ?? "");
 }
 
-/** Whether the runtime has stopped a call, which `check` reports as a refusal and not by throwing. */
+/** Whether the runtime aborted a call. `check` reports that as an error result instead of throwing. */
 function wasStopped(outcome: Outcome<unknown>): boolean {
   if ("error" in outcome) return outcome.error instanceof Stopped;
   const { error } = Object(outcome.value) as { readonly error?: { readonly code: string } };

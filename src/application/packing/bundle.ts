@@ -1,6 +1,6 @@
 /**
- * Makes the modules of a packed file: the application's own files as they are, and its packages through a bundler. The bundler
- * only reads them. It gets all its options and plug-ins from here, and none from the project.
+ * Builds the modules of a packed file: the application's own files unchanged, and its npm packages through a bundler.
+ * The bundler runs no package code, and ignores the project's own options and plug-ins.
  */
 import { isBuiltin } from "node:module";
 import { posix, relative, sep } from "node:path";
@@ -22,7 +22,7 @@ const PACKAGES = "node_modules";
 export interface Bundle {
   readonly entry: string;
   readonly modules: readonly PackedModule[];
-  /** Paths of modules, by the files of packages that the application imports. */
+  /** Maps each package file that the application imports to its module path in the packed file. */
   readonly paths: ReadonlyMap<string, string>;
   /** Names and versions of the packages. */
   readonly packages: readonly string[];
@@ -35,17 +35,20 @@ export interface Bundle {
 
 export interface PackedApplication extends Pick<Bundle, "packages" | "outside"> {
   readonly packed: Packed;
-  /** Inherited uses of removed fields and indexes; undefined if the search did not finish. */
+  /**
+   * Uses of removed fields and indexes by operations inherited from earlier versions; undefined if the search did not
+   * finish.
+   */
   readonly oldForm: readonly RemovedFieldUse[] | undefined;
 }
 
 interface BundleOptions {
   readonly isIsolated: boolean;
-  /** Gives the members that a CommonJS or JSON file exports, and undefined for an ES module. */
+  /** Returns the export names of a CommonJS or JSON file; undefined for an ES module. */
   readonly listMembers: (file: string) => readonly string[] | undefined;
 }
 
-/** Says why files that Node.js may be able to load cannot be packed. */
+/** Thrown if files cannot be packed, although Node.js may be able to load them. */
 export class BundleError extends Error {}
 
 /**
@@ -60,7 +63,7 @@ export async function bundleApplication(
   const folder = findProjectFolder(entry);
   const pathOf = (file: string): string => relative(folder, file).split(sep).join("/");
   const isOwn = (file: string): boolean => isInProject(file, folder);
-  /** Names of the bundler's entries, by the files of packages that the application imports. */
+  /** Maps each package file that the application imports to the name of its bundler entry point. */
   const entries = new Map<string, string>();
   const entryOf = (specifier: string, file: string): string => {
     if (options.isIsolated && file === LIBRARY.file) return LIBRARY.path;
@@ -139,7 +142,7 @@ async function bundlePackages(
     const { output } = await build.generate({
       format: "esm",
       minify: false,
-      // Modules that several entries share would otherwise run before all others.
+      // Preserve the execution order; otherwise modules that several entry points share would run before all others.
       strictExecutionOrder: entries.size > 1,
       keepNames: true, // a receipt may contain the name of an error's class
       comments: { legal: true, annotation: false, jsdoc: false },

@@ -1,4 +1,7 @@
-/** Runs an application in the runtime before it is packed. `../guest/examine.ts` is the other side, whose answers are untrusted. */
+/**
+ * Loads an application in the QuickJS runtime to inspect it before packing. `../guest/examine.ts` runs inside the
+ * runtime, and its responses are untrusted.
+ */
 import { z } from "zod";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { createHost } from "../isolation/hostFunctions.ts";
@@ -11,7 +14,8 @@ import { buildExaminationProgram } from "./guestLibrary.ts";
 import { loadWithParsedPackages } from "./parsedPackages.ts";
 
 /**
- * Maximum number of probes in one search for removed fields, and of searches. Each retry skips one more aborted probe.
+ * Maximum number of trial handler runs in one search for uses of removed fields, and of searches. Each new search skips
+ * one more run that the runtime aborted.
  */
 const ATTEMPTS_MAX = 100_000;
 const SEARCHES_MAX = 25;
@@ -19,9 +23,9 @@ const SEARCHES_MAX = 25;
 const exportsSchema = z.object({
   /** The error with which the application has failed to load, and its stack. */
   failure: z.string().optional(),
-  /** Whether a package has read the clock for one of the application's own files. */
+  /** Whether a package read the clock on behalf of the application's own code while it was loading. */
   hasReadClock: z.boolean(),
-  /** The members of each package; null if it has failed to load. */
+  /** The export names of each package; null if the package failed to load. */
   members: z.array(z.array(z.string()).nullable()),
   applications: z.array(
     z.object({ name: z.string(), version: z.number(), exported: z.tuple([z.string()], z.string()), stack: z.string() }),
@@ -39,10 +43,13 @@ const removedFieldsSchema = z.array(
 );
 
 export interface Examination extends z.output<typeof exportsSchema> {
-  /** Finds inherited uses of removed fields; undefined if the runtime stops too many probes. */
+  /**
+   * Finds inherited handlers that use fields which a later version removed; undefined if the runtime aborts too many
+   * trial runs.
+   */
   readonly findOldForm: (exported: string) => RemovedFieldUse[] | undefined;
   readonly loadsDeeply: Program["loadsDeeply"];
-  /** Lists the operations, queries and jobs whose schemas always answer with a promise. */
+  /** Lists the operations, queries and jobs whose schemas always validate asynchronously. */
   readonly listAsynchronous: (exported: string) => readonly string[];
   /** Returns, by name, the JSON of the top-level variables and of the applications' schemas. */
   readonly readValues: () => Readonly<Record<string, string>>;
@@ -52,8 +59,8 @@ const HOST = createHost({}, () => undefined);
 
 /**
  * Loads a bundle in the runtime to inspect its exports. Throws Stopped.
- * @param packages paths of the modules whose members are listed
- * @param time the time while loading
+ * @param packages paths of the modules whose export names are listed
+ * @param time the clock's value while modules load
  */
 export async function examineBundle(bundle: Bundle, packages: readonly string[], time = 0): Promise<Examination> {
   const { machine, loadsDeeply } = loadAtAnyDepth(await buildExaminationProgram(bundle, packages, time));
@@ -76,7 +83,7 @@ function loadAtAnyDepth(program: Program): { readonly machine: Machine; readonly
   }
 }
 
-/** Calls the examined application, and parses its answer; undefined if the runtime stops the call. */
+/** Calls the inspected application, and parses its JSON response; undefined if the runtime aborts the call. */
 function tryCall(machine: Machine, kind: string, input: string): unknown {
   machine.reset();
   try {

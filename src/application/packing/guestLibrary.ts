@@ -11,7 +11,7 @@ import type { PackedContent, PackedModule } from "../loading/packedFile.ts";
 import { createStableIdPlugin } from "./stableModuleIds.ts";
 import { memoizeResult } from "./packCache.ts";
 
-/** A file of this package, by its path from `src/application` without the extension. */
+/** Resolves a path relative to `src/application`, without extension, to a file of this package. */
 function resolveLibraryFile(path: string): string {
   return fileURLToPath(new URL(`../${path}${extname(import.meta.url)}`, import.meta.url));
 }
@@ -90,7 +90,10 @@ function findZodModules(modules: readonly PackedModule[]): string[] {
   return [...new Set(modules.flatMap(({ imports }) => specifiers.flatMap((each) => imports[each] ?? [])))];
 }
 
-/** Makes a program that answers questions about an application, and about the packages at these paths. No chain runs it. */
+/**
+ * Builds a program that reports the exports of an application and of the given packages. Used only for packing, never
+ * on a chain.
+ */
 export function buildExaminationProgram(program: Program, packages: readonly string[], time: number): Promise<Program> {
   const loaders = packages.map((path) => `() => import(${JSON.stringify(`../../${path}`)})`);
   return addLibrary(program, EXAMINE_MODULE, [
@@ -100,8 +103,9 @@ export function buildExaminationProgram(program: Program, packages: readonly str
 }
 
 /**
+ * Adds the library modules that the code uses, and a generated main module.
  * @param server the module that serves the host's calls
- * @param start the lines of the main module that start it
+ * @param start the lines of the main module that start `server`
  */
 async function addLibrary(
   { entry, modules }: Program,

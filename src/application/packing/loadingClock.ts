@@ -10,7 +10,10 @@ import { PROBE_TIME_MS } from "../running/fixedClock.ts";
 import type { Bundle } from "./bundle.ts";
 import { examineBundle } from "./examination.ts";
 
-/** Gives the name of a top-level variable, or of another value, that depends on the time of loading. */
+/**
+ * Returns the name of a top-level variable or schema whose value depends on the time of loading; undefined if there is
+ * none.
+ */
 export async function findTimeDependentValue(bundle: Bundle): Promise<string | undefined> {
   const reporting = { ...bundle, modules: bundle.modules.map(reportVariables) };
   const first = (await examineBundle(reporting, [])).readValues();

@@ -6,8 +6,8 @@ import { type Dirent, readdirSync, realpathSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 
 /**
- * Number of results at which the cache is cleared. An application has up to five bundles, and each edit adds the text
- * of a file.
+ * Number of cached results at which the cache is cleared. An application has up to five bundles, and each edit adds a
+ * file's text.
  */
 const RESULTS_MAX = 1_000;
 
@@ -20,7 +20,10 @@ export function enableResultCache(): void {
   results = new Map();
 }
 
-/** @param inputs the name of the work, and all that it depends on besides the files of packages */
+/**
+ * Runs `work`, or returns its cached result.
+ * @param inputs the cache key: a name, and everything that `work` depends on except package files
+ */
 export function memoizeResult<T>(inputs: readonly unknown[], work: () => T): T {
   if (results === undefined) return work();
   const key = JSON.stringify(inputs);
@@ -37,7 +40,10 @@ export class PackageChangeDetector {
   readonly #files = new Map<string, string>();
   readonly #folders = new Map<string, string>();
 
-  /** @param since time before the files were read, ms. A file that was written later counts as changed. */
+  /**
+   * Starts tracking files for changes.
+   * @param since a time before the files were read, ms; a file written later counts as changed
+   */
   add(files: Iterable<string>, isOwn: (file: string) => boolean, since: number): void {
     for (const file of files) {
       if (!isOwn(file) && !this.#files.has(file)) this.#files.set(file, fingerprintFile(file, since));

@@ -10,7 +10,10 @@ import { recordFileHashes } from "./sourceFiles.ts";
 export interface PackRequest {
   /** The module that exports the application. */
   readonly file: string;
-  /** Chooses among the module's exports, by the line that has last changed the definition. Default: the default export. */
+  /**
+   * Selects one exported application by name, version and the source line that last extended its definition. Default:
+   * the default export.
+   */
   readonly wanted?: { readonly name: string; readonly version: number; readonly line: number };
   readonly findsOldForm?: boolean;
 }

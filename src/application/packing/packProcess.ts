@@ -55,7 +55,8 @@ async function pack({ file, wanted, findsOldForm }: PackRequest): Promise<PackRe
   const packed = encodePacked(await buildIsolatedContent({ name, version, entry, modules, loadsDeeply }, exported));
   if (!packed.ok) return err({ code: "invalid", message: packed.error });
   const oldForm = findsOldForm === true ? findOldForm(exported) : undefined;
-  // The image is cached for the caller, because this process has already compiled the runtime.
+  // Cache a snapshot of the loaded application's memory for the caller, because this process has already compiled the
+  // runtime.
   cacheImage(packed.value);
   return ok({ packed: packed.value, exported, packages, outside, oldForm });
 }

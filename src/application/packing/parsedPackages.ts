@@ -1,6 +1,6 @@
 /**
- * Caches a memory image in which the packages are parsed but not evaluated, because parsing dominates the time of each
- * repeated packing. The image is never used to execute blocks.
+ * Caches a snapshot of the runtime's memory in which the packages are parsed but not evaluated, because parsing
+ * dominates the time of repeated packing. The snapshot is never used to execute blocks.
  */
 import { isDeepStrictEqual } from "node:util";
 import { createHost } from "../isolation/hostFunctions.ts";
@@ -18,7 +18,10 @@ export function enableParsedPackageCache(): void {
   cachedImage = { packages: [], image: undefined };
 }
 
-/** Loads a program on the cached image of its packages; undefined if that fails, or if the cache is off. */
+/**
+ * Loads a program on top of the cached memory snapshot with its parsed packages; undefined if that fails, or if the
+ * cache is off.
+ */
 export function loadWithParsedPackages({
   entry,
   modules,
@@ -32,8 +35,8 @@ export function loadWithParsedPackages({
 }
 
 /**
- * Creates an image in which modules are parsed but not evaluated. All imports of a module are parsed before the first
- * one runs. Here the first one throws, so the others never run.
+ * Creates a memory snapshot in which modules are parsed but not evaluated. All imports of a module are parsed before
+ * the first one runs, so a first import that throws prevents the others from running.
  */
 function parseModules(modules: readonly GuestModule[]): Image {
   const paths = ["<stop>", ...modules.map(({ path }) => path)];

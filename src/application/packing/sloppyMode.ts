@@ -1,13 +1,14 @@
 /**
- * Keeps CommonJS files without "use strict" in sloppy mode. A bundle is an ES module, and so all its functions are strict. Only
- * code that is evaluated from text is not, so this turns the bundler's function for such a file into a template literal.
+ * Preserves sloppy (non-strict) mode for CommonJS files without "use strict". A bundle is an ES module, in which only
+ * code evaluated from a string can be non-strict. So this plug-in turns each such file's wrapper function into a string
+ * passed to `eval`.
  */
 import { tokenizer, tokTypes } from "acorn";
 import type { Plugin } from "rolldown";
 
-/** The bundler's text before the function of a CommonJS file. */
+/** Matches the code that the bundler emits before the wrapper function of a CommonJS file. */
 const COMMONJS_WRAPPER = /^var require_[\w$]+ = (?:\/\* @__PURE__ \*\/ )?__commonJS(?:Min)?\(/m;
-/** Names that the bundler makes for other modules, and for its helpers. */
+/** Matches the identifiers that the bundler generates for other modules and for its helpers. */
 const GENERATED_NAMES = /^(?:require_|init_|__)|_exports(?:\$\d+)?$/;
 
 export const sloppyModePlugin: Plugin = {

@@ -1,4 +1,4 @@
-/** The mistakes in an application's own files that isolated and trusted code have in common, and their messages. */
+/** Checks and error messages for an application's source files, shared by isolated and trusted code. */
 import { isBuiltin } from "node:module";
 import type { AnyNode } from "acorn";
 import { getErrorMessage } from "../../system/systemError.ts";
@@ -16,8 +16,8 @@ export function refuseBuiltIn(file: string, specifier: string): void {
 }
 
 /**
- * Returns why a syntax node is unsupported: it is asynchronous, or exposes the file's path. Old blocks depend on this
- * list.
+ * Returns why an AST node is unsupported: it is asynchronous, or exposes the file's path. Old blocks depend on these
+ * checks, so they must not change.
  */
 export function findUnsupportedReason(node: AnyNode): string | undefined {
   if (("async" in node && node.async) || ("await" in node && node.await) || node.type === "AwaitExpression")
@@ -27,7 +27,10 @@ export function findUnsupportedReason(node: AnyNode): string | undefined {
   return undefined;
 }
 
-/** Adds the file to a syntax error, and the line, which Node.js gives only at the start of the stack. */
+/**
+ * Adds the file name and line number to a syntax error's message. Node.js gives the line only at the start of the
+ * stack.
+ */
 export function addSyntaxErrorLocation(file: string, error: unknown): SyntaxError {
   const line = /^:\d+(?=\n)/.exec((error as Error).stack ?? "")?.[0] ?? "";
   return new SyntaxError(`${file}${line}: ${getErrorMessage(error)}`, { cause: error });

@@ -1,4 +1,4 @@
-/** The files of an unpacked application: which are its own, which belong to packages, and which have been read. */
+/** Tells an unpacked application's own source files from those of packages, and records the files that were loaded. */
 // oxlint-disable-next-line no-restricted-imports -- The bytes of files are hashed.
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join, sep } from "node:path";
@@ -18,8 +18,8 @@ const CAIRN_SOURCE_URLS = ["base", "chain", "src", "dist"].map(
 const fileHashes = new Map<string, string>();
 
 /**
- * Files that applications have loaded, or tried to load, without those of installed packages. What an application does
- * can only change with one of them.
+ * Lists the files that applications have loaded or tried to load, except those of installed packages. Only a change to
+ * one of these files can change an application's behaviour.
  */
 export function listApplicationFiles(): readonly string[] {
   return [...fileHashes.keys()];
@@ -74,7 +74,7 @@ export function findProjectFolder(file: string): string {
   return join(dirname(file), sep);
 }
 
-/** Whether a file lies in a project's folder, and belongs neither to one of its packages nor to this program. */
+/** Whether a file is inside a project's folder, and belongs neither to an installed package nor to Cairn itself. */
 export function isInProject(file: string, folder: string): boolean {
   const isInFolder = file.startsWith(folder) && !file.slice(folder.length).includes("node_modules");
   return isInFolder && !isCairnSource(pathToFileURL(file).href);
@@ -109,7 +109,7 @@ export interface ImportingFile {
   readonly imports: readonly (readonly [specifier: string, file: string])[];
 }
 
-/** Lists an entry and the files that it leads to, in an order that does not depend on their folder. */
+/** Lists an entry file and its transitive imports, in an order that does not depend on where the project is stored. */
 export function walkImports(
   entry: string,
   follows: (file: string) => boolean,

@@ -7,10 +7,10 @@ import { normalizeText } from "../loading/packedFile.ts";
 import { readLossyText } from "../../system/textFile.ts";
 
 /**
- * Names each module by its package and version, such as `zod@4.1.0/index.js`, so that nothing in the bundle shows where
- * and how often a package manager has put it.
+ * Identifies each module by its package and version, such as `zod@4.1.0/index.js`, so that the bundle does not depend
+ * on where the package manager installed it.
  * @param packages collects the names and versions
- * @param replacement gives the file that is bundled in the place of another one
+ * @param replacement maps a file to the file that is bundled instead
  */
 export function createStableIdPlugin(
   folder: string,
@@ -19,7 +19,7 @@ export function createStableIdPlugin(
   replacement = (file: string) => file,
 ): Plugin {
   const modules = new Map<string, { readonly file: string; readonly text: string }>();
-  /** Names of modules, by the files that imports have led to. */
+  /** Module ids by resolved file path. */
   const ids = new Map<string, string>();
   return {
     name: "placeless",

@@ -5,7 +5,10 @@
  */
 import { TransactionFailed } from "../../../chain/execution/application.ts";
 
-/** A time in 2201 that differs from the time 0 in every field, ms. */
+/**
+ * The second time used to detect dependence on the clock, ms: a date in 2201 that differs from the epoch in every
+ * field.
+ */
 export const PROBE_TIME_MS = 7_309_403_249_500;
 
 /** The fixed time while an index function or a converter runs; otherwise undefined. */
@@ -18,8 +21,8 @@ export function readFixedTime(): number | undefined {
 }
 
 /**
- * Calls an index function or a converter, and fails if its result depends on the clock.
- * @param reread gives the value again, if the function may change it
+ * Calls an index function or a migration's converter, and fails if its result depends on the clock.
+ * @param reread returns a fresh copy of the value, if the function may mutate it
  */
 export function callWithFixedClock<V, K, R>(run: (value: V, key: K) => R, value: V, key: K, reread?: () => V): R {
   fixedTime = 0;

@@ -24,7 +24,7 @@ export interface TransactionScope {
   /** The events that the transaction has emitted so far. */
   readonly events: NamedValue[];
   readonly context: ExecutionContext;
-  /** The principal of the operation that is running. */
+  /** The identity as which the running operation acts, if a guard has set one in place of the signer. */
   principal: Principal | undefined;
 }
 
@@ -36,9 +36,9 @@ interface NestedCallOptions {
 
 /** The current call, for library functions such as `requireSealed` that get no context argument. */
 export const currentCall: {
-  /** The state of the transaction or the policy that is running. */
+  /** The state that the running transaction or policy function accesses. */
   state: unknown;
-  /** The operations of the version that answers a query. */
+  /** The operations of the application version that serves the running query. */
   operations: TransactionScope["operations"] | undefined;
 } = { state: undefined, operations: undefined };
 
@@ -47,7 +47,7 @@ export function failTransaction(code: string, message: string): never {
 }
 
 /**
- * Preallocates the objects for one call of an operation, so that they can be part of the runtime's memory image.
+ * Preallocates the objects for one call of an operation, so that they can be included in the runtime's memory snapshot.
  * @returns a single-use function that makes the call with the JSON of its input
  */
 export function prepareCall(
@@ -94,7 +94,7 @@ export function prepareCall(
   };
 }
 
-/** Creates the context for a piece of a job. */
+/** Creates the context for one batch of a background job. */
 export function makeContext(scope: TransactionScope): CallContext {
   return new CallContextImpl(scope, undefined);
 }
@@ -103,7 +103,7 @@ export function findExecution(context: CallContext): ExecutionContext {
   return findScope(context).context;
 }
 
-/** Returns the result of an author's function, unless it is a promise. */
+/** Returns the result of an application's function, or fails the transaction if the result is a promise. */
 export function requireSyncResult<T>(name: string, result: T): T {
   return result && isPromise(result) ? refuseAsyncResult(name) : result;
 }
@@ -139,16 +139,19 @@ export class AdmissionContextImpl implements AdmissionContext {
   }
 }
 
-/** Changes a context's principal. It is not a method, because applications must not be able to call it. */
+/**
+ * Sets the identity as which a context's operation acts. Not a method, because applications must not be able to call
+ * it.
+ */
 let setPrincipal: (context: CallContextImpl, principal: Principal | undefined) => void;
 
-/** Finds an operation of the version that runs with this context. */
+/** Finds an operation by name in the application version that runs with this context. */
 export let findOperation: (context: CallContext, name: string) => Operation | undefined;
 export let findScope: (context: CallContext) => TransactionScope;
 
 /**
- * The context of an operation. It does not extend {@link AdmissionContextImpl}, because a second constructor would double its
- * steps.
+ * The context of an operation. It does not extend {@link AdmissionContextImpl}, because a second constructor would
+ * double the metered cost of creating it.
  */
 class CallContextImpl implements CallContext {
   readonly #scope: TransactionScope;
@@ -194,7 +197,8 @@ class CallContextImpl implements CallContext {
     return (key) =>
       context.rules >= PIECE_RULES && isApplicationKey(context, key) && context.scheduler?.retry(key) === true;
   }
-  // Setters that let guards written for earlier releases add their own fields with these names.
+  // Setters that let an application's guards, if written for earlier releases, add their own context fields with these
+  // names.
   set isScheduled(value) {
     addField(this, "isScheduled", value);
   }

@@ -1,4 +1,4 @@
-/** The guard of an operation that runs again and again. */
+/** The guard (middleware) that makes a scheduled operation recur. */
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import { type Guard, onlyScheduled } from "../guard.ts";
 import { REPEATING_GUARD_SOURCE } from "../scheduling.ts";
@@ -6,7 +6,7 @@ import { findExecution, failTransaction } from "./operations.ts";
 
 const INTERVAL_MIN_MS = 1_000;
 
-/** Returns the first time of a run after a given time, ms; or null, to end the runs. */
+/** Returns the time of the first run after `after`, in ms; or null to stop repeating. */
 type NextTime<Input> = (after: number, input: Input) => number | null;
 
 /**

@@ -1,6 +1,6 @@
 /**
- * The built-ins that applications have from version 5 of the rules on. They are those of Node.js 22.15, without clocks,
- * randomness and I/O. Results depend on these lists, so an addition needs a new version of the rules.
+ * The built-ins that applications may use from version 5 of the chain's rules on: those of Node.js 22.15, without
+ * clocks, randomness and I/O. Transaction results depend on these lists, so an addition needs a new rules version.
  */
 
 const words = (text: string): string[] => text.split(/\s+/).filter((word) => word !== "");
@@ -134,7 +134,10 @@ const MEMBERS: Readonly<Record<string, string>> = {
 
 const COMMON_MEMBERS = words("length name prototype constructor");
 
-/** Well-known symbols that may be keys of built-in objects. Node's own symbols are not reachable by a name. */
+/**
+ * Well-known symbols that are allowed as keys of built-in objects. Node's internal symbols are unlisted, because code
+ * cannot access them by name.
+ */
 const SYMBOLS = words(
   "hasInstance iterator match matchAll replace search species split toPrimitive toStringTag unscopables",
 );
@@ -161,8 +164,8 @@ export const REFUSED_GLOBALS: ReadonlySet<string> = new Set(
 );
 
 /**
- * Built-ins known to exist in later Node.js releases. Unlisted new ones are hidden too: this list is only for load-time
- * error messages, and for the test that requires every new built-in to be classified.
+ * Built-ins known to exist in Node.js releases after 22.15. Hiding does not depend on this list: it serves only
+ * load-time error messages, and the test that requires every new built-in to be classified.
  */
 export const NEWER: ReadonlySet<string> = new Set(
   words(`AsyncDisposableStack CloseEvent DisposableStack ErrorEvent Float16Array QuotaExceededError Storage

@@ -17,7 +17,10 @@ function withClock<T>(clock: Clock | undefined, run: () => T): T {
   }
 }
 
-/** Creates a function that runs a call with `Date` set to a given clock, if the block's rules allow that. */
+/**
+ * Creates a function that runs a call with `Date` reading a given clock. Under rules before `CLOCK_RULES`, no clock is
+ * set.
+ */
 export function bindClock(application: object): <T>(rules: number | undefined, clock: Clock, run: () => T) => T {
   const readFixed = (application as { readonly readFixedTime?: Clock }).readFixedTime ?? readFixedTime;
   return (rules, clock, run) =>

@@ -5,7 +5,7 @@
 
 const LANGUAGE = "en-US";
 
-/** Methods that use the machine's language by default, and the index of the argument that sets another one. */
+/** Locale-dependent methods, each with the index of its locale argument, which defaults to the machine's locale. */
 export const LANGUAGE_ARGUMENT: readonly (readonly [prototype: object, at: number, ...names: readonly string[]])[] = [
   [String.prototype, 1, "localeCompare"],
   [String.prototype, 0, "toLocaleLowerCase", "toLocaleUpperCase"],

@@ -1,6 +1,6 @@
 /**
- * Global names of applications under the rules before version 5. Old blocks contain the results of this code, also the
- * wrong results, so its behaviour must not change. globals.ts has the present rules.
+ * The sandbox globals of trusted applications under rules before version 5. Old blocks contain the results of this
+ * code, including wrong ones, so its behaviour must not change. globals.ts implements the current rules.
  */
 import { VERSION_DEPENDENT_CHARACTERS } from "./deterministic.ts";
 import { enter, leave, listed, refuse, step, take, whole } from "./steps.ts";

@@ -1,6 +1,6 @@
 /**
- * Rewrites the source of an application for the rules before version 5. Old blocks contain the results of this rewriter,
- * also the wrong results, so its output must not change. instrument.ts has the present rules.
+ * Instruments an application's source for rules before version 5. Old blocks contain the results of this rewriter,
+ * including wrong ones, so its output must not change. instrument.ts implements the current rules.
  */
 import { type AnyNode, getLineInfo, parse } from "acorn";
 import { findUnsupportedReason } from "../packing/sourceErrors.ts";
@@ -155,8 +155,8 @@ function mayBeInexactPower(node: AnyNode): boolean {
 function withInsertions(source: string, insertions: readonly Insertion[]): string {
   const parts: string[] = [];
   let from = 0;
-  // At the same position, closing insertions come first, those of inner nodes before those of outer ones. Opening ones
-  // follow.
+  // Order insertions at the same position so that brackets nest: closing ones first, innermost first, then opening
+  // ones.
   const closing = ({ text }: Insertion): boolean => /^[)}]/.test(text);
   const sorted = insertions.map((each, order) => ({ ...each, order: closing(each) ? -order : order }));
   sorted.sort((a, b) => a.at - b.at || a.order - b.order);

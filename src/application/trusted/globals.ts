@@ -102,7 +102,7 @@ function unpooled(name: "from" | "concat" | "copyBytesFrom"): Method {
 
 const GeneratorFunction = function* () {}.constructor;
 
-/** Objects that applications get in place of built-in objects. */
+/** Maps built-in objects to the restricted replacements that applications see instead. */
 const GUARDED = new Map<unknown, unknown>([
   [Date, GuardedDate],
   [Math, GuardedMath],
@@ -160,21 +160,29 @@ const FUNCTIONS = Object.freeze({
    * an application's own method may have the same name.
    */
   long: <T>(size: T): T => (typeof size === "number" || typeof size === "string" ? (take(Number(size)), size) : size),
-  /** Replaces a built-in constructor that was read as a member, such as `date.constructor`. */
+  /**
+   * Returns the restricted replacement of a built-in constructor that was read as a property, such as
+   * `date.constructor`.
+   */
   guarded: (value: unknown): unknown => (typeof value === "function" ? (GUARDED.get(value) ?? value) : value),
-  /** Replaces the receiver of the call `value.constructor()`. */
+  /**
+   * Wraps the receiver of `value.constructor()`, so that the call reaches the restricted replacement of a built-in
+   * constructor.
+   */
   via: (value: object | undefined): unknown => {
     const constructor = GUARDED.get(value?.constructor);
     return constructor === undefined ? value : { constructor };
   },
-  /** Replaces `this`, which outside strict mode may be the global object. */
+  /** Maps `this` to the sandbox's globals if it is the real global object, as it can be outside strict mode. */
   self: (value: unknown): unknown => (value === globalThis ? globals : value),
   named: (value: object, name: string): object => Object.defineProperty(value, "name", { value: name }),
   pattern: (pattern: RegExp): RegExp => withGuardedProperties(patternOf([pattern])),
   newer: (what: string): never => refuse(what, "; Node.js 22.15 lacks it"),
 });
 
-/** Runs uninstrumented code with the process's `Date` and `Math` temporarily replaced by the guarded versions. */
+/**
+ * Runs uninstrumented code with the process's `Date` and `Math` temporarily replaced by their deterministic versions.
+ */
 export function withGuardedGlobals<T>(run: () => T): T {
   const before = { Date, Math };
   Object.assign(globalThis, { Date: GuardedDate, Math: GuardedMath });

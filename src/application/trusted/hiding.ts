@@ -26,15 +26,18 @@ export function inEdition<T>(edition: Edition, run: () => T): T {
   }
 }
 
-/** Whether each module loaded in the "present" sandbox is application code or a package. Keyed by URL and by path. */
+/**
+ * Whether each module loaded in the sandbox for rules version 5 and later is application code or a package. Keyed by
+ * URL and by path.
+ */
 export const sandboxedModules = new Map<string, "own" | "package">();
 
 /** The kind of module that has called a function; undefined for the node and its libraries. */
 type Caller = "own" | "package" | undefined;
 
 /**
- * True while a guarded proxy of a built-in reads a member. Only applications hold such proxies, so no stack lookup is
- * needed.
+ * True while a sandbox proxy of a built-in reads a member. Only applications have such proxies, so the caller is known
+ * without a stack trace.
  */
 let isForApplication = false;
 
@@ -43,7 +46,7 @@ function callerOf(called: (...given: never[]) => unknown): Caller {
   return isForApplication ? "own" : sandboxedModules.get(listCallSites(called, 6)[0]?.file ?? "");
 }
 
-/** Reads a member as an application would. */
+/** Reads a member of a built-in on behalf of an application, so that members outside the allow-list stay hidden. */
 export function readForApplication(object: object, key: PropertyKey, self: unknown): unknown {
   isForApplication = hiddenKeys.has(key);
   try {

@@ -9,7 +9,7 @@ import { readLossyText } from "../../system/textFile.ts";
 /** Resolved imports: importing file's URL -> import specifier -> imported file's path. */
 const importsOf = new Map<string, Map<string, string>>();
 
-/** Notes an import of a file that belongs to an application. */
+/** Records a resolved import of one of an application's files. */
 export function noteImport(parentUrl: string, specifier: string, url: string): void {
   if (!url.startsWith("file:")) return;
   importsOf.set(parentUrl, (importsOf.get(parentUrl) ?? new Map<string, string>()).set(specifier, fileURLToPath(url)));

@@ -1,7 +1,7 @@
 /**
- * Rewrites the source of an application, from version 5 of the rules on. Each function call and each iteration of a loop
- * takes a step, and global names refer to the sandbox in globals.ts. The same source takes the same steps on every node.
- * Line numbers stay the same, so error messages show the right place.
+ * Instruments an application's source for rules version 5 and later. Each function call and loop iteration costs one
+ * step, equally on every node, and global names refer to the sandbox in globals.ts. Line numbers are preserved for
+ * error messages.
  */
 import {
   type AnyNode,
@@ -33,12 +33,12 @@ const ALLOWED_SYNTAX = new Set(
   YieldExpression`.split(/\s+/),
 );
 
-/** A use of something that Node.js 22.15 lacks. */
+/** A use of a built-in or of syntax that Node.js 22.15, the oldest supported release, lacks. */
 export interface NewerUse {
   /** A name such as `RegExp.escape`, or a description of syntax. */
   readonly what: string;
   readonly line: number;
-  /** False for a mere mention, such as a test whether the built-in exists, or an assignment of a replacement. */
+  /** False if the code works without the feature: it only tests whether the built-in exists, or assigns a polyfill. */
   readonly isNeeded: boolean;
 }
 
@@ -72,7 +72,7 @@ class Rewriter {
   readonly #newer: NewerUse[] = [];
   /** Names of the sandbox functions that wrap each expression, the outermost first. */
   readonly #wrappers = new Map<AnyNode, string[]>();
-  /** New names of functions, by the identifiers that declare them. */
+  /** Generated names for function declarations that must be renamed, keyed by the declaring identifier. */
   readonly #aliases = new Map<AnyNode, string>();
   /** Ancestors of the node that is being visited. */
   readonly #path: AnyNode[] = [];
@@ -197,7 +197,9 @@ class Rewriter {
     return `}finally{${SANDBOX}.leave()}`;
   }
 
-  /** Rewrites a reference to a global as a lookup in the sandbox, unless the global is allowed and unguarded. */
+  /**
+   * Rewrites a reference to a global as a lookup in the sandbox, unless applications may use the real global unchanged.
+   */
   #rename(node: Identifier): void {
     const alias = this.#aliases.get(node);
     if (alias !== undefined) return this.#insert(node.start, alias, node.end - node.start);
@@ -250,7 +252,7 @@ class Rewriter {
     if (name === "constructor") this.#wrap(callee.object, "via");
   }
 
-  /** Name such as `Math.pow`, if the node is a member of a global name. */
+  /** Returns a name such as `Math.pow` if the AST node accesses a member of a global; otherwise undefined. */
   #globalMember(node: AnyNode): string | undefined {
     if (node.type !== "MemberExpression") return undefined;
     let { object } = node;
@@ -301,7 +303,10 @@ function keyName(key: AnyNode, isComputed: boolean): string | undefined {
   return key.type === "Identifier" && !isComputed ? key.name : undefined;
 }
 
-/** Children in the order of the source. The key of a shorthand property, `{ a }`, is the same text as its value. */
+/**
+ * Returns an AST node's children in source order. For a shorthand property `{ a }` only the value, since the key is the
+ * same text.
+ */
 function childrenInOrder(node: AnyNode): AnyNode[] {
   if (node.type === "Property" && node.shorthand) return [node.value];
   return childrenOf(node).sort((a, b) => a.start - b.start);

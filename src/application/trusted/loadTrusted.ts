@@ -36,7 +36,9 @@ import { mount, packedText, packedUrl } from "./packedModules.ts";
 /** Folders of loaded applications, each with a separator at its end. */
 const folders = new Set<string>();
 const loaded = new Map<string, Application>();
-/** Cached source of each application file, by URL, so that both sandbox variants load the same text. */
+/**
+ * Cached source of each application file, by URL, so that the sandboxes for old and current rules load the same text.
+ */
 const sources = new Map<string, string>();
 const newerUses = new Map<string, readonly NewerUse[]>();
 
@@ -75,12 +77,13 @@ function evaluate(file: string, folder: string, codeOf: () => string): Result<Ap
     return ok(withStepLimit(exported, copy === "earlier" ? "earlier" : "present"));
   };
   const present = edition("present");
-  // Fall back to the earlier sandbox: a chain on older rules may run code that the current rules reject.
+  // Fall back to the sandbox for rules before version 5: a chain on those rules may run code that the current rules
+  // reject.
   const fallback = present.ok ? present : edition("earlier");
   if (!fallback.ok) return present;
   const joined = byRules({
     present: present.ok ? present.value : undefined,
-    // If the earlier sandbox cannot load the application, no old block has run it, so use the present sandbox.
+    // If the sandbox for old rules cannot load the application, no old block has run it, so use the current sandbox.
     loadEarlier: () => {
       const earlier = present.ok ? edition("earlier") : fallback;
       return earlier.ok ? earlier.value : fallback.value;
@@ -117,17 +120,17 @@ function whyTooNew(entry: string): string | undefined {
 }
 
 /**
- * Identifies a separately evaluated copy of an application's modules. Node.js evaluates a URL only once, so the
- * "earlier" and "tested" copies add a query string to their URLs.
+ * Identifies a separately evaluated copy of an application's modules: for current rules, for old rules, or for tests.
+ * Node.js evaluates a URL only once, so the last two add a query string to their URLs.
  */
 type Copy = "present" | "earlier" | "tested";
 let query = "";
-/** Path prefix of virtual modules that re-export a module copy, because `require` accepts no URL with a query. */
+/** Path prefix of virtual modules that re-export a URL with a query string, which `require` cannot load directly. */
 const COPIES = join(resolve("/cairn-copies"), sep);
-/** URLs of module copies, by the URLs of the virtual modules that re-export them. */
+/** Maps each virtual module's URL to the URL, with query string, of the module that it re-exports. */
 const copies = new Map<string, string>();
 
-/** Returns a module copy's original URL by removing the query string. */
+/** Removes the query string that was added to a module's URL to evaluate the module a second time. */
 function originalOf(url = ""): string {
   return url.replace(/\?cairn-(?:earlier|tested)$/, "");
 }
@@ -141,7 +144,7 @@ function exportsOf(file: string, folder: string, copy: Copy): Result<Readonly<Re
   query = copy === "present" ? "" : `?cairn-${copy}`;
   let entry = file;
   if (query !== "") {
-    // Node.js caches CommonJS modules by path, so a new copy needs their cache entries removed.
+    // Node.js caches CommonJS modules by path, so evaluating them again requires deleting their cache entries.
     for (const each of Object.keys(require.cache))
       if (COMMON_JS.test(each) && isOwnFile(each)) delete require.cache[each];
     if (!COMMON_JS.test(file)) {

@@ -12,7 +12,10 @@ import { filesFrom } from "./importGraph.ts";
 import { loadForTest, loadTrustedSource } from "./loadTrusted.ts";
 import { counted } from "./steps.ts";
 
-/** Packs with an empty environment, because a package may choose its exports by a variable, such as NODE_ENV. */
+/**
+ * Packs with all environment variables except TZ unset, because a package's exports may depend on one, such as
+ * NODE_ENV.
+ */
 export async function packTrusted(file: string): Promise<Result<PackedApplication, string>> {
   const { TZ: _, ...saved } = process.env;
   for (const name of Object.keys(saved)) delete process.env[name];

@@ -1,4 +1,6 @@
-/** Regular expressions of applications have the syntax of ECMAScript 2024 and the properties of Unicode 16. */
+/**
+ * Restricts the regular expressions of applications to the syntax of ECMAScript 2024 and the properties of Unicode 16.
+ */
 import { tokenizer } from "acorn";
 
 const SCRIPTS_OF_UNICODE_17 = /\\[pP]\{\w+=(?:Beria_Erfe|Berf|Sidetic|Sidt|Tai_Yo|Tayo|Tolong_Siki|Tols)\}/;
@@ -13,7 +15,7 @@ export function isAllowedPattern(source: string, flags: string): boolean {
   }
 }
 
-/** Whether a regular expression asks for Unicode properties, such as `\p{L}`. */
+/** Whether a regular expression uses Unicode property escapes. */
 export function asksForProperties(source: string, flags: string): boolean {
   return /\\p/i.test(source) && /[uv]/.test(flags);
 }

@@ -90,7 +90,7 @@ export function withStepLimit(application: Application, edition: Edition = "pres
 }
 
 export interface Editions {
-  /** The application for the present rules; undefined if it can be loaded only for earlier rules. */
+  /** The application loaded for rules version 5 and later; undefined if it can be loaded only for earlier rules. */
   readonly present: Application | undefined;
   /** Loads the application for rules before version 5. Called lazily, for the first block under those rules. */
   readonly loadEarlier: () => Application;
@@ -98,7 +98,10 @@ export interface Editions {
   readonly unfit: string | undefined;
 }
 
-/** Combines both sandbox variants into one application that dispatches each call by the rules version in force. */
+/**
+ * Combines the instances loaded for old and current rules into one application, which dispatches each call by its rules
+ * version.
+ */
 export function byRules({ present, loadEarlier, unfit }: Editions): Application {
   let earlier = present === undefined ? loadEarlier() : undefined;
   const first = present ?? (earlier as Application);
@@ -140,7 +143,10 @@ export function byRules({ present, loadEarlier, unfit }: Editions): Application 
   };
 }
 
-/** Receipts store this message, so it omits the cause, whose wording depends on the Node.js release. */
+/**
+ * The error for an application that cannot be loaded. Receipts store it, so it omits the cause, whose wording depends
+ * on the Node.js release.
+ */
 const NOT_LOADED: ApplicationRefusal = {
   code: "NOT_DETERMINISTIC",
   message: `the application cannot be loaded under version ${SANDBOX_RULES} of the rules; cairn dev shows why`,

@@ -42,7 +42,7 @@ function declaredBy(node: AnyNode | null | undefined): string[] {
   return node?.type === "SwitchCase" ? node.consequent.flatMap(declaredBy) : [];
 }
 
-/** Children that may contain references. Labels, the names of members and the names of exports are not references. */
+/** Returns the AST children that may contain variable references, so not labels, property names or export names. */
 function referringChildren(node: AnyNode): AnyNode[] {
   if (/^(?:Import(?!Expression)|ExportAll|ExportSpecifier|MetaProperty|Break|Continue)/.test(node.type)) return [];
   if (node.type === "LabeledStatement") return [node.body];

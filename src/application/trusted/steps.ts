@@ -43,10 +43,16 @@ export function take(size: number): number {
   return size;
 }
 
-/** Elements that a built-in method or a spread (`...`) handles in the time of a function call. */
+/**
+ * Number of elements that cost one step: a built-in method or spread (`...`) handles as many in the time of a function
+ * call.
+ */
 const ELEMENTS_A_STEP = 8;
 
-/** Charges steps for a built-in operation on all elements of a value. Operations on texts are too fast to count. */
+/**
+ * Charges steps for a built-in operation on all elements of a value. Strings are free, because operations on them are
+ * fast.
+ */
 export function whole<T>(value: T): T {
   if (Array.isArray(value)) take(value.length / ELEMENTS_A_STEP);
   else if (value instanceof Map || value instanceof Set) take(value.size);

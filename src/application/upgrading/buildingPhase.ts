@@ -1,6 +1,7 @@
 /**
- * First phase of a background migration, during which the old version still handles all calls. Tests the conversion of
- * each entry and builds the new indexes and counters, without changing anything that the old version reads.
+ * First phase of a background migration, during which the old application version still handles all calls. Tests the
+ * conversion of each entry and builds the new indexes and counters, without changing anything that the old version
+ * reads.
  */
 import { utf8 } from "../../../base/bytes.ts";
 import type { StateAccess } from "../../../chain/execution/application.ts";
@@ -20,7 +21,8 @@ import { advanceScan, type WorkBudget, beginScan, findFirstKey, labelEntry, save
 import { callWithFixedClock } from "../running/fixedClock.ts";
 
 /**
- * The old version's view of the state. Writing an entry that the migration has scanned also updates the new indexes.
+ * The state as the old application version accesses it. Writing an entry that the migration has scanned also updates
+ * the new indexes.
  */
 export class BuildingState implements StateAccess {
   readonly #state: StateAccess;
@@ -96,13 +98,18 @@ export function toBadEntryKey(collection: string, key: string): string {
   return toCountKey(collection, "_bad", key);
 }
 
-/** For each index, the encoded values of an entry in the new version, and how many it has in the old one. */
+/**
+ * For each index, an entry's encoded index keys under the new application version, and their number under the old one.
+ */
 interface DerivedIndexValues {
   readonly values: (readonly string[])[];
   readonly oldCounts: number[];
 }
 
-/** Writes the index rows and counters of one pass. It uses indexed loops, because iterators cost many steps. */
+/**
+ * Writes the index rows and counters for one scan of a collection. Uses indexed loops, because iterators cost many
+ * metered steps.
+ */
 class IndexBuilder {
   readonly #state: StateAccess;
   readonly #record: MigrationRecord;
@@ -168,8 +175,8 @@ class IndexBuilder {
   }
 
   /**
-   * Updates the new indexes after the old version writes an entry. An unconvertible value is marked; the write
-   * succeeds.
+   * Updates the new indexes after the old application version writes an entry. If the value cannot be converted, the
+   * write succeeds and the entry is flagged for `requireConvertible`.
    */
   replace(key: string, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
     const removed = before && this.#tryDerive(key, before);

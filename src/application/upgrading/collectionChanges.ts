@@ -1,4 +1,7 @@
-/** Compares the collections of two versions, so that a migration builds only what is new. */
+/**
+ * Compares the collections of two application versions, so that a migration builds only new indexes, counters and
+ * histories.
+ */
 import { TransactionFailed } from "../../../chain/execution/application.ts";
 import { toCollectionPrefix, requireJson } from "../collection.ts";
 import { isVersioned } from "../history/declarations.ts";
@@ -20,7 +23,10 @@ export interface BuiltIndex {
 
 export interface ChangedIndex extends BuiltIndex {
   readonly name: string;
-  /** The old version's index of the same name. Its rows are reused unless they differ for some entry. */
+  /**
+   * The old application version's index of the same name. Its rows are reused unless the new index differs for some
+   * entry.
+   */
   readonly old: { readonly findValues: FindValues; readonly rows: string } | undefined;
   readonly shadow: BuiltIndex;
 }
@@ -33,7 +39,7 @@ export interface CollectionChange {
   /** State key of the entry counter, if the upgrade adds one. */
   readonly total: string | undefined;
   readonly beginsHistory: boolean;
-  /** Whether the migration adds versions to the collection's history. */
+  /** Whether the migration writes a history version for the entries of the collection. */
   readonly addsVersions: boolean;
   /** Key prefixes of the index rows and counters that the upgrade adds, and of those that it drops. */
   readonly added: readonly string[];
@@ -96,7 +102,7 @@ function compareIndexes(collection: string, before: Kept, kept: Kept): ChangedIn
   });
 }
 
-/** Whether the converting phase must rewrite a collection's entries or begin their histories. */
+/** Whether the migration must rewrite a collection's entries or write their first history versions. */
 export function isRewritten(change: CollectionChange): boolean {
   return change.convert !== undefined || change.beginsHistory;
 }

@@ -1,4 +1,7 @@
-/** The second phase of a background migration. It rewrites the entries, and converts the remaining ones on read. */
+/**
+ * Second phase of a background migration: rewrites the entries in the new format, and converts on read any that it has
+ * not reached.
+ */
 import { utf8 } from "../../../base/bytes.ts";
 import type { StateAccess } from "../../../chain/execution/application.ts";
 import { recordPendingVersion } from "../history/pendingVersions.ts";
@@ -16,7 +19,10 @@ import { advanceScan, type WorkBudget, findFirstKey } from "./scans.ts";
 type Rows = ReturnType<StateAccess["range"]>;
 type Bounds = [start: string, end: string | undefined, limit: number, reverse?: boolean | undefined];
 
-/** The state as the new version sees it. Each range must lie within one collection or one index. */
+/**
+ * The state as the new application version sees it while entries are being converted. Each range read must lie within
+ * one collection or one index.
+ */
 export class ConvertingState implements StateAccess {
   readonly #state: StateAccess;
   readonly #record: MigrationRecord;

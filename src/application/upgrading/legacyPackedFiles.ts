@@ -3,7 +3,10 @@ import type { Application, StateView } from "../../../chain/execution/applicatio
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import { MIGRATION_KEY, failIncompatibleCode } from "./progress.ts";
 
-/** Makes code packed by 0.4.0 fail during an unfinished migration, so that the trial run of its proposal fails too. */
+/**
+ * Makes code packed by release 0.4.0 fail while a migration is unfinished, so that the dry run of a proposal to upgrade
+ * to that code fails too.
+ */
 export function guardLegacyPackedFile<A extends Application>(application: A): A {
   const ask = application.ask?.bind(application);
   const guarded: Partial<Application> = {

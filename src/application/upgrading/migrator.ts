@@ -39,8 +39,8 @@ const PAGE_SIZE = 8;
 
 export class Migrator {
   /**
-   * Delegates to the state passed to the last {@link open}. The object is stable, so the runtime's image can hold
-   * collections bound to it.
+   * Delegates to the state passed to the last {@link open}. This object never changes, so collections bound to it can
+   * be part of the runtime's memory snapshot.
    */
   readonly state: StateAccess = {
     get: (key) => this.#opened.get(key),
@@ -74,7 +74,7 @@ export class Migrator {
     const stored = state.get(MIGRATION_KEY);
     const record = stored && parseValue<MigrationRecord>(stored);
     const goal = { target, code: place.code };
-    // Resume even if the target is unchanged, when the migration failed because the active code lacked its converter.
+    // Resume the migration if its target has changed, or if it failed because the active code lacked the converter.
     const hasWork = record
       ? setMigrationTarget(record, goal) || readMigration(state)?.failure?.code === MIGRATION_MISSING
       : readStateVersion(state) < target;
@@ -112,8 +112,7 @@ export class Migrator {
   }
 
   /**
-   * Whether the next block may begin a migration in the background. This reads few entries, so it may give a false
-   * positive.
+   * Whether the next block may start a background migration. Reads only a few entries, so false positives are possible.
    */
   mayBeginBuilding(state: StateView, target: number): boolean {
     const pending = this.#listPending(state, { target });
@@ -128,7 +127,8 @@ export class Migrator {
     const piece = new Piece(context, MIGRATION_CALL);
     const goal = { target: context.version, code: context.producers.code };
     const record = parseValue<MigrationRecord>(stored);
-    // Update the target here too, because new code takes effect even if its own upgrade failed.
+    // Update the migration's target here too, because newly approved code takes effect even if its own upgrade step
+    // failed.
     setMigrationTarget(record, goal);
     if (!advanceMigration(state, record, this.#findPlan(record), piece, { height, time, scheduler }))
       return saveRecord(state, record);
@@ -147,8 +147,8 @@ export class Migrator {
   }
 
   /**
-   * Returns a migration's plan, or undefined if its building phase is abandoned. Throws if a needed converter is
-   * missing.
+   * Returns a migration's plan; undefined if its partly built indexes are being discarded. Throws if the code lacks a
+   * needed converter.
    */
   #findPlan(record: MigrationRecord): MigrationPlan | undefined {
     const upgrade = this.#upgrades.findLast((each) => each.version === record.version);
@@ -178,7 +178,7 @@ function canConvert(changes: CollectionChanges, { passes, converted }: Migration
 }
 
 /**
- * Sets a migration's target version and code. A change restarts the building phase, as other code may index
+ * Sets a migration's target version and code hash. A change restarts index building, because other code may index
  * differently.
  * @returns whether the target changed
  */
@@ -206,7 +206,7 @@ function fitsInlineMigration(
   return true;
 }
 
-/** One step of a migration within the upgrade's block, which reads one page of rows. */
+/** The work budget for one step of a migration that runs entirely within the upgrade's block: one page of rows. */
 class InlineMigrationStep implements WorkBudget {
   isFull = false;
 

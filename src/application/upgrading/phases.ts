@@ -52,7 +52,7 @@ export function abandonBuilding(record: MigrationRecord): void {
 
 /**
  * Advances a migration until the budget is used up or the migration ends.
- * @param plan undefined if the building phase is abandoned
+ * @param plan undefined if the partly built indexes are being discarded
  * @returns whether the migration has ended
  */
 export function advanceMigration(
@@ -79,7 +79,10 @@ export function advanceMigration(
   return false;
 }
 
-/** Returns the state as seen by the active version: the old one while building, the new one while converting. */
+/**
+ * Returns the state as the active application version sees it: the old version while indexes are built, the new one
+ * while entries are converted.
+ */
 export function openPhaseState(
   state: StateAccess,
   record: MigrationRecord,

@@ -22,9 +22,12 @@ export interface CollectionScan {
   readonly collection: string;
   /** The last key processed; empty at the start. */
   cursor: string;
-  /** The last key of the scan. Later keys are handled when written, so appends cannot outrun the cursor. */
+  /**
+   * The collection's last key when the scan began. Higher keys are handled when written, so appends cannot prolong the
+   * scan.
+   */
   readonly last: string;
-  /** If set, the pass only rebuilds this index under a temporary prefix. */
+  /** If set, the name of the only index that this scan rebuilds, under a temporary key prefix. */
   readonly shadow?: string;
 }
 
@@ -33,27 +36,30 @@ export interface PrefixSweep {
   readonly prefix: string;
   /** The prefix to which the keys move; absent if they are only deleted. */
   readonly into?: string;
-  /** The key at which the sweep resumes. */
+  /** The key at which the scan resumes. */
   start?: string;
 }
 
 export interface MigrationRecord {
-  /** The migration leads from the version `from` to `version`. */
+  /** The application versions before (`from`) and after (`version`) the migration. */
   readonly from: number;
   readonly version: number;
   /** The application version and code hash that the chain currently specifies. */
   target: number;
   code?: string | undefined;
-  /** The old version (`from`) handles calls while "building", and the new one (`version`) while "converting". */
+  /**
+   * While "building" new indexes, the old version (`from`) handles calls; while "converting" entries, the new one
+   * (`version`) does.
+   */
   phase: "building" | "converting";
   /** Number of entries processed in the current phase. */
   entries: number;
-  /** Collections that have a converter. */
+  /** Names of the collections whose values the migration converts. */
   readonly converted: readonly string[];
   passes: CollectionScan[];
-  /** The deletions and moves of index rows that run after all passes. */
+  /** The deletions and moves of index rows that run after all collection scans. */
   sweeps: PrefixSweep[];
-  /** Key prefixes that the building phase may have written; deleted if the phase is abandoned. */
+  /** Key prefixes of the new indexes and counters, which are deleted if building them is abandoned. */
   built: string[];
   /**
    * Set while partly built indexes are being deleted, for example after a code change. The building phase then
@@ -65,7 +71,7 @@ export interface MigrationRecord {
 }
 
 export interface MigrationProgress extends Readonly<MigrationRecord> {
-  /** The collection and the cursor of the present pass; undefined after the last one. */
+  /** The collection and cursor of the current scan; undefined once all scans have finished. */
   readonly collection: string | undefined;
   readonly cursor: string | undefined;
   /** The error that has stalled the migration. The message includes the collection and the key. */
@@ -103,7 +109,7 @@ export function isUnfinished(pass: CollectionScan): boolean {
   return pass.cursor < pass.last;
 }
 
-/** Whether an encoded key is in the part of a collection that a pass has not reached. */
+/** Whether an encoded key is in the range that a migration's scan has yet to process. */
 export function isAheadOfCursor(pass: CollectionScan, key: string): boolean {
   return key > pass.cursor && key <= pass.last;
 }
@@ -114,7 +120,7 @@ export function toConvertedMarkerKey(collection: string, key: string): string {
 }
 
 /**
- * Whether the converting phase has yet to rewrite an entry. Such an entry has the old format if its collection has a
+ * Whether a migration has yet to rewrite an entry. Until then the entry has the old format if its collection has a
  * converter, and its stored history lacks the version that the migration adds.
  * @param key the encoded key, without the collection's prefix
  */
@@ -127,7 +133,8 @@ export function awaitsRewrite(state: Readable, migration: MigrationRecord, colle
 }
 
 /**
- * Returns the version that handles operations and queries. During a migration it can lag the chain's version, `named`.
+ * Returns the application version that handles operations and queries. During a migration it can be older than `named`,
+ * the version that the chain specifies.
  */
 export function findServingVersion(state: Readable, named: number): number {
   const migration = named > 1 ? readMigration(state) : undefined;
@@ -142,8 +149,8 @@ export function readStateVersion(state: Readable): number {
 }
 
 /**
- * Appended to the stored version while converting. Parses as the same number, and lets {@link isMigrationComplete} skip
- * reading the migration record.
+ * Suffix of the stored application version while entries are being converted. The number stays the same, and
+ * {@link isMigrationComplete} need not read the migration record.
  */
 export const CONVERTING_SUFFIX = ".0";
 

@@ -6,14 +6,16 @@ import type { Piece } from "../jobs/pieces.ts";
 import { decodeEntryKey } from "./collectionChanges.ts";
 import { MIGRATION_KEY, type MigrationRecord, type CollectionScan, type PrefixSweep } from "./progress.ts";
 
-/** The budget of one batch of migration work: a scheduled piece, or a step of the upgrade's block. */
+/**
+ * The budget of one batch of migration work, which runs as a scheduled call or as a step within the upgrade's block.
+ */
 export type WorkBudget = Pick<Piece, "rows" | "admit" | "isFull">;
 
 export function saveRecord(state: StateAccess, record: MigrationRecord): void {
   state.put(MIGRATION_KEY, utf8(JSON.stringify(record)));
 }
 
-/** Finds the first key with a prefix from `start` on, and gives it without the prefix. */
+/** Returns the first key at or after `prefix + start` that has the prefix, with the prefix removed. */
 export function findFirstKey(state: StateView, prefix: string, start = ""): string | undefined {
   return state.range(prefix + start, `${prefix}\xff`, 1)[0]?.key.slice(prefix.length);
 }
@@ -29,9 +31,9 @@ export function labelEntry(collection: string, key: string): string {
 }
 
 /**
- * Visits the next entries of a pass, and advances its cursor.
- * @param visit gets the encoded key and the stored value
- * @returns the number of entries that it has visited
+ * Visits the next entries of a collection scan, and advances its cursor.
+ * @param visit receives the encoded key and the stored value
+ * @returns the number of entries visited
  */
 export function advanceScan(
   state: StateView,
@@ -50,7 +52,10 @@ export function advanceScan(
   return count;
 }
 
-/** Advances the first sweep, and takes it off the list when it is done. */
+/**
+ * Deletes or moves the next keys under the first prefix in `sweeps`, and removes that prefix from the list when it is
+ * done.
+ */
 export function advanceSweep(state: StateAccess, sweeps: PrefixSweep[], piece: WorkBudget): void {
   const sweep = sweeps[0] as PrefixSweep;
   const { prefix, into, start = prefix } = sweep;

@@ -1,4 +1,6 @@
-/** Helps readers that show stored bytes without running application code, while a migration rewrites the entries. */
+/**
+ * Helpers for tools that display stored state without running application code, while a migration rewrites the entries.
+ */
 import type { StateAccess, StateView } from "../../../chain/execution/application.ts";
 import { ConvertingState } from "./convertingPhase.ts";
 import { awaitsRewrite, isUnfinished, readMigration } from "./progress.ts";
@@ -12,7 +14,8 @@ export function hasMixedForms(state: Readable): boolean {
 }
 
 /**
- * Returns a view with the active version's indexes, even if still under a temporary prefix. Entries are not converted.
+ * Returns a state view that shows rebuilt indexes under their final keys, even while they have a temporary prefix.
+ * Entries are not converted.
  */
 export function createIndexView(state: StateView): StateView {
   const migration = readMigration(state);
@@ -20,7 +23,7 @@ export function createIndexView(state: StateView): StateView {
   return new ConvertingState(state as StateAccess, { ...migration, passes: [] }, new Map());
 }
 
-/** Makes a function that tells whether the entry under a key of the state still has the earlier version's form. */
+/** Returns a predicate that tests whether the entry at a state key still has the old application version's format. */
 export function createOldFormPredicate(state: Readable): (key: string) => boolean {
   const migration = readMigration(state);
   if (migration === undefined) return () => false;

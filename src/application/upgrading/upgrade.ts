@@ -21,7 +21,7 @@ export interface Upgrade {
   /** The functions that `migrate` applies to each entry; undefined if it is the application's own generator. */
   readonly converters: Converters | undefined;
   findEarlierPart(name: string): Parts[string] | undefined;
-  /** Whether no earlier version can have stored entries under this name. */
+  /** Whether a collection name is new, so that no earlier application version can have stored entries under it. */
   isNewPart(name: string): boolean;
   /**
    * Creates the state object that `migrate` receives.

@@ -1,4 +1,4 @@
-/** Converts backups in the formats 1 and 2 into page files. */
+/** Converts the block files of backup formats 1 and 2 to the current format (`.pages` files). */
 import { join } from "node:path";
 import { decodeBlock } from "../../../chain/block/block.ts";
 import type { VerifiedPageEntry } from "../../../chain/history/historyPage.ts";
@@ -11,7 +11,7 @@ import type { BackupRun } from "../backupRun.ts";
 import { writeParts, type PartWriterContext } from "../writeParts.ts";
 import { describeLoss, fetchPart, hasBlocks, storeCode } from "../repairBackup.ts";
 
-/** Rewrites block files of formats 1 and 2 as page files. Receipts are added in a later step. */
+/** Rewrites the block files of backup formats 1 and 2 in the current format. Receipts are added in a later step. */
 export async function convertParts(run: BackupRun): Promise<void> {
   const { folder, manifest, damaged } = run;
   const { parts } = manifest;
@@ -35,7 +35,9 @@ export async function convertParts(run: BackupRun): Promise<void> {
   }
 }
 
-/** Writes the blocks of a format 1 or 2 backup as pages, preceded by the blocks in its base snapshot. */
+/**
+ * Writes the blocks of a format 1 or 2 backup in the current format, preceded by the blocks in its initial snapshot.
+ */
 export async function writeOldBlocks(
   writer: PartWriterContext,
   { folder, manifest: { base, chainId } }: Pick<BackupRun, "folder" | "manifest">,

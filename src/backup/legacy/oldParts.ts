@@ -1,4 +1,4 @@
-/** Reads the parts of backups in the formats 1 and 2, which releases up to 0.4.0 write. */
+/** Reads the block files ("parts") of backup formats 1 and 2, which releases up to 0.4.0 write. */
 import { join } from "node:path";
 import { type Block, BLOCK_MAX_BYTES, decodeBlock } from "../../../chain/block/block.ts";
 import type { LoadedBlock } from "../../inspect/exportChain.ts";
@@ -7,12 +7,12 @@ import { MessageStreamError, readMessages } from "../../system/messageStream.ts"
 import { readChunks } from "../../system/textFile.ts";
 import { createDamageError, type BackupPart, readEntry, createWrongEndError } from "../backupFolder.ts";
 
-/** Reads consecutive parts of the formats 1 and 2. */
+/** Reads the blocks and certificates of consecutive block files in backup format 1 or 2. */
 export async function* readOldParts(
   folder: string,
   parts: readonly BackupPart[],
 ): AsyncGenerator<LoadedBlock, void, undefined> {
-  // Hold each block back until the next record, which may be its certificate, even if that record is in the next file.
+  // Yield each block only after reading the next record, which may be its certificate and may be in the next file.
   let held: LoadedBlock | undefined;
   try {
     for (const part of parts) {

@@ -126,8 +126,8 @@ function printWarnings(result: ResultJson, { name, uncommitted = 0, isRunning }:
 }
 
 /**
- * Warns if the backup lacks old application code.
- * @returns the problem if the newest code is missing
+ * Warns if the backup lacks the application code of earlier versions.
+ * @returns an error message if it lacks the newest code
  */
 function reportMissingCode({ manifest, missingCode }: BackupResult, where: string, folder: string): string[] {
   return missingCode.flatMap((code) => {
@@ -148,7 +148,10 @@ function toBackupFailure(error: unknown, where: string, folder: string): unknown
   return new CliError(EXIT.unreachable, `${describeWriteError(folder, error)}; nothing was added`);
 }
 
-/** Checks that the source has the chain of `--genesis`. A missing initial state is taken from beside that file. */
+/**
+ * Checks that the node belongs to the chain of `--genesis`. If the node lacks the initial-state file, uses the one next
+ * to the genesis file.
+ */
 function withTrustedGenesis(source: BackupSource, file: string | undefined): BackupSource {
   if (file === undefined) return source;
   const { chainId } = orThrow(readGenesisFile(file));

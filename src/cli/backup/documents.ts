@@ -32,7 +32,7 @@ export function checkWithProgress(folder: string, dir?: string): Promise<Checked
   );
 }
 
-/** Lists what a restored node needs before it serves its documents. */
+/** Formats the steps that an operator must take before a restored node serves its private documents. */
 export function describeHolderSteps(
   organisations: readonly string[],
   key: string,

@@ -25,12 +25,13 @@ import { loadChainApplication, resolveApplicationChoice } from "../setup/project
 export interface ReplayCode {
   readonly application: Application;
   /**
-   * The application file or package that a restored node starts with; undefined for the project's or the built-in one.
+   * The application file or package that a restored node starts with; undefined for the one in package.json, or the
+   * built-in one.
    */
   readonly module: string | undefined;
   /**
-   * Lists the packed files to install on a restored node: the user's file, the files used in the replay, and the
-   * allowed trusted files whose hashes are in `named`.
+   * Lists the application bundles to install on a restored node: the user's file, those used in the replay, and the
+   * permitted unsandboxed ones whose hashes are in `named`.
    */
   readonly listFiles: (named: ReadonlySet<string>) => readonly Packed[];
 }
@@ -42,9 +43,10 @@ interface CodeOrigin {
 }
 
 /**
- * Resolves the code for a replay: each block runs with the packed file that the chain references for it. Isolated code
- * may come from any source. Trusted code must come from the folder of `--application`, or from a backup whose genesis
- * the user has supplied, because anyone can craft a backup with malicious code. Throws CliError.
+ * Resolves the code for a replay: each block runs with the application bundle that the chain references for it.
+ * Sandboxed (isolated) code may come from any source. Unsandboxed (trusted) code must come from the folder of
+ * `--application`, or from a backup whose genesis the user has supplied, because anyone can craft a backup with
+ * malicious code. Throws CliError.
  * @param given the value of `--application`
  */
 export function resolveReplayCode(
@@ -66,7 +68,7 @@ export function resolveReplayCode(
   const isPacked = firstPacked !== undefined;
   const needsNone = given === undefined && (isPacked || isAllowed(code));
   const chosen = needsNone ? undefined : resolveApplicationChoice(given, isPacked ? undefined : genesis);
-  // Fall back to unpacked code for the blocks whose packed files are not available locally.
+  // Fall back to the application's source files for blocks whose packed code is not available locally.
   if (!needsNone && chosen?.packed === undefined && !(isPacked && backup?.manifest.code.every(isAllowed) === true))
     return withUnpackedFallback(loadChainApplication(genesis, given, backup?.folder), given, allowed);
   const found = [...allowed, ...listPacked(chosen?.packed === undefined ? [] : [dirname(chosen.module)])];
@@ -105,7 +107,8 @@ export function resolveReplayCode(
 }
 
 /**
- * Executes each block with the isolated file that the chain references, if available, and otherwise with unpacked code.
+ * Executes each block with the sandboxed bundle that the chain references, if available, and otherwise with the
+ * application's source files.
  */
 function withUnpackedFallback(
   unpacked: Application,

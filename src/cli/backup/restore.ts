@@ -67,7 +67,7 @@ type BackupLog = Omit<OpenLog, "blocks">;
 interface RestoreOutcome extends ReplayResult {
   readonly documents?: CheckedDocuments | undefined;
   readonly gaps?: readonly HeightRange[];
-  /** The blocks that a restored node copies and checks after its start. */
+  /** The range of old blocks that the restored node imports and verifies after it starts. */
   readonly backfill?: HeightRange;
   /** Error messages for the parts of the backup's history that could not be restored. */
   readonly faults?: readonly string[];
@@ -128,7 +128,10 @@ export function importCommand(file: string, dir: string, flags: Flags["importBlo
   });
 }
 
-/** Runs a command on a backup. If it finds damage, it marks the backup so that the next `backup create` repairs it. */
+/**
+ * Runs a command on a backup. If the command finds damage, flags the backup so that the next `backup create` repairs
+ * it.
+ */
 function withBackup(
   folder: string,
   written: string,
@@ -241,7 +244,7 @@ function toReadError(name: string, error: unknown): unknown {
   return new CliError(EXIT.unreachable, describeReadError("path" in error ? String(error.path) : name, error));
 }
 
-/** Replays each range of a backup that has gaps. Only the last range is stored in `dir`. */
+/** Replays each range of consecutive blocks in a backup. Only the last range is stored in `dir`. */
 async function executeReplayPlan(log: BackupLog, plan: ReplayPlan, dir: string | undefined): Promise<ReplayResult> {
   const results: ReplayResult[] = [];
   for (const stage of plan.earlier) {
@@ -295,11 +298,12 @@ async function replay(log: OpenLog, dir: string | undefined): Promise<ReplayResu
   const shortened = {
     ...log,
     blocks,
-    // After a read error, ignore the snapshot's proof: its block may be beyond the last readable one.
+    // After a read error, do not require the block that the snapshot proves irreversible: it may be beyond the last
+    // readable block.
     get proven() {
       return damage === undefined ? log.proven : undefined;
     },
-    // Skip the evidence if the replay ends early, because it may concern producers that joined later.
+    // Skip the evidence of misbehaviour if the replay ends early, because it may concern producers that joined later.
     get evidence() {
       return (log.to ?? damage) === undefined ? log.evidence : [];
     },
@@ -324,7 +328,7 @@ async function replay(log: OpenLog, dir: string | undefined): Promise<ReplayResu
 
 /** The error for a backup or export that is valid up to a block, and invalid or unreadable after it. */
 class Damaged extends BackupError {
-  /** Fields of the printed JSON. */
+  /** Extra fields for the error output of `--json`. */
   readonly facts: object;
 
   constructor(why: string, lastGood: number, fault?: Fault) {
@@ -449,7 +453,7 @@ function printReport(
 }
 
 /**
- * Explains the errors of a backup command, and prints damage as JSON after `--json`.
+ * Runs a backup command and converts its errors to CliErrors. With `--json`, also prints damage as JSON.
  * @param written the path to which the command writes
  */
 export async function withBackupErrors(

@@ -84,7 +84,7 @@ async function fetchSnapshot(url: string, flags: SnapshotFlags) {
   return { bytes: await fetchBytes(url, "/v1/snapshot", flags), newest: irreversible.height };
 }
 
-/** Downloads from a node. Failures are CliErrors. */
+/** Streams the response of a node's HTTP path. Throws CliError on failure. */
 export async function fetchBytes(url: string, path: string, flags: SnapshotFlags): Promise<AsyncIterable<Uint8Array>> {
   const token = findToken(resolveTokens({ ...flags, url }), url);
   const response = await download(normalizeBaseUrl(url) + path, token).catch((error: unknown) => {
@@ -99,7 +99,10 @@ export async function fetchBytes(url: string, path: string, flags: SnapshotFlags
   return withStreamErrors(Readable.fromWeb(response.body as never), whyBroken);
 }
 
-/** Downloads a URL. Drops the token on a redirect, since even another path on the same proxy may reach another node. */
+/**
+ * Downloads a URL. Omits the bearer token after a redirect, since even another path on the same proxy may reach another
+ * node.
+ */
 async function download(url: string, token: string | undefined): Promise<Response> {
   const accept = "application/octet-stream; format=4, application/octet-stream; format=3";
   const headers = { accept, ...(token && { authorization: `Bearer ${token.trim()}` }) };
@@ -246,7 +249,7 @@ export async function snapshotRestoreCommand(
   });
 }
 
-/** Describes which proofs a node can give after it has been restored from this snapshot. */
+/** Describes which light-client proofs a node can serve after it has been restored from this snapshot. */
 function describeAvailableProofs(check: SnapshotVerifier): string {
   const whole = "cairn backup restore makes a node that proves everything";
   if (check instanceof SignedSnapshotVerifier) {
@@ -264,7 +267,7 @@ function describeAvailableProofs(check: SnapshotVerifier): string {
   return `${why}; a snapshot that this release makes of another node has that summary, and ${whole}`;
 }
 
-/** Throws SnapshotError if the snapshot is not of the chain of `--genesis`. */
+/** Throws SnapshotError if the snapshot belongs to a different chain than `--genesis`. */
 function assertSameChain({ chainId }: GenesisFile, { genesis: file }: Flags["snapshotVerify"]): void {
   const trusted = file === undefined ? chainId : orThrow(readGenesisFile(file)).chainId;
   if (trusted !== chainId)

@@ -84,7 +84,8 @@ async function* fetchPages(
 }
 
 /**
- * Fetches blocks without receipts from releases up to 0.4.0, which have no page API and no hash-verifiable receipts.
+ * Fetches blocks without receipts from nodes up to release 0.4.0, which lack the route for batches of blocks, and whose
+ * receipts cannot be verified by hash.
  */
 async function* fetchJsonBlocks(
   node: ChainSource,

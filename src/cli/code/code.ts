@@ -61,7 +61,7 @@ async function expandHashPrefix(start: string, flags: ClientFlags): Promise<stri
   throw new CliError(EXIT.no, `${what} has a hash that begins with ${start}; give all 64 digits`);
 }
 
-/** Fetches a file from a node, and checks its hash. Throws CliError. */
+/** Fetches a packed application from a node, and verifies its hash. Throws CliError. */
 async function fetchCode(code: string, flags: ClientFlags): Promise<Packed> {
   const unlessMissing = (error: unknown): undefined => {
     if (error instanceof ClientError && error.details.nodeCode === "NO_CODE") return undefined;

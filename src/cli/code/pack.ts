@@ -1,4 +1,4 @@
-/** `cairn pack`: makes a packed application. */
+/** `cairn pack`: bundles an application and its npm packages into one file. */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { tuneV8ForShortRuns } from "../../application/isolation/runtime.ts";
@@ -72,7 +72,10 @@ async function pack(file: string, isIsolated: boolean): Promise<PackedApplicatio
   return made;
 }
 
-/** Throws a usage error if an inherited operation or query uses a part of a collection that a later version removes. */
+/**
+ * Throws a usage error if an operation or query inherited from an earlier version uses a field or index that a later
+ * version removes.
+ */
 function assertNoRemovedUses(uses: readonly RemovedFieldUse[]): void {
   const formatUse = ({ call, kind, name, collection, version, isSeen }: RemovedFieldUse): string =>
     toPrintable(

@@ -9,9 +9,12 @@ import { printJson, printResult } from "../terminal.ts";
 import { withDocumentClient } from "./documentClient.ts";
 import type { Flags } from "./commands.ts";
 
-/** A batch is submitted once its grants have this many recipients in all, since each recipient costs two writes. */
+/**
+ * Number of recipients, over all its document grants, at which a batch is submitted. Each recipient costs two state
+ * writes.
+ */
 const BATCH_RECIPIENTS = 50;
-/** These errors concern one document, so the others can still be renewed. */
+/** Errors that affect only one document, so `documents renew` skips that document and continues. */
 const SKIPPABLE_ERRORS = new Set(["DOCUMENT_MISSING", "DOCUMENT_BROKEN", "WRONG_IDENTITY"]);
 
 export async function grantCommand(id: string, flags: Flags["grant"]): Promise<ExitStatus> {
@@ -58,8 +61,8 @@ export function renewCommand(flags: Flags["renew"]): Promise<ExitStatus> {
 }
 
 /**
- * Creates a function that submits grants and returns the error message if their execution fails. That function throws a
- * CliError if the transaction is not executed at all.
+ * Creates a function that submits document keys re-encrypted for their recipients ("grants"), and returns the error
+ * message if execution fails. That function throws a CliError if the transaction is not executed at all.
  */
 async function makeSubmitter(
   client: CairnClient,

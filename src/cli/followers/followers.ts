@@ -92,7 +92,7 @@ function printChange(dir: string, { isProducer, ...change }: AccessChange, flags
   );
 }
 
-/** Reads a public key, or the key and the name in a member file. Throws CliError. */
+/** Parses a node's public key, or reads the key and name from its `NAME.member.json`. Throws CliError. */
 function readNodeIdentity(text: string): { readonly key: string; readonly name?: string } {
   if (text.endsWith(".json")) return orThrow(readMemberFile(text));
   const key = text.toLowerCase();

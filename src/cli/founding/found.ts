@@ -1,4 +1,7 @@
-/** `cairn found`: makes a genesis from public member files. No private key is needed. */
+/**
+ * `cairn found`: creates a genesis from the public identity files (`NAME.member.json`) of the producers. No private key
+ * is needed.
+ */
 import { existsSync, rmSync } from "node:fs";
 import { basename, resolve } from "node:path";
 import { err } from "../../../base/result.ts";
@@ -69,7 +72,10 @@ export function foundCommand(files: readonly string[], flags: Flags["found"]): E
   );
 }
 
-/** Throws a usage error for a producer name or address that is valid in a genesis but not in a later proposal. */
+/**
+ * Throws a usage error for a producer name or address that a genesis allows, but a later proposal to change the
+ * producers does not.
+ */
 export function requireProposable({ name, address }: GenesisProducer): void {
   if (name.includes(","))
     throw new CliError(EXIT.usage, `the name ${name} has a comma, which separates values in flags`);
@@ -99,7 +105,9 @@ function readMembers(files: readonly string[]): Member[] {
   return members;
 }
 
-/** Adds the members' organisations to the initial state, in place of the development ones of `package.json`. */
+/**
+ * Adds the founders' organisations to the initial state, replacing the development organisations from `package.json`.
+ */
 function withMembers(
   given: InitialState | undefined,
   chosen: ChosenApplication | undefined,
@@ -135,7 +143,7 @@ function foundWithInlineState(plan: ChainPlan, code: Application, out: string): 
 
 function foundWithStateFile(plan: ChainPlan, state: InitialState, code: Application, out: string): GenesisFile {
   const file = getFirstStatePath(out);
-  // Validate the plan first, because writing the state can take long.
+  // Validate the genesis settings first, because writing the state file can take long.
   orThrow(createGenesisFile({ ...plan, initialState: null }), EXIT.usage);
   if (existsSync(out)) throw createFileExistsError(out);
   if (existsSync(file) || resolve(file) === resolve(out))

@@ -1,4 +1,4 @@
-/** Says in plain words what a genesis means, for the people who found a chain or join it. */
+/** Formats a human-readable summary of a genesis, for the operators who found or join a chain. */
 import { CLAUSE, parseClauses, listClausesByPrefix } from "../../../chain/producers/clauses.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { computeQuorumSize } from "../../../chain/producers/producerSets.ts";
@@ -105,7 +105,7 @@ function describeApprovalRule(genesis: GenesisFile): string {
     : `${quorumOf(genesis)} of ${genesis.producers.length} producers must approve new producers, rules or code`;
 }
 
-/** Returns a warning if the founder's application code can bypass the approval of the producers. */
+/** Returns a warning if the genesis's application code can, or might, change the producers without their approval. */
 function formatBypassWarning({ terms }: GenesisFile, packed: Packed | undefined): string {
   if (terms.code === undefined) return "";
   if (packed?.code !== terms.code) return ". The application's file is not here, and may allow more: read it";

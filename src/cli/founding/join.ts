@@ -117,7 +117,10 @@ function describeKeyReuseRisk(dir: string, unused: UnusedKey | undefined): strin
   return unused === undefined ? `${dir} has a key already` : `${dir} is a copy of the directory that cairn member made`;
 }
 
-/** Throws a CliError unless the genesis entry matches the member file. A follower may have no entry. */
+/**
+ * Throws a CliError unless this node's producer entry in the genesis matches its `NAME.member.json`. A follower may
+ * have no entry.
+ */
 function requireOwnEntry(member: GenesisProducer, { producers }: GenesisFile, isFollower: boolean): void {
   const remedy = "Nothing was changed. Ask the founder for a genesis with your member file";
   const entry = producers.find(({ key }) => key === member.key);

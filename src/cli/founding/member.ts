@@ -1,4 +1,7 @@
-/** `cairn member`: an organisation makes the key of its producer, and the public file that it hands to the others. */
+/**
+ * `cairn member`: creates an organisation's producer key, and the public `NAME.member.json` that it sends to the other
+ * founders.
+ */
 import { existsSync } from "node:fs";
 import { producerSchema } from "../../directory/genesisFile.ts";
 import { generateNodeKey } from "../../directory/keys.ts";

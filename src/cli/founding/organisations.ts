@@ -1,4 +1,7 @@
-/** The organisations of an application with accounts. Member files carry them into the initial state. */
+/**
+ * Handles the founders' organisations for applications with user accounts: `NAME.member.json` lists each, and `cairn
+ * found` adds them to the initial state.
+ */
 import { isDeepStrictEqual } from "node:util";
 import { Encrypter } from "age-encryption";
 import { type Member, type Organisation, organisationSchema } from "../../directory/memberFile.ts";
@@ -14,8 +17,8 @@ const NAME_PATTERN = /^[a-z0-9][a-z0-9-]{0,39}$/;
 const NAME_RULE = "has up to 40 lower-case letters, digits and hyphens, and does not begin with a hyphen";
 
 /**
- * Creates the organisation that the flags of `cairn member` describe. Missing key files are made. Throws CliError or a
- * Failure.
+ * Builds the organisation that the flags of `cairn member` describe, and generates missing key files. Throws CliError
+ * or a Failure.
  */
 export function createOrganisation(
   name: string,
@@ -68,7 +71,10 @@ export function collectOrganisations(members: readonly Member[]): Readonly<Recor
   return Object.fromEntries(members.flatMap(({ name, organisation }) => (organisation ? [[name, organisation]] : [])));
 }
 
-/** Merges organisations into an initial state. Throws a usage error if the state defines one of them differently. */
+/**
+ * Merges organisations into an initial state. Throws a usage error if the state already has a different organisation of
+ * the same name.
+ */
 export function withOrganisations(
   state: unknown,
   added: Readonly<Record<string, Organisation>>,

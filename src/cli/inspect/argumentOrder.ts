@@ -27,7 +27,7 @@ export function moveSubcommandFirst(words: readonly string[], { commands }: Comm
     if (wantsHelp) return [first as string, "--help"];
     throw new CliError(EXIT.usage, `the node comes before the command: cairn inspect ${second} ${first}`);
   }
-  // Treat a lone operand as the node, even if it matches a subcommand's name, and default to `summary`. `--help` needs
-  // no node.
+  // Treat a lone operand as the node's directory or URL, even if it matches a subcommand's name, and default to
+  // `summary`. `--help` needs no node.
   return where === undefined || wantsHelp ? [...words] : ["summary", ...words];
 }

@@ -1,4 +1,4 @@
-/** Errors of `cairn inspect` for a node that lacks a part of the chain. */
+/** Error messages of `cairn inspect` for a node that lacks some blocks or receipts. */
 import { explainMissingBlocks } from "../../inspect/source/gaps.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { printError } from "../terminal.ts";

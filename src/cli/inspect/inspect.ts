@@ -1,4 +1,4 @@
-/** The subcommands of `cairn inspect`. Each reads its arguments before it opens the node or the directory. */
+/** The subcommands of `cairn inspect`. Each validates its arguments before it opens the node's URL or directory. */
 import { parseGenesis, readGenesisFile } from "../../directory/genesisFile.ts";
 import type { ChainSource } from "../../inspect/source/source.ts";
 import { normalizeHex } from "../../system/displayText.ts";
@@ -74,7 +74,7 @@ export function exportCommand(where: string, flags: Flags["exportBlocks"]): Prom
   if (flags.json && flags.format === "protobuf")
     throw new CliError(EXIT.usage, "--json and --format protobuf: give one of them");
   const mode = /^\d+$/.test(flags.to ?? "") ? "salvage" : undefined;
-  // Check for stale responses only if the export has no fixed end height; otherwise a lagging node is harmless.
+  // Check whether the node lags behind only if the export has no fixed end height; otherwise lagging is harmless.
   const stale = mode === undefined ? new StaleResponseTracker() : undefined;
   const show = async (source: ChainSource): Promise<ExitStatus> => {
     const status = await inspectExport(source, flags);

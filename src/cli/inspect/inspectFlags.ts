@@ -37,7 +37,7 @@ const LIMIT_MAX = 100_000;
 
 /**
  * Parses `--from`, `--to` and `--limit`. Throws CliError.
- * @param top the highest block that the subcommand can cover
+ * @param top whether the range may extend to the head block or only to the irreversible block
  */
 export async function resolveRangeFlags(
   source: ChainSource,

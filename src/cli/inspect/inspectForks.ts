@@ -26,7 +26,7 @@ export function drawForks(root: ForkView, nameOf: ProducerNameLookup = shortenId
   return lines.join("\n");
 }
 
-/** Draws a block and the blocks that follow it up to the next fork, then the branches there. */
+/** Draws a block and its descendants up to the next fork, and then each branch of that fork recursively. */
 function drawBranch(start: ForkView, first: string, rest: string, lines: string[], nameOf: ProducerNameLookup): void {
   let node = start;
   let prefix = first;
@@ -37,7 +37,7 @@ function drawBranch(start: ForkView, first: string, rest: string, lines: string[
     if (only === undefined || node.children.length > 1) break;
     node = only;
   }
-  // The best branch, which is the longest in most cases, comes last.
+  // Draw the branch that leads to the node's head last; it is usually the longest.
   const children = node.children.toSorted((a, b) => Number(a.onBestChain) - Number(b.onBestChain));
   for (const [index, child] of children.entries()) {
     const isLast = index === children.length - 1;

@@ -13,7 +13,7 @@ import { type InspectFlags, outputResult } from "./inspectFlags.ts";
 import { type ProducerNameLookup, createNameLookup } from "./producerNames.ts";
 import { summarizeOperations } from "./inspectTransactions.ts";
 
-/** Maximum number of transactions that are printed per block in the list of lost blocks. */
+/** Maximum number of transactions that are printed per block when listing the blocks of abandoned forks. */
 const LISTED_TRANSACTIONS_MAX = 10;
 
 /**
@@ -38,7 +38,7 @@ export async function inspectLost(
   return outputResult(flags, { blocks }, () => formatLostBlocks(blocks, nameOf));
 }
 
-/** Shows the lost block whose id begins with these digits. Returns undefined if there is none. */
+/** Prints the block of an abandoned fork whose id begins with these digits. Returns undefined if there is none. */
 export async function showLostBlock(
   source: ChainSource,
   digits: string,

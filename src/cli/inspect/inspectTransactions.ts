@@ -1,4 +1,6 @@
-/** `cairn inspect WHERE tx ID` and `transactions`, and the output that `history` uses, too. */
+/**
+ * Implements `cairn inspect WHERE tx ID` and `transactions`, and the output of search results that `history` shares.
+ */
 import type { TransactionAnswer } from "../../api/transactions.ts";
 import { describeProducerChange } from "../../application/producerChangeJson.ts";
 import { describeBytes } from "../../application/displayJson.ts";
@@ -47,7 +49,7 @@ export function summarizeOperations({ operations, producerChange, payload, undec
 export async function inspectTx(source: ChainSource, digits: string, flags: InspectFlags): Promise<ExitStatus> {
   const found = await findTransaction(source, digits);
   const { id, chainId, height, index, blockId, receipt, transaction } = found;
-  // The output uses the status of the block, so "included" becomes "pending".
+  // Show the status of the transaction's block, so "included" (not yet irreversible) becomes "pending".
   const status = found.status === "included" ? "pending" : found.status;
   outputResult(flags, { ...found, status }, () => {
     const lines: [string, string][] = [
@@ -91,7 +93,8 @@ export async function inspectTx(source: ChainSource, digits: string, flags: Insp
  * Finds a transaction by its id or an id prefix. If there is none, throws a CliError that lists any unsearched blocks.
  */
 export async function findTransaction(source: ChainSource, digits: string): Promise<TransactionAnswer> {
-  // Read the first stored height before and after the search, because backfill and pruning can change it meanwhile.
+  // Read the node's lowest stored height before and after the search, because pruning or fetching old blocks can change
+  // it meanwhile.
   const firstBefore = await source.getFirstHeight();
   const [id, other] = digits.length === 64 ? [digits] : await findIdsByPrefix(source, digits, showSearchProgress);
   if (other !== undefined)
@@ -114,7 +117,7 @@ export async function findTransaction(source: ChainSource, digits: string): Prom
   );
 }
 
-/** Shows on a terminal how far a search is. */
+/** Shows the height that a search has reached, if standard error is a terminal. */
 export function showSearchProgress(height: number | undefined): void {
   if (process.stderr.isTTY) process.stderr.write(`\r${height === undefined ? "" : `searches block ${height}`}\x1b[K`);
 }

@@ -1,4 +1,4 @@
-/** Opens the node or the directory that a user names. */
+/** Opens the node URL or node directory that the user gave to `cairn inspect`. */
 import { existsSync } from "node:fs";
 import type { OnStale } from "../../client/request/stale.ts";
 import { createDirectorySource, createNodeSource, type ChainSource } from "../../inspect/source/source.ts";

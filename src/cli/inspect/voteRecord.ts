@@ -1,4 +1,4 @@
-/** The vote record of a producer as text. */
+/** Formats a producer's vote record (its persistent consensus state) as text. */
 import type { BlockRef } from "../../../chain/block/header.ts";
 import type { EngineRecord } from "../../../consensus/engineChange.ts";
 import type { VoteRecord } from "../../inspect/chainDirectory.ts";

@@ -10,7 +10,7 @@ import { callRoute } from "../../client/call.ts";
 /** Timeout per node, so that an unresponsive node does not hold back the output. */
 const REQUEST_TIMEOUT_MS = 10_000;
 
-/** Asks every node of `--url`, and merges their reports. Throws CliError if none answers. */
+/** Queries every node of `--url`, and prints their merged reports. Throws CliError if none responds. */
 export async function printClusterStatus(flags: ClientFlags): Promise<ExitStatus> {
   const urls = resolveUrls(flags);
   const asked = await Promise.allSettled(urls.map((url) => fetchNodeReports(url, flags)));

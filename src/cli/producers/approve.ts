@@ -65,7 +65,7 @@ async function fetchProposal(id: string, dir: string, flags: ClientFlags & Signe
 }
 
 /**
- * Throws CliError (exit status 1) unless the proposal is still live and the key is a current producer's governance key.
+ * Throws CliError (exit status 1) unless the proposal is still pending and the key may approve for a current producer.
  */
 function requireEligibleApprover({ asked, key, view }: FetchedProposal, dir: string, flags: SignerFlags): void {
   if (!isLive(view)) throw new CliError(EXIT.no, formatProposalHeadline(view));
@@ -90,7 +90,7 @@ async function approvePublished(id: string, dir: string, given: ApproveFlags): P
   if (json !== true && (isLive(view) || view.state === "accepted")) print(formatProposalHeadline(view));
   const steps = createConsentSteps([dir], flags, view.difference);
   if (view.state === "approved" || view.state === "accepted") {
-    // The chain needs no further approval, but this node still needs its operator's consent to the code.
+    // The chain needs no further approval, but this node's operator must still allow it to run the proposed code.
     if (proposal.code !== undefined) await withConsent(proposal, [dir], { ...steps, check: () => Promise.resolve({}) });
     return awaitSubmitted({ asked, proposal, told: { difference: view.difference }, json }, view);
   }
@@ -117,7 +117,7 @@ async function approvePublished(id: string, dir: string, given: ApproveFlags): P
   );
 }
 
-/** The approvals of a proposal as fields of the printed JSON. */
+/** Returns a proposal's approval count and undecided producers, as fields of the `--json` output. */
 function toTallyJson({ id, approvedBy, needed, undecided }: ProposalView): object {
   return { proposal: id, approvals: { have: approvedBy.length, needed }, open: undecided.map(({ key }) => key) };
 }

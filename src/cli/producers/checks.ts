@@ -19,7 +19,7 @@ import { colourize, print, printError, printJson } from "../terminal.ts";
 import { type ConcernMessages, type ProposalSubject, describeConcern } from "./concernMessages.ts";
 import { connectToOwnNode, findProxy } from "./ownNode.ts";
 
-/** Facts about a proposal, as fields of the printed JSON. */
+/** The results of a proposal's safety checks, as fields of the `--json` output. */
 export interface CheckResultJson extends EngineTolerance {
   readonly codeChange?: CodeChange;
   readonly trials?: readonly NodeTrialResult[];
@@ -67,7 +67,7 @@ export function checkProposal(
   );
 }
 
-/** Runs a trial of the upgrade on the node of `dir`. Throws CliError (exit status 1) if the trial fails. */
+/** Dry-runs the proposed upgrade on the node of `dir`. Throws CliError (exit status 1) if the dry run fails. */
 export function tryUpgrade(proposal: ProducerProposal, dir: string, flags: CheckFlags): Promise<CheckResultJson> {
   return reportConcerns(findTrialConcerns(proposal, createOwnNodeClients(dir, flags)), proposal, flags);
 }
@@ -83,7 +83,7 @@ function createUrlClients(flags: ClientFlags): NamedClient[] {
   return resolveUrls(flags).map((url) => ({ name: url, client: createCliClient(selectNode(flags, url)) }));
 }
 
-/** Creates a client for the node of a directory. The list is empty if its settings cannot be read. */
+/** Returns a list with a client for a directory's node, or an empty list if the node's settings cannot be read. */
 function createOwnNodeClients(dir: string, flags: ClientFlags): NamedClient[] {
   const client = connectToOwnNode(dir, flags);
   return client === undefined ? [] : [{ name: dir, client }];

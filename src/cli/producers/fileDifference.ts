@@ -27,7 +27,7 @@ import { computeProposalDiff, toProducerCells } from "./formatProposals.ts";
 const REQUEST_TIMEOUT_MS = 2_500;
 
 interface ProposalComparison {
-  /** The set that the proposal replaces. */
+  /** The producer set and chain settings that the proposal replaces. */
   readonly before: ProducersAndTerms;
   readonly difference: ProducerDifference;
 }
@@ -55,8 +55,9 @@ export async function computeFileDifference(
 }
 
 /**
- * Compares a proposal with `configuration`. Returns undefined if the proposal is based on a different one.
- * @param versions the versions in force, which differ from the configuration's after a failed migration
+ * Compares a proposal with `configuration`; undefined if the proposal replaces a different configuration.
+ * @param versions the rules and application versions in force, which differ from the configuration's after a failed
+ * migration
  */
 function compareWithConfiguration(
   configuration: Configuration,
@@ -124,7 +125,10 @@ async function compareWithDatabase(
   }
 }
 
-/** Formats all signed fields of a proposal. They are shown if its changes cannot be computed. */
+/**
+ * Formats all signed fields of a proposal, for display when its difference from the current producer set cannot be
+ * computed.
+ */
 export function formatFullProposal(proposal: ProducerProposal): string {
   const { producers, rulesVersion, applicationVersion, code, force, expiresAt } = proposal;
   const engine = getProposedEngine(proposal);

@@ -7,7 +7,10 @@ import { formatTable } from "../terminal.ts";
 const CHANGES_HEADER = ["COLLECTION", "ADDED", "CHANGED", "DELETED", "TRIED BY", "BLOCK", "TIME"];
 const BACKGROUND_HEADER = ["COLLECTION", "ENTRIES", "TRIED", "TRIED BY", "BLOCK"];
 
-/** @param subject the name of the tested version, such as "version 2 of the application" */
+/**
+ * Formats the results of an upgrade's dry runs as lines of text.
+ * @param subject the tested version, such as "version 2 of the application"
+ */
 export function describeTrials(subject: string, trials: readonly NodeTrialResult[]): string[] {
   const working = trials.flatMap(({ trial }) => (trial?.works === true ? trial : []));
   const changes = trials.flatMap(listChangeRows);

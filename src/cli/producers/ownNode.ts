@@ -1,4 +1,4 @@
-/** Finds the node that runs on a directory. The directory's token goes to that node only. */
+/** Finds the URL and API token of the node that runs in a directory. That token is sent only to that node. */
 import { type CairnClient, ClientError } from "../../client/index.ts";
 import { findToken, isSameNode } from "../../client/request/nodePool.ts";
 import { type Config, loadConfig } from "../../directory/config.ts";
@@ -18,7 +18,7 @@ interface OwnNode {
   readonly token: string | undefined;
 }
 
-/** Returns undefined if the directory's settings cannot be read. */
+/** Reads a node's URL and API token from its directory; undefined if the settings cannot be read. */
 function findOwnNode(dir: string): OwnNode | undefined {
   const http = readHttpSettings(dir);
   if (http === undefined) return undefined;
@@ -36,7 +36,8 @@ function findOwnNode(dir: string): OwnNode | undefined {
 function readHttpSettings(dir: string): Config["http"] | undefined {
   const loaded = loadConfig(dir);
   if (loaded.ok) return loaded.value.config.http;
-  // The settings may be valid only with a token that the node gets from its environment.
+  // Retry with a placeholder token: the settings may be valid only with a token that the node gets from its
+  // environment.
   const completed = loadConfig(dir, { environment: { CAIRN_HTTP_TOKEN: "unknown" } });
   return completed.ok ? { ...completed.value.config.http, token: undefined } : undefined;
 }
@@ -54,7 +55,10 @@ function hasExplicitUrl(flags: ClientFlags): boolean {
   return (flags.url ?? process.env["CAIRN_URL"]) !== undefined;
 }
 
-/** Maps each node URL to its API token. A single user-supplied token applies to the explicit URLs, or else to `own`. */
+/**
+ * Maps each node URL to its API token. A single user-supplied token applies to the URLs that the user gave, or else to
+ * the nodes in `own`.
+ */
 function assignTokens(own: readonly OwnNode[], flags: ClientFlags): Record<string, string | undefined> {
   const ownUrls = own.map(({ url }) => url);
   const urls = hasExplicitUrl(flags) ? resolveUrls(flags) : ownUrls;
@@ -75,8 +79,8 @@ export function connectToOwnNode(dir: string, flags: ClientFlags): CairnClient |
 }
 
 /**
- * Sets `url` and `token` in the flags. Without `--url`, it chooses the first node of these directories that answers for
- * its chain, and else CAIRN_URL. Throws CliError if there is no node to ask.
+ * Sets `url` and `token` in the flags. Without `--url`, uses the first of these directories' nodes that responds with
+ * the right chain id, or else CAIRN_URL. Throws CliError if no URL is known.
  */
 export async function resolveNodeFlags<Flags extends ClientFlags>(
   dirs: readonly string[],
@@ -92,7 +96,8 @@ export async function resolveNodeFlags<Flags extends ClientFlags>(
   if (flags.url !== undefined) return { ...flags, token };
   const hasNamedToken = hasExplicitUrl(flags) && resolveUrls(flags).some((url) => token[url] !== undefined);
   for (const { dir, url } of own) {
-    // Prefer the CAIRN_URL node, which has a token, to a directory's node without one, which might refuse the request.
+    // Skip a directory's node that has no token if the CAIRN_URL node has one, because a request without a token might
+    // be refused.
     if (hasNamedToken && token[url] === undefined) continue;
     const isOnlyChoice = own.length === 1 && !hasExplicitUrl(flags);
     if (isOnlyChoice || (await fetchChainId({ url, token })) === readDirectoryGenesis(dir).chainId)

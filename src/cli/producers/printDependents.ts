@@ -14,7 +14,10 @@ import { formatIndentedFields } from "./formatProposals.ts";
 const REQUESTS_SHOWN = 20;
 const SUBJECTS = { followers: "followers", proposals: "open proposals", requests: "approval requests" } as const;
 
-/** @returns the dependents as a field of the printed JSON; none if the difference is unknown */
+/**
+ * Prints the followers, open proposals and approval requests that the proposal would invalidate.
+ * @returns the same as a field of the `--json` output; empty if the proposal's changes are unknown
+ */
 export async function printDependents(
   proposal: ProducerProposal,
   difference: ProducerDifference | undefined,

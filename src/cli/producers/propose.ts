@@ -99,7 +99,8 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
     throw new CliError(EXIT.no, why);
   }
   const keys = resolveSigners(dirs, status.chainId, openSignerFromFlags(flags));
-  // With `--approve`, a key may only sign the transaction, and need not be entitled to approve.
+  // Check the keys only without `--approve`: with it, a key may merely sign the transaction, and need not be entitled
+  // to approve.
   if (files.length === 0) requireGovernanceKeys(keys, now);
   if (flags.private === true) await requirePrivateChainRules(now, flags);
   const first = dirs[0] === undefined ? undefined : readDirectoryGenesis(dirs[0]).limits;
@@ -112,7 +113,7 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
   const entry = findOpenProposal(proposal, known, keys);
   if (entry === undefined && files.length > 0) requireNotWithdrawn(proposal, known, flags);
   const difference = computeProposalDiff(now, proposal);
-  // Skip the confirmation prompt if the user gave the change on the command line, unless `--key` signs it.
+  // Skip the confirmation prompt for a change typed on the command line, unless a governance key (`--key`) signs it.
   const isTyped = requestsChange(flags) && flags.key === undefined;
   const asking = { ...flags, yes: flags.yes === true || isTyped || keys.length === 0 };
   printBeforeConfirm(formatDifference(difference, proposal.expiresAt), asking);
@@ -149,8 +150,8 @@ async function reportIfSubmitted(
 }
 
 /**
- * Throws CliError (exit status 1) for a withdrawn proposal, unless `--force` is set. The chain would still accept its
- * signatures.
+ * Throws CliError (exit status 1) for a withdrawn proposal, unless `--force` is set. The chain itself would still
+ * accept that proposal's signatures.
  */
 function requireNotWithdrawn(proposal: ProducerProposal, { listed }: ProposalContext, { force }: ProposeFlags): void {
   const view = listMatchingProposals(listed, proposal).findLast(({ state }) => state === "withdrawn");
@@ -158,7 +159,10 @@ function requireNotWithdrawn(proposal: ProducerProposal, { listed }: ProposalCon
   throw new CliError(EXIT.no, `${formatProposalHeadline(view)}\nMake a new proposal, or override with --force`);
 }
 
-/** Publishes approvals that fall short of the quorum, and writes them to a file. Nodes may already hold the rest. */
+/**
+ * Publishes approvals that fall short of the quorum, and writes them to a file. If the nodes already have the missing
+ * approvals, waits for the change.
+ */
 async function collectApprovals(
   change: ApprovedChange,
   file: ProposalFile,

@@ -55,7 +55,8 @@ export async function submitChange(
   const receipt = outcome.status === "irreversible" ? outcome.receipt : undefined;
   const code = typeof receipt === "object" && !receipt.ok ? (receipt.code ?? "") : undefined;
   if (outcome.status === "irreversible" && code === undefined) return awaitEffect(change, outcome);
-  // Another operator may have given the last approval in the meantime.
+  // The submission failed, so check whether the nodes have meanwhile submitted the same proposal after another
+  // operator's approval.
   const faster = findApprovedProposal(await fetchProposals(client), file.proposal);
   if (faster !== undefined) return awaitSubmitted(change, faster);
   if (outcome.status !== "irreversible") {
@@ -96,8 +97,8 @@ function ignoreUnavailable(error: unknown): undefined {
 }
 
 /**
- * Waits until an accepted change is in force. The transaction's id and height are unknown to a node that began with a
- * later snapshot.
+ * Waits until an accepted producer change is in force. Its transaction's id and height are unknown if the node started
+ * from a later snapshot.
  */
 async function awaitEffect(
   { asked: { client, now, status: before }, proposal, told, json }: ApprovedChange,
@@ -122,7 +123,7 @@ async function awaitEffect(
   if (!json) print(`proposed${at}, joint; irreversible`);
   const isActive = ({ config, activeFrom }: Producers): boolean =>
     height === undefined ? config !== proposal.base : activeFrom > height;
-  // A migration's outcome is known only in the new set's first block, so wait for that block too.
+  // A migration's outcome is known only in the new producer set's first block, so wait for that block too.
   const migrates = applicationVersion > 0 || (proposal.code !== undefined && before.migration !== undefined);
   const below = migrates ? 0 : 1;
   const activeFrom = await withStallNotice(client, awaitActive(client, isActive, below, difference.leaves));
@@ -190,15 +191,16 @@ function joinProducerKeys(set: readonly { readonly key: string }[]): string {
 }
 
 /**
- * Waits until an accepted change has begun. Throws CliError (exit status 1) if another proposal has replaced it.
- * @returns on timeout, the change that is still waiting for its new producers
+ * Waits until an accepted producer change enters joint consensus. Throws CliError (exit status 1) if another proposal
+ * has replaced it.
+ * @returns on timeout, the change that is still waiting for its new producers to catch up
  */
 async function awaitChangeStart(client: CairnClient, proposal: ProducerProposal): Promise<Producers["waiting"]> {
   const began = Date.now();
   let waiting: Producers["waiting"];
   for (let isTold = false; Date.now() < began + ACTIVATION_TIMEOUT_MS; await sleep(POLL_INTERVAL_MS)) {
     const now = await client.producers({ timeoutMs: REQUEST_TIMEOUT_MS }).catch(ignoreUnavailable);
-    // After a failover, the answer may come from a node that has not seen the change yet.
+    // Ignore a response from before the change: after a failover, it may come from a node that lags behind.
     if (now === undefined || now.changes <= proposal.changesBefore) continue;
     if (now.changes > proposal.changesBefore + 1) {
       if (now.config !== proposal.base && joinProducerKeys(now.producers) === joinProducerKeys(proposal.producers))
@@ -255,7 +257,8 @@ async function awaitActive(
       if (migration?.phase === "blocking" && migration.entries !== migrated)
         [migrated, until] = [migration.entries, Date.now() + ACTIVATION_TIMEOUT_MS];
       if (isActive(now) && irreversible.height >= activeFrom - below) return activeFrom;
-      // Peers refuse a removed producer only once the change is irreversible, so a lockout confirms the removal.
+      // Peers refuse a removed producer's connections only once the change is irreversible, so being refused confirms
+      // the removal.
       const isRefused = problems.some(({ code, facts }) => code === "LOCKED_OUT" && facts["reason"] === "notAdmitted");
       if (isRefused && leaving.some(({ key }) => key === node.key)) return "removed";
     } catch (error) {

@@ -28,7 +28,7 @@ export async function auditCommand(urls: readonly string[], flags: Flags["audit"
   const client = new CairnClient(urls[0] as string, { token });
   const genesis = await loadGenesis(client, urls[0] as string, flags);
   const log = openLog(flags.dir);
-  /** Errors of the nodes that reported themselves as stale in this round, by URL. */
+  /** The errors of nodes that reported in this polling round that their data may be out of date, by URL. */
   const stale = new Map<string | undefined, ClientError>();
   const onStale: OnStale = (error) => void stale.set(error.details.url, error);
   const [light, older] = await openLightClients(genesis, urls, { ...flags, token, onStale }, log);
@@ -72,7 +72,10 @@ export async function auditCommand(urls: readonly string[], flags: Flags["audit"
   }
 }
 
-/** Adds a warning for nodes that reported themselves as stale. A proof alone cannot show that a block is the newest. */
+/**
+ * Adds a warning for nodes that reported that their data may be out of date. A proof alone cannot show that a block is
+ * the newest.
+ */
 function markStaleNodes<R extends Awaited<ReturnType<typeof syncOnce>>>(
   round: R,
   stale: ReadonlyMap<string | undefined, ClientError>,
@@ -116,7 +119,7 @@ function formatRound(round: AuditRound): string {
 }
 
 /**
- * Saves evidence that former producers signed a conflicting history. It raises no alarm, because the proofs of the
+ * Saves evidence that former producers signed a conflicting history. This raises no alarm, because the proofs of the
  * producer changes determine which history is valid.
  */
 function saveFormerSetEvidence(round: AuditRound, log: AuditLog): string {
@@ -128,7 +131,7 @@ function saveFormerSetEvidence(round: AuditRound, log: AuditLog): string {
 function reportFork({ message, details }: LightError, log: AuditLog, flags: Flags["audit"]): ExitStatus {
   const { evidence, nodes } = details;
   const file = log.saveEvidence(`fork-${evidence?.first.height ?? 0}.json`, evidence);
-  // Evidence that cannot be written is printed, so that it is not lost.
+  // Print the evidence if its file cannot be written, so that it is not lost.
   if (flags.json) printJson({ kind: "forked", message, evidence: file ?? evidence, nodes });
   else {
     printError(`${colourize("red", "ALARM")}: ${message}`);
@@ -172,8 +175,8 @@ export function parseTrustedGenesis(value: unknown, source: string): ReturnType<
 }
 
 /**
- * Opens a light client at the higher of two heads: that of `--from`, and that of the last audit. A second client starts
- * at the lower head and syncs once, to detect a fork between the two.
+ * Opens a light client at the higher of two verified blocks: the one in `--from`, and the one that the last audit
+ * saved. Also returns a client at the lower block, to be synced once to detect a fork between the two.
  */
 async function openLightClients(
   genesis: unknown,
@@ -213,8 +216,8 @@ async function openLightClient(
 }
 
 /**
- * Archives the saved head if it belongs to the chain from which this chain was recovered.
- * @returns a message for the user; undefined if the earlier audit was of this chain
+ * Archives the last audit's head proof if it belongs to the earlier chain that this recovered chain continues.
+ * @returns a message for the user; undefined if the last audit was of this chain
  * @throws CliError (exit status 1) if the new chain begins below the audited head, or with a different block
  */
 function archiveEarlierHead(genesis: unknown, log: AuditLog): string | undefined {

@@ -1,4 +1,6 @@
-/** `cairn recover DIR`: makes a new chain that continues one whose producers are lost for good. */
+/**
+ * `cairn recover DIR`: creates a new chain that continues the state of a chain that has permanently lost its quorum.
+ */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { BlockRank } from "../../../chain/block/header.ts";
@@ -119,7 +121,8 @@ function resolveNewProducers({ producers }: LastBlock, { producer: given = [] }:
   const next = given.map((text) => {
     if (!text.includes(",")) return resolveProducer(producers, text, "--producer");
     const entry = readEntry(text, "--producer");
-    // A member that returns with a new node key keeps its governance key.
+    // Match an old producer by key or name, so that a producer with a new node key retains its governance key (which
+    // approves proposals).
     const replaces = [
       ...producers.filter(({ key }) => key === entry.key),
       ...producers.filter(({ name }) => name === entry.name),

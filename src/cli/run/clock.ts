@@ -36,7 +36,10 @@ export async function clockCommand(to: string | undefined, flags: Flags["clock"]
   );
 }
 
-/** Waits until the development clock reaches its target. Throws CliError (exit status 3) if the node is not running. */
+/**
+ * Waits until the simulated clock of `cairn dev` has advanced to the requested time. Throws CliError (exit status 3) if
+ * the node is not running.
+ */
 async function awaitClockTarget(dir: string, remedy: string) {
   for (; ; await sleep(POLL_INTERVAL_MS)) {
     const clock = readClockFile(dir);

@@ -1,7 +1,7 @@
 /**
  * `cairn dev`: runs a project's application on one producer. When a source file changes, the node restarts and replays
- * its transactions with the new code. Code that does not load leaves the node running. An empty chain runs the
- * project's seed script.
+ * its transactions with the new code. If the new code fails to load, the old code keeps running. On an empty chain, the
+ * project's seed script is run.
  */
 import { readWaitingRequests } from "../../application/requestSteps.ts";
 import { type ChildProcess, spawn } from "node:child_process";
@@ -40,7 +40,7 @@ import { printReady } from "./ready.ts";
 
 /** Default port of the Node.js inspector. */
 const DEBUGGER_PORT = 9_229;
-/** Number of edits after which the node's process and log are replaced, to bound their growth. */
+/** Number of source edits after which the node's process and log file are replaced, to bound their growth. */
 const EDITS_MAX = 30;
 /** V8 flags that save CPU time: no extra full garbage collection after each edit, and no GC helper threads. */
 const GC_FLAGS = ["--no-memory-reducer", "--single-threaded-gc"];
@@ -71,7 +71,7 @@ export async function devCommand(flags: Flags["dev"]): Promise<ExitStatus> {
     void ending.promise.then(() => (isEnding = true));
     while (!isEnding) {
       const next = Promise.race([ending.promise, changes.awaitChange()]).then(() => undefined);
-      // The application may hang, so the update is aborted at the next edit or at shutdown.
+      // Abort the reload at the next source edit or at shutdown, because the application may hang.
       const outdated = new AbortController();
       void next.then(() => outdated.abort());
       const { signal } = outdated;
@@ -110,7 +110,10 @@ function assertSingleProducer(dir: string): void {
   throw new CliError(EXIT.usage, `${why}; choose another --dir, or run this node with cairn start`);
 }
 
-/** Throws CliError 2 for a wrong flag. A later error would make the command wait for an edit, which cannot help. */
+/**
+ * Throws a usage error for an invalid port flag at startup. A later error would make the command wait for a source
+ * edit, which cannot help.
+ */
 function assertValidPorts({ basePort, inspect }: Flags["dev"]): void {
   if (basePort !== undefined) parseIntegerFlag("--base-port", basePort, 1, 65_534);
   if (typeof inspect === "string") parseIntegerFlag("--inspect", inspect, 1, 65_535);
@@ -195,8 +198,8 @@ class DevNode {
   }
 
   /**
-   * Returns the node's process if it can be reused for new code. With a debugger it cannot: Node.js never unloads
-   * modules.
+   * Returns the node's process if it can be reused for new code. Under a debugger it cannot, because Node.js never
+   * unloads modules.
    */
   #findReusableProcess(): NodeProcess | undefined {
     const running = this.#running;
@@ -303,7 +306,7 @@ function buildDebuggerFlags({ inspect }: Flags["dev"]): readonly string[] {
   return [`--inspect=127.0.0.1:${port}`];
 }
 
-/** Runs the seed of the project, if it has one. */
+/** Runs the project's seed script, if any, which submits the initial transactions to an empty chain. */
 function runSeed(url: string, { dir }: Flags["dev"], changes: FileWatcher, signal: AbortSignal): void {
   const { seed, folder } = readProject() ?? {};
   if (seed === undefined || folder === undefined) return;

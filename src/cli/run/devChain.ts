@@ -32,7 +32,10 @@ export interface CodeMessage {
   readonly source: PackedSource | undefined;
 }
 
-/** A child process sends this once the code has loaded, and then waits for permission to replace the chain. */
+/**
+ * The message that a child process sends once the new code has loaded. The child then waits for the parent's reply
+ * before it replays the chain.
+ */
 export const LOADED_MESSAGE = "loaded";
 
 /** The message by which a child process reports the result of a replay. */
@@ -40,7 +43,9 @@ export interface ReplayResultMessage {
   readonly files: readonly string[];
   /** Whether the chain has no transactions; undefined if the replay has failed. */
   readonly isEmpty: boolean | undefined;
-  /** Why the replay has failed. Only the node's process sends this, since its standard error goes to the log. */
+  /**
+   * The replay's error message. Only the `--serve` process sends it, because its standard error goes to the log file.
+   */
   readonly fault?: string;
 }
 
@@ -56,7 +61,7 @@ function sendReplayResult(outcome: Omit<ReplayResultMessage, "files">): void {
 
 export async function runReplayProcess(dir: string, flags: Flags["dev"]): Promise<ExitStatus> {
   let isEmpty: boolean | undefined;
-  // Warnings are dropped here, because the node logs them when it executes the blocks again.
+  // Discard warnings in this process, because the node logs them when it executes the blocks again.
   if (flags.trusted !== true) isolateAllSources({ warn: () => undefined });
   await receiveCode();
   try {
@@ -107,7 +112,9 @@ async function awaitEdit(flags: Flags["dev"]): Promise<void> {
   }
 }
 
-/** Loads the application before the node is stopped, so that faulty code leaves the node running. */
+/**
+ * Loads the new application code before the node is stopped, so that code that fails to load leaves the node running.
+ */
 async function loadCode(flags: Flags["dev"]): Promise<void> {
   void resolveApplicationChoice(flags.application)?.application;
   if (process.send?.(LOADED_MESSAGE) !== undefined) await once(process, "message");

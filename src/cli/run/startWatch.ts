@@ -51,7 +51,7 @@ export async function monitorStartup(
   };
 }
 
-/** Whether the directory, or a folder in it, has a large file. */
+/** Whether the directory, or a folder in it, has a file large enough to make startup slow. */
 function hasLargeFile(dir: string, depth = 1): boolean {
   try {
     return readdirSync(dir).some((name) => {
@@ -65,7 +65,8 @@ function hasLargeFile(dir: string, depth = 1): boolean {
 }
 
 /**
- * Removes the SIGTERM and SIGINT listeners, so that these signals kill even a blocked process. The node loses no data.
+ * Removes the SIGTERM and SIGINT listeners, so that these signals kill the process even while its main thread is
+ * blocked. The node loses no data.
  * @returns a function that restores the listeners
  */
 async function useDefaultSignalHandling(): Promise<() => void> {

@@ -1,4 +1,7 @@
-/** The worker thread of `startWatch.ts`. It imports little code, because that would slow down every node startup. */
+/**
+ * The worker thread that answers HTTP requests while a node starts (`startWatch.ts`). It imports few modules, because
+ * imports slow down every startup.
+ */
 import { writeSync } from "node:fs";
 import type { RequestListener } from "node:http";
 import { parentPort, workerData } from "node:worker_threads";

@@ -1,4 +1,4 @@
-/** Stands in for directRequest.ts in web pages, where every request goes through `fetch`. */
+/** Browser replacement for directRequest.ts. Always returns undefined, so that every request uses `fetch`. */
 export function sendDirectly(): undefined {
   return undefined;
 }

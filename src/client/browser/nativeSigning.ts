@@ -1,4 +1,4 @@
-/** Stands in for nativeSigning.ts in web pages, which sign with the Web Cryptography API. */
+/** Browser replacement for nativeSigning.ts. Returns undefined, so that signing uses the Web Cryptography API. */
 import type { NativeSigning } from "../submit/nativeSigning.ts";
 
 export function loadNativeSigning(): NativeSigning | undefined {

@@ -33,8 +33,8 @@ export function isSalt(value: unknown): value is string {
 const isHeader = objectWith<Header>({ salt: isSalt, name: orAbsent(isText), type: orAbsent(isText) });
 
 /**
- * Salted hash of a document's content. It also covers the sender and the subject, so it cannot be reused with different
- * ones.
+ * Salted hash of a document's content, sender (`by`) and purpose (`about`), so that the hash cannot be reused with
+ * another sender or purpose.
  */
 export class ContentHash {
   size = 0;
@@ -97,12 +97,16 @@ export async function encryptBody(
   return encrypter.encrypt(makeStream(readPlaintext()));
 }
 
-/** Decrypts the header in the first part of a body; undefined if the identity does not open it, or it is malformed. */
+/**
+ * Decrypts the header at the start of a document's encrypted body; undefined if the secret key (`identity`) is wrong,
+ * or the header is malformed.
+ */
 export async function readHeader(firstPart: Uint8Array, identity: string): Promise<Header | undefined> {
   try {
     const decrypter = makeDecrypter(identity);
     await decrypter.decryptHeader(firstPart.subarray(0, AGE_HEADER_BYTES));
-    // The stream of a longer body stays open, because age would reject a file that ends early.
+    // Leave the stream open if the body continues beyond this prefix, because the age decrypter rejects a truncated
+    // file.
     const start = new ReadableStream<Uint8Array>({
       start(controller) {
         controller.enqueue(firstPart.subarray(0, AGE_FIRST_CHUNK_BYTES));
@@ -119,7 +123,9 @@ export async function readHeader(firstPart: Uint8Array, identity: string): Promi
   return undefined;
 }
 
-/** Yields the decrypted content, and throws at the end if its hash or size differs from the record. */
+/**
+ * Yields the decrypted content, and throws at the end if its hash or size differs from the document's on-chain record.
+ */
 export async function* decryptBody(body: Chunks, identity: string, salt: string, record: DocumentRecord): Chunks {
   const hash = new ContentHash(salt, record);
   let skipped = 0;

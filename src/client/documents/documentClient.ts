@@ -32,7 +32,10 @@ import { downloadFile, downloadFirstPart, uploadFile } from "./transfers.ts";
 export interface DocumentClientOptions {
   /** The key of an account. Its organisation sends and receives the documents. */
   readonly signer: Signer;
-  /** The organisation's current and former secret keys, as for `unseal`. Attaching a document needs none. */
+  /**
+   * The organisation's current and former secret keys (age identities), as for `unseal`. Attaching a document needs
+   * none.
+   */
   readonly identities?: string | readonly string[] | undefined;
   /**
    * The client's URLs that belong to your organisation's nodes. No other node is asked, because a node that reports
@@ -72,12 +75,17 @@ export interface OpenOptions extends Transfer {
   readonly timeoutMs?: number | undefined;
 }
 
-/** The sender chooses `name` and `type`, so never use the name as a path, nor render the type in your page's origin. */
+/**
+ * A decrypted document. The sender chooses `name` and `type`, so never use the name as a path, nor render the type in
+ * your page's origin.
+ */
 export interface OpenedDocument {
   readonly name: string | undefined;
   readonly type: string | undefined;
   readonly size: number;
-  /** Use the content only once this stream has ended without an error. */
+  /**
+   * The decrypted content. Its hash is verified at the end, so use it only once the stream has ended without an error.
+   */
   readonly stream: ReadableStream<Uint8Array>;
 }
 
@@ -86,7 +94,7 @@ export interface DocumentStatus {
   readonly id: string;
   readonly record: DocumentRecord;
   readonly state: "held" | "fetching" | "missing" | "overQuota" | "erased";
-  /** Indexes in `record.files` of the files that the node holds. */
+  /** Indexes in `record.files` of the files that the node stores. */
   readonly heldFiles: readonly number[];
   /** The nodes that confirm a copy on their disk. Present only if the option `copies` was set. */
   readonly copies?: readonly { readonly organisation: string; readonly node: string }[];
@@ -164,7 +172,10 @@ export class DocumentClient {
       this.#decrypter = readIdentities([identities].flat()) ?? refuseArgument(INVALID_IDENTITY_MESSAGE);
   }
 
-  /** Encrypts a file and uploads it to your node. No other organisation gets it until an operation attaches the reference. */
+  /**
+   * Encrypts a file, uploads it to your node, and returns its reference. No other organisation receives the file until
+   * an operation attaches that reference.
+   */
   async attach(content: DocumentContent, options: AttachOptions): Promise<DocumentReference> {
     const blob: Partial<File> = content instanceof Blob ? content : {};
     const { about, name = blob.name, type = blob.type || undefined, signal, onProgress } = options;
@@ -233,7 +244,8 @@ export class DocumentClient {
   ): Promise<DocumentStatus> {
     const id: unknown = isText(document) ? document : document?.id;
     if (!isDocumentId(id)) refuseArgument("the id of a document is ORGANISATION-HASH, as its reference has it");
-    // The id contains the content's hash, so a node cannot substitute other content.
+    // Check the response against the id, which contains the content's hash, so that a node cannot substitute other
+    // content.
     const isAnswer = (value: unknown): value is DocumentStatus =>
       isStatus(value) && value.id === id && `${value.record.by}-${value.record.hash}` === id;
     return this.#holders.requestJson({ path: `/${id}?copies=${copies}`, scope: id, signal }, isAnswer);
@@ -283,8 +295,8 @@ export class DocumentClient {
   }
 
   /**
-   * Encrypts a document's key for the present keys of its recipients and of `to`, and uploads it. Give the result to an
-   * operation that calls `shareDocument` or, without `to`, to `renewDocumentKeys`.
+   * Encrypts a document's key for the current public keys of its recipients and of `to`, and uploads the result. Pass
+   * the returned grant to an operation that calls `shareDocument` or, without `to`, to `renewDocumentKeys`.
    */
   async grant(
     document: Named,
@@ -299,7 +311,7 @@ export class DocumentClient {
     return { document: id, by: await this.#holders.findOrganisation(signal), to, key, audience: hashAudience(keys) };
   }
 
-  /** Checks a document's content, and makes the proof with which an outsider calls {@link verifyDocument}. */
+  /** Verifies a document's content, and creates a proof that a third party can check with {@link verifyDocument}. */
   async prove(document: Named, options: OpenOptions = {}): Promise<DocumentProof> {
     const unlocked = await this.#unlock(document, options);
     await makeStream(this.#read(unlocked, options)).pipeTo(new WritableStream());
@@ -307,8 +319,8 @@ export class DocumentClient {
   }
 
   /**
-   * @internal Lists the documents shared with an organisation whose latest grant from us is missing or was made for
-   * outdated keys.
+   * @internal Lists the documents shared with `organisation` whose key our organisation has not encrypted for the
+   * recipients' current public keys.
    */
   async *listUnrenewed(organisation: string, signal?: AbortSignal): AsyncGenerator<DocumentStatus, void, undefined> {
     const [own, keys] = [await this.#holders.findOrganisation(signal), await this.#listKeys(signal)];
@@ -353,8 +365,8 @@ export class DocumentClient {
   }
 
   /**
-   * Unlocks a document, falling back to the unattached upload in its reference. `grant` must not use this fallback,
-   * since no operation has checked the upload's recipients.
+   * Finds a document's decryption key. If no operation has attached the document yet, uses the upload in its reference.
+   * `grant` must not use this fallback, since no operation has checked the upload's recipients.
    */
   async #unlockForReading(document: Named, options: OpenOptions): Promise<UnlockedDocument> {
     try {
@@ -369,9 +381,9 @@ export class DocumentClient {
   }
 
   /**
-   * Finds the age identity (secret key) that decrypts the body. Every key file is tried, so an invalid grant cannot
-   * hide a valid one.
-   * @param upload status of an unattached upload, used instead of polling the node
+   * Finds the age identity (secret key) that decrypts the document's body. Tries every encrypted copy of the key, so
+   * that an invalid copy cannot hide a valid one.
+   * @param upload status of an upload that no operation has attached yet, used instead of polling the node
    */
   async #unlock(
     document: Named,
@@ -431,8 +443,8 @@ const UNDELIVERED_REASONS: Readonly<Record<string, string>> = {
 };
 
 /**
- * Creates an HTTP caller that is limited to the user's own nodes. The user must list them, since any node could claim
- * to be one.
+ * Creates an HTTP caller limited to the nodes of the user's organisation. The user must list them, since any node could
+ * claim to belong to it.
  */
 function selectOwnNodes(caller: HttpCaller, urls: readonly string[] | undefined): HttpCaller {
   const { nodes, platform, onStale } = caller;

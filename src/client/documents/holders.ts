@@ -1,4 +1,7 @@
-/** Finds the nodes that hold an account's documents, and sends them signed requests. */
+/**
+ * Finds the nodes that store an organisation's documents ("holders"), and sends them requests signed by one of its
+ * accounts.
+ */
 import { toBase64Url } from "../../../base/base64url.ts";
 import { utf8 } from "../../../base/bytes.ts";
 import { computeSigningDigest } from "../../../chain/block/signing.ts";
@@ -17,7 +20,10 @@ import { DocumentError, NODE_CODES, throwIfAborted } from "./errors.ts";
 const RETRY_WINDOW_MS = 30_000;
 const RESPONSE_TIMEOUT_MS = 60_000;
 const DISCOVERY_TIMEOUT_MS = 5_000;
-/** Lifetime of an access signature. Nodes accept five minutes; the margin allows for clock drift. */
+/**
+ * Lifetime of the signature that authenticates a document request. Nodes accept five minutes; the margin allows for
+ * clock drift.
+ */
 const SIGNATURE_TTL_MS = 240_000;
 const RESPONSE_MAX_BYTES = 16 * 2 ** 20;
 
@@ -54,12 +60,12 @@ const isAccount = orNull(objectWith<{ organisation: string }>({ organisation: is
 export class Holders {
   readonly caller: HttpCaller;
   readonly #signer: Signer;
-  /** The signer's organisation is cached, because a key never moves to another one. */
+  /** The signer's organisation, cached because a key never moves to another organisation. */
   #organisation: string | undefined;
   #holder: Holder | undefined;
   /** Index of the node that discovery tries first. */
   #preferredIndex = 0;
-  /** The last signed header is reused, because a hardware key may need a touch for each signature. */
+  /** The last signed authentication header, reused because a hardware key may need a touch for each signature. */
   #cachedAccessHeader: { holder: Holder; scope: string; time: number; header: Promise<string> } | undefined;
 
   constructor(caller: HttpCaller, signer: Signer) {
@@ -93,7 +99,10 @@ export class Holders {
     return this.retry((holder) => Promise.resolve(holder), signal);
   }
 
-  /** Retries `work` after transient errors. @param only pins all attempts to one holder; by default they fail over */
+  /**
+   * Retries `work` after transient errors. @param only pins all attempts to one node; by default they fail over to
+   * other nodes
+   */
   async retry<T>(work: (holder: Holder) => Promise<T>, signal: Signal, only?: Holder): Promise<T> {
     const { platform, nodes } = this.caller;
     const organisation = await this.findOrganisation(signal);
@@ -118,7 +127,7 @@ export class Holders {
     }
   }
 
-  /** Makes the next request go to another holder, if there is one. */
+  /** Makes the next request go to another node that stores the organisation's documents, if there is one. */
   failOver(holder = this.#holder): void {
     if (holder !== undefined) this.#preferredIndex = this.caller.nodes.all.indexOf(holder.entry) + 1;
     this.#holder = undefined;
@@ -168,7 +177,7 @@ export class Holders {
     );
   }
 
-  /** Waits a limited time for data from a holder. */
+  /** Awaits data from a node, and throws UNREACHABLE on a timeout or a connection error. */
   async receive<T>({ entry }: Holder, data: Promise<T>, signal: Signal): Promise<T> {
     const limit = new TimeLimit(RESPONSE_TIMEOUT_MS, signal, this.caller.platform);
     try {
@@ -195,8 +204,8 @@ export class Holders {
   }
 
   /**
-   * Finds a node that stores the organisation's documents. If none does, returns any node, since its refusal explains
-   * the remedy.
+   * Finds a node that stores the organisation's documents. If none does, returns any node, because its error response
+   * tells the user what to do.
    */
   async #discover(organisation: string, signal: Signal): Promise<Holder> {
     const { nodes, platform } = this.caller;

@@ -1,7 +1,7 @@
 /**
- * A key file holds the secret key (age identity) of a document's body, encrypted for the recipient organisations. Its
- * first line binds it to the document's id. Otherwise a relay could re-attach files that it has seen as its own
- * document, and obtain the key from a recipient's next grant.
+ * A key file contains a document's secret key (age identity), encrypted for the recipient organisations. Its first line
+ * binds it to the document's id. Otherwise a relaying node could attach the files as its own document, and obtain the
+ * key when a recipient next re-encrypts it for all recipients.
  */
 import { type Decrypter, Encrypter } from "age-encryption";
 import { utf8 } from "../../../base/bytes.ts";
@@ -10,8 +10,10 @@ import type { EncryptionKeys } from "../sealed/index.ts";
 import { DocumentError } from "./errors.ts";
 
 /**
- * Returns the encryption keys of the organisations. Throws DocumentError if a required one has no valid key.
- * @param optional organisations that are skipped if they have no valid key, so that they cannot block a grant
+ * Returns the public encryption keys of the organisations. Throws DocumentError if a required organisation has no valid
+ * key.
+ * @param optional organisations that are skipped if they have no valid key, so that they cannot block sharing a
+ * document
  */
 export async function chooseKeys(
   all: EncryptionKeys,
@@ -21,7 +23,7 @@ export async function chooseKeys(
   const keys: string[] = [];
   for (const name of new Set([...required, ...optional])) {
     const key = all.find((each) => each.name === name)?.encryptionKey ?? "";
-    // A trial encryption is the only way to detect a low-order key.
+    // Validate the key by a trial encryption, which is the only way to detect a low-order curve point.
     if (await encrypt("", [key]).catch(() => undefined)) keys.push(key);
     else if (required.includes(name)) {
       const remedy = "its administrators publish one with setEncryptionKey";

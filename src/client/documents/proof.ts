@@ -19,7 +19,9 @@ export interface DocumentProof {
   readonly format: "cairn-document/1";
   readonly id: string;
   readonly salt: string;
-  /** A state proof of the document's record, with the changes of the producers. `checkSaved` reads it. */
+  /**
+   * A state proof of the document's on-chain record, with the proofs of the producer changes. `checkSaved` verifies it.
+   */
   readonly proof: unknown;
 }
 

@@ -1,4 +1,7 @@
-/** Converts between streams and generators of bytes. Safari cannot iterate over a stream, nor make one of a generator. */
+/**
+ * Converts between streams and async generators of bytes, because Safari can neither iterate a stream nor create one
+ * from a generator.
+ */
 import { untilAborted } from "../request/timeLimit.ts";
 import { DocumentError, throwIfAborted } from "./errors.ts";
 

@@ -51,7 +51,7 @@ export async function uploadFile(
   }
 }
 
-/** Yields the parts of a file. After a failure it continues with the same part, at the next holder. */
+/** Downloads a file part by part. After a failure, retries the same part from the next node that stores the file. */
 export async function* downloadFile(
   holders: Holders,
   id: string,

@@ -34,7 +34,7 @@ export async function resolveAuthorName(
   return { name: authorName, isProven: false };
 }
 
-/** Returns the note that says whether an author's name is proven. */
+/** Returns the text that tells the user whether the name of a transaction's author is backed by a state proof. */
 export function describeProofStatus({ isProven }: AuthorName): string {
   return isProven ? "the name is proven" : "the name is NOT proven: only the file says so";
 }

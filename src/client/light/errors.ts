@@ -5,14 +5,14 @@ export type LightErrorCode = "GENESIS_INVALID" | "STATE_INVALID" | "NOT_PROVEN" 
 
 /**
  * The light client's verdict on one node. `behind`: its head is lower than that of other nodes. `wentBack`: its head is
- * lower than one that it proved before, so it withholds blocks. `lying`: its proof is invalid. `gone`: it has pruned
+ * lower than a head that it proved before, so it withholds blocks. `lying`: its proof is invalid. `gone`: it has pruned
  * the client's newest block, where its proof must start. `forked` (only in an error's details): it proves one of two
  * conflicting histories. `tooNew`: only a later release can verify its proof.
  */
 export interface NodeReport {
   readonly url: string;
   readonly verdict: "current" | "behind" | "wentBack" | "lying" | "gone" | "forked" | "unreachable" | "tooNew";
-  /** Height of the newest block that the node has proven. */
+  /** Height of the newest block for which the node has sent a valid proof. */
   readonly height?: number;
   readonly why?: string;
   /** Evidence that the node serves a conflicting history, signed by former producers. */
@@ -23,7 +23,7 @@ export interface LightErrorDetails {
   /** Reasons why answers were not accepted, by node URL. */
   readonly nodes?: Readonly<Record<string, string>>;
   readonly evidence?: ForkEvidence;
-  /** Reports on all nodes, if none of them proved anything. */
+  /** The verdicts on all nodes; present if no node sent a valid proof. */
   readonly reports?: readonly NodeReport[];
 }
 

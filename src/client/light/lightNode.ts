@@ -38,7 +38,7 @@ export type ProofResult<T, P> =
   | { readonly kind: "untrue"; readonly why: string; readonly isOfOthers?: true; readonly isTooNew?: true }
   | NoProof;
 
-/** The node has no proof, for the reason in `code`, or it does not answer. */
+/** The node returned no proof: it gave the error `code`, or did not respond. */
 interface NoProof {
   readonly kind: "none";
   readonly why: string;
@@ -51,15 +51,16 @@ interface NoProof {
  */
 const PROOF_MAX_BYTES = 256 * 1024;
 /**
- * Size limit of a producer changes response. 32 changes, each with a certificate, 200 keys and clauses, take 6.5 MB.
+ * Size limit of a response with producer changes. 32 changes, each with a certificate, 200 keys and the governance
+ * settings, take 6.5 MB.
  */
 const PRODUCERS_MAX_BYTES = 7 * 1024 * 1024;
 /** Size limit of a transaction response, enough for a 1 MiB transaction in encoded and text form, with receipts. */
 const TRANSACTION_MAX_BYTES = 16 * 1024 * 1024;
 
 /**
- * The time limit for all pages of producer changes is `PAGING_TIMEOUT_FACTOR` request timeouts, plus 1 ms for every
- * `PAGE_BYTES_PER_MS` proven bytes.
+ * Fetching all producer changes may take `PAGING_TIMEOUT_FACTOR` request timeouts, plus 1 ms for every
+ * `PAGE_BYTES_PER_MS` bytes of valid proofs received.
  */
 const PAGING_TIMEOUT_FACTOR = 3;
 const PAGE_BYTES_PER_MS = 16;
@@ -84,9 +85,9 @@ export class LightNode {
   }
 
   /**
-   * Fetches the node's newest block, with a proof that it descends from the block at height `from`. If the producer
-   * changes in `trust` do not verify it, the node's own changes are tried. Former producers are accepted here, because
-   * the caller compares the heads of all nodes.
+   * Fetches the node's newest block, with a proof that it descends from the block at height `from`. If the proof fails
+   * against the producer changes in `trust`, tries the node's own producer changes. Signatures of former producers are
+   * accepted, because the caller compares the heads of all nodes.
    */
   async fetchHead(from: number, trust: Trust): Promise<ProofResult<ProvenHead, HeadProof>> {
     const check: ProofCheck<ProvenHead, HeadProof> = (body, genesis) => {
@@ -102,7 +103,7 @@ export class LightNode {
     return byItsOwn.kind === "proven" ? byItsOwn : shown;
   }
 
-  /** Verifies a head proof against another history of producer changes. */
+  /** Verifies one node's head proof against the producer changes in `trust`, which another node reported. */
   async verifyHeadProof(proof: HeadProof, trust: Trust): Promise<Exclude<ProofResult<ProvenHead, HeadProof>, NoProof>> {
     return this.#verifyResponse(proof, (_, genesis) => [proof, checkHeadProof(proof, genesis)], trust);
   }
@@ -130,7 +131,8 @@ export class LightNode {
     const proof = isObject(asked.body) ? asked.body["proof"] : undefined;
     const shown = await this.#verifyResponse(proof, check, trust);
     if (shown.kind === "proven" || !shown.isOfOthers) return shown;
-    // The producers may have changed since the node chose its certificate, so a newer certificate is tried.
+    // The producers may have changed since the node chose the proof's certificate, so retry with the node's newest
+    // certificate.
     const { height } = proof as TransactionProof;
     const head = await this.#tryFetch(buildHeadProofPath(height), PROOF_MAX_BYTES);
     if (head.kind === "none" || !isObject(head.body)) return shown;
@@ -139,7 +141,7 @@ export class LightNode {
     return newest.kind === "proven" ? newest : shown;
   }
 
-  /** Returns a range of the state after the node's newest certified block, or its first page. */
+  /** Fetches and verifies a key range (or its first page) of the state after the node's newest certified block. */
   fetchState(range: KeyRange, trust: Trust): Promise<ProofResult<ProvenState, StateProof>> {
     const { start, end, limit } = range;
     const path = `/v1/proofs/state?start=${toBase64Url(start)}&end=${toBase64Url(end)}&limit=${limit}`;
@@ -150,7 +152,7 @@ export class LightNode {
     });
   }
 
-  /** JSON of a block, not checked. */
+  /** Fetches a block's JSON without verifying it. */
   fetchBlockBody(height: number): Promise<unknown> {
     return this.#read(`/v1/blocks/${height}`);
   }
@@ -205,14 +207,14 @@ export class LightNode {
   }
 
   /**
-   * Loads the changes of the producers that follow the known ones.
+   * Fetches and verifies the producer changes after those in `trust`, and adds them to it.
    * @returns why they are invalid; undefined if they are valid
    */
   async syncProducerChanges(trust: Trust): Promise<string | undefined> {
     const { above } = trust;
     if (trust.isFrozen) return trust.addProof(undefined);
     const asked = await this.#tryFetch(`/v1/proofs/producers?above=${above}`, PRODUCERS_MAX_BYTES);
-    // Another node may have supplied the producer changes during the request.
+    // Stop if a concurrent request to another node has already added the producer changes.
     if (trust.above > above) return undefined;
     if (asked.kind === "none") return `certificate is by producers that it does not prove: ${asked.why}`;
     return trust.addProof(asked.body);

@@ -1,4 +1,7 @@
-/** Collects a node's proofs of all changes of the producers, to be saved beside another proof. They are not checked. */
+/**
+ * Fetches a node's proofs of all producer changes, without verifying them, so that they can be saved with another
+ * proof.
+ */
 import { fromBase64Url } from "../../../base/base64url.ts";
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import { err, ok, type Result } from "../../../base/result.ts";

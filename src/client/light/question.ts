@@ -16,7 +16,7 @@ import {
   findFreshnessError,
 } from "./state.ts";
 
-/** The question that a proof must answer. Each field that is given must hold. */
+/** The expectations that a proof must meet. The proof must match every field that is set. */
 export interface Question extends Freshness {
   /** Id of the transaction. */
   readonly id?: string | undefined;
@@ -38,7 +38,7 @@ export interface Unanswered {
 }
 
 /**
- * Says why a valid proof is not an answer to a question; undefined if it is one.
+ * Returns why a valid proof does not meet the expectations in `question`; undefined if it does.
  * @param application name of the application in the genesis
  * @param now ms since the epoch
  * @throws ClientError INVALID_ARGUMENT
@@ -69,8 +69,8 @@ function findMismatchedField(
   const { id, height = proven.height } = question;
   if (id !== undefined && (kind !== "transaction" || proven.id !== id)) return "id";
   const field = (["key", "prefix", "collection"] as const).find((name) => question[name] !== undefined);
-  // A kv key can have the same bytes as a collection entry's key, so the question must also fit the chain's
-  // application.
+  // A key of the key-value store can have the same bytes as a collection entry's key, so also require that the kind of
+  // key matches the chain's application.
   const isOfApplication = (application === "kv") === (question.collection === undefined);
   if (field !== undefined && !(kind === "state" && isOfApplication && matchesRange(proven, question))) return field;
   return height === proven.height ? undefined : "height";

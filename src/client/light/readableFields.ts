@@ -31,7 +31,7 @@ export interface Comparison {
   readonly unproven: string[];
 }
 
-/** Compares one field of a file, and adds its path to the result unless it is right. */
+/** Checks one field of a saved file against the proof, and records its path if it is wrong or unproven. */
 type FieldRule = (said: unknown, path: string, result: Comparison) => void;
 type FieldRules = Readonly<Record<string, FieldRule>>;
 
@@ -100,7 +100,7 @@ function buildTransactionRules(proven: ProvenTransaction, application: string | 
   const { nonce, expiresAt, signature } = decoded.ok ? decoded.value : {};
   const { payload, author, scheduledFor, operations, producerChange } = provenContent(bytes);
   const receipt = provenReceipt(proven);
-  // A custom application may have its own JSON encoding that only its nodes know, so undecodable fields count as
+  // A custom application may use a JSON encoding that only its nodes know, so fields that cannot be decoded count as
   // unproven.
   const isOwnForm = application !== "kv";
   const { undecoded } = decoded.ok ? toDisplayPayload(decoded.value.payload, isOwnForm ? PLAIN_FORM : KV_FORM) : {};
@@ -134,7 +134,7 @@ function buildStateRules(proven: ProvenState, application: string | undefined): 
   const { entries, start } = proven;
   const [entry, last] = [entries[0], entries.at(-1)];
   const isOneKey = hasOneKey(proven);
-  // A proof of a single key may also be a page of one entry, so `more` can have either value.
+  // A proof of one existing key can also serve as a one-entry page of a list, so `more` may be true or false.
   const more = isOneKey && entry !== undefined ? [true, false] : [endsWithEntry(proven)];
   const list: FieldRules = {
     entries: (said, path, result) => {
@@ -182,7 +182,7 @@ function buildEntryRules(entry: StateRange["entries"][number], application: stri
   return createEqualsRules({ collection, key, value: bytes, version, text: fromUtf8KeepingBom(bytes) });
 }
 
-/** Merkle root of a list of transactions; undefined if it is no such list. */
+/** Computes the Merkle root of a list of encoded transactions; undefined if the value is not a list of byte strings. */
 function computeTransactionsRoot(said: unknown): string | undefined {
   const list = Array.isArray(said) ? said.map(parseBytes) : [undefined];
   return list.every((bytes) => bytes !== undefined) ? computeElementsRoot(list) : undefined;

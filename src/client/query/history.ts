@@ -1,5 +1,6 @@
 /**
- * Reads the past of a `versioned()` collection: the versions of one entry, or all entries at an earlier height or time.
+ * Reads the history of a `versioned()` collection: the versions of one entry, or all entries at an earlier height or
+ * time.
  */
 import type { Conversion } from "../../application/history/versionConversion.ts";
 import { applyConversion } from "../../application/history/typedVersion.ts";

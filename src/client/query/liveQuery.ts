@@ -1,6 +1,6 @@
 /**
- * A live query as its user sees it. Its answers come from a stream or by polling, as its {@link LiveQueryGroup} decides. They never
- * go back to an earlier block or time.
+ * A query that delivers a new answer whenever its result changes. Its {@link LiveQueryGroup} streams or polls the
+ * answers. An answer from an earlier block or time than the previous answer is dropped.
  */
 import { ClientError } from "../errors.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
@@ -10,7 +10,9 @@ import type { LiveOptions } from "../typedApplication.ts";
 import { joinGroup, type GroupMember, POLL_MS } from "./liveQueryGroup.ts";
 import { sendQuery, type Query, type QueryResponse } from "./query.ts";
 
-/** Time without a reachable node before an already answered query reports an error. A node restarts faster. */
+/**
+ * How long all nodes may be unreachable before a query that has an answer reports an error. Longer than a node restart.
+ */
 const OUTAGE_TIMEOUT_MS = 10_000;
 const REFRESH_MIN_MS = 100;
 
@@ -24,8 +26,8 @@ export class LiveQuery implements GroupMember {
   readonly #options: LiveOptions;
   readonly #caller: HttpCaller;
   /**
-   * Height of the client's last write when the query began. It is fixed, because a stream would never catch up with a
-   * client that keeps writing.
+   * Height of the client's last write when the query began; the minimum for the first streamed answer. Later writes do
+   * not raise it, or a stream might never catch up.
    */
   readonly #writtenHeight: number;
   readonly #stopped = new AbortController();
@@ -88,7 +90,8 @@ export class LiveQuery implements GroupMember {
 
   accepts(answer: QueryResponse): boolean {
     if (this.#newest !== undefined) return isNotOlder(answer, this.#newest);
-    // The client resets its write height when its nodes switch to another chain, so use the lower of the two.
+    // The client resets `writtenHeight` when its nodes switch to another chain, so require the lower of its initial and
+    // current values.
     return answer.height >= Math.min(this.#writtenHeight, this.#caller.writtenHeight);
   }
 
@@ -106,7 +109,8 @@ export class LiveQuery implements GroupMember {
       const answer = await this.#fetchPreferringChain();
       const before = this.#newest;
       this.#silentSince = undefined;
-      // Ignore an older answer. For the same block, a node with a slower clock gives an older answer.
+      // Ignore an answer that is older than the last one: from a lower block, or from the same block with an earlier
+      // node clock.
       if (before !== undefined && before.chainId === answer.chainId && !isNotOlder(answer, before)) {
         if (answer.stale !== undefined) this.#emitError(answer.stale);
         return;
@@ -123,8 +127,8 @@ export class LiveQuery implements GroupMember {
   }
 
   /**
-   * Polls the query, and prefers the chain of the previous answer, because heights of different chains are not
-   * comparable. Another chain is accepted only if that chain has no current node, as after a recovery.
+   * Polls the query, preferring nodes on the chain of the previous answer, because heights of different chains are not
+   * comparable. Switches chains only if the previous chain has no up-to-date node, as after a recovery.
    */
   async #fetchPreferringChain(): Promise<PollResult> {
     const before = this.#newest;

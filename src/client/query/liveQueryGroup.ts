@@ -1,7 +1,7 @@
 /**
- * A group of live queries shares one stream, which is reopened when the group changes. The group polls while all nodes
- * are full, stale or behind, or the browser has no free connection. Answers from one state are delivered together, so
- * that a page never renders a mix.
+ * Serves a group of live queries over one stream, which is reopened when the group changes. Falls back to polling while
+ * all nodes are at capacity, stale or behind, or the browser has no free connection. Answers from the same state are
+ * delivered together, so a page stays consistent.
  */
 import { computeBackoffMs } from "../../../base/backoff.ts";
 import { utf8 } from "../../../base/bytes.ts";
@@ -15,9 +15,9 @@ import { parseQueryResponse, type QueryResponse } from "./query.ts";
 import { getDocument, withConnection } from "./tabs.ts";
 
 export const POLL_MS = 1_000;
-/** Time between the requests of a hidden tab, which holds no stream. */
+/** Polling interval in a hidden browser tab, which opens no stream. */
 const HIDDEN_TAB_POLL_MS = 10_000;
-/** Longest time of polling before the nodes are asked for a stream again. */
+/** Maximum time to poll before trying to open a stream again. */
 const RETRY_MAX_MS = 15_000;
 /** Time for which further queries are collected before a stream is opened. */
 const BATCH_DELAY_MS = 10;
@@ -148,7 +148,10 @@ class LiveQueryGroup {
     }
   }
 
-  /** Polls all queries with one request. Resolves with false if no node supports batch polling (0.4.0 does not). */
+  /**
+   * Polls all queries with one request. Resolves with false if no node answers the batch (release 0.4.0 lacks batch
+   * polling).
+   */
   async #pollBatch(): Promise<boolean> {
     const asked = [...this.#members.keys()];
     if (!(await this.#streamWithFailover(true))) return false;
@@ -164,8 +167,8 @@ class LiveQueryGroup {
   }
 
   /**
-   * Reads from one node after another. Resolves with true if a stream has lasted until the queries changed.
-   * @param isOnce whether only the first answers are wanted
+   * Streams the answers, failing over from node to node. Resolves with false if no node could serve the queries.
+   * @param isOnce whether to stop after the first answer to each query
    */
   async #streamWithFailover(isOnce = false): Promise<boolean> {
     const caller = this.#caller;
@@ -200,7 +203,10 @@ class LiveQueryGroup {
     return false;
   }
 
-  /** Resolves with false if the node does not serve the queries any more. */
+  /**
+   * Delivers a stream's answers to the queries. Resolves with false if the stream ends, stalls, or sends a stale or
+   * invalid answer.
+   */
   async #readStream(
     connection: EventConnection,
     node: NodeEntry,

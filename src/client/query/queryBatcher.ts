@@ -9,10 +9,10 @@ import { canSendDirectly } from "../request/platform.ts";
 /** Minimum and maximum number of queries in a batch. */
 const BATCH_MIN = 4;
 const BATCH_MAX = 32;
-/** Number of requests in flight from which further queries are delayed to form a batch. */
+/** Once this many requests are in flight, further queries are delayed to form a batch. */
 const PARALLEL_REQUESTS = 8;
 const BATCH_DELAY_MS = 1;
-/** The time limits of the queries of a batch differ by less than this. */
+/** Queries are batched together only if their timeouts differ by less than this. */
 const TIMEOUT_STEP_MS = 50;
 /** Queries with a shorter timeout are not batched, because a batch waits for its slowest query. */
 const TIMEOUT_MIN_MS = 2_000;
@@ -21,7 +21,10 @@ const TIMEOUT_MIN_MS = 2_000;
  * batching itself.
  */
 const LINEARIZABLE_READ_ERRORS = /"code":"(?:NO_LEADER|NO_QUORUM|BEHIND)"/;
-/** Time for which batching is off after a node failed to answer a batch. Release 0.4.0 lacks the route. */
+/**
+ * How long batching stays off for a node that failed to answer a batch, such as release 0.4.0, which lacks the
+ * endpoint.
+ */
 const BATCHING_PAUSE_MS = 60_000;
 
 interface WaitingQuery {
@@ -53,7 +56,8 @@ export class QueryBatcher {
   ): Promise<NodeResponse | NoResponse> {
     const { platform } = this.#caller;
     const began = platform.now();
-    // A batched query cannot be aborted alone, and a custom `fetch` may handle or authorize each query differently.
+    // Do not batch a query with an abort signal (it could not be aborted alone), a short timeout, or a custom `fetch`
+    // (which may authorize each query differently).
     const canShare = request.signal === undefined && request.timeoutMs >= TIMEOUT_MIN_MS && canSendDirectly(platform);
     if (!canShare || began < (this.#pausedUntil.get(node) ?? 0)) return this.#caller.exchange(node, request);
     const answer = await new Promise<NodeResponse | NoResponse | undefined>((resolve) =>

@@ -1,4 +1,7 @@
-/** The tabs of a browser share six HTTP/1.1 connections to a host. They agree by Web Locks on which of them hold a stream. */
+/**
+ * Limits how many browser tabs keep a stream open, using Web Locks, because all tabs share six HTTP/1.1 connections to
+ * a host.
+ */
 import type { HttpCaller } from "../request/httpRequest.ts";
 
 interface Page extends EventTarget {
@@ -22,7 +25,7 @@ export async function withConnection<T>(
   work: () => Promise<T>,
 ): Promise<T | undefined> {
   const { locks } = (globalThis as { readonly navigator?: { readonly locks?: Locks } }).navigator ?? {};
-  // Web Locks exist only in secure contexts.
+  // Run without a lock outside browsers, and in insecure contexts, which lack Web Locks.
   if (getDocument() === undefined || locks === undefined || !Number.isFinite(platform.connections)) return work();
   for (let slot = 0; slot < Math.floor(platform.connections / 3); slot++) {
     const name = `cairn-live ${nodes.all[0]?.url} ${slot}`;

@@ -63,7 +63,10 @@ export class CircuitBreaker {
     else if (state.name === "closed") this.#state = { name: "closed", failures: state.failures + 1 };
   }
 
-  /** Ends a request that was cancelled for reasons that say nothing about the node. */
+  /**
+   * Records a cancelled request, which counts as neither success nor failure. If it was the probe, a new probe is
+   * allowed at once.
+   */
   onCancel(): void {
     const state = this.#state;
     if (state.name === "half-open") {

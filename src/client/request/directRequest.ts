@@ -7,7 +7,7 @@ import { canSendDirectly, type Platform, TIMER_MAX_MS, WEB_PLATFORM } from "./pl
 /** Global key under which every undici release stores its version 1 dispatcher after the first `fetch`. */
 const DISPATCHER = Symbol.for("undici.globalDispatcher.1");
 const DEFAULT_HEADERS = { accept: "*/*", "accept-encoding": "gzip", "user-agent": "node" };
-/** Functions of zlib by content coding. Only a proxy compresses answers. */
+/** Maps a `content-encoding` to the zlib function that decodes it. Nodes never compress responses, but a proxy may. */
 const DECOMPRESSORS = new Map<string | undefined, "unzip" | "brotliDecompress">([
   ["gzip", "unzip"],
   ["x-gzip", "unzip"],
@@ -41,7 +41,7 @@ export interface WholeResponse {
   readonly head: ResponseHead;
   /** Arrival time of the response headers, ms since the epoch. */
   readonly receivedAt: number;
-  /** Undefined if the body is too long. */
+  /** The response body; undefined if it exceeds the size limit. */
   readonly text: string | undefined;
 }
 

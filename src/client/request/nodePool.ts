@@ -19,7 +19,8 @@ export class NodeEntry {
   /** Earliest time for the next request, from the node's `retry-after` header. */
   notBefore = 0;
   /**
-   * Time until which the node is skipped as a replacement for a stale node, because it was stale or unreachable itself.
+   * Until this time, reads do not fail over to this node from a stale node, because this node was stale or unreachable
+   * too.
    */
   noBetterBefore = 0;
 
@@ -48,8 +49,8 @@ export class NodePool {
   }
 
   /**
-   * Returns the node to ask now: the one that answered last, or the next one that is available. `avoid` comes last.
-   * Undefined if no node is available.
+   * Selects the node for a request: the last node that answered, else the next available node, with `avoid` as the last
+   * choice. Returns undefined if no node is available.
    */
   selectNode(avoid?: NodeEntry): NodeEntry | undefined {
     const now = this.#platform.now();
@@ -62,13 +63,13 @@ export class NodePool {
 
   /**
    * Divides the remaining time, in ms, among the nodes that have not been tried.
-   * @param asked number of nodes that this call has asked in vain
+   * @param asked number of failed attempts so far
    */
   computeAttemptTimeout(leftMs: number, asked: number): number {
     return Math.max(0, leftMs) / Math.max(1, this.all.length - asked);
   }
 
-  /** Returns the node that {@link acquire} would give without waiting, if there is such a node. */
+  /** Like {@link acquire}, but returns undefined instead of waiting for a node to become available. */
   tryAcquire(deadline: number, signal: AbortSignal | undefined, avoid?: NodeEntry): NodeEntry | undefined {
     return signal?.aborted || this.#platform.now() >= deadline ? undefined : this.selectNode(avoid);
   }
@@ -108,7 +109,10 @@ export class NodePool {
     if (this.all[this.#preferred] === node) this.#preferred = (this.#preferred + 1) % this.all.length;
   }
 
-  /** Records a refusal for lack of capacity. The node works, so it does not count as a failure. */
+  /**
+   * Backs off from a node that refused a request because it is overloaded. The circuit breaker does not count this as a
+   * failure.
+   */
   onBusy(node: NodeEntry, retryAfterMs: number | undefined): void {
     node.breaker.onSuccess();
     const ms = Math.min(retryAfterMs ?? 0, RETRY_AFTER_MAX_MS);
@@ -128,7 +132,10 @@ export function findToken(tokens: Tokens | undefined, url: string): string | und
   return Object.entries(tokens).find(([each]) => isSameNode(each, url))?.[1];
 }
 
-/** Compares scheme, host, port and path, since a proxy may serve several nodes. @throws ClientError INVALID_ARGUMENT */
+/**
+ * Whether two URLs refer to the same node. The path is compared too, since a proxy may serve several nodes.
+ * @throws ClientError INVALID_ARGUMENT
+ */
 export function isSameNode(one: string, other: string): boolean {
   return new URL(normalizeBaseUrl(one)).href === new URL(normalizeBaseUrl(other)).href;
 }

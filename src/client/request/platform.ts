@@ -8,7 +8,7 @@ export interface Platform {
   now(): number;
   /** Resolves after `ms`, or at once when the signal aborts. Never rejects. */
   sleep(ms: number, signal?: AbortSignal): Promise<void>;
-  /** At least 0, below 1. */
+  /** Returns a random number that is at least 0 and below 1. */
   random(): number;
   randomBytes(count: number): Uint8Array;
   /**
@@ -55,7 +55,9 @@ export function canSendDirectly(platform: Pick<Platform, "fetch">): boolean {
   return DISPATCHERS.every((name) => isPlainAgent(Reflect.get(globalThis, name) as object | undefined));
 }
 
-/** The package undici and Node.js keep the dispatcher of `fetch` under these names. Older releases set only the first. */
+/**
+ * Global keys under which undici and Node.js store the dispatcher of `fetch`. Older releases set only the first key.
+ */
 const DISPATCHERS = [1, 2].map((version) => Symbol.for(`undici.globalDispatcher.${version}`));
 
 function isPlainAgent(dispatcher: object | undefined): boolean {
@@ -83,7 +85,10 @@ function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   });
 }
 
-/** Random time below a bound that grows exponentially ("full jitter"), so that clients do not return all at once. */
+/**
+ * Returns a random retry delay below an exponentially growing bound ("full jitter"), so that clients do not all retry
+ * at once.
+ */
 export function backoffMs(
   attempt: number,
   { random }: Pick<Platform, "random">,

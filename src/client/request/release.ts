@@ -12,7 +12,7 @@ const OLD_RELEASE_ERROR_CODES = new Set(["ANSWER_INVALID", "NOT_FOUND", "METHOD_
 const STATUS_TIMEOUT_MS = 3_000;
 const STATUS_BYTES = 1024 * 1024;
 
-/** Returns the message for a status that names an unsupported release, and undefined for any other value. */
+/** Returns an error message if a node's status reports a release older than 0.4.0, and otherwise undefined. */
 export function describeOldRelease(status: unknown): string | undefined {
   const { version } = isObject(status) && isObject(status["node"]) ? status["node"] : {};
   const release = typeof version === "string" ? /^0\.[0-3]\.\d{1,3}/.exec(version)?.[0] : undefined;
@@ -20,7 +20,10 @@ export function describeOldRelease(status: unknown): string | undefined {
   return release && `the node runs release ${release}, and 0.4.0 or later is needed; ${remedy}`;
 }
 
-/** Returns UNSUPPORTED in place of the error of a failed read if the node's release explains that error. */
+/**
+ * Returns an UNSUPPORTED error if a read may have failed because the node's release is too old; otherwise the original
+ * error.
+ */
 export async function checkRelease(
   error: ClientError,
   node: NodeEntry,

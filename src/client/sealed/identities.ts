@@ -1,10 +1,14 @@
-/** Reads the secret keys of an organisation, which open its sealed values and its documents. */
+/** Parses an organisation's secret age keys (identities), which decrypt its sealed values and documents. */
 import { Decrypter } from "age-encryption";
 
 export const INVALID_IDENTITY_MESSAGE =
   "an identity is a secret key of age, which begins with AGE-SECRET-KEY- and ends with a checksum; copy it whole";
 
-/** @param identities keys, or texts of key files @returns undefined if one of them is not valid */
+/**
+ * Creates a decrypter from secret age keys.
+ * @param identities secret keys, or the contents of key files
+ * @returns undefined if any of them is invalid
+ */
 export function readIdentities(identities: readonly string[]): Decrypter | undefined {
   // Strip NUL characters, which appear when a UTF-16 key file is read as UTF-8.
   const findKeys = (text: string): string[] =>

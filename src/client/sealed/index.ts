@@ -45,11 +45,11 @@ export interface KeySource {
 }
 
 export interface SealOptions {
-  /** Your organisation. It can always open the value. */
+  /** Name of your organisation, which can always decrypt the value. */
   readonly by: string;
-  /** The purpose of the value, as the operation demands it. Everybody can read this text. */
+  /** The purpose of the value, in the form that the receiving operation requires. This text is not encrypted. */
   readonly about: string;
-  /** Further organisations that can open the value. */
+  /** Other organisations that can decrypt the value. */
   readonly to?: readonly string[];
 }
 
@@ -160,7 +160,8 @@ export async function unseal<T>(
     throw createBrokenSealError(`its content is not what ${sealed.by} has committed to`);
   const read = schema === undefined ? { value } : validate(schema, value);
   if ("problem" in read) throw createBrokenSealError("its content does not fit the schema");
-  // Operations hash the schema's output, so a value that the schema changes could never be disclosed to them.
+  // Reject a value that the schema alters: operations hash the schema's output, which would not match the sealed
+  // value's hash.
   if (!isDisclosureOf(sealed, { value: read.value, salt }))
     throw createBrokenSealError("the schema changes its content, for instance by dropping a field");
   return { value: value as T, salt };

@@ -46,7 +46,7 @@ export interface StreamPosition {
   chainId: string | undefined;
 }
 
-/** The blocks that a stream asks for, and how long it waits for them. */
+/** Options of a block stream: which blocks to request, and how long to retry before giving up. */
 export interface BlockStreamOptions {
   readonly topic: string | undefined;
   /** Whether to fail over from a node that lacks a block's receipts. */
@@ -61,13 +61,16 @@ export class BlockStream {
   readonly #onStale: OnStale;
   readonly #chains = new ChainSuccessors();
   readonly #failures: StreamFailures;
-  /** First height that was asked for on the present chain. */
+  /** First height that the stream requested on its current chain. */
   #startHeight: number;
   /** Time at which a node last served the stream. */
   #lastServedAt: number;
-  /** Number of times that another node was asked for its height. */
+  /** Number of height checks on other nodes so far, used to probe them round-robin. */
   #heightProbes = 0;
-  /** Height of a block that a node has, but did not send before its connection ended. */
+  /**
+   * Height of a block that a node has but closed its connection without sending. Waiting for this block counts towards
+   * `giveUpMs`.
+   */
   #withheldHeight: number | undefined;
 
   constructor(
@@ -103,8 +106,9 @@ export class BlockStream {
   }
 
   /**
-   * Throws ClientError: UNREACHABLE, ABORTED, REFUSED, ANSWER_INVALID, RECEIPTS_MISSING, STREAM_PRUNED,
-   * STREAM_NOT_CONSECUTIVE, STREAM_FORKED, STREAM_OTHER_CHAIN.
+   * Yields the stream's progress block by block, failing over between nodes. Throws ClientError: UNREACHABLE, ABORTED,
+   * REFUSED, ANSWER_INVALID, RECEIPTS_MISSING, STREAM_PRUNED, STREAM_NOT_CONSECUTIVE, STREAM_FORKED,
+   * STREAM_OTHER_CHAIN.
    */
   async *readSteps(turns: ConnectionSlots, signal: AbortSignal): AsyncGenerator<StreamStep, void, undefined> {
     const { nodes, platform } = this.#caller;
@@ -149,7 +153,7 @@ export class BlockStream {
     return { ...this.#position, successor };
   }
 
-  /** Reads from a node for as long as it serves the stream. Returns the reason if it cannot give the next block. */
+  /** Streams from one node until its connection ends. Returns an error if the node cannot supply the next block. */
   async *#streamFromNode(
     node: NodeEntry,
     { signal }: ConnectionSlot,
@@ -187,8 +191,8 @@ export class BlockStream {
   }
 
   /**
-   * Handles a connection that ends again without a block. This is harmless on an idle chain, where proxies close
-   * connections, but counts towards the give-up time once the node has the next block.
+   * Handles a connection that has again closed without delivering a block. This is harmless on an idle chain, where
+   * proxies close connections. If the node has the next block, it is a failure that counts towards `giveUpMs`.
    */
   async #onRepeatedEnd(node: NodeEntry, why: string, signal: AbortSignal): Promise<void> {
     const { next } = this.#place;
@@ -227,7 +231,10 @@ export class BlockStream {
     return new ClientError("REFUSED", failure.message, { url, httpStatus, nodeCode: refusal.code });
   }
 
-  /** Yields steps until the connection ends, the node cannot give the next block, or another node is better. */
+  /**
+   * Yields blocks from a connection until it ends, the node cannot supply the next block, or another node is more up to
+   * date.
+   */
   async *#readConnection(
     connection: EventConnection,
     node: NodeEntry,
@@ -249,11 +256,12 @@ export class BlockStream {
       if (step !== undefined) {
         this.#failures.clear();
         yield step;
-        // The time is read again, since the consumer may have taken long.
+        // Read the clock again, because the consumer may have spent a long time on the yielded block.
         this.#lastServedAt = heardAt = lookedAt = platform.now();
       } else if (event?.stale !== undefined) {
         if (await this.#tryLeaveStaleNode(node, event.stale, signal)) return undefined;
-        // The node has sent all its blocks, and a chain ended by a recovery gets no more, so report the gap.
+        // The node has no more blocks, and a chain replaced by a recovery never grows, so report the missing blocks as
+        // an error.
         const successor = this.#successor;
         if (successor !== undefined) return createRecoveryGapError(successor, this.#position);
       } else if (now - heardAt >= IDLE_TIMEOUT_MS) {
@@ -269,7 +277,10 @@ export class BlockStream {
     return undefined;
   }
 
-  /** Checks a block against the one before it. Returns undefined for an event that does not move the stream. */
+  /**
+   * Validates a streamed block's height and parent, and advances the position. Returns undefined for an event that
+   * makes no progress.
+   */
   #onEvent({ id, data }: ServerSentEvent, { url }: NodeEntry): StreamStep | ClientError | undefined {
     const place = this.#place;
     const { topic, needsReceipts } = this.#wanted;
@@ -299,8 +310,8 @@ export class BlockStream {
   }
 
   /**
-   * Tries to fail over from a stale node. Calls `onStale` if no node is better, or if the stream has left this node
-   * before.
+   * Tries to fail over from a stale node. Calls `onStale` if no node is more up to date, or if the stream already
+   * failed over from this node.
    */
   async #tryLeaveStaleNode(node: NodeEntry, reason: string, signal: AbortSignal): Promise<boolean> {
     const { left } = this.#failures;

@@ -72,7 +72,7 @@ export function createRecoveryGapError(successor: Successor, at: Position): Clie
   );
 }
 
-/** The error for a stream that has passed blocks which a recovery has dropped. */
+/** Creates the error for a stream that has already read blocks which a recovery discarded. */
 export function createDroppedBlocksError(successor: Successor, at: Position): ClientError {
   const dropped = `it has dropped blocks ${Math.min(successor.height + 1, at.height)} to ${at.height}, which the stream has passed`;
   return createRecoveryError(successor, at, `${dropped}. Undo what you did for these blocks, and go on`);
@@ -85,7 +85,7 @@ function createRecoveryError({ chainId, height }: Successor, at: Position, probl
   return new ClientError("STREAM_OTHER_CHAIN", `${what}, and ${problem} with after: "${cursor}"`, details);
 }
 
-/** The error for a node whose chain does not continue that of the stream. */
+/** Creates the error for a node whose chain is neither the stream's chain nor its successor after a recovery. */
 export function createOtherChainError(url: string, chainId: string, at: Position): ClientError {
   const cursor = formatCursor({ chainId, height: 0 });
   const what = `the stream is after block ${at.height} of chain ${at.chainId}, but ${url} is of chain ${chainId}, which does not continue it`;

@@ -1,4 +1,7 @@
-/** Limits the connections of block streams. If there are more streams than connections, the streams take turns. */
+/**
+ * Limits the connections that block streams use. If there are more streams than connections, the streams share them in
+ * time slices.
+ */
 import type { Platform } from "../request/platform.ts";
 
 /** Time that a stream keeps its connection while others wait, ms. */

@@ -7,14 +7,14 @@ import { ClientError } from "../errors.ts";
 
 const CHAIN_DIGITS = 16;
 
-/** Index of a transaction in its block, and of an event or change in that transaction. */
+/** Index of a transaction in its block, and index of an event or key change within that transaction. */
 export type PositionInBlock = readonly [index: number, item: number];
 
 export interface Position {
   /** Chain id, or a prefix of it; undefined until the user or a node supplies it. */
   readonly chainId: string | undefined;
   readonly height: number;
-  /** Absent: the position is after the whole block. */
+  /** Position inside the block; absent if the position is after the whole block. */
   readonly within?: PositionInBlock | undefined;
 }
 
@@ -22,7 +22,7 @@ export function formatCursor({ chainId = "", height, within }: Position): string
   return `${[height, ...(within ?? [])].join(".")}@${chainId.slice(0, CHAIN_DIGITS)}`;
 }
 
-/** Throws ClientError INVALID_ARGUMENT. */
+/** Parses a stream cursor into a chain position. Throws ClientError INVALID_ARGUMENT if it is malformed. */
 export function parseCursor(cursor: string): Position {
   const [, height, index, item, chainId] = /^(\d{1,15})(?:\.(\d{1,9})\.(\d{1,9}))?@([\da-f]{16})?$/.exec(cursor) ?? [];
   if (height === undefined) {
@@ -32,7 +32,9 @@ export function parseCursor(cursor: string): Position {
   return { chainId, height: Number(height), within: index === undefined ? undefined : [Number(index), Number(item)] };
 }
 
-/** Compares ids of chains, of which a cursor has only the first digits. An unknown chain equals every chain. */
+/**
+ * Compares two chain ids by prefix, because a cursor holds only the first digits. An undefined id matches every chain.
+ */
 export function isSameChain(one: string | undefined, other: string | undefined): boolean {
   return one === undefined || other === undefined || one.startsWith(other) || other.startsWith(one);
 }

@@ -7,7 +7,7 @@ import type { ItemSelector } from "./selection.ts";
 import { followBlocks } from "./sharedStreams.ts";
 import type { StreamStep } from "./blockStream.ts";
 
-/** Shortest time between two calls of `onCursor`, each of which may write to a disk. */
+/** Minimum interval between calls of `onCursor`, because the callback may write to disk. */
 const CURSOR_INTERVAL_MS = 250;
 
 export interface StreamOptions {
@@ -27,7 +27,7 @@ export interface StreamOptions {
    * transactions and their blocks are streamed.
    */
   readonly topic?: string | undefined;
-  /** True to pass over nodes that lack the receipts of a block. If all do, the stream ends with RECEIPTS_MISSING. */
+  /** True to skip nodes that lack a block's receipts. If all nodes lack them, the stream ends with RECEIPTS_MISSING. */
   readonly needsReceipts?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
   /** Time without any readable node after which the stream ends with UNREACHABLE, ms. Default: 2 minutes. */
@@ -47,7 +47,7 @@ export function parseStartPosition({ after, from, chainId }: StreamOptions): Pos
   throw new ClientError("INVALID_ARGUMENT", `from: ${String(from)} is not a height; pass a cursor as after`);
 }
 
-/** Streams the elements after a position. */
+/** Streams the blocks, events or key changes after `start`, each with a cursor for resuming. */
 export async function* streamItems<T>(
   start: Position,
   { topic, needsReceipts, listItems: itemsOf }: ItemSelector<T>,
@@ -71,7 +71,7 @@ export async function* streamItems<T>(
       const step = await progress.awaitNextStep(steps.next());
       if (step === undefined) return;
       const { chainId, height, block, successor } = step;
-      // The start cursor lies within a block that the recovery has dropped.
+      // Fail if the start cursor points into a block that a chain recovery has discarded.
       if (within !== undefined && successor !== undefined) throw createDroppedBlocksError(successor, start);
       const skipped = height === start.height && isSameChain(chainId, start.chainId) ? within : undefined;
       within = undefined;

@@ -1,9 +1,9 @@
-/** Parser for server-sent events that arrive in pieces (HTML standard, section 9.2). */
+/** Incremental parser for server-sent events (HTML standard, section 9.2). */
 import { parseStaleReason } from "../request/stale.ts";
 
 export interface ServerSentEvent {
   readonly id: string | undefined;
-  /** Undefined for an event that has only an id, which tells the sender's position. */
+  /** Undefined for an event that has only an id, by which the node reports how far the stream has advanced. */
   readonly data: string | undefined;
   /** Code of the node's health problem; a stale node sends it after its last block. */
   readonly stale?: string;
@@ -14,10 +14,10 @@ export class EventTooLargeError extends Error {
   override readonly name = "EventTooLargeError";
 }
 
-/** Holds at most one incomplete event. An event ends with an empty line. */
+/** Parses chunks of text into events, buffering at most one incomplete event. An event ends with an empty line. */
 export class EventParser {
   readonly #maxLength: number;
-  /** Pieces of the current line. They are joined once, so many small pieces cost little. */
+  /** Chunks of the current line. They are joined only at the line's end, so that many small chunks stay cheap. */
   #lineParts: string[] = [];
   #length = 0;
   #id: string | undefined;
@@ -29,7 +29,7 @@ export class EventParser {
     this.#maxLength = maxLength;
   }
 
-  /** Yields the events that end in this piece. */
+  /** Parses a chunk of text, and yields the events that it completes. */
   *push(piece: string): Generator<ServerSentEvent, void, undefined> {
     let start = 0;
     for (let end = piece.indexOf("\n"); end !== -1; end = piece.indexOf("\n", start)) {

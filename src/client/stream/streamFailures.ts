@@ -9,9 +9,9 @@ const CAUSES_MAX = 8;
 export class StreamFailures {
   readonly #nodes: number;
   readonly #messages: string[] = [];
-  /** Nodes that answer but cannot give the next block, each with its reason. */
+  /** Nodes that respond but cannot supply the next block, each with its error. */
   readonly #unusableNodes = new Map<NodeEntry, ClientError>();
-  /** Nodes that the stream has left because they were stale. */
+  /** Nodes that the stream has failed over from because they were stale. */
   readonly left = new Set<NodeEntry>();
   #systemCode: string | undefined;
   count = 0;
@@ -42,7 +42,7 @@ export class StreamFailures {
     this.#unusableNodes.delete(node);
   }
 
-  /** Records that a node cannot give the next block. Throws if no node can. */
+  /** Records that a node cannot supply the next block. Throws once this is true of every node. */
   markUnusable(node: NodeEntry, error: ClientError): void {
     this.#unusableNodes.set(node, error);
     this.record(error.message);
@@ -92,7 +92,7 @@ export function createPrunedError(url: string, { chainId, height: last }: Positi
   return new ClientError("STREAM_PRUNED", message, { url, height, nodeDetails, cursor });
 }
 
-/** The error for a node that has the block at a position without its receipts. */
+/** Creates the error for a node that has a block but not its receipts. */
 export function createNoReceiptsError(url: string, at: Position): ClientError {
   const { height } = at;
   const cursor = formatCursor(at);

@@ -37,7 +37,7 @@ export interface Draft {
   /** The transaction as encoded when submit was called, before the client signs it. */
   readonly transaction: PreparedTransaction;
   readonly author: string;
-  /** True if the transaction has a new nonce and was encoded for this submission alone. */
+  /** True if the transaction got a fresh nonce for this submission, so it cannot have been sent before. */
   readonly isNew: boolean;
   /** True if the caller set no expiry, so the client may change it, which also changes the id. */
   readonly isRenewable: boolean;
@@ -64,7 +64,10 @@ function tryReadPrepared(input: unknown): PreparedTransaction | undefined {
   return input instanceof Uint8Array ? attachTransactionId(new Uint8Array(input)) : undefined;
 }
 
-/** Finds the expiry for a transaction that is sent at once. An explicit `expiresInMs` counts from the call. */
+/**
+ * Computes the expiry of a transaction that is about to be sent, by the nodes' clocks. An explicit `expiresInMs` counts
+ * from `calledAt`.
+ */
 export function computeExpiry(
   calledAt: number,
   expiresInMs: number | undefined,

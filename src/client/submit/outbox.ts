@@ -1,4 +1,7 @@
-/** Tracks a client's submit calls: their deadlines, their wait for the send window, and their results. */
+/**
+ * Tracks a client's submit calls: queues their transactions for flow control, enforces their deadlines, and collects
+ * their results.
+ */
 import { ClientError, formatShortMessage } from "../errors.ts";
 import type { IdentityReader } from "../identity.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
@@ -13,9 +16,11 @@ import { computeFramedSize, EXPIRES_IN_MS, markUnsent, markSent, attachTransacti
 export const SUBMIT_TIMEOUT_MS = 60_000;
 /** Maximum time that a migration adds to the default timeout, ms. A faulty node could report a migration for ever. */
 const MIGRATION_MAX_MS = 600_000;
-/** Age up to which a refused, unsigned transaction is sent again as it is, ms. An older one gets a new expiry. */
+/** A refused unsigned transaction is resent unchanged up to this age, ms. An older transaction gets a new expiry. */
 const RESEND_MAX_AGE_MS = EXPIRES_IN_MS / 3;
-/** Age up to which a transaction retains the default expiry from its submit call, which avoids re-encoding it, ms. */
+/**
+ * A transaction sent within this time of its submit call keeps its original expiry, which avoids re-encoding it, ms.
+ */
 const EXPIRY_REUSE_MS = 1_000;
 
 export interface SubmitOptions {
@@ -34,7 +39,7 @@ export interface SubmitOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Options with the members that only application clients and commands set. */
+/** Submit options, plus internal fields that only application clients and CLI commands set. */
 export interface CallOptions extends SubmitOptions {
   readonly drafting?: DraftOptions;
   /** Replacement for {@link SUBMIT_TIMEOUT_MS}. */
@@ -64,9 +69,14 @@ export class Outbox {
   readonly #requests: RequestBatcher;
   readonly #window: SendWindow<Entry>;
   #count = 0;
-  /** Time at which a transaction last got a certain outcome, ms since the epoch. */
+  /**
+   * Time at which a transaction last got a definite outcome, ms since the epoch. The default timeout restarts from it.
+   */
   #progressAt = 0;
-  /** Time at which a node last said that a migration stops all writes, ms since the epoch. */
+  /**
+   * Time at which a node last reported that a migration blocks writes, ms since the epoch. It extends the default
+   * timeout.
+   */
   #migratingAt = 0;
 
   constructor(caller: HttpCaller, identity: IdentityReader) {
@@ -116,8 +126,8 @@ export class Outbox {
         transaction: draft.transaction,
         owner: undefined,
         isSealed: false,
-        // Never renew a signed transaction, because a faulty node could claim to refuse it and still execute both
-        // versions.
+        // Never give a signed transaction a new expiry: a faulty node could claim to refuse the old version and still
+        // execute both.
         mayRenew: draft.isRenewable && draft.author === "",
         wasKnown: !draft.isNew && !markSent(draft.transaction),
         wasSent: false,
@@ -155,7 +165,7 @@ export class Outbox {
     return true;
   }
 
-  /** Sends transactions of one call, until each is settled or back in the window. */
+  /** Signs and sends transactions of one submit call, until each has a result or is requeued. */
   async #send(entries: readonly Entry[]): Promise<void> {
     const { call } = entries[0] as Entry;
     const { wait = "irreversible", signal, drafting } = call.options;
@@ -213,7 +223,10 @@ export class Outbox {
     await Promise.all(entries.map(sign));
   }
 
-  /** Requeues a transaction for a new expiry by the nodes' clocks. Returns false if the expiry would not change. */
+  /**
+   * Requeues a transaction so that it gets a new expiry, based on the nodes' clocks. Returns false if the expiry would
+   * not change.
+   */
   #requeueWithNewExpiry(entry: Entry): boolean {
     if (this.#computeExpiry(entry.call) === entry.transaction.expiresAt) return false;
     entry.isSealed = false;

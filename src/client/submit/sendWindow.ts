@@ -8,26 +8,26 @@ import type { Platform } from "../request/platform.ts";
 import { REQUEST_TRANSACTIONS } from "./requestBatcher.ts";
 
 /**
- * Minimum, initial and maximum number of transactions in flight. The maximum allows 50,000 a second at a latency of 0.3
- * s.
+ * Minimum, initial and maximum number of transactions in flight. The maximum allows 50,000 transactions a second at a
+ * latency of 0.3 s.
  */
 const WINDOW_SIZES = { least: 16, first: 2 * REQUEST_TRANSACTIONS, most: 16_000 };
 /**
- * Initial window for signed transactions. Their expiry cannot be renewed, so even a slow chain must finish this many in
- * time.
+ * Initial in-flight limit for signed transactions. It is small because their expiry cannot be renewed, so even a slow
+ * chain must finish them in time.
  */
 const INITIAL_SIGNED_WINDOW = 32;
 const WINDOW_BYTES = 32 * 1024 * 1024;
 /**
- * Growth of the window for each outcome. A latency above `quickMs` means that the node's queue is filling, and slows
- * the growth.
+ * Growth of the in-flight limit for each outcome. A latency above `quickMs` means that the node's queue is filling, so
+ * the `slow` rate applies.
  */
 const WINDOW_GROWTH = { quickMs: 2_000, quick: 1 / 2, slow: 1 / 32 };
 /** Below this number of active authors, a new author's first transaction bypasses the window and any pause. */
 const BYPASS_AUTHORS_MAX = 64;
 /**
- * Interval for checking queued calls for abort or timeout, ms. A timer and a listener per call would cost more than
- * sending it.
+ * Interval for checking queued calls for abort or timeout, ms. Polling is cheaper than a timer and a listener for each
+ * call.
  */
 const CHECK_INTERVAL_MS = 50;
 
@@ -42,7 +42,10 @@ export interface QueuedItem {
 export interface WindowHost<T> {
   /** Sends transactions. The host must later call `finish` or `requeue` for each. */
   send(items: readonly T[]): void;
-  /** Ends a waiting transaction if its call was aborted or is out of time. @returns whether it did */
+  /**
+   * Ends a queued transaction if its call was aborted or has timed out.
+   * @returns whether the transaction was ended
+   */
   endIfCancelled(item: T, now: number): boolean;
 }
 
@@ -58,7 +61,7 @@ export class SendWindow<T extends QueuedItem> {
   readonly #platform: Pick<Platform, "now" | "sleep">;
   /** Non-empty queues by author, in round-robin order. */
   readonly #queues = new Map<string, AuthorQueue<T>>();
-  /** Number of transactions that wait or are under way, by author. */
+  /** Number of queued or in-flight transactions, by author. */
   readonly #activeByAuthor = new Map<string, number>();
   #size = 0;
   #underWay = 0;
@@ -134,7 +137,10 @@ export class SendWindow<T extends QueuedItem> {
     return queue;
   }
 
-  /** Refills the window after the whole response is handled, so that no transaction overtakes a refused transaction. */
+  /**
+   * Sends more queued transactions only after the whole response is handled, so that none overtakes a refused and
+   * requeued transaction.
+   */
   #scheduleFill(): void {
     if (this.#isScheduled || this.#queues.size === 0) return;
     this.#isScheduled = true;

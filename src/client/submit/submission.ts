@@ -35,7 +35,7 @@ const PERMANENT_ERROR_CODES = new Set(["TRANSACTION_UNDECODABLE", "KV_UNDECODABL
 
 interface SubmitTarget {
   readonly wait: WaitFor;
-  /** Deadline of the submission, ms since the epoch. A migration may extend it. */
+  /** Deadline of the submission, ms since the epoch. It is extended while a state migration blocks writes. */
   deadline: number;
   readonly signal: AbortSignal | undefined;
 }
@@ -59,7 +59,7 @@ interface NotSent {
   readonly message: string;
 }
 
-/** No node has the transaction: it could not be signed, or its call ended while it waited in the client. */
+/** A transaction that no node has: signing failed, or its submit call ended while it was still queued in the client. */
 interface Dropped {
   readonly status: "dropped";
   readonly id: string;
@@ -68,7 +68,7 @@ interface Dropped {
 
 export type SubmissionResult = Outcome | Unknown | RequestRefused | NotSent | Dropped;
 
-/** Codes for an expiry that is past or too far ahead. */
+/** Error codes for a transaction whose expiry has passed or is too far in the future. */
 const EXPIRY_ERROR_CODES = new Set(["TRANSACTION_EXPIRED", "EXPIRES_TOO_LATE"]);
 
 export interface SubmissionItem {
@@ -85,7 +85,7 @@ export interface SubmissionItem {
   mayBeAccepted: boolean;
   isPending: boolean;
   refusal: Refusal | undefined;
-  /** Number of times that a full node refused the transaction. */
+  /** Number of times that a node refused the transaction for lack of capacity. */
   timesFull: number;
   lastFailure: { readonly message: string; readonly systemCode?: string | undefined } | undefined;
   settled: SubmissionResult | undefined;
@@ -97,7 +97,10 @@ export interface SubmissionItem {
 /** Callbacks by which a submission settles, requeues or renews a transaction, or extends its deadline. */
 interface SubmissionHost<T> {
   onSettled(item: T): void;
-  /** Called when a full node refuses a transaction that no node has accepted. `retryAt` is in ms since the epoch. */
+  /**
+   * Called when a node refuses a transaction for lack of capacity, and no node has accepted it. `retryAt` is in ms
+   * since the epoch.
+   */
   onNodeFull(item: T, retryAt: number): void;
   /**
    * Requeues a transaction that no block can include because of its expiry. Returns false if the expiry would not
@@ -108,7 +111,7 @@ interface SubmissionHost<T> {
   onMigrating(): number;
 }
 
-/** Settles a transaction whose call has ended without an outcome. */
+/** Sets the result `notSent` or `unknown` for a transaction whose submit call ended without a definite outcome. */
 export function settleWithoutOutcome(item: SubmissionItem, isAborted: boolean): void {
   const { id } = item.transaction;
   const { message: failure = "no node could be asked", systemCode } = item.lastFailure ?? {};
@@ -128,7 +131,9 @@ export class Submission<T extends SubmissionItem> {
   readonly #caller: HttpCaller;
   readonly #requests: RequestBatcher;
   readonly #host: SubmissionHost<T>;
-  /** Times of the first and the last request, and the earliest for the next one, ms since the epoch. */
+  /**
+   * Start time of the submission, time of its last request, and earliest time for the next request, ms since the epoch.
+   */
   readonly #startedAt: number;
   #askedAt = 0;
   #retryAt = 0;
@@ -141,7 +146,7 @@ export class Submission<T extends SubmissionItem> {
     this.#startedAt = caller.platform.now();
   }
 
-  /** Submits transactions to one node after another, until each is settled or requeued. Never rejects. */
+  /** Submits transactions to one node after another, until each has a result or is requeued. Never rejects. */
   async run(items: readonly T[]): Promise<void> {
     const { nodes, platform } = this.#caller;
     for (const item of items) item.owner = this;
@@ -161,7 +166,7 @@ export class Submission<T extends SubmissionItem> {
     }
   }
 
-  /** Reports the settled transactions to the host, and returns the unsettled transactions. */
+  /** Calls `onSettled` for each transaction that has a result, and returns the transactions that still need one. */
   #reportSettled(items: readonly T[]): T[] {
     for (const item of items) {
       if (item.settled === undefined || item.owner !== this) continue;
@@ -180,7 +185,8 @@ export class Submission<T extends SubmissionItem> {
     const { nodes, platform } = this.#caller;
     nodes.preferNext(node);
     const rounds = ++item.timesFull / nodes.all.length;
-    // Count the retry delay from the request, because the response was delayed by the batch's accepted transactions.
+    // Count the retry delay from when the request was sent, because the response also waited for the batch's accepted
+    // transactions.
     const named = this.#askedAt + Math.min(retryAfterMs ?? 0, RETRY_AFTER_MAX_MS);
     const least = platform.now() + backoffMs(retryAfterMs === undefined ? rounds - 1 : 0, platform);
     const retryAt = Number.isInteger(rounds) ? Math.max(named, least) : 0;
@@ -199,7 +205,7 @@ export class Submission<T extends SubmissionItem> {
     const { wait, deadline, signal } = this.#target;
     this.#askedAt = this.#caller.platform.now();
     const leftMs = this.#caller.nodes.computeAttemptTimeout(deadline - this.#askedAt, asked);
-    // The node stops waiting a little earlier, so that its answer comes in time.
+    // Ask the node to wait slightly less than the client's timeout, so that the response arrives in time.
     const waitMs = Math.floor(Math.min(WAIT_SLICE_MS, leftMs - Math.min(RESPONSE_MARGIN_MS, leftMs / 4)));
     const transactions = open.map((item) => item.transaction);
     const answer = await this.#requests.submit(node, { transactions, wait, waitMs, leftMs, signal });
@@ -332,10 +338,7 @@ export class Submission<T extends SubmissionItem> {
     }
   }
 
-  /**
-   * Asks other nodes for a missing receipt. A node that started from a snapshot does not know whether earlier
-   * transactions failed.
-   */
+  /** Asks the other nodes for a transaction's receipt, which a node lacks if it started from a later snapshot. */
   async #findReceipt(asked: NodeEntry, item: T): Promise<void> {
     const { wait, deadline, signal } = this.#target;
     for (const node of this.#caller.nodes.all) {
@@ -347,7 +350,10 @@ export class Submission<T extends SubmissionItem> {
     }
   }
 
-  /** Settles a transaction that provably is not in the chain and never will be. */
+  /**
+   * Handles a transaction that has provably expired. Retries it with a new expiry if clock skew or a migration was the
+   * cause.
+   */
   #onExpired(item: T): void {
     const { refusal, transaction } = item;
     const hadTime = transaction.expiresAt > this.#startedAt + this.#caller.aheadMs;

@@ -21,7 +21,7 @@ interface HttpModule {
   request(url: string, options: object): ClientRequest;
 }
 
-/** Transactions of one caller that are answered together. */
+/** One caller's transactions, whose results are delivered together. */
 interface WaitingPart {
   readonly lines: (string | undefined)[];
   left: number;
@@ -104,7 +104,7 @@ export class SubmissionStream {
     return this.#state === "closed" && !this.#wasOpen;
   }
 
-  /** Submits transactions. Resolves with a line for each, or with undefined if the connection ends before. */
+  /** Submits transactions. Resolves with one result line for each, or with undefined if the connection ends first. */
   submit(transactions: readonly PreparedTransaction[]): Promise<readonly string[] | undefined> {
     const { waitMs, answerMs } = this.#target;
     this.#usedAt = performance.now();
@@ -123,8 +123,8 @@ export class SubmissionStream {
   }
 
   /**
-   * Writes the transactions of one event loop turn as a single chunk. With `cork()`, Node.js would still make a system
-   * call for each piece, and the node would submit each piece separately.
+   * Writes all transactions of one event loop iteration as a single chunk. With `cork()`, Node.js would still make a
+   * system call for each write, and the node would submit each write separately.
    */
   #flush(): void {
     const transactions = this.#unwritten;

@@ -1,6 +1,6 @@
 /**
- * Encrypted PKCS #8 (RFC 8018: PBKDF2 with SHA-256, and AES-256-CBC). Node.js reads this format, but writes it only with
- * 2,048 rounds, so the envelope is written here.
+ * Writes encrypted PKCS #8 (RFC 8018: PBKDF2 with SHA-256, and AES-256-CBC). Node.js reads this format, but writes it
+ * with only 2,048 PBKDF2 rounds, so this file encodes it by hand.
  */
 import { createCipheriv, pbkdf2Sync, randomBytes } from "node:crypto";
 

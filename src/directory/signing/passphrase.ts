@@ -1,4 +1,4 @@
-/** The passphrase of a key file. It comes from the file that CAIRN_PASSPHRASE_FILE names, or else from the terminal. */
+/** Reads a key file's passphrase from the file in CAIRN_PASSPHRASE_FILE, or else from the terminal. */
 // oxlint-disable-next-line no-restricted-imports -- This file reads the terminal.
 import { closeSync, openSync, readSync, writeSync } from "node:fs";
 import { ReadStream } from "node:tty";
@@ -21,7 +21,7 @@ export const readUserPassphrase: PassphraseSource = (keyFile) => {
   return file ? readPassphrase(file, "open") : promptPassphrase(`Passphrase of ${keyFile}: `);
 };
 
-/** The passphrase for a file that is about to be written. A person types it twice. */
+/** Reads the passphrase for a key file that is about to be written. On a terminal, prompts twice to confirm it. */
 export function readNewPassphrase(
   keyFile: string,
   file = process.env[PASSPHRASE_VARIABLE],

@@ -15,7 +15,7 @@ import { KEY_FILE_MAX_BYTES, readPublicKey } from "../keys.ts";
 import { encodeSshKeyBlob } from "./sshAgent.ts";
 
 const HEX_KEY = /^[0-9a-f]{64}$/i;
-/** Matches names such as `ann.pub`, `ann-public.txt` and `pubkey.hex`. */
+/** Matches file names that mark a key as public, such as `ann.pub`, `ann-public.txt` and `pubkey.hex`. */
 const PUBLIC_KEY_FILE_PATTERN = /(?<![a-z])pub(?:lic)?(?:key)?(?![a-z])/i;
 
 /** The end of the error message for a key that {@link isPublicKey} refuses. */
@@ -23,8 +23,8 @@ export const NOT_PUBLIC_KEY_MESSAGE =
   "is not a public key: it is mistyped, or it is a secret; give the 64 hex digits that cairn keys show prints";
 
 /**
- * Whether the hex is a valid public key, that is a curve point of prime order. This catches 15 of 16 secret seeds and
- * mistyped keys, whereas the chain's own check, `isUsableKey`, accepts nearly all of them.
+ * Whether the hex is a valid public key, that is a curve point of prime order. This rejects 15 of 16 secret seeds and
+ * mistyped keys; the chain's own check, `isUsableKey`, rejects almost none.
  */
 export function isPublicKey(hex: string): boolean {
   try {
@@ -103,7 +103,10 @@ function parseSpkiPublicKey(content: string | Buffer): string | undefined {
   }
 }
 
-/** Reads a key file; empty if that fails. Reading it as a private key then reports the error. */
+/**
+ * Reads a key file; returns an empty buffer on failure. The caller then tries the file as a private key, which reports
+ * the error.
+ */
 function readKeyFileOrEmpty(file: string): Buffer {
   try {
     return statSync(file).isFile() ? readBytes(file, KEY_FILE_MAX_BYTES) : Buffer.alloc(0);

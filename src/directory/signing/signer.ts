@@ -1,4 +1,6 @@
-/** A person's key, wherever it is kept: in a file, in ssh-agent, or behind a program such as the tool of a PKCS #11 token. */
+/**
+ * Signs with a user's key, which may be in a file, in ssh-agent, or behind an external program such as a PKCS #11 tool.
+ */
 import { Failure, unwrapOrFail } from "../../system/failure.ts";
 import { verifySignature } from "../../system/signatureCheck.ts";
 import { readNodeKey } from "../keys.ts";
@@ -41,7 +43,10 @@ export function openSigner(key: string, program?: string): Signer {
   throw new Failure("unavailable", `${key} is a public key, and SSH_AUTH_SOCK is not set; ${remedy}`);
 }
 
-/** Asks for one signature at a time, and verifies it. After a failure, the requests that were waiting fail with it. */
+/**
+ * Wraps an external signer: requests one signature at a time, and verifies each. If a request fails, the requests
+ * queued behind it fail too.
+ */
 function createVerifyingSigner(publicKey: string, shown: string, who: string, ask: Signer["sign"]): Signer {
   let last: Promise<unknown> = Promise.resolve();
   const sign = async (digest: Uint8Array): Promise<Uint8Array> => {

@@ -8,8 +8,8 @@ const SIGNATURE_BYTES = 64;
 const OUTPUT_MAX_BYTES = 1024;
 
 /**
- * Runs the signing command. There is no time limit, because a token may wait for a touch. Messages leave the command
- * out, since it may contain a PIN. Throws a Failure.
+ * Runs the signing command, without a timeout because a hardware token may wait for a touch. Error messages omit the
+ * command, which may contain a PIN. Throws a Failure.
  */
 export async function signWithProgram(command: string, bytes: Uint8Array): Promise<Uint8Array> {
   const child = spawn(command, { shell: true, stdio: ["pipe", "pipe", "inherit"] });

@@ -1,4 +1,7 @@
-/** Signs with an Ed25519 key that ssh-agent holds (draft-ietf-sshm-ssh-agent). Its signature is the plain one of RFC 8032. */
+/**
+ * Signs with an Ed25519 key held by ssh-agent (draft-ietf-sshm-ssh-agent). The agent returns a plain RFC 8032
+ * signature.
+ */
 import { connect } from "node:net";
 import { Failure } from "../../system/failure.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
@@ -6,16 +9,17 @@ import { getErrorMessage } from "../../system/systemError.ts";
 const SIGN_REQUEST = 13;
 const SIGN_RESPONSE = 14;
 const SIGNATURE_BYTES = 64;
-/** An answer with an Ed25519 signature has 92 bytes. */
+/** Size limit of the agent's response. A response with an Ed25519 signature has 92 bytes. */
 const RESPONSE_MAX_BYTES = 1024;
 
-/** The form in which SSH writes an Ed25519 public key (RFC 8709). */
+/** Encodes an Ed25519 public key in the SSH wire format (RFC 8709). */
 export function encodeSshKeyBlob(publicKey: string): Buffer {
   return Buffer.concat([encodeSshString(Buffer.from("ssh-ed25519")), encodeSshString(Buffer.from(publicKey, "hex"))]);
 }
 
 /**
- * Requests a signature from ssh-agent. There is no time limit, because the agent may ask its owner. Throws a Failure.
+ * Requests a signature from ssh-agent, without a timeout because the agent may prompt the user to confirm. Throws a
+ * Failure.
  */
 export async function signWithAgent(
   socketPath: string,

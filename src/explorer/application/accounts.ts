@@ -32,15 +32,18 @@ interface Account {
 }
 
 /**
- * Limits for an account's page: the author names that are scanned for former keys, and the keys whose transactions are
- * listed.
+ * Limits for an account's page: how many key-to-name entries are scanned to find its former keys, and for how many keys
+ * transactions are listed.
  */
 const SCANNED_NAMES_MAX = 1_000;
 const SEARCHED_KEYS_MAX = 10;
 
 const getCollectionPath = (name: string) => `/v1/collections/${name}` as const;
 
-/** @param name of an account or an organisation; empty for all */
+/**
+ * Renders the view of an account, of an organisation, or the list of all organisations.
+ * @param name name of an account or an organisation; empty for the list
+ */
 export function renderAccountsView(name: string): Promise<View> {
   if (name === "") return renderOrganisationList();
   return name.includes("/") ? renderAccountView(name) : renderOrganisationView(name);
@@ -130,7 +133,8 @@ async function renderAccountView(name: string): Promise<View> {
   const { organisation, keys } = account;
   const named = names.entries.flatMap(({ key, value }) => (parseAuthorName(value) === name ? String(key) : []));
   const all = [...new Set([...keys, ...named])];
-  // Version 1 of accounts lacks this collection, so requests can then be listed only by the requesting organisation.
+  // Version 1 of the accounts library lacks `operationRequests`, so there requests are listed by organisation instead
+  // of by account.
   const isExact = collections.includes("operationRequests");
   const [isMember, requests, ...searches] = await Promise.all([
     fetchEntryValue("organisations", organisation).then((found) => found !== undefined),

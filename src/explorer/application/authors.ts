@@ -5,10 +5,10 @@ import type { TransactionBody } from "../nodeApi.ts";
 import { type Child, createElement, renderLink, renderName, renderShortId } from "../dom.ts";
 import { fetchCollections, fetchEntryValue } from "./state.ts";
 
-/** Maximum number of author names that are fetched for a list. Each takes one request. */
+/** Maximum number of author names fetched for a list, since each name needs its own request. */
 const LOOKUPS_MAX = 30;
 
-/** @param name of an account or an organisation */
+/** Renders a link to the page of an account or an organisation. */
 export function renderAccountLink(name: string): HTMLElement {
   return renderLink(buildPageAddress("account", name), renderName(name));
 }
@@ -31,8 +31,8 @@ export function renderAuthorCell(
 }
 
 /**
- * Puts the author in front of the operations in a row that has no column for it.
- * @param classes of the author's element
+ * Puts the author in front of the operations, for a table row that has no author column.
+ * @param classes CSS classes of the author's element
  */
 export function renderWithAuthor(
   does: HTMLElement,

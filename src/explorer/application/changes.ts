@@ -1,4 +1,4 @@
-/** The entries that a transaction has changed, or would change, before and after. */
+/** Renders the state entries that a transaction changed, or would change, with their values before and after. */
 import { buildRequestPath } from "../address.ts";
 import { fetchJson } from "../nodeApi.ts";
 import { getTableBody, formatCount, createElement, renderRow, renderTable } from "../dom.ts";

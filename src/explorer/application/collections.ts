@@ -1,4 +1,4 @@
-/** A collection as a table, which its indexes order and filter, and which can be saved as CSV. */
+/** Shows a collection as a table that can be sorted and filtered by the collection's indexes, and saved as CSV. */
 import type { QueryAt } from "../../api/paths.ts";
 import { buildPageAddress, buildRequestPath } from "../address.ts";
 import { fetchJson, getErrorMessage } from "../nodeApi.ts";
@@ -35,7 +35,9 @@ import { buildEntryAddress, toKeyParts, renderShortValue } from "./values.ts";
 type CollectionFilter = Readonly<Partial<Record<"index" | "is" | "prefix" | "reverse" | "time", string | undefined>>>;
 type Query = QueryAt<`/v1/collections/${string}`>;
 
-/** Maximum number of entries in a CSV export, which the browser builds in memory, and in one page request. */
+/**
+ * Maximum number of entries in a CSV export (which the browser builds in memory), and maximum page size of a request.
+ */
 const CSV_ENTRIES_MAX = 100_000;
 const PAGE_MAX = 1_000;
 const MIXED_FORMS_NOTE = "a migration is changing the form of the entries: try again when the overview shows none";
@@ -51,7 +53,7 @@ export async function renderCollectionsView(
     return { title: "Data", content: [title, createElement("p", "faint", "This application has no collections.")] };
   const own = (byName: Readonly<Record<string, readonly string[]>>) =>
     (Object.hasOwn(byName, shown) && byName[shown]) || [];
-  // Indexes have no history, so a view of a past time offers none.
+  // Indexes store no history, so a view of a past time offers no index to sort or filter by.
   const collection = {
     name: shown,
     keyNames: own(keyNames),
@@ -135,7 +137,10 @@ async function buildFilterQuery(
   return is === undefined ? { index, reverse, prefix } : { index, reverse, value: JSON.stringify(is) };
 }
 
-/** Fetches the next page that has entries. A historical listing has empty pages where all keys were created later. */
+/**
+ * Fetches the next non-empty page. A listing of a past time has empty pages where all keys were created after that
+ * time.
+ */
 async function fetchEntries(path: `/v1/collections/${string}`, query: Query) {
   let page = await fetchJson(buildRequestPath(path, query));
   while (page.entries.length === 0 && page.next !== null)
@@ -313,7 +318,7 @@ async function fetchServingVersion(): Promise<number | undefined> {
   return (await fetchJson("/v1/status")).migration?.serving ?? versions.application;
 }
 
-/** Lists the operations that this node has executed. */
+/** Renders a table of how often this node has executed each operation, with failures and mean time. */
 async function renderOperationCounts(): Promise<HTMLElement[]> {
   const request = "/v1/operations";
   const all = (await fetchJson(request)).operations.filter(({ executed }) => executed > 0);

@@ -1,4 +1,4 @@
-/** Entries as rows with columns, for a table and for CSV. */
+/** Splits collection entries into columns, for display in a table and for CSV export. */
 import { isObject } from "../../client/shape.ts";
 import { getField, toKeyParts } from "./values.ts";
 
@@ -52,7 +52,10 @@ export function formatCsv(entries: readonly Entry[], keyNames?: readonly string[
   return `\ufeff${rows.map((cells) => `${cells.join(mark === "." ? "," : ";")}\r\n`).join("")}`;
 }
 
-/** Makes columns such as `total.amount`, since a spreadsheet cannot add up what is within JSON. */
+/**
+ * Adds a column such as `total.amount` for each numeric field of a nested object, since a spreadsheet cannot sum values
+ * inside JSON.
+ */
 function findNestedAmounts(entries: readonly Entry[], { name, getValue: of }: Column): Column[] {
   const objects = entries.map(of).filter(isObject);
   const names = new Set(objects.flatMap((each) => Object.keys(each).filter((field) => isAmount(each[field]))));
@@ -75,9 +78,14 @@ function isAmount(value: unknown): value is number | string {
   );
 }
 
-/** Starts of a text that a spreadsheet would run as a formula, or turn into a date, a rounded number or a boolean. */
+/**
+ * Matches the start of text that a spreadsheet would run as a formula, or convert to a date, a rounded number or a
+ * boolean.
+ */
 const REINTERPRETED_PREFIX = /^\s*(?:[=+\-@＝＋－＠'\d(#$€£.]|(?:true|false)\s*$)/i;
-/** English dates that begin with the month, such as "March 1" or the name of the gene SEPT2. */
+/**
+ * Matches text that a spreadsheet would read as an English date starting with the month, such as "March 1" or "SEPT2".
+ */
 const MONTH_FIRST_DATE =
   /^\s*(?:jan(?:uary)?|feb(?:ruary)?|mar(?:ch)?|apr(?:il)?|may|june?|july?|aug(?:ust)?|sep(?:t|tember)?|oct(?:ober)?|(?:nov|dec)(?:ember)?)[\s,./-]*\d/i;
 /** Matches integers that a spreadsheet displays unchanged, so that they need no escaping. */
@@ -87,7 +95,7 @@ const EMBEDDED_FORMULA = { ".": /([;\t\r\n])(?=[ "]*[=+\-@＝＋－＠])/g, ",":
 
 /**
  * Formats a CSV cell, with a leading apostrophe where a spreadsheet would reinterpret text. `isName` is true for keys
- * and headings, in which `1.10` is not `1.1`.
+ * and headings, whose numeric-looking text such as `1.10` must stay text.
  */
 function formatCsvCell(value: unknown, isName: boolean, decimal: DecimalMark): string {
   if (value === undefined || value === null) return "";

@@ -1,4 +1,4 @@
-/** Parts of the forms and lists that the pages of an application share. */
+/** Form controls and list helpers shared by the explorer's application views. */
 import { getErrorMessage } from "../nodeApi.ts";
 import { type Child, createElement, renderLink } from "../dom.ts";
 
@@ -59,7 +59,7 @@ export function makeTimeFields(
   const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
   return {
     fields: [renderLabelled("As it was on", day), renderLabelled(`Time in ${zone} (optional)`, clock)],
-    // The time is the end of the chosen minute, so that it includes all versions written in that minute.
+    // Use the end of the chosen minute, so that the view includes all versions written in that minute.
     readTime: () => day.value && new Date(`${day.value}T${clock.value || "23:59"}:59.999`).toISOString(),
   };
 }

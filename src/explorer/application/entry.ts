@@ -175,7 +175,7 @@ async function renderHistory(collection: string, key: unknown): Promise<HTMLElem
   const foot = await renderPager(async () => {
     const page = await fetchJson(buildHistoryRequest(collection, key, { before, limit: VERSIONS_SHOWN }));
     before = page.next ?? undefined;
-    // The diff of the page's oldest version needs the preceding version.
+    // Fetch one earlier version, to show what the page's oldest version changed.
     const earlier =
       before === undefined
         ? []

@@ -29,7 +29,10 @@ function isKeyPart(value: unknown): boolean {
   return isText(value) || Number.isFinite(value) || typeof value === "boolean";
 }
 
-/** Lists the keys that a text can mean, each as its elements: `north, 7` can be `["north",7]` and `["north","7"]`. */
+/**
+ * Lists the keys that a search text can mean, each as an array of key elements: `north, 7` gives `["north",7]` and
+ * `["north","7"]`.
+ */
 function listCandidateKeys(text: string): unknown[][] {
   const json = parseJson(text);
   if (Array.isArray(json) && json.length > 0 && json.every(isKeyPart)) return [json];
@@ -42,8 +45,8 @@ function listCandidateKeys(text: string): unknown[][] {
 }
 
 /**
- * Finds entries whose key or index value equals or starts with `text`. If more match, the returned `filter` selects
- * them all.
+ * Finds entries whose key or index value equals or starts with `text`. If there are more than `HITS_MAX` matches, also
+ * returns a `filter` that selects them all.
  */
 export function lookUpEntries(collection: string, index: string | undefined, text: string) {
   const values = listCandidateKeys(text).filter(([first]) => first !== text);
@@ -64,7 +67,10 @@ export function lookUpEntries(collection: string, index: string | undefined, tex
   );
 }
 
-/** Finds `7` in the keys `["north",7]` and `north/7` by a skip scan, which jumps from one first element to the next. */
+/**
+ * Finds keys whose second element matches `text`, such as `7` in `["north",7]` or `north/7`. Uses a skip scan over the
+ * distinct first elements.
+ */
 export async function lookUpInGroups(collection: string, text: string): Promise<Entry[]> {
   const found: Entry[] = [];
   let cursor: string | undefined;
@@ -75,15 +81,15 @@ export async function lookUpInGroups(collection: string, text: string): Promise<
     const [first] = toKeyParts(key);
     for (const parts of folder === "" ? listCandidateKeys(text).map((each) => [first, ...each]) : [[folder + text]])
       found.push(...(await fetchPage(collection, { value: JSON.stringify(parts), limit: HITS_MAX })).entries);
-    // Build a cursor that skips this group. Relying on the cursor format is safe, because the explorer ships with its
-    // node.
+    // Build a cursor past all keys with this first element. Relying on the cursor format is safe, because the explorer
+    // ships with its node.
     const group = folder === "" ? encodeKey(first as Key) : encodeTextPrefix(folder);
     cursor = toBase64Url(fromBinaryString(`${toCollectionPrefix(collection)}${group}\xff`));
   }
   return found;
 }
 
-/** Finds the entries of one page that have words anywhere in their keys or values. */
+/** Scans one page of a collection for entries whose key or value contains all the given words. */
 export async function scanEntries(collection: string, words: string, cursor?: string) {
   const { entries, next } = await fetchPage(collection, { cursor, limit: SCAN_PAGE_SIZE });
   const found = entries.filter(({ key, value }) => hasWholeWords(JSON.stringify([key, value]), words));

@@ -19,7 +19,10 @@ export interface InputForm {
   readonly read: () => unknown;
 }
 
-/** @param given the input that the fields show at first */
+/**
+ * Creates the form fields for a JSON Schema.
+ * @param given the fields' initial values
+ */
 export function createInputForm(schema: JsonSchema, given: unknown): InputForm {
   const { properties, required = [] } = schema;
   if (!isObject(properties)) return createInputField("input", {}, true, given ?? {});

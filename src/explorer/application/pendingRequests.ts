@@ -27,7 +27,10 @@ interface Party {
   readonly count: number;
 }
 
-/** A request in the answer of the query `pendingApprovals`. Version 1 has the members `proposer`, `organisation` and `approvals`. */
+/**
+ * An approval request as the query `pendingApprovals` returns it. `proposer`, `organisation` and `approvals` come from
+ * version 1 of the accounts library.
+ */
 interface PendingRequest {
   readonly request: string;
   readonly operation: string;
@@ -48,7 +51,7 @@ interface Page {
 }
 
 /**
- * Converts a query result to a page. Version 1 of accounts returns a plain list, which is truncated at 100 requests.
+ * Converts a query result to a page. Version 1 of the accounts library returns a plain list, truncated at 100 requests.
  */
 function toPage(result: unknown): Page {
   if (!Array.isArray(result)) return result as Page;
@@ -56,8 +59,8 @@ function toPage(result: unknown): Page {
 }
 
 /**
- * Lists the parties that may still have to approve. Parties that share an organisation are always listed, because an
- * approval counts for only one of them.
+ * Lists the required approvers (parties) of a request whose approval may still be missing. Parties that share an
+ * organisation are always listed, because an approval counts for only one of them.
  */
 export function listAwaitedParties({
   parties = [],
@@ -71,7 +74,9 @@ export function listAwaitedParties({
   });
 }
 
-/** Lists the requests that wait for an account, for an organisation, or for anybody. */
+/**
+ * Renders the approval requests that await a given account or organisation, or all open requests if there is no filter.
+ */
 export async function renderPendingRequests(filter: {
   readonly account?: string;
   readonly organisation?: string;

@@ -1,4 +1,4 @@
-/** Requests for an application's collections and entries. */
+/** Fetches an application's collections and entries from the node. */
 import { toHistoryName } from "../../application/history/entryVersions.ts";
 import { buildRequestPath } from "../address.ts";
 import { fetchJson } from "../nodeApi.ts";

@@ -34,8 +34,9 @@ export function fetchLostBlock(id: string): Promise<LostBlockAnswer> {
 }
 
 /**
+ * Renders a block of an abandoned fork.
  * @param digits a prefix of the block's id
- * @returns undefined if the node retains no lost block with this prefix
+ * @returns undefined if the node stores no abandoned block with this prefix
  */
 export async function renderLostBlockView(digits: string): Promise<View | undefined> {
   if (digits.length < 8) return undefined;

@@ -133,7 +133,7 @@ function formatMissingApprovals(missing: number): string {
   return missing === 0 ? "is being submitted" : `needs ${formatCount(missing, "more approval")}`;
 }
 
-/** Lines of the overview, one for each open proposal. */
+/** Renders one list item for each open proposal, for the overview page. */
 export function renderProposalItems({ proposals = [] }: Status): HTMLElement[] {
   return proposals.map(({ id, summary, missing }) =>
     createElement(

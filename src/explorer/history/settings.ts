@@ -30,7 +30,7 @@ export function renderChainSettings(set: Producers, { node, consensus, migration
   return renderDefinitionList(facts);
 }
 
-/** Renders the chain's governance keys, changed limits, caps and barred nodes. Empty lists are omitted. */
+/** Renders the chain's governance keys, changed limits, per-member quotas and banned nodes. Empty lists are omitted. */
 function renderClauseFields({ producers, terms, caps = [] }: Producers): (readonly [string, Child])[] {
   const clauses = parseClauses(terms.clauses);
   const line = (...children: readonly Child[]): HTMLElement => createElement("div", "", ...children);

@@ -1,6 +1,6 @@
 /** Scales of a chart: the ticks of both axes, and the range of values that is drawn. */
 
-/** Largest number of steps on an axis. More labels would overlap on a phone. */
+/** Maximum number of tick intervals on an axis. More labels would overlap on a phone. */
 const STEPS_MAX = 4;
 
 /** Returns evenly spaced round values from 0 to the first round value at or above `max`. */
@@ -21,7 +21,7 @@ export function computeTimeTicks(from: number, to: number): number[] {
   return ticks;
 }
 
-/** A value counts as a peak if it is this many times the upper quartile. */
+/** A value above this multiple of the upper quartile counts as an outlier, and does not affect the chart's scale. */
 const PEAK_FACTOR = 10;
 
 /** Returns the largest value that is not an outlier, so that one block delayed by an outage does not set the scale. */

@@ -62,7 +62,10 @@ export class Chart {
     this.#addListeners();
   }
 
-  /** @param intervalMs time between two points */
+  /**
+   * Redraws the chart with new points.
+   * @param intervalMs time between two points
+   */
   show(points: readonly Point[], intervalMs: number): void {
     this.#points = points;
     const { formatValue: write, smallestStep, clipsPeaks } = this.#options;
@@ -169,7 +172,7 @@ function renderSeries(points: readonly Point[], y: (value: number) => number): S
   return [...paths, renderDots("dots", points, y, (_, at) => short.some(({ from, to }) => from <= at && at < to))];
 }
 
-/** Dots are lines of no length with round ends, because the drawing is stretched and circles would become ellipses. */
+/** Draws dots as zero-length lines with round caps, because the SVG is stretched and circles would become ellipses. */
 function renderDots(
   kind: string,
   points: readonly Point[],

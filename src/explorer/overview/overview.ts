@@ -10,7 +10,8 @@ import { showUsage } from "./usage.ts";
 
 export function showStatus(status: Status, producers: readonly Producer[], peers: readonly Peer[]): void {
   getPageElement("status").replaceChildren(...renderStatusTiles(status));
-  // The health banner already reports the worst problem, including any silent producers, so the list omits it.
+  // Omit the worst problem from the list, because the health banner shows it. For an unreachable quorum, also omit the
+  // silent producers.
   const told = [status.health.code, ...(status.health.code === "QUORUM_UNREACHABLE" ? ["PRODUCER_SILENT"] : [])];
   const others = status.problems.filter(({ code }) => !told.includes(code));
   getPageElement("problems").replaceChildren(...others.map(renderProblem), ...renderProposalItems(status));

@@ -22,7 +22,7 @@ import { splitBuffer } from "../json/blockJson.ts";
 import { serveRoute } from "../serve.ts";
 
 const ACCOUNT = "cairn-account";
-/** Memory reserved for a download: its first part, the part being sent, and the next one. */
+/** Memory reserved for a document download: three chunks, namely the first, the one being sent, and the next. */
 const DOWNLOAD_BYTES = 3 * PART_BYTES;
 
 export function addDocumentRoutes(app: FastifyInstance, { api, answers, hasToken }: HttpContext): void {
@@ -82,7 +82,7 @@ export function addDocumentRoutes(app: FastifyInstance, { api, answers, hasToken
   );
 }
 
-/** Splits parts into small chunks, so that the server can tell a slow reader from a stalled one. */
+/** Splits a download into small writes, so that the server can tell a slow reader from a stalled reader. */
 async function* splitIntoChunks(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer, void, undefined> {
   for await (const { buffer, byteOffset, length } of parts) yield* splitBuffer(Buffer.from(buffer, byteOffset, length));
 }

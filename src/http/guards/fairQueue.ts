@@ -1,4 +1,4 @@
-/** Jobs of several clients. The client that has had the least time is next (fair queuing). */
+/** A fair queue of jobs from several clients: the next job comes from the client that has used the least time. */
 
 interface Client<Job> {
   readonly jobs: Job[];
@@ -8,9 +8,14 @@ interface Client<Job> {
 }
 
 export class FairQueue<Job> {
-  /** Clients that have jobs or have used more than their fair share of time. The request budget limits their jobs. */
+  /**
+   * Clients that have jobs or have used more than their fair share of time. The limit on active requests bounds the
+   * number of jobs.
+   */
   readonly #clients = new Map<unknown, Client<Job>>();
-  /** Virtual time of the queue: the fair share so far of a client that is always busy, ms. */
+  /**
+   * Virtual time of the queue: the time that an always-busy client would have received so far as its fair share, ms.
+   */
   #virtualTimeMs = 0;
   #active = 0;
 

@@ -9,7 +9,9 @@ import { LINGER_IDLE_MS, LINGER_MS, SINGLE_BODY_BYTES } from "../../directory/li
 import { hasBody } from "../negotiation.ts";
 import { awaitsContinue } from "./bodies.ts";
 
-/** Reads and drops what a client still sends after it has been answered. */
+/**
+ * Installs a hook that reads and discards the rest of a request body that is still arriving when the response is sent.
+ */
 export function installLingeringClose(app: FastifyInstance): void {
   app.addHook("onSend", (request, reply, _, done) => {
     const { raw } = request;

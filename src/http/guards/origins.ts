@@ -19,7 +19,10 @@ const EXPOSED_HEADERS =
 /** Whether a web page from an origin in `http.origins` may make this request. */
 export type CorsRouteFilter = (method: string, target: string) => boolean;
 
-/** Pages may read, submit and upload; other routes are for operators and producers. Call this before routes are added. */
+/**
+ * Creates the filter for cross-origin requests: web pages may read, submit and upload, but not call operator or
+ * producer routes. Call this before routes are added.
+ */
 export function createCorsRouteFilter(app: FastifyInstance): CorsRouteFilter {
   const posted: RegExp[] = [];
   app.addHook("onRoute", ({ config }) => {

@@ -18,7 +18,7 @@ export class ResponseBudget {
   readonly #reserved = new WeakSet<ServerResponse>();
   /** Bytes of serialized text that clients have not read yet. */
   #textBytes = 0;
-  /** Resolves when any client has read its pending piece of text. */
+  /** Resolves when any client has read its pending chunk of response text. */
   #drained: PromiseWithResolvers<void> | undefined;
 
   /**
@@ -42,15 +42,15 @@ export class ResponseBudget {
     this.#reserved.add(raw);
   }
 
-  /** Reserves bytes even beyond the budget, for a response that reports completed work. */
+  /** Reserves bytes even beyond the limit, for a response that cannot be refused because its work is already done. */
   forceReserve({ raw }: FastifyReply, bytes: number): void {
     this.#budget.forceReserve(raw, bytes);
     this.#reserved.add(raw);
   }
 
   /**
-   * Streams text with backpressure. The route has reserved memory for the source data; each piece is counted in
-   * addition, because JSON can be many times as long.
+   * Streams text with backpressure. Each chunk is counted on top of the memory that the route reserved for the source
+   * data, because JSON can be many times as long.
    */
   sendText(reply: FastifyReply, type: string, pieces: Iterable<string>): FastifyReply {
     const text = reply.request.method === "HEAD" ? [] : coalescePieces(pieces);
@@ -72,7 +72,7 @@ export class ResponseBudget {
         this.#drained?.resolve();
         this.#drained = undefined;
       }
-      // A short piece is the last, so return without yielding to the event loop, which is slow on a busy node.
+      // A short chunk is the last one, so return without yielding to the event loop, which is slow on a busy node.
       if (piece.length < CHUNK_BYTES) return;
       await eventLoop();
       while (this.#mustWait(response)) await this.#waitForDrain();
@@ -80,7 +80,10 @@ export class ResponseBudget {
     }
   }
 
-  /** Whether unread text has overdrawn the budget. The wait ends when clients read the text or are disconnected. */
+  /**
+   * Whether a response must pause because unread text exceeds the memory limit. The pause ends when clients read the
+   * text or are disconnected.
+   */
   #mustWait(response: ServerResponse): boolean {
     return this.#textBytes > ANSWER_TEXT_BYTES && this.#budget.isOverdrawn(response) && !response.destroyed;
   }

@@ -19,12 +19,12 @@ export class ShutdownSignal {
     this.#waiting.clear();
   }
 
-  /** Number of calls of {@link race} that wait; for tests. */
+  /** Number of pending {@link race} calls; for tests. */
   get waiting(): number {
     return this.#waiting.size;
   }
 
-  /** Resolves with what `promise` resolves with, or with "closing" if the server closes first. */
+  /** Resolves with the result of `promise`, or with "closing" if the server closes first. */
   race<T>(promise: Promise<T>): Promise<T | "closing"> {
     return new Promise((resolve, reject) => {
       if (this.#hasBegun) return resolve("closing");

@@ -12,7 +12,7 @@ export class StreamBudget {
   readonly #reserve: Budget;
   readonly #hasToken: HttpContext["hasToken"];
 
-  /** @param unit name of what is counted, for errors */
+  /** @param unit name of the counted resource, such as "streams", for error messages */
   constructor(total: number, unit: string, { clientPercent, hasToken }: HttpContext) {
     const message = `this node serves ${total} ${unit} at once; try again`;
     this.#open = new Budget({ total, clientPercent, unit, full: ["TOO_MANY_STREAMS", message] });

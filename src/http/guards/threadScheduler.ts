@@ -7,7 +7,7 @@ export class ThreadScheduler {
   readonly #queue = new FairQueue<() => Promise<void>>();
   #free: number;
 
-  /** One CPU core stays free, by default, for consensus. */
+  /** By default, the thread count leaves one CPU core free for consensus. */
   constructor(threads = Math.max(1, Math.min(READER_THREADS, availableParallelism() - 1))) {
     this.#free = threads;
   }

@@ -1,15 +1,15 @@
 /**
- * Shares the consensus thread fairly among clients' queries, in slices between which a producer can vote. All calls of
- * trusted code and short calls of isolated code run on that thread.
+ * Shares the consensus thread fairly among clients' queries, in time slices between which the node can vote. That
+ * thread runs all queries of unsandboxed applications, and the short queries of sandboxed ones.
  */
 import { setImmediate as eventLoop, setTimeout as sleep } from "node:timers/promises";
 import { FairQueue } from "./fairQueue.ts";
 
-/** Time after which no further work begins in a turn of the event loop, ms. */
+/** Length of a time slice: no further job starts in the same event loop iteration after this time, ms. */
 const SLICE_MS = 5;
 /**
- * Work time per event-loop turn that is not throttled, ms. Any excess causes an equally long pause, which limits slow
- * trusted code to about half of the thread's time.
+ * Work time per event loop iteration that is not throttled, ms. Any excess causes an equally long pause, which limits
+ * slow unsandboxed queries to about half of the thread's time.
  */
 const UNTHROTTLED_MS = 10;
 

@@ -12,7 +12,7 @@ import { serveRoute } from "../serve.ts";
 import { toLostBlockJson } from "./lostBlockJson.ts";
 import { ProducerHistory, describeBlockSigners } from "./producerHistory.ts";
 
-/** Bytes reserved in the response budget for a request for a lost block. */
+/** Response memory reserved for a request for a block of an abandoned fork, in bytes. */
 const LOST_BLOCK_RESPONSE_BYTES = 1024 * 1024;
 
 export function addHistoryRoutes(app: FastifyInstance, { api, answers }: HttpContext): void {
@@ -35,7 +35,7 @@ export function addHistoryRoutes(app: FastifyInstance, { api, answers }: HttpCon
   async function readTransactionStates({ transactions }: KeptLostBlock): Promise<TransactionState[]> {
     const states: TransactionState[] = [];
     for (const { id } of transactions) {
-      // Each lookup may read a block, so other work gets a turn in between.
+      // Yield to the event loop between lookups, because each may read a block.
       await turn();
       states.push(await api.transaction(id));
     }

@@ -10,8 +10,8 @@ import type { KeptLostBlock } from "../../node/reads/lostBlocks.ts";
 import { toTransactionContentJson } from "../json/blockJson.ts";
 
 /**
- * Converts a lost block to JSON.
- * @param states the current state of each retained transaction, in the same order
+ * Converts a block of an abandoned fork to JSON.
+ * @param states the current state of each of the block's retained transactions, in the same order
  */
 export function toLostBlockJson(
   { block, transactions }: KeptLostBlock,

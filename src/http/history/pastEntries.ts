@@ -25,20 +25,20 @@ import { readStoredVersions, readVersions, requireHistory } from "./versionForms
 
 type Query = ParsedRequestPart<typeof collectionRoute, "query">;
 
-/** An encoded key, and the JSON of the entry that it had, if any. */
+/** An encoded key, and its entry as JSON at the requested height or time; undefined if the key had no entry then. */
 interface ReadEntry {
   readonly key: string;
   readonly text: string | undefined;
 }
 
 /**
- * Time limit for filling a page, ms. The scan may pass any number of keys that had no entry at the requested height or
- * time.
+ * Time limit for filling a page, ms. It is needed because the scan may skip any number of keys that had no entry at the
+ * requested height or time.
  */
 const PAGE_MS = 2_000;
 const CHAIN_ID_DIGITS = 16;
 
-/** Reads a page as JSON. Throws HttpError. */
+/** Returns one page of a versioned collection as of a past height or time, as JSON. Throws HttpError. */
 export async function listPastEntries(
   context: HttpContext,
   reply: FastifyReply,
@@ -60,7 +60,7 @@ export async function listPastEntries(
 
   const batches = walkKeys(state, name, { ...query, cursor: after });
   const readEntry = async (key: string): Promise<ReadEntry> => {
-    // The key is validated, because isolated code writes the version counters and is not trusted.
+    // Validate the key, because the version counters are written by sandboxed code, which is not trusted.
     const page = isEncodedKey(key)
       ? await readVersions(context, reply, new EntryVersions(state, name, key), range)
       : undefined;
@@ -128,8 +128,8 @@ function parseCursor(cursor: string | undefined): {
 }
 
 /**
- * Yields batches of encoded keys: keys with stored versions, and keys that await their first version from a deferred
- * migration.
+ * Yields batches of a collection's encoded keys: keys with stored versions, and keys that a background migration has
+ * not given a first version yet.
  */
 function* walkKeys(state: StateView, name: string, query: Query): Generator<string[], void, undefined> {
   const { reverse } = query;

@@ -96,7 +96,8 @@ export class ProducerHistory {
   }
 
   /**
-   * Looks up a producer's name in the transaction that proposed it, because the state has only the last change's names.
+   * Looks up a producer's name in the transaction that proposed it, because the state stores only the names from the
+   * latest producer change.
    */
   #findNameInBlocks(key: string, joined: number): Promise<string> {
     const name = this.#namesByKey.get(key) ?? this.#searchName(key, joined);

@@ -41,8 +41,8 @@ export function requireHistory(
 }
 
 /**
- * Reads a page of an entry's versions. If the application converted them, `height` is the height at which its query
- * ran.
+ * Reads a page of an entry's versions. If the application's history query converted old values, `height` is the height
+ * at which that query ran.
  */
 export async function readVersions(
   context: HttpContext,
@@ -102,7 +102,10 @@ async function queryVersions(
 const REPACK_ADVICE =
   "the chain's code cannot convert it; pack the application again with this release, and propose the file";
 
-/** Marks as unconverted all versions before the last upgrade that migrated the entry or found it deleted. */
+/**
+ * Flags the versions that may be in an outdated format: all versions before the last upgrade that migrated the entry or
+ * found it deleted.
+ */
 export function markUnconverted(
   page: VersionPage["versions"],
   versions: EntryVersions,

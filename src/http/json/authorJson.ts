@@ -9,14 +9,18 @@ import { type HttpContext, isKv } from "../context.ts";
 /** Limits for the proof of a single author name. */
 const PROOF_LIMITS = { entries: 1, bytes: 4_096 };
 
-/** The field `authorName`, if the application has a name for the key that signed a transaction. */
+/**
+ * Builds the response field `authorName`; empty if the application has no name for the key that signed the transaction.
+ */
 export function buildAuthorNameField(context: HttpContext, transaction: Uint8Array): { readonly authorName?: string } {
   const key = isKv(context) ? undefined : getAuthorStateKey(transaction);
   const authorName = key && parseAuthorName(context.api.read(fromBinaryString(key), "head"));
   return authorName === undefined ? {} : { authorName };
 }
 
-/** The field `authorProof`, if the chain has proofs of its state. */
+/**
+ * Builds the response field `authorProof`, the state proof of the author's name; empty if no such proof is available.
+ */
 export async function buildAuthorProofField(
   api: NodeApi,
   transaction: Uint8Array,

@@ -5,7 +5,10 @@ import type { QueryRefusal } from "../../node/queries/readerCall.ts";
 import { createHttpError } from "../errors.ts";
 import { detachBody } from "../guards/bodies.ts";
 
-/** Detaches and validates a request body that lists queries. Throws HttpError. */
+/**
+ * Validates a request body that lists queries, and removes it from the request so that it can be freed. Throws
+ * HttpError.
+ */
 export function parseQueriesBody<T>(request: FastifyRequest, schema: z.ZodType<T>): T {
   const body = detachBody(request);
   if (body === undefined || Buffer.isBuffer(body))

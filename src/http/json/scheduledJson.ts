@@ -1,4 +1,4 @@
-/** Waiting calls, failed calls and jobs, as `/v1/scheduled` lists them. */
+/** Converts waiting scheduled calls, failed calls and background jobs to the JSON of `/v1/scheduled`. */
 import { toBinaryString, utf8 } from "../../../base/bytes.ts";
 import { readNonceTime } from "../../../chain/block/scheduledCall.ts";
 import type { StateView } from "../../../chain/execution/application.ts";

@@ -1,6 +1,7 @@
 /**
- * Serves streams of live queries in rounds. A round reads one pinned state, so a stream's answers are consistent.
- * Identical queries run once, and rerun only when a block changes their read set or their refresh time passes.
+ * Refreshes a group (lane) of live query streams in repeated rounds. Each round reads one pinned state, so a stream's
+ * answers are consistent. Identical queries run once, and rerun only when a block changes their read set or their
+ * refresh time passes.
  */
 import { setImmediate as eventLoop, setTimeout as sleep } from "node:timers/promises";
 import { LIVE_PAUSE_MS } from "../../directory/limits.ts";
@@ -11,24 +12,26 @@ import type { HttpContext } from "../context.ts";
 import type { LiveStream } from "./liveStream.ts";
 import { SharedQuery } from "./sharedQuery.ts";
 
-/** Time after which a round refreshes no further stream, so that the remaining streams get a newer state. */
+/** Time limit of one refresh round. The remaining streams wait for the next round, which reads a newer state. */
 const ROUND_MS = 1_000;
 /**
- * Maximum pause between rounds. Up to this limit, a pause lasts as long as the round's work on the consensus thread.
+ * Maximum pause between refresh rounds. Up to this limit, a pause lasts as long as the round's work on the consensus
+ * thread.
  */
 const PAUSE_MAX_MS = 300;
 /** After a refresh, a stream pauses for this multiple of its slowest query's time on the consensus thread. */
 const COOLDOWN_FACTOR = 4;
-/** Maximum number of changed keys that are tracked between rounds. Beyond it, every query reruns. */
+/** Maximum number of changed keys that are tracked between refresh rounds. If more keys change, every query reruns. */
 const CHANGED_KEYS_MAX = 20_000;
 /** Number of queries that are checked against the changed keys before the round yields. */
 const QUERIES_CHECKED_PER_SLICE = 32;
 
 export interface LaneHost {
-  /** Whether the live queries of all lanes together exceed their memory limit. */
+  /** Whether all live queries together, short and long-running, exceed their memory limit. */
   isFull(): boolean;
   /**
-   * Moves a stream with a long-running query to another lane. If unset, this lane runs the query in a worker thread.
+   * Hands a stream with a long-running query to the scheduler (lane) for slow queries. If unset, the query runs in a
+   * worker thread instead.
    */
   readonly onLongQuery?: (stream: LiveStream, keys: readonly string[]) => void;
 }
@@ -48,7 +51,7 @@ export class LiveLane {
   readonly #queries = new Map<string, SharedQuery>();
   /** Open streams, least recently served first. */
   readonly #streams = new Map<LiveStream, Subscription>();
-  /** Keys that have changed since the last round began; undefined if anything may have. */
+  /** State keys changed since the last refresh round began; undefined if any key may have changed. */
   #changedKeys: Set<string> | undefined = new Set();
   #isRunning = false;
   #workMs = 0;
@@ -158,12 +161,12 @@ export class LiveLane {
           served.push(stream);
           yield* this.#refreshStream(stream, subscription, state);
           if (this.#streams.delete(stream)) this.#streams.set(stream, subscription);
-          // The round's time limit starts after the first stream. Otherwise a slow shared query would rerun for every
-          // stream.
+          // Start the round's time limit only after the first stream is refreshed. Otherwise a slow shared query would
+          // rerun for every stream.
           endsAt = Math.min(endsAt, performance.now() + Math.max(ROUND_MS, performance.now() - now));
         }
-        // Updates the stream's cooldown only while none of its queries is due. Otherwise reruns of shared queries could
-        // extend the cooldown forever.
+        // Update the stream's cooldown only while none of its queries needs a rerun. Otherwise reruns of shared queries
+        // could extend the cooldown forever.
         if (!queries.some(({ isDue }) => isDue))
           subscription.restsUntil = queries.reduce((latest, query) => Math.max(latest, query.restsUntil), 0);
         if (!this.#streams.has(stream) || !stream.send(queries, stale, now)) continue;
@@ -172,8 +175,8 @@ export class LiveLane {
       }
     } catch (error) {
       if (!(error instanceof ReadInterrupted)) throw error;
-      // An interrupted stream goes first in the next round. If it was already first, it may never finish, so it is
-      // ended.
+      // A stream whose read was interrupted is served first in the next round. If it was already first, it may never
+      // finish, so end it.
       if (served.length === 1) this.#endStream(served[0] as LiveStream);
     } finally {
       state.release();

@@ -1,6 +1,6 @@
 /**
  * Manages the live queries of all clients, and enforces their limits. A stream with a long-running query moves to a
- * second lane, which uses a worker thread, so that it does not delay the other streams.
+ * second scheduler (lane) that uses a worker thread, so that it does not delay the other streams.
  */
 import type { Readable } from "node:stream";
 import type { FastifyReply } from "fastify";
@@ -20,7 +20,7 @@ export class LiveQueries {
   readonly #unsubscribe: () => void;
 
   /**
-   * Creates the lanes for short and long queries.
+   * Creates two schedulers (lanes), one for short and one for long-running queries.
    * @param limit maximum number of live queries across all streams
    */
   constructor(context: HttpContext, limit: number, maxBytes = LIVE_BYTES) {

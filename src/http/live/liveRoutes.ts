@@ -19,8 +19,8 @@ export function addLiveRoutes(
   serveRoute(app, liveRoute, (request, reply) => {
     const data = parseQueriesBody(request, liveBody);
     const events = live.open(data.queries, reply, data.once === true);
-    // A live stream has its own limits, so it releases its body and request budgets. A poll counts as an ordinary
-    // request.
+    // A live stream has its own limits, so stop counting it against the body and request limits. A one-shot poll counts
+    // as an ordinary request.
     if (data.once !== true) {
       bodies.forceReserve(reply.raw, 0);
       requests.exempt(reply.raw);

@@ -47,7 +47,8 @@ export class LiveStream {
   }
 
   /**
-   * Sends changed answers, a staleness notice or a keep-alive. Answers are withheld until all queries are up to date.
+   * Sends changed answers, a warning that the node is stale, or a keep-alive. Answers are withheld until all queries
+   * are up to date.
    * @returns whether anything was sent
    */
   send(queries: readonly SharedQuery[], stale: string | undefined, now: number): boolean {
@@ -74,7 +75,10 @@ export class LiveStream {
     return now >= this.#sentAt + STREAM_KEEP_ALIVE_MS;
   }
 
-  /** Writes pieces to the stream. Returns false if the response budget is exhausted, so that a later round retries. */
+  /**
+   * Writes buffers to the stream. Returns false if the memory limit for responses is reached; a later refresh then
+   * retries.
+   */
   #push(pieces: readonly Buffer[], now: number): boolean {
     const bytes = pieces.reduce((sum, { length }) => sum + length, 0);
     try {

@@ -16,7 +16,7 @@ export interface LiveQueryRequest {
   readonly refreshMs?: number | undefined;
 }
 
-/** The changes that blocks have made since the last round. */
+/** The state keys that blocks have changed since live queries were last refreshed. */
 export interface StateChanges {
   readonly height: number;
   /** Sorted keys; undefined if anything may have changed. */
@@ -38,7 +38,7 @@ export class SharedQuery {
   answer: Buffer = Buffer.alloc(0);
   /** Hash of the answer. A stream compares it with the last hash that it sent, to skip unchanged answers. */
   digest = "";
-  /** Newest height for which the answer is known to hold. */
+  /** Newest block height at which the answer is known to be valid. */
   height = 0;
   /** The clock value that the query read; undefined if it read none. */
   now: number | undefined;
@@ -60,7 +60,7 @@ export class SharedQuery {
     return { name, input, listsReads: true };
   }
 
-  /** Marks the query as due if a key that it read has changed, or its refresh time has passed. */
+  /** Marks the query for a rerun if a key that it read has changed, or its refresh time has passed. */
   onChanges({ height, keys }: StateChanges, now: number): void {
     const hasBlock = height > this.height;
     this.isDue ||= keys === undefined || now >= this.#dueAt || (hasBlock && this.#reads.isOutdatedBy(keys));

@@ -56,7 +56,7 @@ export function readOrderedEntries(
     const [indexed, key] = [row.slice(0, length), row.slice(length)];
     const place = toCollectionPrefix(collection) + key;
     const value = state.get(place);
-    // The index row is validated, because isolated code writes it and is not trusted.
+    // Validate the index row, because it is written by sandboxed code, which is not trusted.
     return value && isEncodedKey(indexed)
       ? { key: decodeKey(key), value, indexed: decodeKey(indexed), oldForm: hasOldForm(place) }
       : undefined;

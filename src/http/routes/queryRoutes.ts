@@ -110,7 +110,8 @@ function pinState({ api, closing }: HttpContext, { raw }: FastifyReply, at: "irr
 }
 
 /**
- * Runs a batch of queries on the consensus thread. A long query is skipped, because it would delay all other answers.
+ * Runs a batch of queries on the consensus thread. Skips a long-running query, because it would delay all other
+ * answers.
  */
 async function runBatch(
   context: HttpContext,

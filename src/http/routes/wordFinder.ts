@@ -1,4 +1,7 @@
-/** Finds several words in one pass over a text (Aho and Corasick). A pass for each word would take a hundred times as long. */
+/**
+ * Finds several words in one pass over a text (Aho-Corasick). A separate pass for each word would take a hundred times
+ * as long.
+ */
 
 /** A trie node, which stands for a prefix of one or more words. */
 interface TrieNode {

@@ -43,7 +43,7 @@ interface Checkpoint {
   /** Height of the first block in the duplicate window. */
   readonly firstHeight: number;
   readonly certifiedHeight: number;
-  /** Frontier of the history tree below the block. */
+  /** Frontier (right-edge hashes) of the Merkle tree over the ids of all earlier blocks. */
   readonly frontier: Uint8Array;
   /** Root of the state tree, stored here because headers contain it only from rules version 3 on. */
   readonly root: string;
@@ -65,7 +65,7 @@ export function readAuditedHeight(folder: string, genesis: Genesis): number | un
 export class Audit {
   readonly folder: string;
   readonly stateDir: string;
-  /** The block that earlier runs have reached; undefined for a new audit. */
+  /** The last block that earlier runs verified; undefined for a new audit. */
   anchor: Anchor | undefined;
   #lock: Lock | undefined;
   #connection!: Connection;
@@ -272,7 +272,7 @@ export class Audit {
     }
   }
 
-  /** Converts an error into an AuditError, because the advice in storage errors applies to nodes. */
+  /** Converts an error into an AuditError. Storage errors are reworded, because their advice is meant for nodes. */
   #toAuditError(error: unknown): AuditError {
     const { folder } = this;
     if (error instanceof AuditError) return error;

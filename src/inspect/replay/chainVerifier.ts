@@ -49,7 +49,7 @@ const RECENT_BLOCKS = 4_096;
 /** A verified block, with the context that is needed to verify its child. */
 export interface Anchor {
   readonly block: Block;
-  /** Frontier of the history tree below the block. */
+  /** Frontier (right-edge hashes) of the Merkle tree over the ids of all earlier blocks. */
   readonly frontier: Frontier;
   readonly producerSets: readonly SetsFrom[];
   /** Reads the blocks of the duplicate window, oldest first, up to `block`. */
@@ -67,7 +67,7 @@ export interface Anchor {
  */
 export interface ChainStart {
   readonly height: number;
-  /** Frontier of the history tree below the block; undefined: it is unknown, so no `historyRoot` is checked. */
+  /** Frontier of the Merkle tree over all earlier block ids. If undefined, `historyRoot` is not checked. */
   readonly frontier: Frontier | undefined;
   /** The history of producer sets. Sets that take effect above the first block are ignored. */
   readonly producerSets: readonly SetsFrom[];
@@ -81,7 +81,7 @@ export class ChainVerifier {
   readonly hasFrontier: boolean;
   /** Height of the parent of the next block to add. */
   height: number;
-  /** Frontier of the history tree below the last block that was added. */
+  /** Frontier of the Merkle tree over all block ids, excluding the last block that was added. */
   frontierBelow: Frontier;
   /** Rules of the engine that commits the next block. */
   kit: EngineKit;
@@ -149,7 +149,7 @@ export class ChainVerifier {
     return this.#block;
   }
 
-  /** Frontier of the history tree up to and including {@link block}. */
+  /** Frontier of the Merkle tree over all block ids, up to and including {@link block}. */
   get frontier(): Frontier {
     return this.#frontier;
   }
@@ -179,7 +179,7 @@ export class ChainVerifier {
     return getSetsAt(this.#setsFrom, this.#block.header.height);
   }
 
-  /** Engines of the chain so far. */
+  /** The consensus engines that the chain has used so far. */
   get engines(): readonly EngineHistoryEntry[] {
     return buildEngineHistory(this.genesis.engine, this.#setsFrom);
   }
@@ -208,8 +208,8 @@ export class ChainVerifier {
       const values = { expected: toHex(computeFrontierRoot(this.#frontier)), found: historyRoot };
       throw new FaultFound("history root", detail, { height, id, ...values });
     }
-    // Skips the `entry` of an engine's first block if the parent is missing, since it cannot be decoded then. Later
-    // block ids still authenticate it.
+    // Without the parent, the `entry` (consensus data) of an engine's first block cannot be decoded, so its signatures
+    // are skipped. Later block ids still authenticate it.
     const { entry: _, ...withoutEntry } = block;
     if (!this.#ignoresSignatures) this.addSignatures(hasParent ? block : withoutEntry, false, onSpoiled);
     this.height = height;
@@ -315,8 +315,8 @@ export class ChainVerifier {
   }
 
   /**
-   * Checks that {@link block} is the anchor's block, and adopts the anchor's certified height and signers. Throws
-   * FaultFound.
+   * Checks that {@link block} is the already verified block passed in, and adopts its certified height and signers.
+   * Throws FaultFound.
    */
   addAnchor({ block: { id }, certifiedHeight, signers }: Pick<Anchor, "block" | "certifiedHeight" | "signers">): void {
     const values = { height: this.height, expected: id, found: this.#block.id };
@@ -354,7 +354,7 @@ export class ChainVerifier {
   }
 }
 
-/** Finds the header of a certificate's block, without knowing its producers or its engine. */
+/** Extracts the header of the certified block from a certificate, without needing the producer set or the engine. */
 export function findCertifiedHeader(encoded: Uint8Array): Uint8Array | undefined {
   const ofAcks = certificateMessage.decode(encoded);
   if (ofAcks.ok) return ofAcks.value.path[0];

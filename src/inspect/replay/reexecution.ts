@@ -46,10 +46,10 @@ const BATCH_BYTES = 32 * 1024 * 1024;
 interface ReexecutionOptions {
   readonly genesis: Genesis;
   readonly application: Application;
-  /** The directory with the anchor's state, or with the initial state if the genesis references a state file. */
+  /** Directory with the state after the `anchor` block, or with the initial state if the genesis has a state file. */
   readonly dir: string;
   readonly anchor?: Anchor | undefined;
-  /** Whether to also store the receipts and, if there is no anchor, the transaction index. */
+  /** Whether to also store the receipts and, when starting from the genesis, the transaction index. */
   readonly keepsReceipts?: boolean;
 }
 
@@ -64,7 +64,7 @@ export class Reexecution {
   #store!: DerivedStore;
   #setting!: ExecutionEnvironment;
   #parent: Block;
-  /** Producer sets for the next block, and those of the last one. */
+  /** Producer sets for the next block, and for the last executed block. */
   #sets: ProducerSets;
   #setsBefore: ProducerSets;
   #undos: BlockUndo[] = [];
@@ -163,7 +163,7 @@ export class Reexecution {
     return duplicates.firstHeight ?? this.height;
   }
 
-  /** Reads the state as execution has left it. */
+  /** Reads a key from the state that execution has produced so far. */
   read(key: string): Uint8Array | undefined {
     return this.#setting.state.get(key);
   }

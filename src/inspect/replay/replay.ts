@@ -161,8 +161,8 @@ export class Replay {
     const { id, height } = found.fault;
     const isRefused = id !== undefined && id === this.#current?.id && verifier.block !== this.#current;
     const below = isRefused || height === undefined ? verifier.height : Math.min(verifier.height, height - 1);
-    // Excludes a last block with an invalid signature: its header may be altered, which only its child's parent link
-    // would reveal.
+    // A last block with an invalid signature does not count as good: its header may be altered, and no verified child
+    // confirms its hash.
     found.lastGood = below === this.#newestSpoiled ? below - 1 : below;
     found.report = { ...this.buildReport(found.lastGood), ok: false, fault: found.fault };
     return found;
@@ -180,7 +180,7 @@ export class Replay {
     await audit.saveCheckpoint(this.verifier, this.execution);
   }
 
-  /** Checks that the first block is that of the checkpoint, or its child. */
+  /** Checks that the first block read is the audit checkpoint's block, or its child. */
   #checkCheckpointLink({ block: { id, header }, certificate }: LoadedBlock): void {
     const { height, block } = this.verifier;
     if (header.height > height + 1) throw this.#createAuditError(`the blocks here begin with ${header.height}`);

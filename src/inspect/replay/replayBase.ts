@@ -44,7 +44,8 @@ export interface ReplayBase extends ChainDefinition {
   /** The block up to which state.db has been executed; undefined for block 0. */
   readonly anchor?: Anchor | undefined;
   /**
-   * The first block, if verification begins below the anchor or without one. Blocks up to the anchor are not executed.
+   * Where verification starts, if that is below the `anchor` block or there is none. Blocks up to `anchor` are not
+   * executed.
    */
   readonly start?: ChainStart | undefined;
   readonly audit?: Audit | undefined;

@@ -1,5 +1,6 @@
 /**
- * Fetches a chain's isolated code from a node or its directory. Such code is safe to run without trusting the source.
+ * Fetches a chain's sandboxed application code from a node or its directory. The sandbox makes the code safe to run
+ * without trusting the source.
  */
 import { err } from "../../../base/result.ts";
 import type { Block } from "../../../chain/block/block.ts";

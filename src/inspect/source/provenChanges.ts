@@ -1,4 +1,4 @@
-/** Fetches the proofs of all changes of the producers from a node. */
+/** Fetches from a node the proofs of all producer set changes. */
 import type { ProducersProof } from "../../../consensus/proofs/producersProof.ts";
 import { producersProofRoute } from "../../api/proofs.ts";
 import { callRoute } from "../../client/call.ts";

@@ -1,4 +1,4 @@
-/** Searches the transactions of a source. */
+/** Searches for transactions in a node's directory, or on a running node over HTTP. */
 import { fromBase64Url } from "../../../base/base64url.ts";
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
@@ -81,8 +81,8 @@ async function* searchPages(
       onSearch?.(Number.parseInt(before));
     }
   } catch (error) {
-    // BLOCKS_GONE (not backfilled yet) only ends the search. The caller reports the missing blocks, as for a pruned
-    // node.
+    // BLOCKS_GONE (older blocks are not backfilled yet) ends the search without an error. The caller reports the
+    // missing blocks.
     if (!(error instanceof ClientError) || error.details.nodeCode !== "BLOCKS_GONE") throw error;
   } finally {
     onSearch?.(undefined);
@@ -130,7 +130,8 @@ export async function searchRange(
       length += JSON.stringify(each).length;
     }
     lowest = page.looked?.from ?? lowest;
-    // Continues while `lowest` equals `floor`, because the next page may have more transactions of that block.
+    // Continues when the search has only just reached the lowest requested height, because the next page may have more
+    // transactions of that block.
     if (more || lowest < floor) break;
   }
   const first = lowest > floor ? Math.max(Math.min(lowest, to), await source.getFirstHeight()) : floor;

@@ -72,7 +72,7 @@ export interface ChainSummary {
     readonly activeFrom: number | null;
     readonly difference?: ProducerDifference;
   }[];
-  /** Number of branches above the irreversible block. */
+  /** Number of fork branches above the last irreversible block. */
   readonly branches: number;
   readonly firstHeight: number;
   /** Height of the first block with receipts. */
@@ -112,21 +112,24 @@ export interface ChainSource {
   getProducerHistory(): Promise<ProducerHistoryAnswer>;
   /** Lists the blocks of abandoned forks, newest first. */
   listLostBlocks(): Promise<readonly LostBlock[]>;
-  /** Adds the outcomes of its transactions to a block of an abandoned fork. */
+  /**
+   * Looks up what became of each transaction of a block from an abandoned fork, and returns the block with these
+   * outcomes.
+   */
   addLostBlockOutcomes(block: LostBlock): Promise<LostBlockAnswer>;
   /** Names of the application's collections. */
   listCollections(): Promise<readonly string[]>;
   /** Returns an unverified proof, without the proofs of producer changes. Throws SourceError if none is available. */
   getProof(subject: ProofSubject): Promise<unknown>;
-  /** The first certificate at or above a height. */
+  /** Finds the first commit certificate at or above a height. */
   findCertificate(height: number): Promise<Uint8Array | undefined>;
   /** Blocks of the best chain with transactions, receipts and certificates. */
   exportBlocks(from: number, to: number): AsyncIterable<ExportedBlock>;
   /** The value of genesis.json. */
   genesis(): Promise<unknown>;
-  /** A packed application, checked by its hash; undefined if the node does not have it. */
+  /** Fetches a packed application and verifies its hash; undefined if the node does not have it. */
   code(hash: string): Promise<Packed | undefined>;
-  /** Evidence against producers, unchecked. */
+  /** Lists the stored evidence of producer equivocation, without verifying it. */
   listEvidence(): Promise<readonly ProducerEvidence[]>;
   /** Returns all available proofs of producer changes, unverified. */
   listProvenChanges(): Promise<readonly ProducersProof[]>;

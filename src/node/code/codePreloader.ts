@@ -1,6 +1,7 @@
 /**
- * Loads isolated code before it comes into force. Loading takes a second or more, for which writes would otherwise wait at the
- * upgrade's block. No result depends on preloading, so its failures are ignored: the block that needs the code reports them.
+ * Loads sandboxed application code before an upgrade activates it. Loading takes a second or more, which would
+ * otherwise delay writes at the upgrade block. Preloading affects no result, so its failures are ignored: the block
+ * that needs the code reports them.
  */
 import { Worker } from "node:worker_threads";
 import { restoreMachine } from "../../application/isolation/loadMachine.ts";
@@ -13,8 +14,8 @@ const SYSTEM = { Worker, restoreMachine };
 
 export class CodePreloader {
   /**
-   * Hashes of the code whose single preload attempt is used up. They outlast the proposal, because one producer can
-   * withdraw and reopen it.
+   * Hashes of code whose one preload attempt has been made. They are retained after the proposal ends, so that a
+   * producer cannot force repeated preloads by reopening it.
    */
   #attempted: string[] = [];
   #worker: Worker | undefined;

@@ -46,8 +46,8 @@ export const NO_ACTION = "No action is needed: the node continues when the file 
 
 /**
  * Finds the most urgent code problem.
- * @param isSynced false while the node catches up. Lacking code is then not reported, since newer code can execute old
- * blocks.
+ * @param isSynced false while the node catches up. Approved code that this node cannot run is then not reported, since
+ * newer code can execute old blocks.
  */
 export function findCodeProblem(facts: CodeFacts, isSynced: boolean): CodeProblem | undefined {
   const { dir, inForce, awaited, lacking } = facts;

@@ -132,7 +132,8 @@ function describeLinks(layer: LinkLayer, { dir, genesis, config, key }: StartOpt
 }
 
 /**
- * Creates the membership gate of a node that has only block 0. It depends only on the producers, and needs no state.
+ * Creates the peer admission check for a node that has only block 0. The check needs only the genesis producers, and no
+ * state.
  */
 function createGenesisGate({ genesis: file, key }: StartOptions): MemberGate {
   const genesis = toGenesis(file);

@@ -1,4 +1,4 @@
-/** The thread that loads isolated code, and leaves its image in the cache. `CodePreloader` starts it. */
+/** Worker thread that loads sandboxed application code and caches its memory image. `CodePreloader` starts it. */
 import { workerData } from "node:worker_threads";
 import { cacheImage, type IsolatedCode } from "../../application/isolation/loadMachine.ts";
 

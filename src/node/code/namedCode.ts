@@ -11,7 +11,7 @@ type GenesisTerms = Pick<Genesis, "versions" | "terms">;
 export class NamedCode {
   readonly #genesis: GenesisTerms;
   readonly #history: () => readonly SetsFrom[];
-  /** For each hash, whether it was in force under rules that allow isolated code. */
+  /** For each code hash, whether the code was active under a rules version that allows sandboxed code. */
   readonly #codes = new Map<string, boolean>();
   #seenSets = 0;
 
@@ -25,7 +25,7 @@ export class NamedCode {
     return this.#update().has(code);
   }
 
-  /** Lists the hashes that were in force under rules that allow isolated code, newest first. */
+  /** Lists the hashes of code that was active under a rules version that allows sandboxed code, newest first. */
   listFetchable(): string[] {
     return [...this.#update()].flatMap(([code, mayBeIsolated]) => (mayBeIsolated ? code : [])).reverse();
   }

@@ -27,7 +27,7 @@ import { CodePreloader } from "./codePreloader.ts";
 import { NamedCode } from "./namedCode.ts";
 import { CODE_FILES_MAX, type CodeStore } from "../../../consensus/replica/gossip/codeExchange.ts";
 
-/** Maximum number of hashes of installed files in a report. */
+/** Maximum number of installed code hashes that a health report lists. */
 export const REPORTED_CODES_MAX = 8;
 
 /** Time after which a node reports that no peer has sent a code file, ms. One unresponsive peer uses up half of it. */
@@ -47,7 +47,7 @@ export interface CodeHost {
   getProducerSets(): ProducerSets;
   /** Producer sets of the irreversible chain. */
   getSetsHistory(): readonly SetsFrom[];
-  /** Lists the code hashes that so many producers report running that at least one of them is honest. */
+  /** Lists the code hashes that enough producers report running for at least one reporter to be honest. */
   listReportedCodes(): readonly string[];
   /** Restarts the node within the process. */
   restart(): void;
@@ -55,7 +55,7 @@ export interface CodeHost {
 
 /** The running code, as health reports and the status show it. */
 export interface RunningCode {
-  /** Newest version in the code. */
+  /** Newest application version that the code implements. */
   readonly version: number;
   readonly code: string;
   /** Hashes of the packed files that were installed last. */
@@ -71,9 +71,12 @@ export class NodeCode implements CodeStore {
   readonly #preloader = new CodePreloader();
   /** Hash of the missing code because of which the node has halted. */
   #awaitedCode: string | undefined;
-  /** True while the node restarts in-process. It serves its last status meanwhile, so `#awaitedCode` stays set. */
+  /**
+   * True while the node restarts in-process. The node serves its last status during the restart, so `#awaitedCode`
+   * stays set.
+   */
   #isResuming = false;
-  /** True if the node has halted because no file at all could execute the next block. */
+  /** True if the node has halted because no code file, not even a substitute, could execute the next block. */
   #awaitsAnyFile = false;
   /** The last logged state of the awaited code. */
   #lastLoggedState: MissingCode["state"] | undefined;
@@ -93,7 +96,9 @@ export class NodeCode implements CodeStore {
     this.#scanReceived();
   }
 
-  /** Makes the current producer sets select which installed code runs. Call it once the host has producer sets. */
+  /**
+   * Starts selecting the installed code to run from the current producer sets. Call it once the host has producer sets.
+   */
   start(): void {
     const installed = this.#installed;
     if (installed === undefined) return;
@@ -141,12 +146,12 @@ export class NodeCode implements CodeStore {
     return this.#installed?.has(code) === true;
   }
 
-  /** Whether the code file is stored locally and may run, because it is installed or isolated. */
+  /** Whether the code file is stored locally and may run, because it is installed or sandboxed. */
   canRun(code: string): boolean {
     return this.#installed?.canRun(code) === true;
   }
 
-  /** A file that this node holds, whether it is installed or not. */
+  /** Finds a locally stored code file, whether it is installed or not. */
   findFile(code: string): Packed | undefined {
     return this.#installed?.findFile(code) ?? findCode(this.#options.dir, code);
   }
@@ -182,8 +187,8 @@ export class NodeCode implements CodeStore {
   }
 
   /**
-   * Uninstalls code whose last proposal ended without taking effect. A node that is behind cannot know that, so it
-   * waits.
+   * Uninstalls code whose last proposal ended without taking effect. Waits until the node is synced, since it cannot
+   * know the outcome before.
    */
   #uninstallUnproposed(): void {
     const { dir, log } = this.#options;
@@ -253,7 +258,7 @@ export class NodeCode implements CodeStore {
     const code = this.inForce;
     // EXECUTION_DIFFERS can mean missing code too: a newer file used in its place may execute an old block differently.
     const isAwaited = reason.code === "CODE_MISSING" ? reason.hash === code : reason.code === "EXECUTION_DIFFERS";
-    // Check `wasMissed`, not whether the file exists: it may have arrived since the failed lookup.
+    // Checks whether the code lookup failed, not whether the file exists, because the file may have arrived since.
     if (!isAwaited || code === undefined || this.#installed?.wasMissed(code) !== true) return false;
     this.#awaitedCode = code;
     this.#logHalt = logHalt;

@@ -15,9 +15,9 @@ import { getErrorMessage } from "../../system/systemError.ts";
 import { type BackfillFacts, isNearlyFull } from "../health/health.ts";
 import type { NodeDisk } from "./disk.ts";
 
-/** Interval of the checks for new page files and free disk space, ms. */
+/** Interval between checks for free disk space and for new local files of old blocks (page files), ms. */
 const POLL_INTERVAL_MS = 2_000;
-/** Time without a page after which the backfill counts as stalled, ms. */
+/** The backfill counts as stalled after this time without a new page (batch of old blocks), ms. */
 const STALLED_AFTER_MS = 30_000;
 
 export interface BackfillHost {
@@ -28,7 +28,7 @@ export interface BackfillHost {
   /** The newest irreversible block. */
   readonly getNewestBlock: () => HeightAndTime;
   readonly isCatchingUp: () => boolean;
-  /** Called when a block is wanted from peers. */
+  /** Called when the backfill needs a block from peers. */
   readonly onBlockWanted: () => void;
 }
 
@@ -39,10 +39,13 @@ export class NodeBackfill implements HistoryStore {
   readonly #local: LocalBackfill;
   /** The next block that the retention settings require; undefined if the history is complete. */
   #missing: MissingBlock | undefined;
-  /** The block to request from peers. It is set only while no page is being written and no local page has the block. */
+  /**
+   * The block to request from peers. Set only while no batch of blocks is being written and no local file has the
+   * block.
+   */
   #wanted: MissingBlock | undefined;
   #fetched: VerifiedHistoryPage | undefined;
-  /** The last reason why a page could not be read or written. */
+  /** The last reason why a page (batch of old blocks) could not be read or written. */
   #fault: string | undefined;
   #movedAt = performance.now();
   #looksAt = 0;

@@ -73,7 +73,10 @@ export async function openStorage(options: StartOptions, events: DiskEvents, was
   }
 }
 
-/** Whether the next block's code is missing and the rules allow isolated code, which can be fetched from peers. */
+/**
+ * Whether the next block's code is missing and the rules version allows sandboxed code, which can be fetched from
+ * peers.
+ */
 function canFetchCode(
   dir: string,
   genesis: Genesis,

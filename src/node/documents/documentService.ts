@@ -18,7 +18,10 @@ import { describeConsent, describeNaming } from "./holderSteps.ts";
 const AUTH_HEADER_PATTERN = /^([0-9a-f]{64})\.(\d{1,16})\.([\w-]{86})$/;
 const HEADER_LIFETIME_MS = 300_000;
 const PAGE_ROWS = 200;
-/** Number and interval of the polls with which a backup request waits until the change feeds are applied. */
+/**
+ * Number and interval of the polls with which a backup request waits until all committed document changes are applied
+ * locally.
+ */
 const FEED_WAIT = { tries: 100, ms: 50 };
 const STATES_BY_SEVERITY = ["overQuota", "missing", "fetching"] as const;
 
@@ -56,7 +59,8 @@ export class DocumentService {
   async uploadPart(header: AuthHeader, upload: string, part: number, data: Uint8Array): Promise<void> {
     const key = this.#authenticate(header, "upload");
     const view = this.#host.getView();
-    // A linearizable read is needed only before a refusal, because `finishUpload` checks the account again.
+    // Waits for a linearizable read only if the upload would otherwise be refused. Accepting on stale state is safe,
+    // since `finishUpload` rechecks the account.
     if (!view.holdsFor.includes(view.readState().findOrganisation(key) ?? "")) await this.#catchUp();
     await this.#store.uploadPart(this.#requireOrganisation(key), `${key}.${upload}`, part, data);
   }
@@ -116,7 +120,8 @@ export class DocumentService {
     const key = this.#authenticate(header, id);
     await this.#catchUp();
     const upload = await this.#store.findUpload(id, root);
-    // Until an operation attaches the document, the sender's accounts may read the upload in order to approve it.
+    // Until a transaction records the document on the chain, the sending organisation's accounts may read the upload in
+    // order to approve it.
     const requireFile = (): DocumentFile => {
       const organisation = this.#requireOrganisation(key);
       if (parseSender(id) !== organisation || this.#requireCurrent().readState().findRecord(id) !== undefined)
@@ -195,7 +200,8 @@ export class DocumentService {
   }
 
   /**
-   * Returns the organisation of a key's account. Throws unless this node is a document holder for that organisation.
+   * Returns the organisation of a key's account. Throws unless this node is set up to store that organisation's
+   * documents.
    */
   #requireOrganisation(key: string): string {
     const { self, organisations, getView: view } = this.#host;
@@ -214,7 +220,10 @@ export class DocumentService {
     );
   }
 
-  /** @param organisation must be a recipient; undefined skips that check, for a backup */
+  /**
+   * @param organisation the organisation that must be a recipient of the document; undefined skips the check, for a
+   * backup
+   */
   #requireRecord(id: string, organisation?: string): DocumentRecord {
     const record = this.#requireCurrent().readState().findRecord(id);
     if (record === undefined) throw new DocumentRefusal("NO_DOCUMENT");
@@ -224,7 +233,8 @@ export class DocumentService {
 }
 
 /**
- * @param requireFile rechecks access after each part, so that an erasure or the loss of the account aborts the download
+ * @param requireFile rechecks access after each chunk of the file, so that an erasure or the loss of the account aborts
+ * the download
  */
 async function openDownload(
   requireFile: () => DocumentFile,

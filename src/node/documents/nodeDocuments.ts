@@ -51,7 +51,8 @@ export class NodeDocuments {
     const organisations = isDev ? ["*"] : agreed;
     this.#options = options;
     this.#host = host;
-    // The index is rebuilt, because a replay with changed code can number the changes differently.
+    // Deletes a dev node's document index so that it is rebuilt: a replay with changed code can number the document
+    // changes differently.
     if (isDev) removeIndex(locateDocuments(dir));
     this.store = new DocumentStore(locateDocuments(dir), {
       chainId,
@@ -85,7 +86,10 @@ export class NodeDocuments {
     await this.store.close();
   }
 
-  /** Resolves the pending searches for copies with an empty result, when the replica halts or stops. */
+  /**
+   * Resolves the pending searches for other nodes' copies of a document with an empty result. Called when the replica
+   * halts or stops.
+   */
   cancelSearches(): void {
     for (const resolve of this.#awaitedCopies.values()) resolve([]);
   }
@@ -124,7 +128,8 @@ export class NodeDocuments {
 
   readHealth(): HealthFacts["documents"] {
     const { holdsFor } = this.#host.getView();
-    // Report leftover organisations only if none is served: otherwise the folder is in use and cannot be deleted.
+    // Reports organisations left on disk only if this node serves none: otherwise the documents folder is in use and
+    // cannot be deleted.
     const former = holdsFor.length === 0 ? this.store.organisations : [];
     const names = new Set([...this.replicaStart.organisations, ...former]);
     const unserved = [...names].filter((name) => name !== "*" && !holdsFor.includes(name));

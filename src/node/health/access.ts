@@ -5,11 +5,14 @@ import { LOOPBACK } from "../../directory/settings.ts";
 export interface AccessFacts {
   /** True if only admitted nodes may connect as peers. */
   readonly isPrivate: boolean;
-  /** The uses of HTTP that need a token. */
+  /** The HTTP requests that require an access token. */
   readonly tokenFor: "nothing" | "writing" | "everything";
   /** True if other machines can reach HTTP. */
   readonly isHttpPublic: boolean;
-  /** Describes how `followers.json` differs from the admission decisions in force; undefined if they match. */
+  /**
+   * Describes how `followers.json` differs from the follower admissions that this node's key has signed; undefined if
+   * they match.
+   */
   readonly followersDiffer?: string | undefined;
 }
 

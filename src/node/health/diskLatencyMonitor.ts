@@ -1,6 +1,7 @@
 /**
- * Measures disk write latency for health reports. The replica's own figure, used for timeouts, includes waits for the
- * CPU. CPU starvation also inflates the writer thread's timings, so a starved sample counts as the fastest write seen.
+ * Measures disk write latency for health reports. The replica's own measurement, used for timeouts, includes waits for
+ * the CPU. CPU starvation also inflates the writer thread's timings, so a sample taken during starvation is replaced by
+ * the fastest write seen.
  */
 
 /** Number of samples that are kept. */
@@ -28,11 +29,14 @@ export class DiskLatencyMonitor {
     this.#everyMs = everyMs;
   }
 
-  /** Duration of a write in the last half minute, ms; 0 if there was none. */
+  /**
+   * Duration of the slowest write in the last half minute, including a write that still hangs, ms; 0 if there was none.
+   */
   get diskMs(): number {
     const written = this.#samples.filter(({ fastestMs }) => fastestMs < Number.POSITIVE_INFINITY);
     const fastestMs = Math.min(...written.map((each) => each.fastestMs));
-    // Timers run before a write's completion is delivered, so a busy event loop may miss it for two samples.
+    // Counts a write as hanging only after two samples, because a busy event loop runs timers before it delivers the
+    // write's completion.
     const hangingMs = this.#stalledSamples > 2 ? (this.#stalledSamples - 1) * this.#everyMs : 0;
     return Math.max(hangingMs, ...written.map(({ slowestMs, isStarved }) => (isStarved ? fastestMs : slowestMs)));
   }
@@ -47,7 +51,9 @@ export class DiskLatencyMonitor {
     this.#current.slowestMs = Math.max(this.#current.slowestMs, ms);
   }
 
-  /** @param loop times of the event loop since the last sample, ms */
+  /**
+   * Ends the current sample. The first argument has the event loop's idle and active time since the last sample, ms.
+   */
   sample({ idle, active }: { readonly idle: number; readonly active: number }, isWriting: boolean): void {
     const isStarved =
       active > CPU_STARVED_SHARE.utilization * (idle + active) ||
@@ -55,7 +61,7 @@ export class DiskLatencyMonitor {
     this.#stalledSamples = isWriting ? this.#stalledSamples + 1 : 0;
     this.#current.isStarved ||= isStarved;
     this.#samples = [...this.#samples, this.#current].slice(-SAMPLES_MAX);
-    // A write that CPU starvation has delayed may end in the next sample.
+    // Carries the CPU starvation flag into the next sample, because a delayed write may complete there.
     this.#current = { ...makeSample(), isStarved };
   }
 }

@@ -14,7 +14,7 @@ export const FIRST_REPORT_MS = 3_000;
 
 export interface Neighbour {
   readonly key: PeerKey;
-  /** Whether the link is so new that the neighbour's reports are still to come. */
+  /** Whether the peer connected so recently that its health reports may not have arrived yet. */
   readonly isNew: boolean;
 }
 

@@ -1,6 +1,6 @@
 /** Detects a growing lag, by comparing a node's block rate with that of the chain. */
 
-/** Time over which rates are compared, at least and at most, ms. Producers report their heights every 10 s. */
+/** Minimum and maximum period over which block rates are compared, ms. Producers report their heights every 10 s. */
 const SPAN_MIN_MS = 15_000;
 const SPAN_MAX_MS = 45_000;
 
@@ -12,7 +12,7 @@ interface Heights {
   readonly chain: number;
 }
 
-/** Blocks a second, with one decimal. */
+/** The block rates of this node and of the chain, in blocks per second with one decimal. */
 export interface BlockRates {
   readonly rate: number;
   readonly chainRate: number;
@@ -26,7 +26,10 @@ export class LagTracker {
   #samples: Heights[] = [];
   #last: Heights | undefined;
 
-  /** @param heights undefined while the node is not behind, or is in snapshot sync */
+  /**
+   * Records a sample.
+   * @param heights undefined while the node is not behind, or is in snapshot sync
+   */
   sample(heights: Heights | undefined): void {
     const last = this.#last;
     this.#last = heights;

@@ -6,8 +6,8 @@ import { formatErrorWithLocation } from "../../application/faultMessages.ts";
 import { findServingVersion, readMigration } from "../../application/upgrading/progress.ts";
 
 /**
- * Time after a migration's last step during which it still counts as blocking, ms. Its large block takes long to
- * commit.
+ * A migration still counts as blocking writes for this long after its last step, because its large block is slow to
+ * commit, ms.
  */
 const BLOCKING_GRACE_MS = 30_000;
 const MESSAGE_MAX = 500;
@@ -16,7 +16,10 @@ export interface MigrationFacts {
   readonly status: MigrationStatus;
   /** Whether this node itself is executing a blocking migration. */
   readonly runsHere?: boolean;
-  /** Whether the chain permanently skips the version, because its blocking migration threw an exception. */
+  /**
+   * Whether the chain permanently skips this application version, because its write-blocking migration threw an
+   * exception.
+   */
   readonly isSkipped?: boolean;
 }
 

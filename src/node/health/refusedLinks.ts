@@ -52,7 +52,8 @@ export const ADVICE_BY_REASON: Readonly<Record<Refusal["reason"], Advice>> = {
   proxyLogin: createPermanentAdvice(
     "Set p2p.proxy to http://USER:PASSWORD@HOST:PORT, for Basic authentication, and restart the node.",
   ),
-  // Not treated as permanent: a proxy may allow only some producers, which then relay messages to the others.
+  // Not treated as permanent: a proxy may allow connections to only some producers, which then relay messages to the
+  // others.
   proxyDenied: createTransientAdvice(
     "Have the proxy allow that host and port, or add a host of your own site to p2p.noProxy.",
   ),
@@ -64,7 +65,10 @@ export const ADVICE_BY_REASON: Readonly<Record<Refusal["reason"], Advice>> = {
   connectionLost: SLOW_LINK_ADVICE,
 };
 
-/** Node name that `cairn producers` uses to probe a new producer. The probe's key is not meant to be admitted. */
+/**
+ * Node name that `cairn producers` uses to test that a new producer is reachable. Refusing this probe needs no operator
+ * action.
+ */
 export const PROBE_NAME = "cairn producers";
 const PROBE_ADVICE = createTransientAdvice("No action is needed: a command has checked that this node can be reached.");
 

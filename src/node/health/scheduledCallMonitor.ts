@@ -1,4 +1,4 @@
-/** Notices the scheduled calls that fail. No submitter waits for them, so the node has to report them. */
+/** Detects failed scheduled calls. No client waits for their results, so the node has to report the failures. */
 import { toHex, utf8 } from "../../../base/bytes.ts";
 import { getElement } from "../../../chain/block/byteList.ts";
 import { getScheduledTime } from "../../../chain/block/scheduledCall.ts";
@@ -17,8 +17,8 @@ import { toDisplayValue } from "../../application/displayJson.ts";
 import type { Logger } from "../../system/logging.ts";
 
 /**
- * Time for which a failed call is reported as a problem, ms. It expires because an application may have no way to
- * dismiss it.
+ * Time for which a failed scheduled call is reported as a problem, ms. The report expires because an application may
+ * have no way to dismiss it.
  */
 const FAILURE_REPORT_MS = 24 * 3_600_000;
 /** Maximum number of failures that are logged individually between two samples. */
@@ -40,7 +40,7 @@ interface StoredCalls {
 }
 
 export class ScheduledCallMonitor {
-  /** Failures in the blocks that have become irreversible since the start. */
+  /** Number of failed scheduled calls in the blocks that have become irreversible since the node started. */
   total = 0;
   readonly #ledger: Ledger;
   readonly #log: Logger;
@@ -60,7 +60,8 @@ export class ScheduledCallMonitor {
 
   /** The newest failure, if it is recent enough to be reported to operators. */
   get failure(): CallFailure | undefined {
-    // Rules before PIECE_RULES store no failures in the state, so use the newest failure seen since startup.
+    // Rules versions before PIECE_RULES store no failed calls in the state, so use the newest failure seen since
+    // startup.
     const newest = this.#ledger.nextVersions.rules >= PIECE_RULES ? this.#readState().newest : this.#newest;
     return newest && this.#isRecent(newest) ? newest : undefined;
   }

@@ -18,7 +18,7 @@ export class StatusLog {
 
   /**
    * Logs the status if it is due.
-   * @param isReady false while the node cannot serve the newest state; all progress is logged then
+   * @param isReady false while the node cannot serve the newest state; every change of the status is then logged
    */
   onStatus(fields: StatusFields, isReady: boolean, now: number): void {
     const line = JSON.stringify(fields);

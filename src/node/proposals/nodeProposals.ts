@@ -1,4 +1,4 @@
-/** Lists and publishes proposals for the API. The replica holds and gossips them. */
+/** Lists and publishes governance proposals for the API. The replica stores and gossips them. */
 import { ok, type Result } from "../../../base/result.ts";
 import { summarizeDifference } from "../../../chain/producers/producerDifference.ts";
 import type { ReplicaDriver } from "../../../consensus/replica/driver.ts";

@@ -24,8 +24,9 @@ export function governedBy(
 }
 
 /**
- * Computes what the newest changes altered, keyed by the `from` height of their joint producer sets. Names and
- * addresses come from the proposal in the block that began a change or, if it is unavailable, from before the change.
+ * Computes what the newest producer changes altered, keyed by the height from which the old and new sets vote jointly.
+ * Names and addresses come from the proposal in the block that began a change or, if it is unavailable, from before the
+ * change.
  * @param known returns the name and address of a producer that appears in no proposal read so far
  * @param blockAt returns undefined for a pruned block
  */

@@ -8,11 +8,14 @@ import { ANSWER_CACHE_BYTES } from "../../directory/limits.ts";
 import { listKeysChangedSince, ReadSet } from "../reads/readSet.ts";
 import type { ReaderOutcome } from "./readerCall.ts";
 
-/** Cache limits. Few changes are tracked, so that validating an answer takes less time than running its query. */
+/**
+ * Cache limits. The history of changed keys is kept short, so that validating a cached answer is faster than rerunning
+ * its query.
+ */
 const LIMITS = { answersBytes: ANSWER_CACHE_BYTES, changes: 256, changesBytes: 1024 * 1024 };
 /** Maximum share of the cache's memory for a single answer. */
 const ANSWER_SHARE = 1 / 8;
-/** Memory overhead of a cached answer and of a changed key, in addition to their strings. */
+/** Memory overhead of a cached answer and of a changed key, in addition to their strings, bytes. */
 const ANSWER_OVERHEAD_BYTES = 384;
 const KEY_OVERHEAD_BYTES = 32;
 
@@ -24,7 +27,10 @@ interface CachedAnswer {
   height: number;
 }
 
-/** The keys that consecutive blocks have written. They are sorted only when a query needs them. */
+/**
+ * The state keys that a run of consecutive blocks has written. The keys are sorted lazily, when a cached answer is
+ * checked against them.
+ */
 interface ChangedKeySet {
   /** Height of the last block. */
   readonly height: number;
@@ -36,7 +42,7 @@ interface ChangedKeySet {
 /** The cache entry of one query on one state. */
 export interface AnswerSlot {
   readonly json: ReaderOutcome["json"] | undefined;
-  /** Caches a query's outcome if it can be reused. The chain may have advanced meanwhile. */
+  /** Caches a query's outcome if it is reusable. Safe to call after the chain has advanced. */
   store(outcome: ReaderOutcome): void;
 }
 
@@ -47,7 +53,7 @@ export class AnswerCache {
   #recent = new Map<string, CachedAnswer>();
   #older = new Map<string, CachedAnswer>();
   #recentBytes = 0;
-  /** Changes of all irreversible blocks above `#floor`, oldest first. */
+  /** The state keys written by the irreversible blocks above height `#floor`, oldest first. */
   #changes: ChangedKeySet[] = [];
   #changesBytes = 0;
   #floor = 0;
@@ -90,8 +96,8 @@ export class AnswerCache {
   }
 
   /**
-   * Records the keys that new irreversible blocks changed, so that stale answers can be detected. Clears the cache once
-   * the last query is older than the retained records.
+   * Records the keys that new irreversible blocks changed, so that stale answers can be detected. Clears the cache if
+   * no query has run since the oldest retained record.
    */
   onIrreversible(): void {
     const { irreversible } = this.#ledger;

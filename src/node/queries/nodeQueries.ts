@@ -1,6 +1,6 @@
 /**
- * Runs queries and dry runs on pinned states: short ones on the main thread, and long ones of isolated code in worker
- * threads.
+ * Runs queries and dry runs on pinned states. Short calls run on the main thread, and long calls of sandboxed code in
+ * worker threads.
  */
 import type { Application, QueryContext, StateView } from "../../../chain/execution/application.ts";
 import { resolveApplication } from "../../../chain/execution/codeSelection.ts";
@@ -20,8 +20,8 @@ import type { ReaderReport } from "./readerWorker.ts";
 import { type PinnedBlock, ReadInterrupted, type StatePin, StatePins } from "./statePins.ts";
 
 /**
- * Execution steps after which a call of isolated code is aborted on the consensus thread and restarted in a worker
- * thread.
+ * Number of execution steps (gas) after which a sandboxed call is aborted on the consensus thread and restarted in a
+ * worker thread.
  */
 const IN_LINE_STEPS = 10 * STEPS_PER_MS;
 /** Maximum number of remembered long-running queries, and the maximum length of each serialized query. */
@@ -111,7 +111,7 @@ export class NodeQueries {
 
   async #runInThread(call: ReaderCall, pin: StatePin): Promise<ReaderOutcome> {
     const isolate = this.#findIsolate(call, pin);
-    // An upgrade to trusted code took effect after the first attempt, so run the call on this thread.
+    // The application was upgraded to unsandboxed code after the first attempt, so the call runs on the main thread.
     if (isolate === undefined) return this.#countQuery(call, this.#run(call, pin.node, pin.getView()));
     const query = describeQuery(call);
     // Check the cache again: an identical query may have finished while this one waited for a thread.
@@ -126,7 +126,10 @@ export class NodeQueries {
     return this.#finish(call, report, slot);
   }
 
-  /** Finds the cache entry of a call. Dry runs are not cached, and a live query keeps its own answer. */
+  /**
+   * Finds the cache entry of a call; undefined for a dry run, and for a live query, whose caller caches the answer
+   * itself.
+   */
   #findSlot(call: ReaderCall, query: string, isolate: Isolate, pin: StatePin): AnswerSlot | undefined {
     if (!("name" in call) || call.listsReads === true) return undefined;
     return this.answers.findSlot(isolate.code.code + query, pin.node);
@@ -148,7 +151,10 @@ export class NodeQueries {
     return operations.runUncounted(() => runCall(application, state, this.#attachContext(call, node, state)));
   }
 
-  /** Returns the sandbox for a call: the current code's for a query, and the pinned block's code's for a dry run. */
+  /**
+   * Returns the sandbox for a call. A query uses the current application code; a dry run uses the code of the pinned
+   * block.
+   */
   #findIsolate(call: ReaderCall, { node }: StatePin): Isolate | undefined {
     if ("name" in call) return findIsolate(this.#host.application);
     const found = resolveApplication(this.#host.application, node.sets, this.#chain);

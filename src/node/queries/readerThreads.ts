@@ -40,7 +40,8 @@ export class ReaderThreads {
   }
 
   /**
-   * Waits for the running calls, which have a step limit. Threads are not terminated, since they may be inside SQLite.
+   * Ends the threads after their running calls, which have a step limit. Threads are not terminated, since they may be
+   * inside SQLite.
    */
   async stop(): Promise<void> {
     for (const thread of this.#threads) thread.end();

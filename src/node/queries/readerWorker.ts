@@ -1,4 +1,4 @@
-/** Worker thread that runs queries and dry runs of isolated code, one at a time, on its own connection to state.db. */
+/** Worker thread that runs queries and dry runs of sandboxed code, one at a time, on its own connection to state.db. */
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from "node:worker_threads";
 import type { Application } from "../../../chain/execution/application.ts";
 import { loadIsolatedApplication, type Output, recordOutput } from "../../application/isolation/isolatedApplication.ts";
@@ -13,7 +13,7 @@ export interface ReaderTask {
   /** The code to load; undefined to reuse the code of the previous task. */
   readonly code: IsolatedCode | undefined;
   readonly tracesStops: boolean;
-  /** The port on which the saved values of the pinned state arrive. */
+  /** The port that delivers the values in which the pinned state differs from state.db. */
   readonly values: MessagePort;
 }
 

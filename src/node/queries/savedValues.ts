@@ -25,8 +25,8 @@ export function packValues(values: readonly StateChange[]): ArrayBuffer {
 }
 
 /**
- * Overlays saved values on a database that keeps changing. Each value is saved before the database overwrites it, so a
- * read is consistent if no new values arrived during it, and is retried otherwise.
+ * Presents a fixed state on top of a database that keeps changing, by overlaying the old values. Each old value is sent
+ * before the database overwrites it, so a read is retried if new values arrived during it.
  * @param receive returns the next packed values; undefined if there are none yet
  */
 export function overlayValues(database: StateView, receive: () => ArrayBuffer | undefined): StateView {

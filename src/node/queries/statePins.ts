@@ -1,8 +1,8 @@
 /**
- * Keeps the state after one block readable while the chain advances. A pin reads from the ledger while the ledger has
- * that state. Afterwards it reads state.db, overlaid with saved values: first the unflushed ones, then those that each
- * flush overwrites. So a pin never delays a flush, or holds a read transaction that would grow SQLite's write-ahead
- * log.
+ * Keeps the state after one block readable while the chain advances. Such a pin reads from the in-memory ledger while
+ * that has the state. Afterwards the pin reads state.db, overlaid with copies of the values that were unflushed or that
+ * later flushes overwrite. So a pin never delays a flush, or holds a read transaction that would grow SQLite's
+ * write-ahead log.
  */
 import type { StateView } from "../../../chain/execution/application.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
@@ -11,12 +11,18 @@ import type { StateChange } from "../../../chain/state/state.ts";
 import { scaleToMemory } from "../../system/processLimits.ts";
 import { countPackedBytes, overlayValues, packValues } from "./savedValues.ts";
 
-/** Limits of a pin: the keys saved at once (which blocks the consensus thread), and the total bytes saved. */
+/**
+ * Limits for one pinned state: the number of keys copied at once (copying blocks the consensus thread), and the total
+ * bytes copied.
+ */
 const LIMITS = { keysAtOnce: 20_000, bytes: scaleToMemory(64 * 1024 * 1024) };
-/** Memory of a saved value besides its bytes. */
+/** Memory overhead of each value that a pin copies, bytes. */
 const ENTRY_OVERHEAD_BYTES = 128;
 
-/** A query or dry run was interrupted through no fault of its own. It may be retried on a new pin. */
+/**
+ * Thrown if the node interrupts a query or dry run for a reason outside the call. The call may be retried on a newly
+ * pinned state.
+ */
 export class ReadInterrupted extends Error {
   override readonly name = "ReadInterrupted";
 }
@@ -48,7 +54,10 @@ export class StatePins {
     return pin;
   }
 
-  /** Lets each pin save the values that a flush replaces. It must be called before state.db gets the changes. */
+  /**
+   * Lets each pinned state copy the values that a flush will overwrite. Must be called before state.db receives the
+   * changes.
+   */
   onFlush({ height, changes }: { readonly height: number; readonly changes: readonly StateChange[] }): void {
     if (this.open.size === 0) return;
     const keys = changes.map(({ key }) => key);
@@ -68,7 +77,7 @@ export class StatePin {
   readonly node: PinnedBlock;
   readonly #pins: StatePins;
   readonly #isIrreversible: boolean;
-  /** Keys of the saved values; undefined while the pin still reads from the ledger. */
+  /** Keys whose values this pin has copied; undefined while the pin still reads from the in-memory ledger. */
   #keys: Set<string> | undefined;
   readonly #saved: ArrayBuffer[] = [];
   #bytes = 0;
@@ -90,7 +99,10 @@ export class StatePin {
     return (this.#overlay ??= overlayValues(this.#pins.database, () => this.#saved[next] && this.#saved[next++]));
   }
 
-  /** Sends all past and future saved values to a listener, which replaces the previous one. Throws ReadInterrupted. */
+  /**
+   * Sends all values that this pin has copied, or later copies, to a listener, which replaces any previous listener.
+   * Throws ReadInterrupted.
+   */
   subscribe(onSaved: (values: ArrayBuffer) => void): void {
     this.#detachFromLedger();
     for (const values of this.#saved) onSaved(values);

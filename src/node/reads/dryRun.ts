@@ -51,7 +51,7 @@ export interface DryRunRequest {
   readonly payload: Uint8Array;
   /** Public key that would sign the transaction; undefined for an unsigned transaction. */
   readonly author: string | undefined;
-  /** Whether the chain runs it as a scheduled call. */
+  /** Whether to simulate the transaction as a scheduled call. */
   readonly isScheduled?: boolean | undefined;
   /** Time of the simulated block, ms since the epoch. The default is the present. */
   readonly time?: number | undefined;
@@ -61,7 +61,7 @@ export interface DryRunRequest {
 
 export type DryRun = Omit<DryRunAnswer, "height">;
 
-/** A call that is scheduled under a key, or undefined if the key is cancelled. */
+/** A change to the schedule: the key of a scheduled call, and the new call or undefined for a cancellation. */
 type ScheduleChange = readonly [key: string, call: DryRun["scheduled"][number] | undefined];
 
 /** Simulates a transaction. @returns an error if the node cannot determine the outcome */

@@ -20,14 +20,14 @@ import { getErrorMessage } from "../../system/systemError.ts";
 import { readAt, StoredSnapshot } from "../../storage/storedSnapshot.ts";
 
 /**
- * Prefix that identifies the value. Without it, the key holds the chain's producer record, which starts with another
- * byte.
+ * Prefix that marks the value as a table of earlier transactions. A value without it is the chain's producer record,
+ * which uses the same key.
  */
 const VALUE_PREFIX = utf8("\0cairn/earlier/1");
 const LENGTH_BYTES = 4;
 const ID_BYTES = 16;
 const RECORD_BYTES = 32;
-/** Size limit of the value. An entry of a snapshot has at most 64 MiB. */
+/** Size limit of the encoded outcomes, bytes. They form one snapshot entry, which may have at most 64 MiB. */
 const VALUE_MAX_BYTES = 60 * 1024 * 1024;
 /** Size limit of a receipt that is kept. Receipts of failed transactions are never longer. */
 const RECEIPT_MAX_BYTES = 300;
@@ -183,8 +183,8 @@ export class EarlierTransactions {
     const file = StoredSnapshot.open(path);
     try {
       if (file.root.root !== state.root) throw new Error("it is not the state that genesis.json names");
-      // Part 0 starts with the anchor, then the lengths of the first key and of its value, then that key, which is
-      // empty.
+      // The first chunk holds a length-prefixed header (the anchor), then the lengths of the first key and of its
+      // value, then that key, which is empty.
       const part = Buffer.from(file.readPart(0) ?? []);
       const lengthsAt = LENGTH_BYTES + part.readUInt32BE(0);
       const [keyLength, valueLength] = [part.readUInt32BE(lengthsAt), part.readUInt32BE(lengthsAt + LENGTH_BYTES)];
@@ -263,14 +263,14 @@ export class EarlierTransactions {
 }
 
 /**
- * The predecessors of this chain. A transaction that their unavailable records might contain is never reported as
- * absent.
+ * Looks up transactions in the predecessors of this chain. If their records are unavailable, a transaction that they
+ * might contain is never reported as absent.
  */
 export class EarlierChains {
   readonly #transactions: EarlierTransactions | undefined;
   /**
-   * A transaction that is not found and expires at or after this time (ms) is in no predecessor chain. 0: true for any
-   * expiry.
+   * If a lookup finds nothing and the transaction expires at or after this time (ms), no predecessor chain contains it.
+   * 0 covers every expiry time.
    */
   readonly absentFrom: number;
 

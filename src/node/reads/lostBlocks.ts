@@ -84,7 +84,7 @@ export class LostBlocks {
     return this.#written;
   }
 
-  /** Records the siblings of newly irreversible blocks, before the ledger drops them. */
+  /** Records the blocks that competed with newly irreversible blocks, before the ledger drops them. */
   onIrreversible(newest: BlockNode): void {
     const branches: (readonly [first: BlockNode, winner: BlockNode])[] = [];
     for (let node = newest; node.height > this.#height && node.parent !== undefined; node = node.parent) {

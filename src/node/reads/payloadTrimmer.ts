@@ -1,10 +1,13 @@
-/** Removes unknown fields from the payloads that this node encodes, without letting a batch of them block the node. */
+/**
+ * Removes unknown fields from the payloads that this node encodes, with a work limit so that a large batch cannot block
+ * the node.
+ */
 import type { Application, TrimmedPayload } from "../../../chain/execution/application.ts";
 import { BATCH_STEPS_MAX } from "../../../consensus/replica/requests/submissionThrottle.ts";
 
 /**
- * Creates a payload trimmer. Once isolated code has used BATCH_STEPS_MAX steps in one turn of the event loop, further
- * payloads of that turn are not trimmed.
+ * Creates a function that strips unknown fields from a payload. Once sandboxed code has used BATCH_STEPS_MAX steps in
+ * one event loop iteration, further payloads of that iteration are left unchanged.
  * @param findVersion returns the application's version for the next block
  */
 export function createPayloadTrimmer(

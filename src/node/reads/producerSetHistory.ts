@@ -1,4 +1,7 @@
-/** Producer sets of a running node's irreversible chain. The engine and the signers of every block follow from them. */
+/**
+ * The history of producer sets on a running node's irreversible chain. It determines every block's consensus engine and
+ * signers.
+ */
 import { listBranch } from "../../../chain/forkDatabase.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
 import type { Ledger } from "../../../chain/ledger.ts";

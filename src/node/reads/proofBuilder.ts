@@ -154,8 +154,9 @@ export class ProofBuilder {
       if (kept !== undefined) continue;
       const next = block?.nextConfiguration;
       if (block === undefined || next === undefined) return BLOCKS_MISSING;
-      // Use the certificate in the block that ended the change, which covers the block that began it. For an unfinished
-      // change, use a stored certificate, which both sets sign.
+      // For a finished producer change, uses the certificate embedded in the block that ended it, which also covers the
+      // block that began it. For an unfinished change, uses a stored certificate, which the old and the new set both
+      // sign.
       const end = ended === undefined ? undefined : this.#source.readBlock(ended);
       const proving =
         end?.proof === undefined

@@ -14,7 +14,7 @@ type KeyRange = [start: string, end: string | undefined];
  * the query.
  */
 const RANGES_MAX = 256;
-/** Memory of a range besides its keys. */
+/** Memory overhead of a range in addition to its keys, bytes. */
 const RANGE_OVERHEAD_BYTES = 128;
 
 /** A read set as plain data. */
@@ -49,7 +49,8 @@ export class ReadSet {
         const range: KeyRange = [start, end];
         this.#ranges.push(range);
         const rows = state.range(start, end, limit, reverse);
-        // Narrow the recorded range to a full page's last row, because keys beyond it cannot change the page.
+        // If the read reached its row limit, narrows the recorded range to the last row, because keys beyond that row
+        // cannot change the result.
         const last = rows.length >= limit ? rows.at(-1)?.key : undefined;
         if (last !== undefined && reverse) range[0] = last;
         else if (last !== undefined) range[1] = getSuccessorKey(last);

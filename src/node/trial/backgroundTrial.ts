@@ -1,6 +1,7 @@
 /**
- * Runs a background migration through all its phases, piece by piece, in a trial. Each scan has a budget. Once half is
- * used, the cursor skips ahead between pieces, so that the rest of a large collection is sampled evenly.
+ * Runs all phases of a background migration in an upgrade trial, one batch of entries (piece) at a time. Each
+ * collection scan has a CPU and memory budget. Once half is used, the cursor skips ahead between batches, so that the
+ * rest of a large collection is sampled evenly.
  */
 import { findCallByKey } from "../../../chain/execution/schedule.ts";
 import type { BackgroundTrial } from "../../api/upgrade.ts";
@@ -16,7 +17,7 @@ import {
 import type { StateCopy, KeySurvey } from "./stateCopy.ts";
 import type { TrialChain } from "./trialChain.ts";
 
-/** Processor time, and memory for writes. */
+/** Limits on CPU time (ms) and on the memory for written entries (bytes). */
 interface Budget {
   readonly ms: number;
   readonly bytes: number;
@@ -26,16 +27,22 @@ interface Budget {
 const BUDGET: Budget = { ms: 3_000, bytes: 24 * 2 ** 20 };
 /** Factor by which elapsed time may exceed the CPU budget on a busy machine. */
 const BUSY_MACHINE_FACTOR = 2;
-/** Share of the budget for each kind of scan. Conversions and sweeps find few faults, and run mainly to be timed. */
+/**
+ * Share of the budget for each kind of scan. Conversions and key prefix scans (sweeps) get less, since they find few
+ * faults and run mainly to be timed.
+ */
 const BUDGET_SHARES = { building: 1, converting: 0.3, sweep: 0.05 } as const;
-/** Memory that a written key takes besides its bytes. */
+/** Memory overhead of each written key, bytes. */
 const KEY_OVERHEAD_BYTES = 200;
 /**
- * Number of pieces to run without skipping after an exception. A piece stops before a throwing entry, and the cursor
- * reaches that entry within this many pieces.
+ * Number of migration batches to run without sampling after an exception. A batch stops before the entry that throws,
+ * and the cursor reaches that entry within this many batches.
  */
 const APPROACH_PIECES = 12;
-/** Estimated ratio of a migration's duration on an idle chain to that in the trial. Voters execute after the leader. */
+/**
+ * Estimated ratio of a migration's duration on an idle chain to its duration in the trial. The chain is slower because
+ * the other producers execute each block after the leader.
+ */
 const CHAIN_SLOWDOWN_FACTOR = 3;
 
 /** A scan of a collection (pass) or of a key prefix (sweep), with the time and memory that the trial spent on it. */
@@ -59,7 +66,10 @@ export class BackgroundRun {
   readonly #chain: TrialChain;
   readonly #budget: Budget;
   readonly #walks = new Map<string, MigrationScan>();
-  /** The migration that has failed on the chain. Sampling never skips its failing entry. */
+  /**
+   * The migration that has failed on the real chain, if any. The trial's sampling never skips the entry at which it
+   * failed.
+   */
   readonly #failedMigration: MigrationProgress | undefined;
   /** Collections in which sampling skipped entries during the conversion. */
   readonly #sampledCollections = new Set<string>();
@@ -103,8 +113,8 @@ export class BackgroundRun {
   }
 
   #runPiece(before: MigrationProgress): void {
-    // Create the scans of all unfinished passes first, because one piece may finish a small collection and start the
-    // next.
+    // Creates the scan records of all unfinished collections first, because one migration batch may finish a small
+    // collection and start the next.
     for (const pass of before.passes.filter(isUnfinished)) this.#findScan(before, pass);
     const walk = this.#findScan(before);
     const [began, usedMs] = [performance.now(), readThreadMs()];
@@ -138,7 +148,10 @@ export class BackgroundRun {
     this.#copy.replaceMigration(record);
   }
 
-  /** Chooses the key to which sampling skips. @param share fraction of the pass that should be behind the cursor */
+  /**
+   * Chooses the key to which sampling moves the cursor.
+   * @param share fraction of the collection that should be behind the cursor
+   */
   #chooseCursor({ collection, cursor, last }: CollectionScan, { landmarks }: KeySurvey, share: number): string {
     const wanted = share >= 1 ? last : (landmarks[Math.floor(share * landmarks.length)] ?? "");
     const stop = this.#failedMigration?.collection === collection ? (this.#failedMigration.cursor ?? "") : "";
@@ -151,7 +164,8 @@ export class BackgroundRun {
     if (known !== undefined) return known;
     const { phase, passes, sweeps, version, target } = record;
     const prefix = pass ? toCollectionPrefix(pass.collection) : sweeps[0]?.prefix;
-    // Survey from the cursor only if the real chain has already begun this conversion.
+    // Counts keys from the cursor on only if the real chain has already begun this conversion; otherwise counts the
+    // whole collection.
     const onChain = readMigration(this.#copy.stored);
     const after = onChain?.phase === "converting" && onChain.version === version ? pass?.cursor : undefined;
     const survey =
@@ -175,7 +189,10 @@ export class BackgroundRun {
   }
 }
 
-/** Reads the processor time of this thread. Early releases of Node.js 22 lack it, and get the elapsed time. */
+/**
+ * Returns this thread's CPU time, ms. Falls back to elapsed time on early releases of Node.js 22, which lack
+ * `threadCpuUsage`.
+ */
 function readThreadMs(): number {
   const usage = (process as { threadCpuUsage?: () => NodeJS.CpuUsage }).threadCpuUsage?.();
   return usage === undefined ? performance.now() : (usage.user + usage.system) / 1_000;

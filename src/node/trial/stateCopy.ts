@@ -6,7 +6,7 @@ import type { MigrationRecord } from "../../application/upgrading/progress.ts";
 import { saveRecord } from "../../application/upgrading/scans.ts";
 import { type StateReader, toCoreStateReader } from "../../storage/derived/stateDatabase.ts";
 
-/** Number of stored keys between two sample keys (landmarks) of a survey. */
+/** When a key range is counted, one in this many stored keys is recorded as a sample key. */
 const LANDMARK_KEYS = 500;
 const SURVEY_MAX_MS = 5_000;
 
@@ -15,7 +15,7 @@ export interface KeySurvey {
   readonly count: number;
   /** Evenly spaced sample keys. */
   readonly landmarks: readonly string[];
-  /** False if the survey timed out before the end of the range. */
+  /** False if counting the keys timed out before the end of the range. */
   readonly isComplete: boolean;
 }
 

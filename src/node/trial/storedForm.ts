@@ -10,17 +10,17 @@ import { getErrorMessage } from "../../system/systemError.ts";
 import type { StateCopy } from "./stateCopy.ts";
 import type { TrialChain } from "./trialChain.ts";
 
-/** Maximum number of pieces of a collection that are compared. */
+/** Maximum number of migration batches per collection whose results are compared. */
 const SAMPLED_PIECES_MAX = 12;
 /**
- * Maximum number of blocks to wait for a migration piece. It may not be due at once, and small limits allow calls only
- * in every second block.
+ * Maximum number of blocks to wait for a migration batch. The batch may not be due at once, and under small chain
+ * limits scheduled calls run only in every second block.
  */
 const PIECE_BLOCKS = 3;
 
 /**
- * Detects code that lacks the version of the stored entries, and so would convert them a second time. @returns the
- * fault
+ * Detects upgrade code that does not define the version of the stored entries, and so would convert them a second time.
+ * @returns a message that describes the fault, or undefined
  */
 export function findMissingVersion(application: Application, stored: StateView, rules: number): string | undefined {
   const version = readStateVersion(stored);
@@ -41,9 +41,9 @@ type OpenChain = () => { readonly copy: StateCopy; readonly chain: TrialChain };
 
 /**
  * Detects proposed code that converts entries differently from a running migration, whose results are already in the
- * indexes and earlier entries. Runs evenly spaced pieces with both the current and the proposed code, and compares the
- * entries.
- * @returns the fault
+ * indexes and earlier entries. Runs evenly spaced migration batches with both the current and the proposed code, and
+ * compares the entries.
+ * @returns a message that describes the fault, or undefined
  */
 export function findChangedConversion(copy: StateCopy, both: readonly [OpenChain, OpenChain]): string | undefined {
   const record = readMigration(copy.stored);
@@ -69,7 +69,7 @@ export function findChangedConversion(copy: StateCopy, both: readonly [OpenChain
   return undefined;
 }
 
-/** Runs blocks until a migration piece writes a key with the prefix. */
+/** Runs blocks until a migration batch writes a key with the prefix, but at most PIECE_BLOCKS blocks. */
 function runNextPiece(chain: TrialChain, prefix: string): ReturnType<TrialChain["runCall"]> {
   for (let block = 1; ; block++) {
     const written = chain.runCall();

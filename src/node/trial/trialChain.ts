@@ -11,8 +11,8 @@ import { type BlockUndo, NO_STATE_HASH } from "../../../chain/state/state.ts";
 type NextBlockContext = Pick<BlockExecutionContext, "height" | "time" | "sets" | "setsBefore">;
 
 /**
- * Maximum number of consecutive empty blocks before the trial fails. Small limits allow calls only in every second
- * block.
+ * Maximum number of consecutive empty blocks before the trial fails. Under small chain limits, scheduled calls run only
+ * in every second block.
  */
 const IDLE_BLOCKS_MAX = 4;
 
@@ -20,7 +20,7 @@ export class TrialChain {
   readonly #setting: Omit<ExecutionEnvironment, "duplicates">;
   #next: NextBlockContext;
   #idleBlocks = 0;
-  /** The exception thrown during the last call, even if a retry with a smaller piece then succeeded. */
+  /** The exception thrown during the last scheduled call, even if a retry with fewer entries then succeeded. */
   thrown: unknown;
 
   constructor(setting: Omit<ExecutionEnvironment, "duplicates">, first: NextBlockContext) {
@@ -46,7 +46,10 @@ export class TrialChain {
     return { written, durationMs: performance.now() - began, longestStepMs, endMs: performance.now() - preparedAt };
   }
 
-  /** Runs the call that comes next, if one is due. @returns the values that it has written */
+  /**
+   * Executes one block with the next scheduled call, if one is due.
+   * @returns the state values that the block wrote
+   */
   runCall(): ReadonlyMap<string, Uint8Array | null> {
     const block = this.#beginBlock();
     this.thrown = undefined;

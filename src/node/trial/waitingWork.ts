@@ -16,7 +16,9 @@ import { MIGRATION_CALL } from "../../application/upgrading/progress.ts";
 
 /** Time limit for checking each kind of pending work, ms. */
 const CHECK_TIMEOUT_MS = 4_000;
-/** In the second half of the time limit, an operation is skipped once this many of its calls are checked. */
+/**
+ * In the second half of the time limit, further scheduled calls of an operation are skipped once this many are checked.
+ */
 const CALLS_PER_OPERATION_MAX = 200;
 const EXAMPLES_MAX = 5;
 const MESSAGE_CHARACTERS = 300;
@@ -26,8 +28,8 @@ const FAILED_CALLS_MAX = 2_000;
 type Call = Pick<WaitingCall, "key" | "payload">;
 
 /**
- * Checks the waiting and failed calls against new code, including repeating calls and job pieces, but not migration
- * pieces.
+ * Checks that the new code accepts the waiting and failed scheduled calls, including repeating calls and job batches.
+ * Skips the migration's own call.
  */
 export function checkCalls(
   application: Application,
@@ -78,7 +80,7 @@ function* listWaitingCalls(state: StateView): Generator<Call, void, undefined> {
 }
 
 /**
- * Counts the open requests that end with an upgrade or outlast it.
+ * Counts the open approval requests that an upgrade would end, and those that would stay open.
  * @param state the state after the upgrade's block
  * @param from the previous version
  */
@@ -102,7 +104,8 @@ export function checkRequests(
     if (counts === undefined) return undefined;
     return { ending: counts.ending, outlasting: counts.outlasting, partiesChecked: counts.arePartiesChecked, counted };
   } catch {
-    // Code that does not use the application library may throw on an unknown query, or return anything.
+    // Omits the counts on an error, because code that does not use the application library may throw on an unknown
+    // query or return anything.
     return undefined;
   }
 }

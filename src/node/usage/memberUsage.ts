@@ -1,6 +1,7 @@
 /**
- * Attributes resource usage to members. Blocks do not record who pays for a transaction, so each leader reports its
- * payers. Every node computes a leader's total itself, and uses the report only to divide it.
+ * Attributes resource usage to the chain's members. Blocks do not record which member a transaction is charged to (its
+ * payer), so each leader reports the payers in its own blocks. Every node computes a leader's total itself, and uses
+ * the report only to divide that total.
  */
 import { addCount } from "../../../base/counts.ts";
 import { ANONYMOUS_PAYER } from "../../../consensus/mempool/fairScheduler.ts";
@@ -10,7 +11,10 @@ import { listHeaviest, UNKNOWN_PAYER } from "./usageWindow.ts";
 
 type ReportedPayers = NonNullable<NodeReport["included"]>["payers"];
 
-/** Lists the heaviest payers in this leader's own blocks for its report, and sums the rest as UNKNOWN_PAYER. */
+/**
+ * Lists the members charged the most steps in this node's own blocks, for its health report. Sums the rest as
+ * UNKNOWN_PAYER.
+ */
 export function listReportedPayers(payers: ReadonlyMap<string, number>): ReportedPayers {
   const sums = new Map<string, number>();
   for (const [rank, [payer, steps]] of listHeaviest(payers).entries())
@@ -18,7 +22,10 @@ export function listReportedPayers(payers: ReadonlyMap<string, number>): Reporte
   return [...sums].map(([payer, steps]) => ({ payer, steps }));
 }
 
-/** Divides the steps of each leader's blocks among the members, {@link ANONYMOUS_PAYER} and {@link UNKNOWN_PAYER}. */
+/**
+ * Divides the execution steps (gas) of each leader's blocks among the members, {@link ANONYMOUS_PAYER} and
+ * {@link UNKNOWN_PAYER}.
+ */
 export function divideAmongMembers(
   leaders: ReadonlyMap<string, number>,
   findIncluded: (leader: string) => ReportedPayers | undefined,
@@ -29,8 +36,8 @@ export function divideAmongMembers(
   for (const [leader, total] of leaders) {
     const included = findIncluded(leader) ?? [];
     const reported = included.reduce((sum, { steps }) => sum + steps, 0);
-    // Scale the reported shares to the leader's total, unless the total exceeds the report by more than
-    // REPORTED_USE_FACTOR. Then the excess goes to UNKNOWN_PAYER.
+    // Scales the steps that the leader reported per member to the total computed from its blocks. If that total is over
+    // REPORTED_USE_FACTOR times the reported sum, the excess goes to UNKNOWN_PAYER instead.
     const isCurrent = reported * REPORTED_USE_FACTOR >= total;
     for (const { payer, steps } of included)
       addCount(sums, known.get(payer) ?? UNKNOWN_PAYER, isCurrent ? (steps / reported) * total : steps);

@@ -20,11 +20,11 @@ import { divideAmongMembers, listReportedPayers } from "./memberUsage.ts";
 import { Saturation } from "./saturation.ts";
 import { listHeaviest, USAGE_WINDOW_MS, UsageWindow } from "./usageWindow.ts";
 
-/** Number of authors, and of operations, that are shown. */
+/** Number of heaviest authors, and of heaviest operations, that the usage summary lists. */
 const TOP_ENTRIES_MAX = 5;
-/** The name for payloads that are no operation of the application, such as changes of the producers. */
+/** The label for payloads that are not an application operation, such as producer changes. */
 const OTHER_OPERATION = "(other)";
-/** Built-in operations that execute one piece of a job or of a migration. */
+/** Built-in operations that execute one batch of a background job or of a migration. */
 const PIECE_OPERATIONS: readonly string[] = [JOB_OPERATION, MIGRATION_CALL.name];
 
 interface UsageHost {
@@ -43,7 +43,7 @@ export class NodeUsage {
   readonly #window = new UsageWindow((transaction) => this.#listOperations(transaction));
   /** Height of the last block that was counted. */
   #height: number;
-  /** Steps outside blocks at the last sample, by payer. */
+  /** Total work outside block execution at the last sample, in steps (gas), by the member that it is charged to. */
   #offChainSteps = new Map<string, number>();
   /** Cached summary, reset at each sample. It is cached because many API responses read the status. */
   #summary: Usage | undefined;
@@ -73,7 +73,7 @@ export class NodeUsage {
     this.#height = newest.height;
   }
 
-  /** Samples the saturation and the work outside blocks. The node calls this every second. */
+  /** Samples the saturation, and the work done for peers outside block execution. The node calls this every second. */
   sample(): void {
     this.saturation.sample();
     const before = this.#offChainSteps;
@@ -132,7 +132,8 @@ export class NodeUsage {
   }
 
   /**
-   * Lists a transaction's operation names. A payload can contain anything, so undefined names become OTHER_OPERATION.
+   * Lists a transaction's operation names. A payload can contain anything, so names unknown to the application become
+   * OTHER_OPERATION.
    */
   #listOperations(transaction: Uint8Array): string[] {
     const { application, operations } = this.#host;

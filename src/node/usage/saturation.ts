@@ -3,7 +3,10 @@
  * stalled instead.
  */
 
-/** Time for which blocks must have skipped a transaction before it counts as a backlog, ms. Forwarding takes less. */
+/**
+ * A transaction counts as backlog once blocks have left it out for this long, ms. Forwarding it to the leader takes
+ * less time.
+ */
 const BACKLOG_AGE_MS = 1_000;
 /**
  * The chain is saturated if `needed` of the last `kept` samples show a backlog, so one burst or election is not enough.
@@ -21,6 +24,7 @@ export class Saturation {
   }
 
   /**
+   * Records a committed block.
    * @param passedOverMs longest time that any of the block's transactions had already waited when the parent block was
    * produced
    */

@@ -5,7 +5,7 @@ import { hasSignatureField, readAuthor } from "../../../chain/block/transaction.
 import { computeFee, FEES } from "../../../chain/execution/cost.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 
-/** Time over which use is summed, and the length of its intervals, ms. */
+/** Length of the window over which resource usage is summed, and of each interval within it, ms. */
 export const USAGE_WINDOW_MS = 60_000;
 const INTERVAL_MS = 2_000;
 /** Maximum number of authors in an interval. At the limit, the half with the fewest steps is dropped. */
@@ -14,10 +14,13 @@ export const AUTHORS_MAX = 256;
 const PARSING_STEPS = 500_000;
 /** One in this many of the cheapest transactions is sampled. Costlier transactions are sampled more often. */
 const SAMPLING_INTERVAL = 100;
-/** Payer name for scheduled calls, and for usage that no leader's report accounts for. */
+/** Placeholder member that is charged for scheduled calls, and for usage that no leader's report accounts for. */
 export const UNKNOWN_PAYER = "unknown";
 
-/** `payers` covers this node's own blocks, and `outside` its work for members outside blocks. */
+/**
+ * The groupings of usage. `payers`: this node's own blocks, by the member charged. `outside`: this node's work outside
+ * block execution, by member.
+ */
 type UsageTable = "leaders" | "payers" | "authors" | "operations" | "outside";
 
 interface Interval extends Readonly<Record<UsageTable, Map<string, number>>> {
@@ -29,15 +32,15 @@ export class UsageWindow {
   readonly #random: () => number;
   readonly #intervals = new Map<number, Interval>();
 
-  /** @param listOperations gives at least one name, from a bounded set */
+  /** @param listOperations returns a transaction's operation names: at least one, from a bounded set */
   constructor(listOperations: (transaction: Uint8Array) => readonly string[], random = Math.random) {
     this.#listOperations = listOperations;
     this.#random = random;
   }
 
   /**
-   * Counts a block at its header time, so that old blocks fetched during catch-up do not appear as current usage.
-   * @param payers the payer of each transaction, if this node produced the block
+   * Adds a block's usage at its header time, so that old blocks fetched during catch-up do not appear as current usage.
+   * @param payers the member charged for each transaction, if this node produced the block
    * @param now the chain's time, ms
    */
   addBlock(
@@ -73,7 +76,7 @@ export class UsageWindow {
     addCount(this.#findInterval(now, now).outside, payer, steps);
   }
 
-  /** Sums a table over the window. */
+  /** Sums one grouping of usage over all intervals of the window. */
   sum(table: UsageTable, now: number): Map<string, number> {
     this.#dropOldIntervals(now);
     const sums = new Map<string, number>();

@@ -8,14 +8,14 @@ function encodeHeight(height: number): Buffer {
   return bytes;
 }
 
-/** Checksum of a height (a little-endian double) and parts: the CRC-32 of their concatenation. */
+/** Computes the CRC-32 of a height (as a little-endian double) followed by the given byte arrays. */
 export function computeRowChecksum(height: number, ...parts: readonly Uint8Array[]): number {
   return parts.reduce(extendChecksum, crc32(encodeHeight(height)));
 }
 
 /**
- * Extends a checksum with one more part. Skips empty parts: before Node.js 24.15, `crc32` returns 0 for those from
- * SQLite.
+ * Extends a checksum with more bytes. Skips empty arrays, because before Node.js 24.15 `crc32` returns 0 for an empty
+ * array from SQLite.
  */
 export function extendChecksum(crc: number, part: Uint8Array): number {
   return part.length === 0 ? crc : crc32(part, crc);

@@ -14,7 +14,8 @@ export const CHUNKS_TABLE = `CREATE TABLE IF NOT EXISTS chunks (number INTEGER P
   crc INTEGER NOT NULL)`;
 
 /**
- * Number of roots per transaction. Each transaction costs about 20 ms and an fsync, so only full batches are written.
+ * Number of cached Merkle roots written per transaction. Each transaction costs about 20 ms and an fsync, so only full
+ * batches are written.
  */
 const SLICE_CHUNKS = 16;
 
@@ -25,7 +26,7 @@ interface Extent {
   readonly highest: number | null;
 }
 
-/** Extends the table `chunks` upward and downward, so that its rows stay consecutive. */
+/** Fills the table `chunks` of cached Merkle roots toward newer and older blocks, so that its rows stay consecutive. */
 export class ChunkRoots {
   readonly #connection: Connection;
   readonly #statements: ReturnType<typeof prepareStatements>;
@@ -36,12 +37,15 @@ export class ChunkRoots {
     this.#statements = prepareStatements(connection);
   }
 
-  /** Writes a slice of missing roots, between two transactions. @returns whether there may be more */
+  /**
+   * Writes one batch of missing Merkle roots. Must run between transactions.
+   * @returns whether more roots may be missing
+   */
   fill(): boolean {
     try {
       return !this.#hasFailed && this.#fillSlice();
     } catch (error) {
-      // A damaged old block must not stop the node, so the cache is just not filled further.
+      // On corruption, stops filling the cache instead of throwing, because a damaged old block must not stop the node.
       const isDamage = error instanceof Database.SqliteError && error.code.startsWith("SQLITE_CORRUPT");
       if (!isDamage) throw error;
       this.#hasFailed = true;

@@ -9,10 +9,13 @@ import { syncDirectory } from "../../system/diskSync.ts";
 const PAGE_BYTES = 4_096;
 /** Increment by which the file is preallocated. */
 const GROW_BYTES = 1024 * 1024;
-/** Size of the write buffer; longer appends are written in pieces. Only its used part occupies memory. */
+/** Size of the write buffer; a longer append takes several writes. Only the used part of the buffer occupies memory. */
 const BUFFER_BYTES = 8 * 1024 * 1024;
 
-/** On Linux the file is opened so that a write returns when it is on the disk. Elsewhere a sync follows. */
+/**
+ * On Linux the file is opened with O_DSYNC, so a write returns once it is on disk. On other systems an fdatasync
+ * follows each write.
+ */
 const HAS_SYNCHRONOUS_WRITES = process.platform === "linux";
 
 type WriteCallback = (error: unknown) => void;
@@ -34,7 +37,7 @@ export class DurableFile {
     this.#descriptor = createFile(file, this.#fillPages([head], 0), HAS_SYNCHRONOUS_WRITES);
   }
 
-  /** End of the last append. */
+  /** File offset at which the last append ended. */
   get position(): number {
     return this.#position;
   }
@@ -44,16 +47,16 @@ export class DurableFile {
     return roundUpToPage(this.#head.length + bytes) <= position;
   }
 
-  /** Moves the write position back to the end of the file's head. */
+  /** Moves the write position back to the end of the file's fixed header. */
   rewind(): void {
     this.#lastPage.set(this.#head);
     this.#position = this.#head.length;
   }
 
   /**
-   * Appends the parts, and pads the last page with zeros. An append starts on a new page if it then spans fewer pages,
-   * except the first, which directly follows the head. Only one append may run at a time.
-   * @param bytes length of all parts
+   * Appends the buffers, and pads the last page with zeros. An append starts on a new page if it then spans fewer
+   * pages, except the first append, which directly follows the file's header. Only one append may run at a time.
+   * @param bytes total length of the buffers
    */
   append(parts: readonly Uint8Array[], bytes: number, onEnd: WriteCallback): void {
     const used = this.#position % PAGE_BYTES;
@@ -79,7 +82,10 @@ export class DurableFile {
     closeSync(this.#descriptor);
   }
 
-  /** Copies the bytes of the parts from an offset on into the buffer, as far as they fit. */
+  /**
+   * Copies the concatenated input, from `offset` on, into the write buffer as far as it fits, and pads the last page
+   * with zeros.
+   */
   #fillPages(parts: readonly Uint8Array[], offset: number): Uint8Array {
     let [toSkip, length] = [offset, 0];
     for (const part of parts) {

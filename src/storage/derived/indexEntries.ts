@@ -34,7 +34,7 @@ export function decodePosition(words: Uint32Array, entry: number): TransactionPl
   return { height: high * 256 + (low >>> INDEX_BITS), index: low & 0xff_ffff };
 }
 
-/** Entries that wait to be written as a segment, in the order of their blocks. */
+/** Transaction index entries buffered in memory, in block order, until they are written as a sorted segment. */
 export class PendingEntries {
   #words = new Uint32Array(1_024 * WORDS_PER_ENTRY);
   #count = 0;
@@ -84,9 +84,7 @@ export class PendingEntries {
   }
 }
 
-/**
- * Copies entries in the order of their prefixes; equal ones keep their order. This is a radix sort with eight passes.
- */
+/** Returns a copy of the entries, stably sorted by id prefix. Uses a radix sort with eight passes. */
 export function sortEntries(words: Uint32Array): Uint32Array {
   const count = words.length / WORDS_PER_ENTRY;
   let from = new Uint32Array(count);

@@ -1,9 +1,11 @@
 /**
- * The table `tree_log` of state.db buffers the newest state tree rows, one record per flush. A key's branches span many
- * pages of the table `tree`, so many flushes are merged into it at once, with only the last version of each row.
+ * The table `tree_log` of state.db buffers the newest rows of the state's Merkle tree, one record per flush. A key's
+ * branches span many pages of the table `tree`, so many flushes are merged into that table at once, with only the last
+ * version of each row.
  *
- * A damaged record is skipped, which leaves stale rows that `TreeStore` detects by their hashes. Rows of long keys have
- * no hash, and their ids mean other keys in another tree, so a new tree empties both tables at once.
+ * A damaged record is skipped, which leaves stale rows that `TreeStore` detects by their hashes. Rows that store long
+ * keys have no hash, and another tree reuses their ids for other keys. So writing a new tree empties both tables at
+ * once.
  */
 import { crc32 } from "node:zlib";
 import { ROOT_ID } from "../../../chain/state/tree/stateBranch.ts";
@@ -12,8 +14,8 @@ import { visitTreeRows } from "./derivedMessage.ts";
 import { prepareTreeReads, prepareTreeWrites } from "./treeTable.ts";
 
 /**
- * The log may grow to about twice the size of the table `tree`. It also has a fixed limit, because startup reads all of
- * it.
+ * Size limits of `tree_log`: about twice the size of the table `tree`, and a fixed maximum, because startup reads the
+ * whole log.
  */
 const BYTES_PER_BRANCH = 400;
 const LOG_BYTES_MAX = 8 * 1024 * 1024;
@@ -24,7 +26,7 @@ type Rows = Map<number, Buffer | null>;
 /** Creates both tables. @returns a function that writes packed rows within the caller's transaction */
 export function prepareLoggedWrites(connection: Connection): (rows: Buffer) => void {
   const writeRow = prepareTreeWrites(connection);
-  // The position of a record is the size of the log up to its end.
+  // A record's `position` is the total size of the log up to and including that record.
   connection.exec(
     "CREATE TABLE IF NOT EXISTS tree_log (position INTEGER PRIMARY KEY, crc INTEGER NOT NULL, content BLOB NOT NULL)",
   );
@@ -44,8 +46,8 @@ export function prepareLoggedWrites(connection: Connection): (rows: Buffer) => v
 }
 
 /**
- * Returns a function that reads a row as `TreeRows` does. The log is reloaded only when the root is read, because
- * `TreeStore` asks only for rows that no flush has changed since then.
+ * Returns a function that reads a tree row, from `tree_log` or else from `tree`. The log is reloaded only when the root
+ * is read, because `TreeStore` asks only for rows that no flush has changed since it read the root.
  */
 export function prepareLoggedReads(connection: Connection): (id: number) => string | undefined {
   const readRow = prepareTreeReads(connection);

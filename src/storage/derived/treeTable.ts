@@ -1,6 +1,6 @@
 /**
- * The table `tree` of state.db has the rows of `TreeStore`, each with a checksum. Releases up to 0.4.0 ignore the table, so
- * it can be missing or stale.
+ * The table `tree` of state.db stores the rows of the state's Merkle tree (`TreeStore`), each with a checksum. Releases
+ * up to 0.4.0 ignore the table, so it can be missing or stale.
  */
 import { crc32 } from "node:zlib";
 import { ROOT_ID } from "../../../chain/state/tree/stateBranch.ts";
@@ -20,7 +20,7 @@ export function prepareTreeWrites(connection: Connection): (id: number, content:
   };
 }
 
-/** Returns a function that reads a row as `TreeRows` does. */
+/** Returns a function that reads a tree row by id, and returns undefined for a missing or damaged row. */
 export function prepareTreeReads(connection: Connection): (id: number) => string | undefined {
   if (connection.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'tree'").get() === undefined) return () => undefined;
   const get = connection.prepare<[number], unknown[]>("SELECT crc, content FROM tree WHERE id = ?").raw();
@@ -30,7 +30,10 @@ export function prepareTreeReads(connection: Connection): (id: number) => string
   };
 }
 
-/** Returns a signed CRC-32. It nearly always takes four bytes, so SQLite can overwrite the row in place. */
+/**
+ * Returns the CRC-32 as a signed integer. SQLite nearly always stores that in four bytes, so it can overwrite the row
+ * in place.
+ */
 function computeChecksum(id: number, content: Uint8Array): number {
   return crc32(content, id >>> 0) | 0;
 }

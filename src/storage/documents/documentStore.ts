@@ -39,7 +39,7 @@ export class DocumentStore implements DocumentIndex {
   readonly hasSpace: StoreOptions["hasSpace"];
   /** Number of documents whose files were deleted since the start. */
   erasedCount = 0;
-  /** The organisations whose files can be on the disk. */
+  /** The organisations whose documents may be stored in this node's documents folder. */
   readonly organisations: Set<string>;
   readonly #onDamaged: StoreOptions["onDamaged"];
   readonly #files: HeldFiles;
@@ -89,8 +89,8 @@ export class DocumentStore implements DocumentIndex {
   }
 
   /**
-   * Executes a task of the replica, and resolves with the piece for a read task. Rejects with a DocumentRefusal or a
-   * system error.
+   * Executes a task of the replica. A read task resolves with the requested chunk of the file. Rejects with a
+   * DocumentRefusal or a system error.
    */
   async run(task: DocumentTask): Promise<Uint8Array | undefined> {
     if (task.kind === "read") return this.readPiece({ ...task.file, id: task.id }, task.piece);
@@ -102,7 +102,10 @@ export class DocumentStore implements DocumentIndex {
     return undefined;
   }
 
-  /** Reads a checked piece. A file that turns out to be damaged is fetched again. */
+  /**
+   * Reads and verifies a chunk of a file; index 0 is the list of chunk hashes. A damaged file is marked to be fetched
+   * again.
+   */
   readPiece(file: DocumentFile, piece: number): Promise<Uint8Array> {
     return this.#enqueue([file.id], async () => {
       const parts = countParts(file.bytes);
@@ -121,7 +124,10 @@ export class DocumentStore implements DocumentIndex {
     return this.#enqueue([id], async () => this.#uploads.list(id).find((each) => each.root === root));
   }
 
-  /** Reads a part of an upload, or of the stored file if an operation has attached the upload meanwhile. */
+  /**
+   * Reads a chunk of an upload, or of the stored file if a transaction has recorded the document on the chain
+   * meanwhile.
+   */
   async readUploadPart(upload: Upload, part: number): Promise<Uint8Array> {
     const data = await this.#enqueue([upload.id], async () => {
       const isThere = this.#uploads.find(upload) === upload && part <= countParts(upload.bytes);
@@ -130,7 +136,10 @@ export class DocumentStore implements DocumentIndex {
     return data ?? this.readPiece(upload, part);
   }
 
-  /** @param name identifies the upload among those of all accounts, and is safe as the name of a file */
+  /**
+   * Writes one chunk of a client's upload.
+   * @param name identifies the upload among those of all accounts, and is safe as a file name
+   */
   uploadPart(organisation: string, name: string, part: number, data: Uint8Array): Promise<void> {
     return this.#enqueue([name], async () => {
       this.#requireDiskSpace(data.length);
@@ -158,8 +167,9 @@ export class DocumentStore implements DocumentIndex {
   }
 
   /**
-   * Deletes idle and expired uploads. @param isCurrent whether the node has applied all operations that may have
-   * attached a finished upload
+   * Deletes idle and expired uploads.
+   * @param isCurrent whether the node has applied all transactions that may reference a finished upload; if not,
+   * finished uploads are retained
    */
   async expireUploads(time: number, isCurrent: boolean): Promise<void> {
     await this.#load();
@@ -182,13 +192,15 @@ export class DocumentStore implements DocumentIndex {
           else if (this.#findExactState(entry) === "held" && !(await this.#files.has(entry)))
             this.index.setState(entry, "fetching");
         });
-      // A page of erasures may wait for no disk, and the next one must not keep consensus waiting.
+      // Yields to the event loop, because a batch of erased documents may need no asynchronous I/O and would otherwise
+      // block consensus.
       await setImmediate();
     }
   }
 
   async #apply({ organisation, cursor, files, erased }: Extract<DocumentTask, { kind: "apply" }>): Promise<void> {
-    // Write nothing for an empty change feed, so that a chain without documents gets no documents folder.
+    // Writes nothing if the organisation has no document changes yet, so that a chain without documents gets no
+    // documents folder.
     if (cursor === 0) return void this.#cursors.set(organisation, 0);
     await this.#addOrganisation(organisation);
     const partial = erased.length === 0 ? [] : listNames(this.#files.partial);
@@ -213,7 +225,7 @@ export class DocumentStore implements DocumentIndex {
     switch (task.kind) {
       case "write":
         this.#requireDiskSpace(task.data.length);
-        // The state returns to "fetching", because clients stop waiting for a "missing" file.
+        // Sets the state back to "fetching" when data arrives, because clients stop waiting for a "missing" file.
         if (state !== "fetching") this.index.setState(file, "fetching");
         return writePiece(path, task.piece, task.data);
       case "finish":
@@ -240,8 +252,8 @@ export class DocumentStore implements DocumentIndex {
   }
 
   /**
-   * Finds a file's state only if its length matches too, so that a record with a wrong length cannot mark the file as
-   * damaged.
+   * Returns a file's indexed state only if its length matches too, so that a request with a wrong length cannot get the
+   * file marked as damaged.
    */
   #findExactState({ id, root, bytes }: DocumentFile): FileState | undefined {
     const known = this.index.findFile(id, root);

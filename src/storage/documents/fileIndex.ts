@@ -1,6 +1,7 @@
 /**
- * Indexes a node's document files. It holds only public data, derived from the state and the files, so a damaged index
- * or one of another chain is deleted and rebuilt from the change feeds. The first write creates it.
+ * Indexes a node's document files. The index holds only public data, derived from the state and the files. So an index
+ * that is damaged or belongs to another chain is deleted, and rebuilt from the document changes in the state. The first
+ * write creates the index.
  */
 import { randomUUID } from "node:crypto";
 import { existsSync, rmSync } from "node:fs";
@@ -126,7 +127,7 @@ export class FileIndex {
     return { epoch, entries, cursor: rows.at(-1)?.serial ?? after, isLast: rows.length < PAGE_ENTRIES };
   }
 
-  /** Records a batch of a change feed and its new cursor in one transaction. */
+  /** Records a batch of an organisation's added and erased documents, and its new cursor, in one transaction. */
   apply(
     organisation: string,
     cursor: number,
@@ -157,7 +158,10 @@ export class FileIndex {
     this.#write(() => this.#run("UPDATE files SET dueAt = 0 WHERE id = ? AND state IN ('missing', 'overQuota')", id));
   }
 
-  /** Serials follow the clock, so an index that loses its last writes never reuses a serial below a backup's cursor. */
+  /**
+   * Allocates a serial number based on the clock, so that an index that loses its last writes never reuses a serial
+   * below a backup's cursor.
+   */
   #allocateSerial(): number {
     const last = this.#prepare("SELECT max(serial) FROM files WHERE serial IS NOT NULL").pluck().get();
     return Math.max(Number(last) + 1, Date.now() * 1_000);
@@ -224,7 +228,7 @@ export class FileIndex {
   }
 }
 
-/** Whether every organisation's change feed is applied up to the change `last`. */
+/** Whether each organisation's document changes are applied locally, up to change number `last`. */
 export function hasApplied(state: DocumentState, cursors: ReadonlyMap<string, number>, last: number): boolean {
   return [...cursors].every(([name, cursor]) => (state.listChanges(name, cursor, 1)[0]?.change ?? Infinity) > last);
 }

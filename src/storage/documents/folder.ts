@@ -19,7 +19,7 @@ type RefusalCode =
   | "DOCUMENT_QUOTA"
   | "DOCUMENTS_BEHIND";
 
-/** A client's request is refused. Without a message, the answer has the usual text of the code. */
+/** Thrown to refuse a client's document request. Without a message, the response has the default text for the code. */
 export class DocumentRefusal extends Error {
   override readonly name = "DocumentRefusal";
   readonly code: RefusalCode;

@@ -17,12 +17,15 @@ export interface DocumentFile extends FileReference {
   readonly id: string;
 }
 
-/** Suffix of the file that lists the part hashes of a multi-part file. It is stored beside that file. */
+/**
+ * Suffix of the file that lists the chunk hashes of a document file with several chunks. The list is stored beside that
+ * file.
+ */
 export const HASH_LIST_SUFFIX = ".list";
 const DAMAGED_SUFFIX = ".damaged";
 /**
- * Number of parts between two syncs of a large file. Each sync stays small, so that it does not delay the journal's
- * syncs.
+ * Number of chunks between two syncs of a large file. Each sync stays small, so that it does not delay the syncs of
+ * chain.db's journal.
  */
 const SYNC_EVERY_PARTS = 4;
 const NEW_FOLDER = { recursive: true, mode: 0o700 };
@@ -54,7 +57,10 @@ export class HeldFiles {
     return listNames(join(this.folder, "organisations")).filter(isOrganisation);
   }
 
-  /** Durably records that this folder holds an organisation's documents. Call it before storing the first of them. */
+  /**
+   * Durably records that this folder stores an organisation's documents. Call it before storing the organisation's
+   * first document.
+   */
   async addOrganisation(name: string): Promise<void> {
     if (!isOrganisation(name)) throw new Error("an organisation has a malformed name");
     const names = join(this.folder, "organisations");
@@ -112,12 +118,18 @@ export class HeldFiles {
     yield* createReadStream(this.locate(file), { highWaterMark: PART_BYTES });
   }
 
-  /** Hashes a whole file. @returns the hashes of its parts; undefined if the file is damaged or absent */
+  /**
+   * Hashes a whole file.
+   * @returns the hashes of its chunks; undefined if the file is damaged or absent
+   */
   verify(file: DocumentFile): Promise<Uint8Array | undefined> {
     return computeHashList(file, this.read(file)).catch(ignoreLostFileError);
   }
 
-  /** @returns undefined if the piece is damaged or absent */
+  /**
+   * Reads and verifies a chunk of a file; index 0 is the list of chunk hashes.
+   * @returns undefined if the chunk is damaged or absent
+   */
   async readPiece(file: DocumentFile, piece: number): Promise<Uint8Array | undefined> {
     const path = this.locate(file);
     const list =
@@ -157,7 +169,7 @@ export class HeldFiles {
   }
 }
 
-/** Writes a piece of an unfinished file. Pieces come in any order. */
+/** Writes a chunk of an unfinished file, in any order; index 0 is the list of chunk hashes. */
 export async function writePiece(path: string, piece: number, data: Uint8Array): Promise<void> {
   await mkdir(dirname(path), NEW_FOLDER);
   if (piece === 0) return writeFile(path + HASH_LIST_SUFFIX, data, { mode: FILE_MODES.ownerOnly, flush: true });
@@ -173,7 +185,7 @@ export async function writePiece(path: string, piece: number, data: Uint8Array):
 
 /**
  * Checks the length of a written file, and syncs it.
- * @param list the hashes of its parts, unless they are written already
+ * @param list the file's chunk hashes, unless they are written already
  */
 export async function sealFile(file: FileReference, path: string, list?: Uint8Array): Promise<void> {
   if (list !== undefined && countParts(file.bytes) > 1) await writePiece(path, 0, list);
@@ -224,7 +236,10 @@ export async function readPart(path: string, { bytes }: FileReference, part: num
   }
 }
 
-/** Hashes a stream part by part. @returns the part hashes; undefined if they do not match the file's root or length */
+/**
+ * Hashes a stream chunk by chunk.
+ * @returns the chunk hashes; undefined if they do not match the file's root hash or length
+ */
 async function computeHashList(
   file: FileReference,
   chunks: AsyncIterable<Uint8Array>,
@@ -250,7 +265,7 @@ async function computeHashList(
   return isValidPiece(file, 0, list) ? list : undefined;
 }
 
-/** Ignores errors that mean a lost file. Others, such as EMFILE, are thrown again. */
+/** Ignores ENOENT and EIO, which mean that the file is lost. Rethrows other errors, such as EMFILE. */
 function ignoreLostFileError(error: unknown): undefined {
   if (getSystemErrorCode(error) === "ENOENT" || getSystemErrorCode(error) === "EIO") return undefined;
   throw error;

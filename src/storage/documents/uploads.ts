@@ -1,6 +1,6 @@
 /**
- * Stores uploaded files until an operation attaches them or they expire. The store serializes the calls for one name or
- * id.
+ * Stores uploaded files until a transaction records their document on the chain, or they expire. The caller serializes
+ * the calls for one upload name or document id.
  */
 import { stat } from "node:fs/promises";
 import { join } from "node:path";
@@ -26,8 +26,8 @@ import {
 const UPLOAD_LIFETIME_MS = 8 * 86_400_000;
 const IDLE_MS = 600_000;
 /**
- * Maximum number of finished uploads of one organisation. A document has two, and an account can have 10,000 waiting
- * requests.
+ * Maximum number of finished uploads of one organisation. A document has two uploads, and an account can have 10,000
+ * open approval requests.
  */
 const WAITING_MAX = 50_000;
 const UNFINISHED_MAX = 256;
@@ -37,7 +37,7 @@ interface UnfinishedUpload {
   readonly organisation: string;
   readonly list: Uint8Array;
   readonly lengths: Uint32Array;
-  /** Offset of the end of the highest part that was written. */
+  /** Offset of the end of the highest chunk that was written. */
   bytes: number;
   expiresAt: number;
 }
@@ -112,7 +112,7 @@ export class Uploads {
     return upload;
   }
 
-  /** Verifies and syncs an upload, which is then stored until an operation attaches it. */
+  /** Verifies and syncs an upload, which is then stored until a transaction records its document on the chain. */
   async finish(name: string, file: DocumentFile): Promise<void> {
     const unfinished = this.#unfinished.get(name);
     if (unfinished === undefined)

@@ -16,7 +16,7 @@ type ReceiptReader = Pick<StateReader, "readReceipts" | "readFirstReceiptHeight"
 
 /**
  * Reads history from the databases and the archive. All methods throw StorageError. Block 0 is not stored, and counts
- * with block 1.
+ * as present if block 1 is.
  */
 export class HistoryReader implements RetainedBlocks {
   protected readonly chain: ChainReader;
@@ -29,12 +29,12 @@ export class HistoryReader implements RetainedBlocks {
     this.#state = state;
   }
 
-  /** Height from which on the node has all irreversible blocks; 0 if it lacks none. */
+  /** Returns the height from which the node has all irreversible blocks; 0 if it lacks none. */
   firstHeight(): number {
     return getFirstRetainedHeight(this.chain);
   }
 
-  /** Height from which on the node has the receipts of all irreversible blocks, or can make them again. */
+  /** Returns the height from which the node has the receipts of all irreversible blocks, or can recompute them. */
   getFirstReceiptHeight(): number {
     return Math.max(this.firstHeight(), this.#state?.readFirstReceiptHeight() ?? 0);
   }
@@ -58,7 +58,8 @@ export class HistoryReader implements RetainedBlocks {
 
   /** Reads the first certificate at or above a height. */
   readCertificate(height: number): Uint8Array | undefined {
-    // The node deletes a segment once it has copied it, so the archive is read only for blocks that chain.db lacks.
+    // Reads the archive only for blocks that chain.db lacks, because the node deletes an archive folder once it has
+    // copied its blocks.
     const isArchived = this.archive.sources.length > 0 && height < this.firstHeight();
     const archived = isArchived ? this.archive.findCertificate(height) : undefined;
     return (archived ?? this.chain.findCertificate(height))?.certificate;

@@ -1,5 +1,6 @@
 /**
- * Backfills old blocks from the archive and page files in a node's directory, and verifies them like those from peers.
+ * Backfills old blocks from the archive and from `.pages` files in a node's directory, and verifies them like blocks
+ * from peers.
  */
 import { setImmediate as eventLoop } from "node:timers/promises";
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
@@ -11,7 +12,7 @@ import type { Archive, LocalSource } from "../archive.ts";
 import { LocalPages } from "./localPages.ts";
 import type { MissingBlock, StoredHistory } from "./storedHistory.ts";
 
-/** Longest work between two turns of the event loop, ms. */
+/** Maximum time to work before yielding to the event loop, ms. */
 const YIELD_INTERVAL_MS = 3;
 
 export interface LocalBackfillOptions {
@@ -23,7 +24,7 @@ export interface LocalBackfillOptions {
    * copies that it finds at startup.
    */
   readonly takesSpoiled: boolean;
-  /** Called once for each page that is damaged or fails verification. */
+  /** Called once for each page (batch of old blocks) that is damaged or fails verification. */
   readonly onFault: (message: string) => void;
 }
 
@@ -36,7 +37,10 @@ export class LocalBackfill {
   readonly #history: StoredHistory;
   readonly #options: LocalBackfillOptions;
   readonly pages: LocalPages;
-  /** The height at which each source last failed to supply receipts or blocks. It is not read again for that height. */
+  /**
+   * The height at which each source last failed to supply receipts or blocks. The source is not read again for that
+   * height.
+   */
   readonly #failedAt = { receipts: new WeakMap<LocalSource, number>(), blocks: new WeakMap<LocalSource, number>() };
 
   constructor(history: StoredHistory, options: LocalBackfillOptions) {
@@ -46,8 +50,9 @@ export class LocalBackfill {
   }
 
   /**
-   * Copies the next page. If no source has the next receipts, copies the blocks without them. Rejects with a
-   * StorageError of the node's databases. @returns false if no source has the next wanted data
+   * Copies the next page (batch of old blocks) from a local source. If no source has the next receipts, copies the
+   * blocks without them. Rejects with a StorageError of the node's databases.
+   * @returns false if no source has the next wanted data
    */
   async copyPage(wants: (block: MissingBlock) => boolean): Promise<boolean> {
     const history = this.#history;
@@ -71,7 +76,10 @@ export class LocalBackfill {
     return false;
   }
 
-  /** Deletes the sources whose blocks and receipts are all stored. @param height of the newest irreversible block */
+  /**
+   * Deletes the local files and archive folders whose blocks and receipts have all been copied.
+   * @param height height of the newest irreversible block
+   */
   async removeCopied(height: number): Promise<void> {
     const { firstWithReceipts: firstWhole } = this.#history;
     const copied = this.pages.sources.filter(({ from, to }) => from >= firstWhole && to <= height);

@@ -1,4 +1,7 @@
-/** The history pages within a node's directory: the segments of its archive, and the files in DIR/history. */
+/**
+ * Lists the local sources of old blocks for the backfill: the folders of the node's archive, and the files in
+ * DIR/history.
+ */
 import { statSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { setImmediate as eventLoop } from "node:timers/promises";
@@ -35,7 +38,7 @@ export class LocalPages {
     this.#files = files;
   }
 
-  /** Deletes the files that end at a height or below. */
+  /** Deletes the page files whose last block is at or below a height. */
   async removeFiles(height: number): Promise<void> {
     for (const file of this.#files.values()) if (file.to <= height) await file.remove();
   }

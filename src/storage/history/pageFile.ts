@@ -1,7 +1,8 @@
 /**
- * Files of history pages. Each page is a head and one zstd frame with a `HistoryPage`. The head is a skippable frame of
- * zstd, so `zstd -t` can check a file. After the magic number and the length, it has the first height (8 bytes), the
- * number of blocks, and the packed and the plain size (4 bytes each), all little-endian.
+ * Files of history pages, which are batches of old blocks. Each page is a header and one zstd frame with a
+ * `HistoryPage`. The header is a skippable zstd frame, so `zstd -t` can check a file. After the magic number and the
+ * length, the header has the first height (8 bytes), the number of blocks, and the compressed and the uncompressed size
+ * (4 bytes each), all little-endian.
  */
 import { closeSync, existsSync, fstatSync, openSync, readdirSync } from "node:fs";
 import { join } from "node:path";
@@ -17,7 +18,7 @@ import { readAt } from "../storedSnapshot.ts";
 import { StorageError } from "../types.ts";
 
 export const PAGE_FILE_SUFFIX = ".pages";
-/** Folder of a node's directory, with page files from which the node copies its history. */
+/** Folder in a node's directory with the files of old blocks that the backfill copies. */
 export const HISTORY_FOLDER = "history";
 /** A folder of page files that contains this file is a backup. */
 export const MANIFEST_FILE = "backup.json";
@@ -25,7 +26,7 @@ export const MANIFEST_FILE = "backup.json";
 const SKIPPABLE_MAGIC = 0x184d2a5c;
 const HEAD_BYTES = 28;
 
-/** Place of a page's zstd frame in its file. */
+/** Location of a page's zstd frame in its file. */
 export interface PageLocation extends HeightRange {
   readonly offset: number;
   readonly packedBytes: number;
@@ -35,13 +36,16 @@ export interface PageLocation extends HeightRange {
 /** Lists the page files that a node may copy and then delete. Returns none if the folder contains a backup. */
 export function listPageFiles(dir: string): string[] {
   const folder = join(dir, HISTORY_FOLDER);
-  // With the trailing dot, the check fails for a regular file of that name.
+  // The trailing dot makes the check fail if the path is a regular file instead of a folder.
   const names = existsSync(`${folder}/.`) ? readdirSync(folder) : [];
   if (names.includes(MANIFEST_FILE)) return [];
   return names.filter((name) => name.endsWith(PAGE_FILE_SUFFIX)).map((name) => join(folder, name));
 }
 
-/** Encodes a page with its head. A file is any number of these, with ascending heights. */
+/**
+ * Compresses a page of blocks, and prepends its header. A page file is a sequence of such pages, with ascending
+ * heights.
+ */
 export function packPage(page: HistoryPage): Buffer {
   const plain = historyPageMessage.encode(page);
   if (plain.length > PAGE_MAX_BYTES) throw new RangeError(`the page from block ${page.frontier.size} is too large`);
@@ -56,7 +60,10 @@ export function packPage(page: HistoryPage): Buffer {
   return Buffer.concat([head, packed]);
 }
 
-/** Lists the pages of a file without unpacking them. Throws DAMAGED after the last whole one, or the system's error. */
+/**
+ * Lists the pages of a file without decompressing them. Throws a system error, or DAMAGED after the last complete page
+ * of a damaged file.
+ */
 export function* listPages(file: string): Generator<PageLocation, void, undefined> {
   const descriptor = openSync(file, "r");
   try {
@@ -73,7 +80,7 @@ export function* listPages(file: string): Generator<PageLocation, void, undefine
   }
 }
 
-/** Unpacks a page, whose content remains to be checked. Throws DAMAGED, or the system's error. */
+/** Reads and decompresses a page of blocks, without verifying them. Throws DAMAGED or a system error. */
 export function readPage(file: string, { from, to, offset, packedBytes, plainBytes }: PageLocation): HistoryPage {
   const descriptor = openSync(file, "r");
   try {

@@ -1,7 +1,7 @@
 /**
- * Extends a node's stored history downward with verified pages (docs/design/storage.md, "Backfill"). Blocks, receipts
- * and index each cover consecutive heights up to the newest block, so after a crash their lowest rows show where to
- * resume.
+ * Extends a node's stored history toward block 1 with verified batches of blocks (docs/design/storage.md, "Backfill").
+ * Blocks, receipts and index each cover consecutive heights up to the newest block, so after a crash their lowest rows
+ * show where to resume.
  */
 import type { VerifiedHistoryPage } from "../../../chain/history/historyPage.ts";
 import { toStoredBlock } from "../../../chain/storedRecords.ts";
@@ -20,7 +20,7 @@ export interface MissingBlock {
   readonly time: number;
 }
 
-/** Extends the stored history downward. All methods throw StorageError. */
+/** Extends the stored history toward block 1. All methods throw StorageError. */
 export class StoredHistory {
   readonly #chain: ChainStore;
   readonly #derived: DerivedStore;
@@ -43,7 +43,10 @@ export class StoredHistory {
     return this.#chain.reader.readIdAt(height);
   }
 
-  /** Describes the block below a height that is {@link firstBlock} or {@link firstWithReceipts}; undefined below block 1. */
+  /**
+   * Describes the block directly below height `first`, which is {@link firstBlock} or {@link firstWithReceipts};
+   * undefined if `first` is 1 or less.
+   */
   findMissingBelow(first: number): MissingBlock | undefined {
     if (first <= 1) return undefined;
     const { reader } = this.#chain;
@@ -54,10 +57,10 @@ export class StoredHistory {
   }
 
   /**
-   * Stores the missing blocks and receipts of a page. Its last block must be one that {@link findMissingBelow} has returned.
-   * Receipts and index come first, so that readers never find a partial block.
-   * @param spoiledFrom height of the first block whose producer's signature is wrong, which the node replaces after a
-   * start
+   * Stores the missing blocks and receipts of a verified batch, whose last block {@link findMissingBelow} must have
+   * returned. Receipts and index entries are written first, so that readers never find a block without them.
+   * @param spoiledFrom height of the first block with an invalid producer signature, which the node replaces after its
+   * next start
    */
   async add({ frontier, entries }: VerifiedHistoryPage, spoiledFrom?: number): Promise<void> {
     const [firstBlock, firstReceipts] = [this.firstBlock, this.#derived.readFirstReceiptHeight()];
@@ -101,7 +104,7 @@ export class StoredHistory {
     return true;
   }
 
-  /** Makes the receipts survive a power loss, as the blocks do. */
+  /** Syncs the backfilled receipts to disk. The blocks are already durable. */
   async makeDurable(): Promise<void> {
     await this.#derived.makeDurable();
   }
@@ -119,7 +122,7 @@ export function findFirstIndexed(chain: ChainReader): IndexedFrom | undefined {
   }
 }
 
-/** Bounds of the blocks that are indexed together. */
+/** Maximum number and total bytes of the blocks that are indexed in one batch. */
 const INDEX_BATCH_LIMITS = { blocks: 100, bytes: 1024 * 1024 } as const;
 
 function sliceBelow(entries: VerifiedHistoryPage["entries"], height: number): VerifiedHistoryPage["entries"] {

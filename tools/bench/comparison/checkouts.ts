@@ -19,7 +19,10 @@ export function addCheckout(dir: string, earlier: readonly string[] | undefined)
   return [...(earlier ?? []), resolve(dir)];
 }
 
-/** Whether a checkout has `accounts/v2` and can found a consortium. Releases before 0.4.0 cannot. */
+/**
+ * Whether a checkout has the `accounts/v2` library, which is needed to set up a consortium. Releases before 0.4.0 lack
+ * it.
+ */
 export function hasAccounts(checkout: string): boolean {
   return existsSync(join(checkout, "dist", "src", "accounts", "v2"));
 }

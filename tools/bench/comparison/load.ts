@@ -12,7 +12,10 @@ export interface Load {
   readonly call: (caller: number) => Promise<"conflict" | void>;
   readonly inFlight: number;
   readonly end: LoadEnd;
-  /** Waits for servers that lag. Their work counts as cost, but the wait does not lower the rate. */
+  /**
+   * Waits for lagging servers to catch up. Their CPU time and writes are counted, but the wait does not lower the
+   * measured rate.
+   */
   readonly settle?: () => Promise<unknown>;
 }
 

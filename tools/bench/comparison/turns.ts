@@ -24,7 +24,10 @@ export interface Results {
   readonly failures: readonly string[];
 }
 
-/** Measures each column `repeat` times. An abort discards the samples of the turn that is under way. */
+/**
+ * Measures each system (column) `repeat` times, in alternation. An abort discards the samples of the unfinished
+ * repetition.
+ */
 export async function measureInTurns(
   columns: readonly Column[],
   repeat: number,

@@ -1,6 +1,6 @@
 /**
- * `cairn bench faults`: measures how an overload, or one faulty or busy producer of four, slows a consortium. Each row
- * (scenario) uses a new network, which is warmed up before the fault begins.
+ * `cairn bench faults`: measures how an overload, or one faulty or busy producer of four, slows a consortium. Each
+ * scenario is a row of the report and uses a new network, which is warmed up before the fault begins.
  */
 import { fileURLToPath } from "node:url";
 import { Command } from "@commander-js/extra-typings";
@@ -22,11 +22,11 @@ const FAULTY_NODE = fileURLToPath(new URL(`./faultyNode.${import.meta.url.slice(
 
 interface RowPlan {
   readonly about: string;
-  /** Bulk load that the fourth member keeps in flight at its own node, which runs unmodified code. */
+  /** Bulk load that the fourth consortium member submits to its own node, which runs unmodified code. */
   readonly imports?: Import;
   /** Number of producers that the clients use. Default: the three honest ones. */
   readonly nodes?: number;
-  /** Offered load, as a multiple of the rate measured in the row `all`. The clients do not wait for responses. */
+  /** Offered load, as a multiple of the rate measured in the scenario `all`. The clients do not wait for responses. */
   readonly offers?: number;
 }
 
@@ -57,7 +57,10 @@ type RowName = keyof typeof FAULT_ROWS | keyof typeof LOAD_ROWS;
 const ROWS: Readonly<Record<RowName, RowPlan>> = { ...FAULT_ROWS, ...LOAD_ROWS };
 const ROW_NAMES = Object.keys(ROWS) as RowName[];
 
-/** Returns the baseline row of a row. The baseline is measured first, even if it was not requested. */
+/**
+ * Returns the scenario with which a scenario is compared. That baseline is measured first, even if it was not
+ * requested.
+ */
 function findBaseline(name: RowName): RowName {
   return name in LOAD_ROWS ? "all" : "honest";
 }
@@ -66,7 +69,7 @@ function findBaseline(name: RowName): RowName {
 interface TurnStats {
   /** Number of views in which the producer has an irreversible block. */
   readonly opened: number;
-  /** Number of views that the producer has closed itself. */
+  /** Number of views that the producer ended itself with a closing block. */
   readonly closed: number;
   readonly blocks: number;
   readonly transactions: number;
@@ -74,7 +77,7 @@ interface TurnStats {
 
 interface Run extends LoadResults {
   readonly turns: TurnStats;
-  /** Transactions of the fourth member's import that have become irreversible. */
+  /** Number of transactions of the fourth member's bulk load that have become irreversible. */
   readonly imported: number;
 }
 
@@ -143,7 +146,7 @@ export const run = defineBenchmark(makeCommand, async (flags) => {
   return { json: { settings: flags, rows, worst: findWorstRow(rows)?.name }, lines: formatReport(flags, rows) };
 });
 
-/** The Byzantine row with the lowest rate; undefined if none was measured. */
+/** Finds the Byzantine scenario with the lowest transaction rate; undefined if none was measured. */
 export function findWorstRow<R extends Pick<Row, "name" | "transactionsPerSecond">>(rows: readonly R[]): R | undefined {
   // Exclude `silent`, which can also be an ordinary failure rather than an attack.
   const byzantine = rows.filter(({ name }) => name in STRATEGIES && name !== "silent");
@@ -167,7 +170,10 @@ async function measure(flags: Flags): Promise<Row[]> {
   }));
 }
 
-/** @param capacity rate of the row `all` */
+/**
+ * Measures one scenario on a new network.
+ * @param capacity transactions per second measured in the scenario `all`
+ */
 function measureOne(name: RowName, flags: Flags, capacity: number): Promise<Run> {
   const { imports, nodes = 3, offers } = ROWS[name];
   const { basePort, seconds, warmUp, bytes, inflight: inFlight, closeAfter } = flags;

@@ -21,7 +21,7 @@ const { chainId, producers } = directory.genesis;
 const strategy: Strategy = STRATEGIES[name as StrategyName];
 const admin = readAdminKey(dir);
 const flood = strategy.forwards && makeFlood(strategy.forwards, chainId, admin);
-/** Time at which the next frames of the flood are due, ms. */
+/** Time at which the next batch of flooding transactions is due, ms. */
 let floodAt: number | undefined;
 let faulty: FaultyProducer | undefined;
 /** Time of the replica's current step, ms. */
@@ -44,7 +44,7 @@ function isWithheld(effect: Effect): boolean {
   return payload !== undefined && faulty?.withholds(payload) === true;
 }
 
-/** Makes the frames of the flood that are due. */
+/** Yields the send effects for the batches of flooding transactions that are due. */
 function* sendFlood(): Generator<Effect> {
   if (flood === undefined) return;
   const source = directory.key.publicKey;

@@ -9,7 +9,7 @@ import type { Strategy } from "./strategies.ts";
 
 /** Number of operations in a slow transaction: the maximum that a transaction may have. */
 export const SLOW_OPERATIONS = 1_000;
-/** Interval of a flood's frames on each link, ms. */
+/** Interval between the batches of transactions that the flooding producer sends to each other producer, ms. */
 export const FLOOD_EVERY_MS = 50;
 /** Lifetime of an expiring transaction, ms: long enough to arrive, but seldom long enough to get into a block. */
 const EXPIRING_MS = 100;

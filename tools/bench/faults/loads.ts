@@ -45,7 +45,10 @@ export async function runImport(
 
 /** Interval of the requests to each node, ms. */
 const OFFER_EVERY_MS = 200;
-/** Age up to which a refused transaction is offered again, ms. Signing a new one would take CPU time from the nodes. */
+/**
+ * Maximum age at which a refused transaction is resubmitted, ms. Reuse avoids signing, which would take CPU time from
+ * the nodes.
+ */
 const REUSE_MAX_AGE_MS = 2_000;
 
 /** Offers transactions at a fixed rate, whatever the nodes answer, and waits for the outcomes of the accepted ones. */

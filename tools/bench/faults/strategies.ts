@@ -43,7 +43,10 @@ export const STRATEGIES = {
 
 export type StrategyName = keyof typeof STRATEGIES;
 
-/** Interval of the empty blocks, ms. It is well below the view timeout, so the others see progress all the time. */
+/**
+ * Interval between the faulty leader's empty blocks, ms. It is well below the view timeout, so the other producers
+ * always see progress.
+ */
 export const EMPTY_EVERY_MS = 200;
 
 /** Follows a strategy by changing what an honest engine decides. All times are in ms. */
@@ -59,7 +62,7 @@ export class FaultyProducer {
     this.#closeAfterMs = closeAfterMs;
   }
 
-  /** Time at which the next block of the turn is due; Infinity if the strategy schedules no block. */
+  /** Time at which the faulty leader's next block in its view is due; Infinity if the strategy schedules no block. */
   get dueAt(): number {
     const { leads } = this.#strategy;
     if (this.#turn === undefined || leads === "honestly" || leads === "none") return Number.POSITIVE_INFINITY;
@@ -90,7 +93,10 @@ export class FaultyProducer {
     return kind === "transactionForward" && this.#strategy.leads !== "honestly";
   }
 
-  /** Whether to drop an outgoing message: all view changes, and votes in other views if the strategy does not vote. */
+  /**
+   * Whether to drop an outgoing message. Drops all view changes and, if the strategy withholds votes, the votes in
+   * views that other producers lead.
+   */
   withholds(payload: Payload): boolean {
     if (payload.kind === "signed") return payload.message.kind === "viewChange";
     if (payload.kind !== "votes" || this.#strategy.votes) return false;

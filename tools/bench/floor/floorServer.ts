@@ -30,7 +30,7 @@ const follower = createServer({ noDelay: true }, (socket) => {
 });
 
 function makeLeader() {
-  /** Number of writes that each server has on disk, this one first. */
+  /** Number of writes that each server has on disk. The leader is at index 0. */
   const counts = [0, ...followers.map(() => 0)];
   let writes = 0;
   let answer = (): void => undefined;

@@ -9,7 +9,7 @@ import { type NodeProcess, runProgram } from "../../network/processes.ts";
 import { type Client, COMMAND, loadClient } from "../comparison/checkouts.ts";
 import { type Member, ORGANISATIONS, type StartLedger, TIMEOUT_MS } from "./ledger.ts";
 
-/** tools/fabric/chaincode/bank.cjs is the same bank for Fabric. */
+/** Source of the bank application. tools/fabric/chaincode/bank.cjs implements the same bank for Fabric. */
 const BANK = `
 import { accounts, allow } from "cairn-ledger/accounts/v2";
 import { application, collection, fail } from "cairn-ledger/application";
@@ -52,7 +52,8 @@ export async function prepareCairn(checkout: string, isTrusted: boolean): Promis
     const token = await configureNodes(place.dir);
     const options = { producers: ORGANISATIONS.length, followers: 0, checkout, source: BANK, isTrusted };
     const { nodes } = await Consortium.bootstrap({ ...place, ...options });
-    // Start through the project's symlink, so that all checkouts start alike: `NodeProcess` special-cases this build.
+    // Starts the nodes through the project's symlink, so that all checkouts start alike. `NodeProcess` would otherwise
+    // treat the current build specially.
     const command = join(place.dir, "node_modules", "cairn-ledger", COMMAND);
     await Promise.all(nodes.map((node) => node.start([], command)));
     return Promise.all(nodes.map((node) => connectClerk(client, node, command, token)));

@@ -24,5 +24,5 @@ export interface Place {
   readonly basePort: number;
 }
 
-/** Founds and starts a network that runs the bank. Its servers end with this process. */
+/** Creates and starts a network that runs the bank application. Its servers end with this process. */
 export type StartLedger = (place: Place) => Promise<Member[]>;

@@ -71,7 +71,7 @@ export async function measureLedger(
     await measureLoad({ ...queries, end });
     note("warmed up");
   }
-  // The queries come first, while the connections of the warm-up are open.
+  // Measures the queries first, while the connections from the warm-up are still open.
   record("queries", await measureLoad(queries));
   record("repeated", await measureLoad({ ...load, call: (caller) => bank.queryRepeated(caller) }));
   record("transfers", await measureLoad(transfers));

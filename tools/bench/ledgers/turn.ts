@@ -23,7 +23,8 @@ export async function runTurn(
   note: (text: string) => void,
   signal: AbortSignal,
 ): Promise<Record<string, Figures>> {
-  // A minimal environment keeps the user's settings and caches from the servers; `detached` shields them from Ctrl-C.
+  // Uses a minimal environment so that the servers do not see the user's settings and caches. `detached` shields them
+  // from Ctrl-C.
   const child = fork(PROGRAM, [JSON.stringify(turn)], {
     env: { PATH: process.env["PATH"], TMPDIR: tmpdir() },
     execArgv: [],

@@ -22,7 +22,8 @@ async function measureTurn({ system, basePort, ...workload }: Turn): Promise<Tur
   const ports = Array.from({ length: ORGANISATIONS.length * PORTS_EACH }, (_, index) => basePort + index);
   await eventually("free ports", RELEASE_MS, () => Promise.all(ports.map(assertPortFree)));
   const dir = resolve(makeScratchDir("cairn-ledgers-"));
-  // Commands and servers keep their caches in these folders, so each run starts with empty caches.
+  // Points HOME and TMPDIR, where commands and servers store their caches, to a new directory, so that each run starts
+  // with empty caches.
   Object.assign(process.env, { HOME: dir, TMPDIR: dir });
   const note = (progress: string): void => void send({ progress });
   return { rows: await measureLedger(() => start({ dir, basePort }), workload, note) };

@@ -70,7 +70,7 @@ function toServer(node: NodeProcess, command: string, connect: Connect): Server 
     },
     start: () => node.start(["--log-level", "warn"], command),
     kill: async () => void (await node.stop("SIGKILL")),
-    // The client closes its connections by itself when they are idle.
+    // `close` does nothing, because the client closes idle connections itself.
     connect: async () => ({ ...(await connect(node.url)), close: () => undefined }),
     readAppliedIndex: async () => (await node.fetchStatus()).irreversible.height,
   };

@@ -1,6 +1,6 @@
 /**
- * `cairn bench peers`: compares Cairn with etcd and NATS JetStream, and with other checkouts of Cairn. The systems take
- * turns, each time with a new cluster, so that a change of the machine's speed affects all of them.
+ * `cairn bench peers`: compares Cairn with etcd and NATS JetStream, and with other checkouts of Cairn. The systems are
+ * measured in alternation, each time on a new cluster, so that a change in the machine's speed affects all of them.
  */
 import { Command } from "@commander-js/extra-typings";
 import { flag, type FlagsOf, integer, someOf } from "../flags.ts";
@@ -22,7 +22,10 @@ const PEERS = {
   etcd: { program: "etcd", prepare: prepareEtcd },
   nats: { program: "nats-server", prepare: prepareNats },
 } as const;
-/** Default rows for BFT, used unless `--rows` is given. The other rows would add minutes to a run. */
+/**
+ * The measurements that run for BFT unless `--rows` is given. The others are omitted because they would add minutes to
+ * a run.
+ */
 const BFT_ROWS: readonly RowName[] = ["cold", "1024", "failover", "orders", "isolated", "consortium"];
 
 function makeCommand() {

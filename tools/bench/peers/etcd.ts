@@ -66,7 +66,7 @@ class Member extends ServerProcess implements Server {
     return (await (await fetch(`${this.#url}/v3/maintenance/status`, request)).json()) as MemberStatus;
   }
 
-  /** The revision counts the writes that the member has applied. */
+  /** Returns etcd's revision, which counts the writes that the member has applied. */
   async readAppliedIndex(): Promise<number> {
     return Number((await this.fetchStatus()).header?.revision);
   }

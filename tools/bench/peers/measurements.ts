@@ -15,7 +15,7 @@ import {
   type System,
 } from "./system.ts";
 
-/** The rows, in the order in which they are measured. */
+/** The measurements (rows of the report), in the order in which they run. */
 export const ROWS = ["cold", "warm", "busy", "64", "1024", "catch-up", "failover", ...ORDER_ROWS] as const;
 export type RowName = (typeof ROWS)[number];
 

@@ -4,7 +4,7 @@
 export const VALUE_BYTES = 256;
 /** Time after which a server that does not answer counts as failed, ms. */
 export const SERVER_TIMEOUT_MS = 60_000;
-/** Rows whose writes are signed orders of an application. */
+/** The measurements in which each write is a signed operation of the order application. */
 export const ORDER_ROWS = ["orders", "isolated", "consortium"] as const;
 
 export interface Connection {
@@ -44,7 +44,7 @@ export interface System {
   readonly version: string;
   /** Prepares a cluster that stores values, and starts nothing. */
   readonly prepare: (place: ClusterLocation) => Promise<Cluster>;
-  /** Prepares a cluster for each row of `ORDER_ROWS` that the system supports. Only Cairn runs applications. */
+  /** Prepares a cluster for each measurement in `ORDER_ROWS` that the system supports. Only Cairn runs applications. */
   readonly prepareOrders?: Partial<Record<(typeof ORDER_ROWS)[number], System["prepare"]>>;
 }
 

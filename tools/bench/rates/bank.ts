@@ -6,9 +6,7 @@ import { LoadClient, type LoadTransaction } from "../../network/load.ts";
 import { PACKAGE, signOperations } from "../project.ts";
 
 const TIMEOUT_MS = 20_000;
-/**
- * Spare accounts. The transfers per connection are rounded up, so up to this many more than requested are in flight.
- */
+/** Number of spare accounts. Rounding up the transfers per connection can put this many extra transfers in flight. */
 const EXTRA_IN_FLIGHT_MAX = 4;
 /** Typical size of a signed transfer in bytes. */
 export const TRANSFER_BYTES = 350;
@@ -36,7 +34,7 @@ export class Bank {
     }));
   }
 
-  /** Lets the issuer send money to all accounts. */
+  /** Funds all accounts: a new issuer account issues the money and sends it to each account. */
   async open(url: string): Promise<void> {
     const issuer = generateNodeKey();
     const amount = 1_000_000_000;
@@ -53,7 +51,7 @@ export class Bank {
     if (missing) throw new Error(`an account got no money: ${JSON.stringify(missing)}`);
   }
 
-  /** Returns the next transfer of an account to its neighbour. */
+  /** Signs a new transfer from the account with this index to the account with the next index. */
   transfer(account: number): LoadTransaction {
     const from = this.#getOwner(account);
     const to = this.#getOwner((account + 1) % this.#owners.length).key.publicKey;

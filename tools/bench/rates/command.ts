@@ -97,7 +97,10 @@ function makeEnginesCommand() {
     .option("--json", "print the report as JSON");
 }
 
-/** @param help the end of the help text */
+/**
+ * Runs `cairn bench`, and resolves with the exit status.
+ * @param help text to append to the command's help
+ */
 export function run(argv: readonly string[], help: string): Promise<number> {
   const makeCommandWithHelp = () => makeCommand().addHelpText("after", help);
   return defineBenchmark(makeCommandWithHelp, (flags) => {

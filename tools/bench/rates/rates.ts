@@ -1,6 +1,7 @@
 /**
- * Measures irreversible transactions per second and their latency in clusters of real processes, beside the limits of the
- * machine. Results vary on a shared machine. Compare only results of one run, and use medians.
+ * Measures irreversible transactions per second and their latency in clusters of real processes, and also the machine's
+ * raw limits, such as fsync time. Results vary on a shared machine, so compare only results of one run, and use
+ * medians.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { InvalidArgumentError } from "@commander-js/extra-typings";
@@ -23,7 +24,7 @@ export interface NetworkSpec {
 export interface RatesPlan {
   readonly networks: readonly NetworkSpec[];
   readonly application: "kv" | "accounts";
-  /** Each load is measured on each network. */
+  /** The load configurations to measure, each on every network. */
   readonly loads: readonly ThroughputSettings[];
   readonly repeat: number;
   readonly basePort: number;
@@ -36,16 +37,16 @@ interface Run extends ThroughputRow {
   readonly processorSeconds: number;
 }
 
-/** One load on one network. Rate and latencies are the medians of its runs. */
+/** Results of one load configuration on one network. Throughput and latencies are the medians of the repeated runs. */
 interface Row extends NetworkSpec, ThroughputRow {
   readonly runs: readonly Run[];
-  /** Rate of each run. */
+  /** Transactions per second of each repeated run. */
   readonly spread: readonly number[];
   /** CPU time of all nodes for each irreversible transaction, µs. */
   readonly processorUs: number;
 }
 
-/** Resources of the nodes of the last cluster. */
+/** Resource usage of the nodes in the last measured cluster. */
 interface Resources {
   readonly residentMegabytes: readonly (number | undefined)[];
   /** Resource usage of each node at the end of the load, and again after an idle wait. */

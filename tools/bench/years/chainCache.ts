@@ -8,7 +8,7 @@ import { Consortium } from "../../consortium/consortium.ts";
 import { copyDatabases } from "../../network/offlineChain.ts";
 import { NodeProcess } from "../../network/processes.ts";
 
-/** This file is written last, so a chain without it is unfinished. */
+/** Name of the file that lists a cached chain's nodes. It is written last, so a chain without it is incomplete. */
 const NODES_FILE = "nodes.json";
 const PRODUCERS = 4;
 const PROGRESS_BLOCKS = 10_000;

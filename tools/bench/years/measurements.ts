@@ -124,9 +124,9 @@ export class Measurements {
   }
 
   /**
-   * Creates the previous night's audit. It starts from a snapshot, which saves minutes of re-executing five years of
-   * blocks.
-   * @returns the audit's folder
+   * Creates the audit folder that the previous night's backup verification would have left. The audit starts from a
+   * snapshot, which saves minutes of re-executing five years of blocks.
+   * @returns the audit folder
    */
   async #beginAudit(): Promise<string> {
     const { dir } = this.#source.node;
@@ -180,7 +180,10 @@ export class Measurements {
     if (!serves) throw new Error(`${node.node.dir} does not serve block ${this.#writtenHeight}:\n${node.stderr}`);
   }
 
-  /** Makes the first backup, unless an earlier row has made it. @returns its cost */
+  /**
+   * Creates the first backup, unless an earlier measurement has created it.
+   * @returns the elapsed and CPU time of that backup
+   */
   async #ensureBackup(): Promise<Figures> {
     if (this.#firstBackup !== undefined) return this.#firstBackup;
     const stopwatch = startStopwatch();
@@ -188,7 +191,7 @@ export class Measurements {
     return (this.#firstBackup = stopwatch());
   }
 
-  /** Registers new articles, one in each block. */
+  /** Commits transactions that each register a new article, one per block, as long as `goesOn` returns true. */
   async #write(goesOn: (written: number) => boolean): Promise<void> {
     const { chainId } = await this.#source.fetchStatus();
     const [client, admin] = [new CairnClient(this.#source.url), readAdminKey(this.#source.node.dir)];

@@ -1,10 +1,10 @@
 /** Queues the captions of a simulated network, and shows each until the viewer has had time to read it. */
 import type { Sentence } from "./narrator.ts";
 
-/** Silent reading speed of most adults. */
+/** Silent reading speed of most adults, which determines how long a caption is shown. */
 export const WORDS_PER_MINUTE = 240;
 
-/** Returns the time that people need for a text, ms. */
+/** Estimates the time to read a text, ms. */
 export function estimateReadingMs(text: string): number {
   return (text.split(" ").length * 60_000) / WORDS_PER_MINUTE;
 }
@@ -13,15 +13,15 @@ export function estimateReadingMs(text: string): number {
 const REREAD_MS = 1_000;
 
 /**
- * Captions within this virtual time count as simultaneous, ms. The example's key lesson then replaces the shown one at
- * once.
+ * Captions less than this far apart in virtual time count as simultaneous, ms. A caption with the example's main point
+ * (`isPoint`) then replaces the displayed caption immediately.
  */
 const SIMULTANEOUS_MS = 8;
 
 export interface Caption extends Sentence {
   /** Virtual time, ms. */
   readonly atMs: number;
-  /** Whether the sentence states the example's lesson. The run pauses while people read such a sentence. */
+  /** Whether the sentence states the main point of the example scenario. Playback pauses for its reading time. */
   readonly isPoint: boolean;
 }
 
@@ -39,14 +39,16 @@ export class Captions {
   get isReading(): boolean {
     return this.#leftMs > 0;
   }
-  /** Whether playback must pause: captions are queued, or the example's lesson is still being read. */
+  /**
+   * Whether playback must pause: captions are queued, or a caption with the example's main point is still being read.
+   */
   get isFull(): boolean {
     return this.#waiting.length > 0 || (this.isReading && this.#shown.isPoint);
   }
 
   /**
    * Queues a caption.
-   * @param isHurried true if there is too much to read, so that only the example's lesson stays queued
+   * @param isHurried true if there is too much to read; queued captions are then dropped, except those with `isPoint`
    */
   add(caption: Caption, isHurried: boolean): void {
     const last = this.#waiting.at(-1) ?? this.#shown;
@@ -57,7 +59,8 @@ export class Captions {
       this.#leftMs = Math.max(this.#leftMs, REREAD_MS);
       return;
     }
-    // The example's lesson skips the queue. The skipped sentences remain in the story's list.
+    // A caption with the example's main point drops the ordinary captions queued before it. They remain in the page's
+    // list of past captions.
     if (isHurried || caption.isPoint) this.#waiting = this.#waiting.filter(({ isPoint }) => isPoint);
     else if (isSameTopic) this.#waiting.pop();
     this.#waiting.push(caption);

@@ -52,7 +52,7 @@ export function setText(target: Element, text: string): void {
 /** Last transform of each moved element, cached because reading a style from the browser is slow. */
 const lastPositions = new WeakMap<SVGElement, string>();
 
-/** Moves an element of a drawing. With a CSS transition it glides to its place. */
+/** Moves an SVG element by setting its CSS transform, so that a CSS transition can animate the move. */
 export function moveTo(target: SVGElement, x: number, y: number): void {
   const transform = `translate(${x.toFixed(1)}px, ${y.toFixed(1)}px)`;
   if (lastPositions.get(target) === transform) return;

@@ -34,7 +34,7 @@ let situation: Situation | undefined;
 let selected: number | undefined;
 const engineButtons = new Map<EngineChoice, HTMLButtonElement>();
 
-// Exposed for the browser console and for tests.
+// Expose the simulation as the global `playground`, for the browser console and for tests.
 Object.assign(globalThis, { playground: { PlaygroundRun, readDescription, writeDescription, scenes: () => scenes } });
 
 const protocolNames = createElement("input", { type: "checkbox", id: "names" });
@@ -69,7 +69,7 @@ const CUSTOM_NETWORK =
 const RANDOM_FAULTS =
   "The faults are random, but the same each time. At the end all links are repaired, and the nodes must agree.";
 
-// The example and the runs that the page's URL describes.
+// The simulation runs that the page's URL describes, and the predefined example that they belong to, if any.
 
 interface OpenedRuns {
   readonly situation: Situation | undefined;
@@ -83,7 +83,7 @@ function parseUrlHash(hash: string): Result<OpenedRuns, string> {
   return parseRuns(named === undefined ? text.split("&") : listRunTexts(named, engine), named);
 }
 
-/** Returns the runs of a situation for one engine, or for all. */
+/** Returns the serialized run descriptions of an example scenario: the one for `engine`, or every one for "all". */
 function listRunTexts({ runs }: Situation, engine: string | undefined): readonly string[] {
   const texts = Object.values(runs);
   const [first = ""] = texts;
@@ -134,7 +134,10 @@ function openNextExample(): void {
   location.hash = next?.name ?? "";
 }
 
-/** Says whether a run can go on after its end. Runs of `cairn sim` cannot, because they repair all links at the end. */
+/**
+ * Returns whether a run is a short example, which the user can continue past its end. Runs of `cairn sim` cannot be
+ * continued, because they end by repairing all links.
+ */
 function isExample({ sweep, lengthMs }: Description): boolean {
   return sweep === undefined && lengthMs < DEFAULTS.lengthMs;
 }
@@ -195,7 +198,9 @@ function showProblem(problem: string | undefined): void {
   setText(getElement("problem"), problem === undefined ? "" : `${problem}.`);
 }
 
-/** Performs an action in each network. `actionIn` returns undefined for a network without an action. */
+/**
+ * Performs a user action in each simulated network on the page. Skips a network for which `actionIn` returns undefined.
+ */
 function performAction(actionIn: (story: Story) => Action | undefined): void {
   const refused = scenes.map(({ story }) => {
     const action = actionIn(story);
@@ -221,9 +226,9 @@ function setPresenting(on: boolean): void {
   document.body.classList.toggle("presenting", on);
   player.playback.isPresenting = on;
   if (on) {
-    // A focused button would capture the presenter's key presses.
+    // Remove the focus, because a focused button would capture the presenter's key presses.
     if (document.activeElement instanceof HTMLElement) document.activeElement.blur();
-    // Some phones do not support the fullscreen API.
+    // Call `requestFullscreen` only if it exists, because some phones do not support the fullscreen API.
     document.documentElement.requestFullscreen?.().catch(() => undefined);
   } else if (document.fullscreenElement !== null) void document.exitFullscreen();
 }

@@ -13,14 +13,17 @@ export interface Sentence {
   readonly topic?: string;
 }
 
-/** Number of message delays after which a committed block counts as missed by a node that does not have it. */
+/** A block that reaches a node more than this many message latencies after its commit is narrated as missed. */
 const MISSED_DELAYS = 8;
 
 export class Narrator {
   readonly #run: Pick<PlaygroundRun, "buildView" | "description">;
   #actionsTold = 0;
   #state: NetworkState;
-  /** After an engine change, the previous engine's last view, until the new engine has a leader; otherwise -1. */
+  /**
+   * The previous engine's last view number after an engine change, or -1 once the new engine has a leader. Role changes
+   * up to this view are not narrated.
+   */
   #closedView = -1;
   /** Time at which each height was committed, ms. */
   readonly #committedMs = new Map<number, number>();
@@ -52,7 +55,7 @@ export class Narrator {
     for (const [height, atMs] of this.#committedMs) if (atMs > nowMs) this.#committedMs.delete(height);
   }
 
-  /** Returns sentences about everything since the last call. */
+  /** Samples the network, and returns sentences that describe the changes since the previous call. */
   next(): Sentence[] {
     const [before, after] = [this.#state, new NetworkState(this.#run.buildView())];
     this.#state = after;
@@ -127,7 +130,7 @@ function makeKeySentence(text: string, topic?: string): Sentence {
   return { text, isKey: true, ...(topic !== undefined && { topic }) };
 }
 
-/** Names blocks of one branch like "4", "4 and 5" or "4 to 7". */
+/** Formats the heights of blocks on one branch as "4", "4 and 5" or "4 to 7". */
 function formatBlockRange(blocks: readonly BlockView[], network: NetworkState): string {
   const [low, ...others] = [...blocks]
     .sort((a, b) => a.height - b.height)
@@ -135,7 +138,7 @@ function formatBlockRange(blocks: readonly BlockView[], network: NetworkState): 
   return others.length === 0 ? `${low}` : `${low}${others.length === 1 ? " and " : " to "}${others.at(-1)}`;
 }
 
-/** Describes a violated invariant, without its tag and with shortened block ids. */
+/** Describes a violated invariant for the viewer. Removes specification tags such as [S5], and shortens block ids. */
 function describeViolation({ rule, detail }: Violation): string {
   const seen = detail.replace(/\b([0-9a-f]{4})[0-9a-f]{60}\b/g, "($1)");
   return `An invariant is violated: ${rule.replace(/ \[\w+\]/g, "")}. Details: ${seen}.`;
@@ -143,7 +146,7 @@ function describeViolation({ rule, detail }: Violation): string {
 
 function describeActions(actions: readonly Action[], before: NetworkState): Sentence[] {
   const [first, ...others] = actions;
-  // Combine simultaneous `clog` or `unclog` actions on several nodes into one sentence.
+  // Combine simultaneous `clog` or `unclog` actions, which stop or resume block delivery to nodes, into one sentence.
   if (first?.kind === "clog" || first?.kind === "unclog") {
     const nodes = actions.flatMap((action) => (action.kind === first.kind ? [action.node] : []));
     const rest = others.filter(({ kind }) => kind !== first.kind);
@@ -172,6 +175,7 @@ function describeCrashes(before: NetworkState, after: NetworkState): Sentence[] 
 }
 
 /**
+ * Narrates new leaders, candidates, leaders that step down, and completed recoveries.
  * @param closedView after an engine change, the previous engine's last view, until the new engine has a leader;
  * otherwise -1
  */

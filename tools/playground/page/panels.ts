@@ -1,4 +1,7 @@
-/** The panels around the drawing: one node, a custom cluster, the rules, the legend, and buttons that save the run. */
+/**
+ * The panels around the network drawing: node details, the custom cluster form, invariants, the legend and export
+ * buttons.
+ */
 import { ENGINE_NAMES, type EngineName } from "../../../chain/genesis.ts";
 import { BEHAVIOUR_NAMES } from "../../sim/byzantine/producer.ts";
 import type { OracleName, Violation } from "../../sim/violation.ts";
@@ -19,7 +22,10 @@ export class NodeCard {
   readonly #links = createElement("div", { class: "links" });
   readonly #actions = createElement("div", { class: "actions" });
   readonly #act: (action: Action) => void;
-  /** Content of each part as JSON. A part is rebuilt only when it changes, so that a pressed button does not vanish. */
+  /**
+   * Last rendered content of each card section, as JSON. Unchanged sections are not rebuilt, so that a button is not
+   * replaced during a click.
+   */
   readonly #renderedJson = new Map<Element, string>();
 
   constructor(root: HTMLElement, act: (action: Action) => void, close: () => void) {
@@ -29,7 +35,10 @@ export class NodeCard {
     root.append(this.#title, closing, this.#facts, this.#links, this.#actions);
   }
 
-  /** @param states the networks on the page. Each of them may have this node */
+  /**
+   * Draws the card of the node with this index.
+   * @param states the simulated networks on the page; those without this node are skipped
+   */
   draw(states: readonly NetworkState[], index: number): void {
     const having = states.filter(({ view }) => index < view.nodes.length);
     const [first] = having;
@@ -70,7 +79,7 @@ export class NodeCard {
     return made;
   }
 
-  /** Returns a list of Byzantine behaviours, for BFT producers. */
+  /** Renders a dropdown of Byzantine behaviours for a BFT producer. Returns no element if `behaviours` is empty. */
   #renderBehaviours(node: number, behaviours: typeof BEHAVIOURS): readonly Element[] {
     const ways = Object.entries(behaviours);
     if (ways.length === 0) return [];
@@ -237,7 +246,7 @@ const CHECKED_RULES: readonly (readonly [text: string, oracles: readonly OracleN
   ["Evidence accuses only Byzantine producers.", ["evidence", "conduct"]],
 ];
 
-/** Lists the rules that are checked, and offers runs in which one rule of the protocol is switched off. */
+/** Lists the checked invariants, and offers runs in which one safety rule of the protocol is disabled. */
 export class RulesPanel {
   readonly root = createElement("section", { class: "rules" });
   readonly #lines = CHECKED_RULES.map(([text]) => createElement("li", { class: "holds" }, text));
@@ -337,7 +346,10 @@ const TERMS: readonly (readonly [term: string, text: string])[] = [
   ["Irreversible", "committed, and never replaced. Only then is a transaction confirmed to its sender."],
 ];
 
-/** @param protocolNames the checkbox that labels messages with their protocol names */
+/**
+ * Renders the legend of symbols and terms.
+ * @param protocolNames the checkbox that labels messages with their protocol names
+ */
 export function renderLegend(protocolNames: HTMLInputElement): HTMLElement {
   return createElement(
     "section",
@@ -367,7 +379,10 @@ export function renderLegend(protocolNames: HTMLInputElement): HTMLElement {
 /** Time span before the current time that an exported picture covers, ms. More would make the picture very long. */
 const PICTURE_MS = 200;
 
-/** @param presentRun returns the run that the page shows */
+/**
+ * Renders the buttons that export the run as a picture or as a test.
+ * @param presentRun returns the run that the page shows
+ */
 export function renderSavePanel(presentRun: () => PlaygroundRun | undefined): HTMLElement {
   const button = (
     text: string,

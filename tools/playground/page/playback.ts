@@ -6,7 +6,7 @@ import type { QuizQuestion } from "../run/situations.ts";
 import { estimateReadingMs } from "./captions.ts";
 import { SAMPLE_INTERVAL_MS, type Story } from "./story.ts";
 
-/** Real time that a message takes at normal speed, ms. */
+/** Wall-clock time in which a message crosses a link in the animation at normal speed, ms. */
 const TRAVEL_MS = 700;
 /** Ratio of virtual time to real time while only routine messages are in flight. */
 const IDLE_RATE = 0.3;
@@ -14,7 +14,9 @@ const IDLE_RATE = 0.3;
 const READING_SPEED_SHARE = 0.6;
 /** Real time over which playback accelerates to a higher speed, ms. */
 const SPEED_UP_MS = 400;
-/** Time to think about a question, ms. Then the run goes on without an answer. */
+/**
+ * Time that the viewer gets to answer a quiz question after reading it, ms. Playback then resumes without an answer.
+ */
 const ANSWER_TIMEOUT_MS = 3_000;
 
 /** Returns the virtual time at which the quiz question is asked, just before the links are repaired, ms. */
@@ -55,7 +57,7 @@ export class Playback {
   get isAtEnd(): boolean {
     return this.#hasEnded && this.nowMs <= this.#endMs;
   }
-  /** The question that waits for an answer. */
+  /** The quiz question to display while playback waits for the viewer's answer; otherwise undefined. */
   get question(): QuizQuestion | undefined {
     return this.#isWaitingForAnswer && !this.#isBehind ? this.#question : undefined;
   }
@@ -94,7 +96,7 @@ export class Playback {
     this.#hasEnded = ms >= this.#endMs;
   }
 
-  /** Shows the next sentence at once. */
+  /** Skips to the next caption, running the simulation until there is one. Dismisses an open quiz question. */
   next(): void {
     this.isPlaying = true;
     if (this.question !== undefined) return this.answer(undefined);
@@ -103,7 +105,7 @@ export class Playback {
       this.#runUntil(this.nowMs + SAMPLE_INTERVAL_MS);
   }
 
-  /** Rewinds to the previous key sentence, or to the start of the current one if playback has moved well past it. */
+  /** Rewinds to the previous caption, or to the start of the current caption if playback has moved well past it. */
   previous(): void {
     const shownMs = Math.max(0, ...this.stories.map(({ captions }) => captions.shown.atMs));
     const isRecent = this.nowMs - shownMs <= 2 * SAMPLE_INTERVAL_MS;
@@ -151,7 +153,10 @@ export class Playback {
     return (isBusy ? busyRate : IDLE_RATE) * (this.#isReading && !isHurried ? READING_SPEED_SHARE : 1);
   }
 
-  /** Time up to which the runs may move, ms. */
+  /**
+   * Virtual time at which playback must pause, ms: the example's end or an unanswered quiz question, whichever is
+   * first.
+   */
   get #limitMs(): number {
     return Math.min(this.#hasEnded ? Infinity : this.#endMs, this.#isAnswered ? Infinity : this.#questionMs);
   }

@@ -2,7 +2,7 @@
 import { getElement, setText } from "./dom.ts";
 import { Playback } from "./playback.ts";
 
-/** Initial length of the time line of a run without an end, ms. */
+/** Initial range of the timeline slider for a run that has no end time, ms. */
 const TIMELINE_MS = 10_000;
 /** Keys and the buttons that they press. A presenter's remote control sends PageUp and PageDown. */
 const KEY_BINDINGS: Readonly<Record<string, string>> = {
@@ -22,7 +22,10 @@ export class Player {
   readonly #at = getElement<HTMLInputElement>("at");
   readonly #speed = getElement<HTMLInputElement>("speed");
 
-  /** @param nextExample opens the example after the present one, when a presentation has reached its end */
+  /**
+   * Connects the playback buttons and keyboard shortcuts.
+   * @param nextExample opens the next example when a presentation reaches the end of the current one
+   */
   constructor(nextExample: () => void) {
     this.#nextExample = nextExample;
     const actions: Readonly<Record<string, () => void>> = {
@@ -44,7 +47,10 @@ export class Player {
     });
   }
 
-  /** @param beginMs time to which people return with "Back to the start", ms */
+  /**
+   * Attaches the controls to a new playback.
+   * @param beginMs virtual time to which the "Back to the start" button rewinds, ms
+   */
   begin(playback: Playback, beginMs: number, endMs: number): void {
     playback.isPresenting = this.playback.isPresenting;
     this.playback = playback;
@@ -52,7 +58,7 @@ export class Player {
     this.#furthestMs = Number.isFinite(endMs) ? endMs : TIMELINE_MS;
   }
 
-  /** Moves the runs and the controls by one frame. */
+  /** Advances playback by one animation frame, and updates the timeline slider, the clock and the play button. */
   advanceFrame(realMs: number): void {
     const { playback } = this;
     playback.advanceFrame(realMs, 2 ** Number(this.#speed.value));

@@ -12,15 +12,17 @@ export interface RingHost {
   cut(cut: Cut): void;
 }
 
-/** Number of blocks shown in a node's pile, in a tall and in a short drawing. */
+/** Number of blocks drawn stacked above each node, in a tall drawing (`roomy`) and in a short one (`low`). */
 const PILE_BLOCKS = { roomy: 4, low: 2 } as const;
-/** Drawing height below which piles show fewer blocks, pixels. The saved space keeps the text legible. */
+/**
+ * Drawing height below which fewer blocks are drawn above each node, pixels. The saved space keeps the text legible.
+ */
 const LOW_HEIGHT = 330;
 const BLOCK_SIZE = { width: 46, height: 16, gap: 2 } as const;
 const PLATE = { width: 50, height: 28 } as const;
-/** Largest number of messages that a cut link shows in one direction. */
+/** Maximum number of undelivered messages that are drawn on a cut link, per direction. */
 const HELD_MESSAGES_MAX = 3;
-/** Number of messages above which only the first message of each sender and kind gets a label. */
+/** With more labelled messages in flight than this, only the first message of each sender and kind shows its label. */
 const LABELLED_MESSAGES_MAX = 12;
 
 interface NodeElements {
@@ -46,9 +48,12 @@ export class Ring {
   #scale = 1;
   #stones: number = PILE_BLOCKS.roomy;
   #hasOwnNames = false;
-  /** Size of the drawing and state of all links when they were last drawn. */
+  /** Drawing size and link states at the last draw. The links are redrawn only when this value changes. */
   #drawnLinks = "";
-  /** Nodes and places that were last drawn, and the selected node. */
+  /**
+   * Nodes, blocks, drawing size and selected node at the last draw. The nodes are redrawn only when one of them
+   * changes.
+   */
   #drawnNodes: readonly unknown[] = [];
   #drawnFrom: Point | undefined;
 
@@ -289,7 +294,7 @@ export class Ring {
   }
 }
 
-/** Returns the y coordinate of the centre of a block in a pile. `layer` 1 is the lowest. */
+/** Returns the y coordinate of the centre of a block in the stack drawn above a node. `layer` 1 is the lowest. */
 function computeBlockY(layer: number): number {
   return -PLATE.height / 2 - (layer - 0.5) * (BLOCK_SIZE.height + BLOCK_SIZE.gap) - BLOCK_SIZE.gap / 2;
 }
@@ -302,7 +307,7 @@ export function computeCornerRadius(name: string, radius: number): number {
 }
 
 function renderBlock({ height, producer }: BlockView): SVGGElement {
-  // The widths of the blocks differ a little.
+  // Vary the drawn width of a block slightly with its block height.
   const width = BLOCK_SIZE.width - ((height * 7) % 4) * 3;
   const shape = { x: -width / 2, y: -BLOCK_SIZE.height / 2, width, height: BLOCK_SIZE.height };
   const style = `--own: var(--node${producer % 8})`;
@@ -315,7 +320,7 @@ function renderBlock({ height, producer }: BlockView): SVGGElement {
   );
 }
 
-/** Removes a block's element. A reversible block that the node has discarded is animated falling off the pile. */
+/** Removes a block's SVG element. A reversible block that the node has discarded is first animated falling away. */
 function animateBlockRemoval(stone: SVGGElement): void {
   if (!stone.classList.contains("open") || matchMedia("(prefers-reduced-motion: reduce)").matches)
     return stone.remove();
@@ -351,14 +356,14 @@ export interface Point {
   readonly y: number;
 }
 
-/** Space around a node: the flag above its pile, labels below it, and half of its width. */
+/** Margins around a drawn node: for the leader flag above its blocks, for the labels below it, and at each side. */
 const NODE_MARGIN = { flag: 40, below: 54, side: 52 } as const;
 /** Maximum width of a small network's ring. In a wider ring, messages would travel too far. */
 const RING_WIDTH_MAX = 620;
-/** Number of nodes from which the ring uses the whole width. */
+/** With at least this many nodes, the ring uses the full width of the drawing. */
 const FULL_WIDTH_NODES = 8;
 
-/** Returns places on a ring that fills the drawing, clockwise from the top. */
+/** Returns the positions of `count` nodes on a ring that fills the drawing, clockwise from the top. */
 export function layOutRing(count: number, width: number, height: number, stones: number): Point[] {
   const above = NODE_MARGIN.flag + stones * (BLOCK_SIZE.height + BLOCK_SIZE.gap);
   // Rotate the ring by half a position if nodes would otherwise be directly above each other or form a cross.

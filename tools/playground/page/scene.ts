@@ -27,7 +27,7 @@ const END = "The example ends here. Rewind and inject another fault, open the ne
 
 export class Scene {
   readonly root: HTMLElement;
-  /** The column beside the nodes, with the blocks and the story. */
+  /** The column beside the network drawing, which shows the block tree and the narration log. */
   readonly aside: HTMLElement;
   readonly story: Story;
   readonly #host: SceneHost;
@@ -84,7 +84,7 @@ export class Scene {
     this.#question.replaceChildren(createElement("p", { "aria-live": "polite" }, question.text), ...buttons);
   }
 
-  /** Lists the sentences of the story, the latest first. */
+  /** Updates the narration log on the page, newest sentence first. */
   #renderStory(): void {
     const { sentences: told } = this.story;
     if (told.length === this.#lineOf.size && told.every((each) => this.#lineOf.has(each))) return;

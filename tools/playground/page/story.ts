@@ -6,17 +6,20 @@ import { type Caption, Captions } from "./captions.ts";
 import { Narrator, type Sentence } from "./narrator.ts";
 import { describeMessage } from "./texts.ts";
 
-/** Largest number of sentences that are kept. */
+/** Maximum number of narration sentences to retain. The oldest are dropped first. */
 const SENTENCES_MAX = 200;
 /**
- * Virtual time between two samples of the run, ms. It does not depend on the playback speed, so the story is always the
- * same.
+ * Virtual time between two samples of the run, ms. The interval does not depend on the playback speed, so the narration
+ * is always the same.
  */
 export const SAMPLE_INTERVAL_MS = 8;
-/** Virtual time between the beginning of a story and the first action, ms. */
+/** Virtual time by which the narration starts before the run's first action, ms. */
 const LEAD_IN_MS = 50;
 
-/** Time by which a network without actions has a leader, ms. */
+/**
+ * Virtual time by which a fault-free network has elected a leader, ms. Sets the narration's start in a run without
+ * actions.
+ */
 const LEADER_ELECTED_MS = 1_000;
 
 /** Returns the virtual time at which an example's narration begins, ms: shortly before the first action. */
@@ -28,17 +31,20 @@ export function computeStartMs({ actions }: Pick<Description, "actions">): numbe
 export class Story {
   readonly run: PlaygroundRun;
   readonly captions = new Captions();
-  /** True when there is too much to read: under load, or in several networks at once. */
+  /**
+   * True when captions arrive too fast to read, under load or with several networks. Queued captions are then dropped.
+   */
   isHurried = false;
-  /** Text before the example's lesson that says whether the viewer's answer was right. */
+  /** Feedback on the viewer's quiz answer, prepended to the caption that states the example's main point. */
   verdict = "";
   #point: string | undefined;
   readonly #narrator: Narrator;
   readonly #told: Caption[] = [];
 
   /**
-   * @param beginMs time at which the narration begins, ms
-   * @param point substring that identifies the sentence with the example's lesson
+   * Starts a simulation run, and advances it to `beginMs`.
+   * @param beginMs virtual time at which the narration begins, ms
+   * @param point substring that identifies the sentence with the example's main point
    */
   constructor(description: Description, beginMs = 0, point?: string) {
     this.run = new PlaygroundRun(description);
@@ -64,7 +70,7 @@ export class Story {
 
   /** Runs up to this virtual time, ms. */
   runUntil(ms: number): void {
-    // Virtual time counts whole microseconds.
+    // Stop when less than a microsecond remains, because virtual time advances in whole microseconds.
     while (ms - this.run.nowMs >= 0.001 && !this.run.isOver) {
       const { changes } = this.run;
       this.run.runUntil(Math.min(ms, this.run.nowMs + SAMPLE_INTERVAL_MS));
@@ -79,7 +85,10 @@ export class Story {
     this.catchUp();
   }
 
-  /** Goes back to this virtual time, ms. Earlier sentences stay, because the run repeats them. */
+  /**
+   * Rewinds the run to this virtual time, ms, and drops the later sentences. Earlier ones stay valid, since replay is
+   * deterministic.
+   */
   rewindTo(ms: number): void {
     this.run.rewindTo(ms);
     this.#narrator.rewind();
@@ -87,7 +96,9 @@ export class Story {
     this.catchUp();
   }
 
-  /** Performs an action, limited to the nodes that exist in this network. Another network on the page may have more. */
+  /**
+   * Performs a user action, ignoring nodes that this network lacks. Another network on the page may have more nodes.
+   */
   act(action: Action): string | undefined {
     const fitting = fitActionToNetwork(action, this.state.view.nodes.length);
     if (fitting === undefined) return undefined;
@@ -97,12 +108,12 @@ export class Story {
     return refused;
   }
 
-  /** Shows the latest key sentence, and drops the queued captions. */
+  /** Shows the latest important (`isKey`) sentence as the caption, and drops the queued captions. */
   catchUp(): void {
     this.captions.show(this.#told.findLast(({ isKey }) => isKey));
   }
 
-  /** Shows the example's lesson again. */
+  /** Shows the caption with the example's main point again. */
   conclude(): void {
     const point = this.#told.findLast(({ isPoint }) => isPoint);
     if (point !== undefined) this.captions.show(point);
@@ -113,7 +124,7 @@ export class Story {
   }
 
   #add(sentence: Sentence): void {
-    // Several nodes may produce the same sentence. Only the first counts as the example's lesson.
+    // Several nodes may cause a matching sentence, so mark only the first match as the example's main point.
     const isPoint =
       this.#point !== undefined && sentence.text.includes(this.#point) && !this.#told.some((each) => each.isPoint);
     const caption = { ...sentence, atMs: this.run.nowMs, isPoint };

@@ -32,7 +32,7 @@ export function describeRole({ engine, role, isProducer }: NodeView): string {
   }
 }
 
-/** Messages that nodes use to find each other, their routes and missing blocks. */
+/** Kinds of messages for peer discovery, routing and block announcement. They are drawn as dots without a label. */
 const ROUTINE_MESSAGES = new Set([
   "hello",
   "blockAnnouncement",

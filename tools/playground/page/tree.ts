@@ -21,7 +21,9 @@ interface PlacedBlock {
   readonly parentRow: number | undefined;
 }
 
-/** Puts irreversible blocks into the first row, and each branch into the next free one. */
+/**
+ * Assigns blocks to grid cells: irreversible blocks to the first row, and each competing branch to the next free row.
+ */
 export function layOutBlocks(network: NetworkState, columns: number): PlacedBlock[] {
   const from = Math.max(1, network.top - columns + 1);
   const rows = new Map<string, number>();
@@ -113,7 +115,8 @@ export class Tree {
 
 function drawBlock(made: SVGGElement, { block, column, row }: PlacedBlock, network: NetworkState): void {
   const { voters, words } = summarizeVotes(block, network);
-  // Draw a losing block as undecided while a node still has it in its chain, so that viewers can guess its fate.
+  // Draw a block on an abandoned fork as undecided while any node still has it in its chain, so as not to reveal the
+  // outcome.
   const isKept = network.view.nodes.some(({ head }) => network.listAncestry(head.id).includes(block));
   const state = network.getBlockState(block) === "lost" && isKept ? "open" : network.getBlockState(block);
   setAttribute(made, "class", `block ${state}`);
@@ -127,7 +130,10 @@ function drawBlock(made: SVGGElement, { block, column, row }: PlacedBlock, netwo
   setText(made.children[3] as Element, ends[state]);
 }
 
-/** Returns the producers that have voted for a block, and the state of the vote. Under BFT there are two rounds. */
+/**
+ * Returns the producers that voted for a block, and a label with the vote count. Under BFT, counts prepare votes until
+ * there is a commit vote.
+ */
 function summarizeVotes(
   block: BlockView,
   network: NetworkState,

@@ -1,7 +1,7 @@
 /**
- * Rules of the protocols that can be switched off, to show what they prevent. The product has no such switches. Only the
- * build of the playground (`npm run generate playground`) puts a switch around each function that enforces a rule, see
- * `../switchedCode.ts`.
+ * Safety rules of the consensus protocols that the playground can disable, to show what they prevent. Production code
+ * has no such switches: only the playground's build (`npm run generate playground`) adds a switch to each function that
+ * enforces a rule, see `../switchedCode.ts`.
  */
 import type { SWITCHED_CODE } from "../switchedCode.ts";
 import type { EngineName } from "../../../chain/genesis.ts";
@@ -69,5 +69,5 @@ export const RULE_NAMES = Object.keys(RULES) as readonly RuleName[];
 /** The rule that is currently switched off. The functions that the playground's build patches read this value. */
 export const switched: { off: RuleName | undefined } = { off: undefined };
 
-/** Whether rules can be switched off. The build of the playground replaces this line. */
+/** Whether safety rules can be disabled. The playground's build rewrites this line to enable that. */
 export const HAS_SWITCHES: boolean = false;

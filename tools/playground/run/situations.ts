@@ -12,15 +12,18 @@ export interface QuizQuestion {
 export interface Situation {
   readonly name: string;
   readonly title: string;
-  /** Two sentences about the run. */
+  /** Two-sentence introduction to the example, shown on the page. */
   readonly text: string;
-  /** Part of the sentence that states the example's lesson. The run pauses while people read that sentence. */
+  /**
+   * Substring that identifies the narration sentence with the example's main point. Playback pauses while that sentence
+   * is read.
+   */
   readonly point: string;
-  /** Time at which the story begins, if not right before the first action, ms. */
+  /** Virtual time at which the narration begins, ms. Default: shortly before the first action. */
   readonly beginMs?: number;
   /** Quiz question that is asked before the links are repaired, so that viewers guess the outcome first. */
   readonly question?: QuizQuestion;
-  /** Descriptions of the run for each engine that can show it. */
+  /** Serialized run description for each consensus engine that supports this example. */
   readonly runs: Readonly<Partial<Record<EngineName, string>>>;
 }
 

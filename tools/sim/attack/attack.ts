@@ -1,6 +1,6 @@
 /**
- * A simulation in which an attack program tries to break the guarantees of BFT, under the conditions that they assume:
- * four producers with default settings, and a timely network without other faults.
+ * A simulation in which an attack program tries to break the guarantees of BFT while their assumptions hold: four
+ * producers with default settings, and a synchronous network without other faults.
  */
 import { HARD_LIMITS } from "../../../chain/constants.ts";
 import { checkNoLastingDamage } from "../oracles/guarantees/damage.ts";
@@ -30,14 +30,14 @@ export interface Attack {
 export interface AttackMetrics {
   /** Longest time until a transaction of an honest client was irreversible, ms. */
   readonly inclusionMs: number;
-  /** Greatest difference between the time of a block and an honest clock at its commit, ms. */
+  /** Greatest difference between a block's timestamp and an honest node's clock when the block is committed, ms. */
   readonly timeOffMs: number;
   /** Fraction of their throughput that the honest clients lost. */
   readonly rateLost: number;
   /** Peak number of uncertified blocks that an honest node held, and their peak size in bytes. */
   readonly blocks: number;
   readonly bytes: number;
-  /** Time that the honest nodes took to pass the checks for lasting damage, ms. */
+  /** Time after the attack until the honest nodes passed the recovery checks of `checkNoLastingDamage`, ms. */
   readonly recoveryMs: number;
 }
 
@@ -67,7 +67,7 @@ const START_MS = 3_000;
 const BASELINE_RATE_MS = 4_500;
 /** Duration of the rate measurement under attack, ms. Long enough for every producer to lead several times. */
 const ATTACK_RATE_MS = 15_000;
-/** Time for which the clients go on after the Byzantine nodes have fallen silent, ms. */
+/** Time for which the clients keep writing after the Byzantine nodes have stopped, ms. */
 const AFTER_ATTACK_MS = 3_000;
 
 /** Runs an attack. The result is deterministic: it depends only on `attack`. */

@@ -1,4 +1,6 @@
-/** A Byzantine node and the tools of its attack moves. Its replica is correct, and keeps it informed of the chain. */
+/**
+ * A Byzantine node, with the helpers that attack moves use. The node also runs a correct replica to follow the chain.
+ */
 import type { Block } from "../../../chain/block/block.ts";
 import type { Header } from "../../../chain/block/header.ts";
 import { type ParentBlock, type BlockContent, forgeBlock } from "../byzantine/forgery.ts";
@@ -27,22 +29,25 @@ export interface Turn {
   top: ParentBlock;
   /** Ancestors of `top` from which the attacker can fork, lowest first. */
   readonly below: ParentBlock[];
-  /** The proof that the attacker may open the view, for a block whose parent is of an earlier view. */
+  /** Encoded proof that the attacker may start the view. Attached to a block whose parent is from an earlier view. */
   readonly entry: Uint8Array | undefined;
   /** A child of `top` that the attacker has not sent yet. */
   hidden?: ParentBlock | undefined;
 }
 
-/** One thing that an attacker can do. */
+/** One kind of attacker action, used as a step of an attack program. */
 export interface Move {
   /**
-   * The move's requirement. "nothing": a follower can perform it. "key": a producer's key. "turn": being the leader;
-   * the move then produces blocks instead of the attacker's replica.
+   * Privilege that the move requires. "nothing": a follower can perform it. "key": a producer's signing key. "turn":
+   * being the leader; the move then produces the blocks in place of the attacker's replica.
    */
   readonly needs: "nothing" | "key" | "turn";
-  /** True: the move is made once, and lasts until the attack ends. */
+  /** If true, the move is performed once and stays in effect until the attack ends. */
   readonly lasts?: true;
-  /** Values from which a step's amount is drawn. Mutated amounts stay between the minimum and the maximum. */
+  /**
+   * Values from which the move's `amount` parameter is drawn. Mutations of a program stay between their minimum and
+   * maximum.
+   */
   readonly amounts: readonly number[];
   perform(attacker: Attacker, amount: number, audience: readonly number[]): void;
 }
@@ -70,13 +75,13 @@ export class Attacker {
     return START_TIME_MS + Math.floor(this.simulation.nowMs);
   }
 
-  /** The attacker's last turn, or undefined once a later view has committed a block. */
+  /** The last view that the attacker has led, or undefined once a later view has committed a block. */
   get openTurn(): Turn | undefined {
     const { turn } = this;
     return turn !== undefined && this.toolkit.ledger.committed.view <= turn.view ? turn : undefined;
   }
 
-  /** Returns the indices of the nodes in an audience. */
+  /** Returns the indices of the nodes that the bit mask `audience` selects. */
   listAudienceNodes(audience: number): number[] {
     const count = this.toolkit.producers.length;
     const own = this.node.isProducer ? this.node.index : count - 1;
@@ -93,7 +98,8 @@ export class Attacker {
   }
 
   /**
-   * Forges a block in the turn's view. Its timestamp is the true time plus `offsetMs`, but always after its parent's.
+   * Forges a block in the view that the attacker leads. The timestamp is the true time plus `offsetMs`, but always
+   * after the parent's.
    */
   forgeChild(
     turn: Turn,
@@ -109,7 +115,7 @@ export class Attacker {
     return forgeBlock(this.toolkit, parent, { view, time, ...fields }, { ...content, ...opening });
   }
 
-  /** Sends a block, and makes it the parent of the turn's next block. */
+  /** Sends the block `top` to `audience`, and makes it the parent of the attacker's next forged block. */
   extendTurn(turn: Turn, top: ParentBlock, audience: readonly number[]): void {
     turn.below.push(turn.top);
     turn.top = top;
@@ -117,7 +123,10 @@ export class Attacker {
     this.sendBlock(top.block, audience);
   }
 
-  /** @param requested whether the block is sent as the response to a request */
+  /**
+   * Sends a block to the nodes in `audience`.
+   * @param requested whether the block is sent as the response to a request
+   */
   sendBlock(block: Block, audience: readonly number[], requested = false): void {
     for (const to of audience) this.node.sendFrame(to, "chain", this.toolkit.encodeBlockFrame(block, requested));
   }

@@ -1,5 +1,6 @@
 /**
- * Attack moves in which the attacker, as leader, forges blocks without its replica. They do nothing outside its turn.
+ * Attack moves in which the attacker forges blocks, bypassing its replica. They do nothing unless the attacker leads a
+ * view.
  */
 import { toHex } from "../../../base/bytes.ts";
 import { hashLeaf, computeUniformRoot } from "../../../chain/history/merkle.ts";
@@ -13,13 +14,18 @@ import { makeLargeDeletion, makeSlowTransactions } from "./transactionMoves.ts";
  * allows.
  */
 const OFFSETS_MS = [-1_200_000, -3_900, -2_500, -1_400, 0, 900, 1_900, 3_900, 60_000];
-/** A block that is dated this far ahead is not executed or voted for during a turn, ms. */
+/**
+ * Timestamp offset so far in the future that no node executes or votes for the block during the attacker's view, ms.
+ */
 const FAR_AHEAD_MS = 120_000;
 const LARGE_BYTES = 1_000_000;
-/** Number of blocks before and after the slow block in a `bury` move. */
+/** Number of filler blocks on each side of the slow-to-execute block in the `bury` attack move. */
 const PADDING_BLOCKS = 14;
 
-/** @param blocksOf returns the number of blocks that the move sends */
+/**
+ * Creates a move that runs only while the attacker leads a view and has enough of its block budget left.
+ * @param blocksOf returns the number of blocks that the move sends
+ */
 function makeLeaderMove(
   amounts: readonly number[],
   make: (attacker: Attacker, turn: Turn, amount: number, audience: readonly number[]) => void,
@@ -64,9 +70,10 @@ function makeDeletionBlock(attacker: Attacker, turn: Turn, transactions: readonl
 }
 
 /**
- * Creates a move that closes the view with a run of blocks, one of which has `amount` slow transactions. The lowest
- * block is sent last, so all become executable at once, and no receiver relays any before executing them all.
- * @param large number of one-megabyte blocks at the start of the run
+ * Creates a move that ends the attacker's view with a sequence of blocks, one of which has `amount` slow transactions.
+ * The lowest block is sent last, so all become executable at once, and no receiver relays any before executing them
+ * all.
+ * @param large number of one-megabyte blocks at the start of the sequence
  */
 function makeBuriedBlockMove(large: number): Move {
   const length = 2 * PADDING_BLOCKS + 2;
@@ -88,11 +95,11 @@ function makeBuriedBlockMove(large: number): Move {
 }
 
 export const BLOCK_MOVES = {
-  /** Adds this many empty blocks, without waiting for certificates. */
+  /** Sends `amount` consecutive empty blocks, without waiting for quorum certificates. */
   empty: makeRepeatedMove([1, 1, 2, 8, 30, 60, 200], (attacker, turn, audience) =>
     attacker.extendTurn(turn, attacker.forgeChild(turn, turn.top, 0), audience),
   ),
-  /** Adds an empty block whose time is off by this many ms. */
+  /** Sends an empty block whose timestamp differs from the true time by `amount` ms. */
   dated: makeLeaderMove(OFFSETS_MS, (attacker, turn, offsetMs, audience) =>
     attacker.extendTurn(turn, attacker.forgeChild(turn, turn.top, offsetMs), audience),
   ),
@@ -100,14 +107,14 @@ export const BLOCK_MOVES = {
   ripening: makeRepeatedMove([2, 8, 150], (attacker, turn, audience, index) =>
     attacker.extendTurn(turn, attacker.forgeChild(turn, turn.top, 800 * index), audience),
   ),
-  /** Adds a closing block whose time is off by this many ms. */
+  /** Sends a closing block, which ends the attacker's view, with a timestamp `amount` ms from the true time. */
   close: makeLeaderMove([0, 0, 0, ...OFFSETS_MS], (attacker, turn, offsetMs, audience) => {
     if (!turn.top.block.header.closing || turn.top.block.header.view < turn.view)
       attacker.extendTurn(turn, attacker.forgeChild(turn, turn.top, offsetMs, { closing: true }), audience);
   }),
   /**
-   * Sends a closing block dated `amount` ms ahead, and withholds its parent until the next `decoy` move. The closing
-   * block then becomes the head at once, while the attacker extends a sibling branch.
+   * Sends a view-closing block dated `amount` ms ahead, and withholds its parent until the next `decoy` move. When the
+   * parent arrives, the closing block becomes the receivers' head, while the attacker extends a sibling branch.
    */
   decoy: makeLeaderMove([900, 3_000, 60_000], (attacker, turn, aheadMs, audience) => {
     if (turn.hidden !== undefined) attacker.extendTurn(turn, turn.hidden, audience);
@@ -115,19 +122,22 @@ export const BLOCK_MOVES = {
     attacker.sendBlock(attacker.forgeChild(turn, turn.hidden, aheadMs, { closing: true }).block, audience);
   }),
   bury: makeBuriedBlockMove(0),
-  /** Like `bury`, but the first ten blocks have a megabyte each, more than a link transmits at once. */
+  /** Like `bury`, but the first ten blocks are one megabyte each, more than a link transmits at once. */
   buryDeep: makeBuriedBlockMove(10),
-  /** Sends the turn's blocks except for the lowest `amount`, so the receivers hold them as orphans. */
+  /**
+   * Sends the blocks forged in the attacker's view except the lowest `amount`, so that receivers buffer them as
+   * orphans.
+   */
   reveal: makeLeaderMove([1, 2, 3], (attacker, { below, top, view }, hidden, audience) => {
     const own = [...below, top].filter(({ block }) => block.header.view === view).slice(hidden);
     if (attacker.trySpend("blocks", own.length)) for (const { block } of own) attacker.sendBlock(block, audience);
   }),
-  /** Rewinds the turn by `amount` blocks, so that the following blocks form a fork. */
+  /** Moves the tip of the attacker's branch back by `amount` blocks, so that the next forged blocks form a fork. */
   fork: makeLeaderMove([1, 1, 2, 30], (_, turn, count) => {
     turn.top = turn.below.splice(-count)[0] ?? turn.top;
     turn.hidden = undefined;
   }),
-  /** Sends a prepare vote for the attacker's newest block, and with the amount 1 also a commit vote. */
+  /** Sends a prepare vote for the attacker's newest block, and also a commit vote if `amount` is 1. */
   vote: makeLeaderMove([0, 1], (attacker, { top: { block } }, commits, audience) => {
     const phases = commits === 1 ? [false, true] : [false];
     const votes = phases.map((commit) => attacker.toolkit.signVote(commit, { ...block.header, id: block.id }));
@@ -146,17 +156,19 @@ export const BLOCK_MOVES = {
     attacker.extendTurn(turn, attacker.forgeChild(turn, turn.top, 0), []);
     sendAsRequested(attacker, turn.top, audience);
   }),
-  /** Sends this many blocks whose parents it never sends. */
+  /** Sends `amount` blocks whose parents are never sent. */
   orphans: makeRepeatedMove([1, 30, 600, 1_030], (attacker, turn, audience, index) => {
     const parent = attacker.forgeChild(turn, turn.top, index);
     attacker.sendBlock(attacker.forgeChild(turn, parent, 0).block, audience);
   }),
-  /** Adds this many blocks of a megabyte, which fail when they are executed. */
+  /** Sends `amount` consecutive one-megabyte blocks whose execution fails. */
   large: makeRepeatedMove([1, 4, 80], (attacker, turn, audience) => {
     if (attacker.trySpend("blocks", 1, LARGE_BYTES))
       attacker.extendTurn(turn, attacker.forgeChild(turn, turn.top, 0, {}, makeJunkContent(LARGE_BYTES)), audience);
   }),
-  /** Proposes `amount` fake producers in a block that no node executes, and sends evidence against them. */
+  /**
+   * Proposes `amount` fake producers in a block that no node executes, and sends equivocation evidence against them.
+   */
   invent: makeLeaderMove(
     [1, 8, 200],
     (attacker, turn, count, audience) => {

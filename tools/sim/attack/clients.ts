@@ -10,7 +10,7 @@ import type { SimulatedNode } from "../world/simulatedNode.ts";
  * Pauses between single writes, ms. During the long ones the chain goes idle and its latest timestamp becomes stale.
  */
 const PAUSES_MS = [100, 400, 400, 1_000, 1_000, 2_500, 7_000];
-/** Share of the single writes that are large. Half of these are as large as the chain allows. */
+/** Fraction of the occasional writes that are large. Half of the large writes have the maximum transaction size. */
 const LARGE_SHARE = 0.15;
 
 export class Clients {
@@ -65,7 +65,10 @@ export class Clients {
     return (1000 * count) / durationMs;
   }
 
-  /** Waits for the outcomes of all writes. The inclusion oracle fails the run if that takes too long. */
+  /**
+   * Waits until every submitted write has an outcome. The transaction inclusion checker fails the run if that takes too
+   * long.
+   */
   *finish(): Coroutine<void> {
     while (!this.#inclusion.isIdle) yield* this.#simulation.sleep(50);
   }

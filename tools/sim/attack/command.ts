@@ -1,11 +1,14 @@
-/** `cairn sim --faults attack`: searches for attacks on the guarantees of BFT, or repeats one, and prints the worst. */
+/**
+ * `cairn sim --faults attack`: searches for attacks on the guarantees of BFT, or replays a given attack, and prints the
+ * worst attack for each metric.
+ */
 import { InvalidArgumentError } from "@commander-js/extra-typings";
 import { formatSideBySide } from "../trace.ts";
 import { type Attack, runAttack } from "./attack.ts";
 import { type Program, readProgram, writeProgram } from "./program.ts";
 import { AttackSearch, type AttackTrial } from "./search.ts";
 
-/** The value of `--faults`. A colon and a program may follow it. */
+/** The `--faults` value that selects attack runs. The form `attack:PROGRAM` replays a given attack program. */
 export const ATTACK = "attack";
 /** Default of `--until` for attacks, ms. */
 export const ATTACK_MS = 120_000;

@@ -23,12 +23,15 @@ export class GuaranteeMonitor implements Listener {
   isTimely = true;
   /** True while all producers are honest and running. Any view change then counts as a violation. */
   forbidsViewChanges = false;
-  /** Greatest difference between the time of a block and an honest clock at its commit, ms. */
+  /** Greatest difference between a block's timestamp and an honest node's clock when the block is committed, ms. */
   timeOffMs = 0;
-  /** Most blocks without a certificate that an honest node has held, in memory or on disk. */
+  /** Peak count and size of the uncertified blocks that an honest node has stored, in memory or on disk. */
   held: BlockUsage = { blocks: 0, bytes: 0 };
   readonly #simulation: Simulation;
-  /** The view of the last committed block, and the number of its empty blocks that neither open nor close it. */
+  /**
+   * The view of the last committed block, and the number of empty blocks committed in that view, excluding its first
+   * and last.
+   */
   #turn = { view: 0, empty: 0 };
 
   constructor(simulation: Simulation) {

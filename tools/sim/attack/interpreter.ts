@@ -1,4 +1,4 @@
-/** Runs a program on an attacker. The program begins again when it ends, and whenever a turn of the attacker begins. */
+/** Runs an attack program in a loop, and restarts the program whenever the attacker becomes the leader of a view. */
 import { concatBytes } from "../../../base/bytes.ts";
 import { decodeSyncMessage } from "../../../consensus/messages.ts";
 import { listProducedBlocks } from "../byzantine/blocks.ts";
@@ -9,7 +9,7 @@ import { MOVES } from "./moves.ts";
 import { TurnDetector } from "./turnDetector.ts";
 import type { Step } from "./program.ts";
 
-/** Shortest time that one pass through a program takes, ms. */
+/** Minimum duration of one iteration of an attack program, ms. */
 const PASS_MS = 100;
 
 export function interpret(attacker: Attacker, program: readonly Step[]): void {
@@ -40,8 +40,8 @@ export function interpret(attacker: Attacker, program: readonly Step[]): void {
 }
 
 /**
- * Calls `onTurn` whenever the attacker may open a view.
- * @param makesBlocks true: the caller makes the blocks, and those of the replica are hidden
+ * Calls `onTurn` whenever the attacker may start a view as its leader.
+ * @param makesBlocks true if the caller forges the blocks; the replica's own blocks are then not sent
  */
 export function watchTurns(attacker: Attacker, makesBlocks: boolean, onTurn: (turn: Turn) => void): void {
   const { node, toolkit, byzantine } = attacker;
@@ -65,8 +65,8 @@ export function watchTurns(attacker: Attacker, makesBlocks: boolean, onTurn: (tu
 }
 
 /**
- * Drops the replica's messages that would contradict the forged blocks: its own blocks, its votes in the views that it
- * leads, its view changes out of those views, and the evidence that it finds against itself.
+ * Drops messages of the attacker's replica that would contradict the forged blocks: the replica's own blocks, its votes
+ * and view changes for views that the attacker leads, and any equivocation evidence.
  */
 function createSilentLeader(toolkit: ByzantineToolkit): Behaviour {
   return {

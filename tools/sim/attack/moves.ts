@@ -1,4 +1,4 @@
-/** The table of all attack moves by name, and the moves that use consensus messages, duplicate nodes or links. */
+/** Lists all attack moves by name, and defines the moves that use consensus messages, duplicate nodes or links. */
 import type { Summary } from "../../../consensus/bft/messages.ts";
 import { bftRecordMessage } from "../../../consensus/bft/record.ts";
 import type { Attacker, Move } from "./attacker.ts";
@@ -6,7 +6,7 @@ import { BLOCK_MOVES } from "./blockMoves.ts";
 import { PERSISTENT_MOVES } from "./persistentMoves.ts";
 import { TRANSACTION_MOVES } from "./transactionMoves.ts";
 
-/** Request id 0 marks a summary as a request to enter its view [B11]. */
+/** A `summary` message with this request id (`question`) asks the receivers to enter the view that it states [B11]. */
 const VIEW_REQUEST = 0;
 
 function getCurrentView({ node }: Attacker): number {
@@ -44,8 +44,8 @@ const OTHER_MOVES = {
     },
   },
   /**
-   * Sends an honest view change but goes on leading. Its receivers stop voting, and find evidence only if they also get
-   * the attacker's later votes.
+   * Sends a truthful view change for the next view, but keeps leading. The receivers stop voting, and can prove the
+   * misbehaviour only if they also receive the attacker's later votes.
    */
   resign: {
     needs: "turn",
@@ -59,12 +59,15 @@ const OTHER_MOVES = {
       attacker.sendPayload(toolkit.signMessage({ kind: "viewChange", content }, highQcBytes), audience);
     },
   },
-  /** Claims that the attacker may vote only from `amount` views above its current view. */
+  /**
+   * Asks peers to enter the view `amount` above the attacker's current view, claiming that the attacker cannot vote
+   * earlier.
+   */
   viewRequest: makeSummaryMove([1, 3, 6], (attacker, ahead) => ({
     view: getCurrentView(attacker) + ahead,
     question: VIEW_REQUEST,
   })),
-  /** Claims a view that is `amount` views above the true one. */
+  /** Sends a `summary` message that claims a view `amount` higher than the attacker's true view. */
   falseView: makeSummaryMove([1, 4, 1_000_000], (attacker, ahead) => ({ view: getCurrentView(attacker) + ahead })),
   falseHeight: makeSummaryMove([0, 1_000_000], (_, irreversibleHeight) => ({ irreversibleHeight })),
   /** Reports a clock time that is off by `amount` ms. */

@@ -29,7 +29,7 @@ function selectPayloads(is: (payload: Payload) => boolean): FrameSelector {
   };
 }
 
-/** Makes a move that delays some frames by its amount in ms, or drops them if that is 0. */
+/** Creates a move that delays the frames that `isHeld` selects by `amount` ms, or drops them if `amount` is 0. */
 function makeDelayMove(needs: Move["needs"], isHeld: FrameSelector): Move {
   const make = (attacker: Attacker, delayMs: number, audience: readonly number[]): void =>
     attacker.byzantine.add({

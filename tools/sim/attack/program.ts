@@ -15,7 +15,7 @@ export interface Step {
   readonly move: MoveName;
   /** A time, a size or a count, as the move defines it. */
   readonly amount: number;
-  /** Nodes at which the move aims, as bits (see {@link FULL_AUDIENCE}). */
+  /** Bit mask of the nodes that the move targets (see {@link FULL_AUDIENCE}). */
   readonly audience: number;
 }
 

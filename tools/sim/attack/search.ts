@@ -8,7 +8,7 @@ export interface AttackTrial {
   readonly result: AttackResult;
 }
 
-/** Number of runs with drawn programs before the first mutation, and the share of mutations after them. */
+/** Number of initial runs that use random programs, and the fraction of later runs that use a mutated program. */
 const INITIAL_RANDOM_RUNS = 4;
 const MUTATED_SHARE = 0.6;
 
@@ -33,8 +33,8 @@ export class AttackSearch {
   }
 
   /**
-   * Runs one more attack, which depends on this seed and all earlier seeds.
-   * @param given the program to run instead of a drawn or mutated one
+   * Runs the next attack of the search. The program depends on this seed and on the results of all earlier runs.
+   * @param given the program to run instead of a random or mutated one
    */
   next(seed: number, run: (attack: Attack) => AttackResult, given?: Program): AttackTrial {
     const dice = SeededRandom.stream(seed, "search");

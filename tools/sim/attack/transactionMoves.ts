@@ -35,7 +35,10 @@ export function makeSlowTransactions(attacker: Attacker, count: number): Uint8Ar
   return makeTransactions(attacker, count, SLOW_PAYLOAD);
 }
 
-/** Returns one transaction of a megabyte that changes nothing, or none if the attacker's budget is used up. */
+/**
+ * Returns a one-megabyte transaction that deletes nonexistent keys, or an empty list if the attacker's budget is used
+ * up.
+ */
 export function makeLargeDeletion(attacker: Attacker): Uint8Array[] {
   const keys = Array.from({ length: 1_000 }, (_, index) => utf8(`${index}`.padEnd(1_000, "x")));
   return makeTransactions(attacker, 1, encodeKvPayload(keys.map((key) => ({ kind: "delete", key }))));

@@ -1,6 +1,6 @@
 /**
- * Finds the views that an attacker may open, from the votes and view changes that it receives. The attacker's replica
- * cannot be used for this: it sees the forged blocks conflict with its own, and then skips its turns.
+ * Finds the views that an attacker may start as leader, from the votes and view changes that it receives. The
+ * attacker's replica cannot do this: it sees the forged blocks conflict with its own, and then declines to lead.
  */
 import { isRankGreater } from "../../../chain/block/header.ts";
 import { encodeQuorumCertificate, entryMessage, encodeHandoffEntry } from "../../../consensus/bft/certificates.ts";
@@ -29,7 +29,10 @@ export class TurnDetector {
     this.#otherVotesNeeded = Math.floor((2 * toolkit.producers.length) / 3);
   }
 
-  /** Collects the votes and view changes in an input. @returns a turn above `lastView` that the attacker can open */
+  /**
+   * Collects the votes and view changes in an input.
+   * @returns a view above `lastView` that the attacker can start as leader, if any
+   */
   onInput(input: Input, lastView: number): Turn | undefined {
     if (input.kind !== "received" || input.lane !== "urgent") return undefined;
     const toolkit = this.#toolkit;

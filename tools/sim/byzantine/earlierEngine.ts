@@ -24,10 +24,10 @@ export const earlierEngine: BehaviourFactory = (toolkit) => {
   return { tick: misbehave, onStep: (input) => input.kind === "peerUp" && misbehave() };
 };
 
-/** Sends two blocks, of which the second says that the first is irreversible. */
+/** Sends two forged blocks. The header of the second claims that the first is irreversible. */
 function sendForgedBranch(toolkit: ByzantineToolkit, to: number, parent: BlockNode): void {
   let view = parent.view + 1;
-  // Under VSR only the primary of a view may sign.
+  // Choose a view whose primary is the Byzantine producer, because under VSR only the primary may sign blocks.
   while (getPrimary(parent.setsAfter, view) !== toolkit.key) view++;
   const block = toolkit.makeEmptyChild(parent, view);
   const { id, header } = block;

@@ -1,4 +1,4 @@
-/** False answers to requests for history pages. */
+/** Forges responses to requests for history pages, which are batches of old blocks with their receipts. */
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import { type Block, decodeBlock } from "../../../chain/block/block.ts";
 import { encodeList } from "../../../chain/block/byteList.ts";

@@ -1,4 +1,4 @@
-/** Blocks that a Byzantine producer makes without its replica, and evidence against keys that it has made up. */
+/** Forges blocks for a Byzantine producer, bypassing its replica, and equivocation evidence against fabricated keys. */
 import { fromTrustedHex, toHex } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import { assembleBlock, type Block, encodeBody, hashAttachment } from "../../../chain/block/block.ts";
@@ -12,7 +12,7 @@ import { hashViewChange, hashVote } from "../../../consensus/bft/messages.ts";
 import { encodeEvidencePayload } from "../../../consensus/messages.ts";
 import type { BehaviourFactory, ByzantineToolkit, Signer } from "./toolkit.ts";
 
-/** A block on which another one can be built. */
+/** A block, with the data needed to forge a child of it. */
 export interface ParentBlock {
   readonly block: Block;
   /** Merkle frontier over the ids of all blocks up to and including this one. */
@@ -67,14 +67,14 @@ export function forgeBlock(
   };
 }
 
-/** Forges an invalid child of a block, which makes its receiver request that block. */
+/** Forges an invalid child of `wanted`, so that the receiver requests the missing parent `wanted`. */
 export function forgeBaitChild(toolkit: ByzantineToolkit, wanted: ParentBlock): Block {
   return forgeBlock(toolkit, wanted, { historyRoot: "0".repeat(64) }).block;
 }
 
 /**
- * Makes up keys, and a block that proposes them as producers without any approval.
- * @returns the block, and payloads with evidence of each kind against each key
+ * Generates `count` fake keys, and forges a block that proposes them as producers without any approval.
+ * @returns the block, and payloads with each kind of equivocation evidence against each key
  */
 export function inventProducers(
   toolkit: ByzantineToolkit,

@@ -1,8 +1,9 @@
 /**
  * Faulty followers, and a producer that sends invalid signatures. A Byzantine follower answers block range requests
- * with a different block, a flipped byte, an invalid signature, "not held", or nothing. It corrupts snapshot pieces and
- * history pages in the same ways, and relays some certificates altered to reference a block that nobody signed. Some
- * followers also attract messages for the producers and drop them. Otherwise they behave correctly.
+ * with a different block, a flipped byte, an invalid signature, an empty range, or nothing. It corrupts snapshot chunks
+ * and pages of old blocks in the same ways, and relays some certificates altered to reference a block that nobody
+ * signed. Some followers also advertise false routes to the producers and drop the messages. Otherwise they behave
+ * correctly.
  */
 import { concatBytes } from "../../../base/bytes.ts";
 import { type Block, decodeBlock } from "../../../chain/block/block.ts";
@@ -40,17 +41,17 @@ const FORGED_CERTIFICATE_SHARE = 0.05;
 export interface HostileNode {
   readonly index: number;
   /**
-   * True if the node may send undecodable frames, or messages that no correct node sends. The oracles then check only
-   * the receivers.
+   * True if the node may send undecodable frames, or messages that no correct node sends. The simulator's invariant
+   * checks then apply only to the receivers of these frames.
    */
   readonly garbles: boolean;
-  /** Returns the frames that are sent to a node in place of this one: none, one or several. */
+  /** Returns the frames to send to node `to` in place of the replica's frame `parts`: none, one or several. */
   rewriteFrame(lane: Lane, parts: FrameParts, to: number): readonly FrameParts[];
   /** Says whether the replica of the node receives this input. */
   acceptsInput?(input: Input): boolean;
   /** Called after each step of the replica. */
   onStep?(input: Input, effects: readonly Effect[]): void;
-  /** Called when the last fault is over. */
+  /** Called when fault injection ends. */
   onHeal(): void;
 }
 
@@ -114,14 +115,15 @@ export function advertiseFalseRoutes(self: string, parts: FrameParts): readonly 
 }
 
 /**
- * Draws a false answer to a request for a range of blocks.
- * @returns undefined to send no answer
+ * Returns a randomly forged response to a block range request.
+ * @returns undefined to send no response
  */
 export function forgeRangeResponse({ blocks, proof }: RangeResponse, dice: SeededRandom): Uint8Array | undefined {
   const list: Block[] = [];
   for (let i = 0; i < blocks.count; i++) {
     const block = decodeBlock(getElement(blocks, i));
-    // An earlier forgery has spoiled this block, so the answer is "not held".
+    // An earlier forgery has made this block undecodable, so respond with an empty range, as if the blocks were not
+    // stored.
     if (!block.ok) return encodeRangeResponsePayload([], { ...proof, path: [] });
     list.push(block.value);
   }
@@ -129,7 +131,7 @@ export function forgeRangeResponse({ blocks, proof }: RangeResponse, dice: Seede
   const kind = list.length === 0 ? 0 : dice.below(7);
   if (kind === 1) return undefined;
   if (kind === 2) return encodeRangeResponsePayload([], { ...proof, path: [] });
-  // The parent hashes expose a modified block in the middle. Only the proof exposes a modified last block.
+  // Modify a middle block, which the parent hashes reveal, or the last block, which only the range's proof reveals.
   if (kind === 3) list[Math.max(0, list.length - 2)] = withShiftedTime(list.at(-2) ?? (list[0] as Block));
   if (kind === 4) list[list.length - 1] = withShiftedTime(list.at(-1) as Block);
   if (kind === 5) list[at] = withFlippedByte(list[at] as Block);
@@ -138,8 +140,8 @@ export function forgeRangeResponse({ blocks, proof }: RangeResponse, dice: Seede
 }
 
 /**
- * Draws a false answer to a request for a part of a snapshot. Some answers are true, so that other nodes go on asking.
- * @returns undefined to send no answer
+ * Returns a randomly forged response to a snapshot chunk request. Some responses are valid, so that peers keep asking.
+ * @returns undefined to send no response
  */
 export function forgeSnapshotPiece(piece: SnapshotPiece, dice: SeededRandom): Uint8Array | undefined {
   const kind = piece.content.length === 0 ? 0 : dice.below(5);
@@ -232,7 +234,7 @@ export class MissigningProducer implements HostileNode {
   }
 }
 
-/** Maximum length of random bytes. */
+/** Maximum number of random bytes in a garbled frame. */
 const RANDOM_BYTES_MAX = 300;
 
 /**
@@ -252,7 +254,8 @@ export class GarblingFollower implements HostileNode {
   }
 
   rewriteFrame(lane: Lane, parts: FrameParts): readonly FrameParts[] {
-    // Transactions stay as they are: one with a flipped bit is just another transaction, which any client may submit.
+    // Do not garble forwarded transactions: one with a flipped bit is just another transaction, which any client may
+    // submit.
     if (lane === "bulk" || !this.#dice.chance(this.#rate)) return [parts];
     const frame = concatBytes(...parts);
     const hasEnvelope = lane === "urgent" && findFrameFeature(lane, frame) === undefined;
@@ -265,7 +268,7 @@ export class GarblingFollower implements HostileNode {
         return [[frame]];
       }
       case 2:
-        // The first byte is the kind of the message. It is mostly kept, so that a decoder gets the random bytes.
+        // Usually keep the first byte, the message kind, so that the random bytes reach that kind's decoder.
         return [[concatBytes(frame.subarray(0, this.#dice.chance(0.7) ? 1 : 0), this.#drawBytes())]];
       default: {
         const opened = decodeEnvelope(frame);

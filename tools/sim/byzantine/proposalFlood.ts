@@ -1,7 +1,7 @@
 /**
- * A producer that continuously opens valid proposals to crowd out those of other producers. This does not affect
- * consensus votes, so it runs under every engine. If the producer is also Byzantine, it forges proposals and reports
- * and serves wrong code.
+ * A producer that continuously gossips valid governance proposals to displace those of other producers. This does not
+ * affect consensus votes, so it runs under every engine. If the producer is also Byzantine, it forges proposals and
+ * health reports, and serves wrong application code.
  */
 import { utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
@@ -14,16 +14,17 @@ import type { Simulation } from "../simulation.ts";
 import type { SeededRandom } from "../world/seededRandom.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
 
-/** Interval between proposals, ms. At this rate, large proposals exceed a link's byte allowance. */
+/** Interval between proposals, ms. At this rate, large proposals exceed the per-link byte rate limit. */
 const FLOOD_EVERY_MS = 400;
 /**
- * Share of a Byzantine producer's gossip frames that are forged. After each, the receiver ignores the link for a while.
+ * Fraction of a Byzantine producer's gossip frames that are forged. After a forged frame, the receiver ignores the link
+ * for a while.
  */
 const FORGED_SHARE = 0.02;
 
 export class ProposalFlood {
   readonly node: SimulatedNode;
-  /** True: each proposal takes all the bytes that a link allows in a second. */
+  /** If true, each proposal is large enough to use up one second of a link's byte rate limit. */
   isLarge = false;
   readonly #simulation: Simulation;
   readonly #dice: SeededRandom;
@@ -81,7 +82,7 @@ export class ProposalFlood {
       base: ledger.irreversible.setsAfter.current.hash,
       changesBefore: readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "irreversible")).changes,
       producers,
-      // No node has code with this hash, so all requests for it fail.
+      // Reference application code by a made-up hash, so that all requests for that code fail.
       ...(ledger.getVersionsAt("irreversible").rules >= TERMS_RULES && { code: sha256Hex(utf8(`${openedAt}`)) }),
     };
     const signer = { publicKey: key, sign: (digest: Uint8Array) => keys.sign(key, digest) };

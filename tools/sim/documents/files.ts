@@ -17,7 +17,7 @@ import { readKvDocuments } from "./state.ts";
 
 type Row = StoredFile & { readonly state: FileState; readonly tries: number; readonly dueAt: number };
 
-/** Share of the tasks after which the index is synced. */
+/** Probability that the document index is synced to the simulated disk after a storage task. */
 const SYNCED_SHARE = 0.2;
 
 export function toFileKey({ id, root }: Pick<StoredFile, "id" | "root">): string {
@@ -36,9 +36,11 @@ export class DocumentFiles implements DocumentIndex {
   quotaBytes = Number.POSITIVE_INFINITY;
   held = new Map<string, Uint8Array>();
   readonly uploads = new Map<string, Uint8Array>();
-  /** Share of the tasks that fail. */
+  /** Probability that a document storage task fails. */
   failingShare = 0;
-  /** The reaction of a Byzantine node to a request for a piece. */
+  /**
+   * Response of a Byzantine node to requests for file chunks: wrong data or no reply. Undefined for a correct response.
+   */
   misconduct: "wrongPieces" | "silence" | undefined;
   readonly #dice: SeededRandom;
   readonly #partial = new Map<string, Uint8Array>();
@@ -53,7 +55,7 @@ export class DocumentFiles implements DocumentIndex {
     this.organisations = organisations;
   }
 
-  /** Simulates a restart, which loses open tasks, partial files and unsynced rows of the index. */
+  /** Simulates a restart, which loses queued storage tasks, partial files and unsynced index rows. */
   open(): DocumentsOptions {
     this.#tasks = [];
     this.#partial.clear();
@@ -116,13 +118,19 @@ export class DocumentFiles implements DocumentIndex {
     return true;
   }
 
-  /** @returns the time after which {@link runNext} is due, microseconds */
+  /**
+   * Queues a document storage task.
+   * @returns the simulated disk latency after which to call {@link runNext}, microseconds
+   */
   enqueue(request: number, task: DocumentTask): number {
     this.#tasks.push({ request, task });
     return this.#dice.heavyTailed(5_000, 500_000);
   }
 
-  /** Runs the oldest task. @returns its answer, unless the node withholds it */
+  /**
+   * Runs the oldest queued storage task.
+   * @returns the task's result, or undefined if a Byzantine node withholds it
+   */
   runNext(): DocumentInput | undefined {
     const { request, task } = this.#tasks.shift() as { request: number; task: DocumentTask };
     if (task.kind === "read" && this.misconduct === "silence") return undefined;
@@ -131,7 +139,10 @@ export class DocumentFiles implements DocumentIndex {
     return { kind: "documentTaskDone", request, ok: data !== undefined, ...(data && { data }) };
   }
 
-  /** @returns undefined if the task fails */
+  /**
+   * Executes a storage task on the simulated files and index.
+   * @returns the data read (empty for other tasks), or undefined if the task fails
+   */
   #run(task: DocumentTask): Uint8Array | undefined {
     if (task.kind === "read") {
       if (this.misconduct === "wrongPieces") return slicePiece(new Uint8Array(task.file.bytes), task.piece);
@@ -160,7 +171,9 @@ export class DocumentFiles implements DocumentIndex {
     return EMPTY_BYTES;
   }
 
-  /** Stores an index row, and marks it "held" if its file is already on disk or among the uploads. */
+  /**
+   * Stores a file's index row, with the state "held" (stored locally) if the file is already on disk or was uploaded.
+   */
   #setRow(row: Row): void {
     const key = toFileKey(row);
     const content = this.held.get(key) ?? this.uploads.get(key);

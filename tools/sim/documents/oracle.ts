@@ -27,7 +27,9 @@ import { readIrreversible } from "./state.ts";
 interface NodeSession {
   height: number;
   readonly erasedBefore: ReadonlySet<string>;
-  /** Organisations for which this node has been a holder. They are exempt from the node's quota. */
+  /**
+   * Organisations whose documents this node has been assigned to store. They are exempt from the node's storage quota.
+   */
   readonly own: Set<string>;
   readonly fetched: Map<string, StoredFile>;
 }
@@ -49,7 +51,7 @@ export class DocumentOracle implements Listener {
   readonly #lives = new Map<SimulatedNode, NodeSession>();
   readonly #queries = new Map<string, DocumentQuery & { readonly isSigned: boolean }>();
   readonly #searches = new Map<number, string>();
-  /** Triples of node, organisation and document whose files were durable when that node confirmed them. */
+  /** Keys of node + organisation + document whose files were on disk when the node confirmed that it has a copy. */
   readonly #confirmed = new Set<string>();
   #lastChange = 0;
 
@@ -69,8 +71,8 @@ export class DocumentOracle implements Listener {
       this.#searches.set(input.request, input.id);
       this.#recordDurable(node, input.id);
     }
-    // A step that commits a block may base its effects on the previous state, which is gone, so skip the checks that
-    // need it.
+    // A step that commits a block may base its effects on the previous ledger state, which the oracle cannot read. Skip
+    // the state-dependent checks for such a step.
     const isStateKnown = life.height === node.replica.ledger.irreversible.height;
     if (!isStateKnown) this.#onCommit(node, life);
     for (const effect of effects) {
@@ -188,7 +190,7 @@ function assertNotErased(node: SimulatedNode, life: NodeSession, state: Document
     throw makeViolation("an erased document is neither served nor stored", id, node);
 }
 
-/** Lists the recipient organisations of a document that have `node` among their holder nodes. */
+/** Lists the recipient organisations of a document that have assigned `node` to store their documents. */
 function listRecipientsNamingNode(state: DocumentState, id: string, node: string): string[] {
   const names = state.findRecord(id)?.recipients.map(({ organisation }) => organisation) ?? [];
   const present = state.listOrganisations();

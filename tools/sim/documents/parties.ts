@@ -1,7 +1,7 @@
 /**
- * Simulates the organisations in a run with documents. They attach, share and erase documents, change their holder
- * nodes and are removed. Any node may request documents that it is not entitled to. Byzantine nodes also forge and
- * replay requests, and serve wrong pieces or none.
+ * Simulates the organisations in a run with private documents. They attach, share and erase documents, change the nodes
+ * that store them, and are removed. Any node may request documents that it is not entitled to. Byzantine nodes also
+ * forge and replay requests, and serve wrong file chunks or none.
  */
 import { utf8 } from "../../../base/bytes.ts";
 import { sha256, sha256Hex } from "../../../base/hash.ts";
@@ -21,12 +21,13 @@ import { DocumentOracle, readDocumentFrame } from "./oracle.ts";
 import { DocumentEdit } from "./state.ts";
 
 const ORGANISATIONS = ["north", "south", "east", "west"];
-/** Mean interval of the transactions, ms. */
+/** Mean interval between the transactions that edit documents, ms. */
 const EDIT_EVERY_MS = 400;
-/** Time limit for idle nodes to fetch and erase all files, ms. An unresponsive holder delays each file by 10 s. */
+/** Time limit for idle nodes to fetch and erase all files, ms. An unresponsive source node delays each file by 10 s. */
 const SETTLE_MS = 300_000;
 /**
- * Interval of simulated client requests while the nodes settle, ms. Each request makes deferred fetches due at once.
+ * Interval between simulated client requests while the nodes finish fetching files, ms. Each request triggers an
+ * immediate retry of postponed fetches.
  */
 const REQUEST_EVERY_MS = 3_000;
 
@@ -37,7 +38,10 @@ export class DocumentParties {
   #searches = 0;
   #lastRequest: DocumentMessage | undefined;
 
-  /** Gives each node its folder and one organisation, before any node starts. */
+  /**
+   * Gives each node a simulated document folder and one organisation to store documents for. Must run before any node
+   * starts.
+   */
   constructor(simulation: Simulation) {
     this.#simulation = simulation;
     this.#dice = SeededRandom.stream(simulation.seed, "documents");
@@ -49,7 +53,7 @@ export class DocumentParties {
       ]);
   }
 
-  /** Draws the nodes' settings, before any node starts. */
+  /** Randomizes each node's organisations, storage quota and disk failure rate. Must run before any node starts. */
   drawSettings(): void {
     const dice = this.#dice;
     for (const files of this.#listFolders()) {
@@ -70,7 +74,7 @@ export class DocumentParties {
     this.#scheduleAction();
   }
 
-  /** Sets each organisation's holder nodes to the nodes that are configured for that organisation. */
+  /** Adds to `edit`, for each organisation, the list of nodes that store its documents: the nodes configured for it. */
   assignHolderNodes(edit: DocumentEdit): void {
     for (const name of ORGANISATIONS) {
       const agreeing = this.#simulation.nodes.filter((node) => node.documentFiles?.organisations.includes(name));
@@ -78,7 +82,11 @@ export class DocumentParties {
     }
   }
 
-  /** @param at the node that gets the upload; undefined if it is never delivered @returns the document's id */
+  /**
+   * Adds a new document with generated files to `edit`.
+   * @param at the node that receives the upload; undefined if the upload is never delivered
+   * @returns the document's id
+   */
   attach(edit: DocumentEdit, at: SimulatedNode | undefined, by: string, to: readonly string[], size: number): string {
     const hash = sha256Hex(utf8(`document ${this.oracle.ids.length}`));
     const id = `${by}-${hash}`;
@@ -114,7 +122,9 @@ export class DocumentParties {
     send(node, to, { kind: "documentRequest", query, signature, ttl: DOCUMENT_HOPS_MAX });
   }
 
-  /** Waits until these nodes have fetched and erased what they must. Throws RuleBroken when that takes too long. */
+  /**
+   * Waits until `nodes` have fetched all required files and deleted all erased documents. Throws RuleBroken on timeout.
+   */
   *settle(nodes: readonly SimulatedNode[]): Coroutine<void> {
     const bound = this.#simulation.nowMs + SETTLE_MS;
     for (let open = this.oracle.findUnsettled(nodes); open !== undefined; open = this.oracle.findUnsettled(nodes)) {

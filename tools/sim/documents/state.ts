@@ -24,7 +24,10 @@ export function readIrreversible(ledger: Ledger): DocumentState {
   return readKvDocuments(ledger.getStateAfter(ledger.irreversible.height));
 }
 
-/** A transaction that fails if another one has changed the documents since the state on which it builds. */
+/**
+ * Builds a transaction that edits documents. A compare-and-set makes it fail if another transaction has changed any
+ * document since the state was read.
+ */
 export class DocumentEdit {
   readonly state: DocumentState;
   readonly #operations: Operation[] = [];
@@ -47,7 +50,10 @@ export class DocumentEdit {
     this.#write("organisations", name, undefined);
   }
 
-  /** Writes a document's record and its recipients' change entries. Call it at most once per record in an edit. */
+  /**
+   * Writes a document's record, and an entry in each recipient's change log. Call at most once per document in one
+   * edit.
+   */
   setRecord(id: string, record: Omit<DocumentRecord, "change">): void {
     const before = this.state.findRecord(id);
     const change = ++this.#last;

@@ -1,6 +1,6 @@
 /**
  * A Byzantine producer that signs data with extreme (boundary) values. As leader, it puts extreme transactions into a
- * valid block, or replaces its blocks with extreme ones. Between its turns it sends extreme messages.
+ * valid block, or replaces its blocks with extreme ones. It also periodically sends extreme messages.
  */
 import { toHex } from "../../../base/bytes.ts";
 import { decodeTransaction, computeTransactionId } from "../../../chain/block/transaction.ts";
@@ -18,8 +18,8 @@ import { EXTREME_MESSAGES, type ExtremeKind, decodeResponse, sendExtreme } from 
 import { drawTransaction } from "./transactions.ts";
 
 /**
- * Message kinds that can be evidence against their signer. Evidence ends a producer's turns as leader, so these are
- * withheld during its first turns.
+ * Message kinds that can prove their signer Byzantine. An accused producer cannot lead, so the producer sends none of
+ * these until it has led a few views.
  */
 const INCRIMINATING_KINDS: ReadonlySet<ExtremeKind> = new Set([
   "block",
@@ -29,7 +29,10 @@ const INCRIMINATING_KINDS: ReadonlySet<ExtremeKind> = new Set([
   "evidence",
 ] as const);
 
-/** Size limit of most extreme fields, and the share of messages whose fields may be 1 MiB. Large fields slow a run. */
+/**
+ * Usual size limit of a generated field, and the fraction of messages whose fields may instead be 1 MiB, which slows a
+ * run.
+ */
 const USUAL_BYTES = 2_048;
 const LARGE_SHARE = 0.004;
 
@@ -38,8 +41,8 @@ export const extreme: BehaviourFactory = (toolkit) => new ExtremeMember(toolkit)
 class ExtremeMember implements Behaviour {
   readonly #toolkit: ByzantineToolkit;
   /**
-   * The random subset of message kinds that this member sends. A kind that gets it throttled would mask bugs that other
-   * kinds trigger.
+   * The random subset of message kinds that this producer sends. Sending all kinds could get it throttled by peers,
+   * which would mask the bugs that other kinds trigger.
    */
   readonly #kinds: readonly ExtremeKind[];
   #carefulTurns: number;
@@ -49,7 +52,7 @@ class ExtremeMember implements Behaviour {
    * For each view, the height from which the replica's own blocks are withheld, because extreme blocks replace them.
    */
   readonly #replacedFrom = new Map<number, number>();
-  /** Ids of the extreme blocks that the member's own replica must not receive. */
+  /** Ids of the forged boundary-value blocks, which are hidden from the producer's own replica. */
   readonly #hiddenBlockIds = new Set<string>();
 
   constructor(toolkit: ByzantineToolkit) {
@@ -68,8 +71,8 @@ class ExtremeMember implements Behaviour {
   }
 
   /**
-   * Hides the extreme blocks from the member's replica until a child of one arrives. A replica that sees a block
-   * conflict with its own skips its turns.
+   * Hides the forged boundary-value blocks from the producer's replica until a child of one arrives. A replica that
+   * sees a block conflict with its own would stop leading.
    */
   acceptsInput(input: Input): boolean {
     const block =
@@ -128,8 +131,8 @@ class ExtremeMember implements Behaviour {
   }
 
   /**
-   * Adds extreme transactions to the replica's mempool without validation. The replica then includes all that a valid
-   * block can contain.
+   * Adds boundary-value transactions to the replica's mempool without validation. The replica then includes those that
+   * are valid in a block.
    */
   #fillMempool(): void {
     const { node, key } = this.#toolkit;

@@ -1,4 +1,4 @@
-/** Draws correctly signed blocks with an extreme header or body. */
+/** Generates correctly signed blocks with extreme (boundary) values in the header or body. */
 import { billMessage } from "../../../chain/block/bill.ts";
 import { type Header, headerMessage } from "../../../chain/block/header.ts";
 import { VIEW_MAX } from "../../../chain/constants.ts";
@@ -15,8 +15,9 @@ import { drawTransaction } from "./transactions.ts";
 const UNTIMELY_MS = 120_000;
 
 /**
- * Generates a branch that replaces a block: one extreme block, and ordinary descendants derived from its values.
- * @param mayCommit false: a block whose timestamp could get votes has a wrong state hash, so that it cannot commit
+ * Generates a branch to replace a block: one block with boundary values, and ordinary descendants of that block.
+ * @param mayCommit if false, a block whose timestamp could get votes receives a wrong state hash, so that it cannot
+ * commit
  */
 export function drawBranch(source: MemberSource, replaced: BlockNode, mayCommit = true): ParentBlock["block"][] {
   const { dice, toolkit } = source;
@@ -45,13 +46,14 @@ export function drawBranch(source: MemberSource, replaced: BlockNode, mayCommit 
 }
 
 /**
- * Returns extreme header fields. Half the time only `time` changes, because the parent determines most other fields.
+ * Returns header fields with boundary values. Half the time only `time` changes, because the parent determines most
+ * other fields.
  */
 function drawFields(source: MemberSource, header: Header): Omit<Header, "transactionRoot"> {
   const drawn = source.dice.chance(0.5)
     ? { ...header, time: drawInteger(source, header.time) }
     : drawExtreme(source, headerMessage, header);
-  // Omit the hashes of the body, because a block does not decode if they do not match its body.
+  // Omit the header's hashes of the body, because a block whose hashes do not match its body fails to decode.
   const {
     transactionRoot: _,
     nextConfiguration: __,

@@ -29,7 +29,7 @@ export interface MemberSource extends FieldSource {
   readonly toolkit: ByzantineToolkit;
 }
 
-/** Makes a source for the present head of the member's replica. */
+/** Creates a source of plausible field values from the current head block of the Byzantine producer's replica. */
 export function makeMemberSource(toolkit: ByzantineToolkit, maxBytes: number): MemberSource {
   const { head, committed, nextLimits } = toolkit.ledger;
   const limits = Object.values(nextLimits).filter((limit) => typeof limit === "number");
@@ -52,7 +52,10 @@ const getOwnIndex: FieldSuggester = ({ toolkit }) => Math.max(0, toolkit.ledger.
 const getOwnTime: FieldSuggester = ({ toolkit }) => toolkit.timeMs;
 const getCommittedHeight: FieldSuggester = ({ toolkit }) => toolkit.ledger.committed.height;
 
-/** Plausible values, by `Message.field` or by the field alone. Bytes that hold another message may hold an extreme one. */
+/**
+ * Generators of plausible field values, keyed by `Message.field` or by field name alone. A field that embeds an encoded
+ * message may get one with boundary values.
+ */
 const SUGGESTIONS: Readonly<Record<string, FieldSuggester>> = {
   view: ({ toolkit, dice }) => toolkit.ledger.head.view + dice.below(2),
   height: ({ toolkit, dice }) => toolkit.ledger.head.height + dice.below(2),
@@ -93,8 +96,8 @@ function drawHeader(source: MemberSource): Uint8Array {
 }
 
 /**
- * Returns a valid certificate or an extreme one. An extreme one lacks a quorum's signatures, which one member cannot
- * forge.
+ * Returns the node's newest certificate, or a certificate with boundary values. The latter is invalid, since one
+ * producer cannot forge a quorum's signatures.
  */
 export function drawCertificate(source: MemberSource): Uint8Array {
   const bytes = source.toolkit.node.replica.newestCertificate?.bytes;
@@ -152,8 +155,8 @@ const SIGNATURES: Readonly<Record<string, FieldSigner>> = {
 };
 
 /**
- * Returns whether one approval is enough to change the chain's terms. The member could then legitimately end the chain,
- * so it approves nothing.
+ * Returns whether a single approval suffices for a governance change. A boundary-value proposal could then legitimately
+ * halt the chain, so the Byzantine producer approves nothing.
  */
 function decidesAlone({ ledger }: ByzantineToolkit): boolean {
   return ledger.nextLimits.producerApproval === "anyProducer" || ledger.head.setsAfter.current.producers.length === 1;

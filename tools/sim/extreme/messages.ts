@@ -44,7 +44,10 @@ interface Frame {
   readonly lane: Lane;
   readonly parts: FrameParts;
 }
-/** @param content the content of a real message of this kind, used as the plausible value */
+/**
+ * Generates a frame with boundary values for node `to`.
+ * @param content the content of a real message of this kind, used as the template
+ */
 type DrawFrame = (source: MemberSource, to: number, content?: unknown) => Frame;
 type DrawBytes = (source: MemberSource, content?: unknown) => Uint8Array;
 
@@ -60,7 +63,10 @@ function toChainFrame(draw: DrawBytes): DrawFrame {
   return (source, _, content) => ({ lane: "chain", parts: [draw(source, content)] });
 }
 
-/** Wraps drawn bytes in an envelope. Some envelopes are extreme too, go to a third node, or take the other lane. */
+/**
+ * Wraps generated payloads in a routing envelope. Some envelopes have boundary values, address a third node, or use a
+ * random channel.
+ */
 function toEnvelopeFrame(lane: Lane, draw: DrawBytes, broadcast = false): DrawFrame {
   return (source, to, content) => {
     const { dice, toolkit } = source;
@@ -203,7 +209,7 @@ export const EXTREME_MESSAGES: Readonly<Record<ExtremeKind, DrawFrame>> = {
   })),
 };
 
-/** Generates an extreme message, and sends it if it fits the frame size limit of its lane. */
+/** Generates a boundary-value message, and sends it unless it exceeds the frame size limit of its channel (lane). */
 export function sendExtreme(source: MemberSource, kind: ExtremeKind, to: number, content?: unknown): void {
   const { lane, parts } = EXTREME_MESSAGES[kind](source, to, content);
   if (parts.reduce((sum, { length }) => sum + length, 0) <= FRAME_BYTES[lane])
@@ -211,8 +217,8 @@ export function sendExtreme(source: MemberSource, kind: ExtremeKind, to: number,
 }
 
 /**
- * Decodes a real outgoing message that its receiver matches against an earlier one, as a template for an extreme
- * message.
+ * Decodes a real outgoing message as the template for a boundary-value message. Covers the kinds that a receiver
+ * matches against an earlier message, such as responses.
  */
 export function decodeResponse(
   toolkit: ByzantineToolkit,

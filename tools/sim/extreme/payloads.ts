@@ -7,7 +7,7 @@ import { OPERATIONS_MAX } from "../../../src/application/json.ts";
 import { encodeKvPayload, KV_LIMITS, type Operation } from "../../../src/kv/kvPayload.ts";
 import type { SeededRandom } from "../world/seededRandom.ts";
 
-/** Texts that mean something to JavaScript, SQL, HTML, a URL, an event stream or a terminal. */
+/** Strings with special meaning in JavaScript, SQL, HTML, URLs, event streams or terminals. */
 const SPECIAL_STRINGS = [
   ..."__proto__ constructor toJSON toString valueOf length then ok key value events base64url sealed . ..".split(" "),
   "",
@@ -34,7 +34,7 @@ const SPECIAL_STRINGS = [
   "<img src=x>",
 ] as const;
 
-/** Characters of long texts. Most of them grow when they are escaped. */
+/** Characters that are repeated to build long strings. Most of them expand when escaped. */
 const FILLER_CHARACTERS = ["a", " ", "\0", "\x7f", "\\", '"', "\n", "\ud800", "\u0301", "\u{1f600}"] as const;
 
 /** JSON literals at the limits of doubles, 64-bit integers and `Date`, and literals that grow when serialized again. */
@@ -44,14 +44,14 @@ const LITERALS = [
   "9223372036854775808",
 ] as const;
 
-/** Depths around the limits of applications, of SQLite and of call stacks. */
+/** JSON nesting depths around the limits of applications, of SQLite and of call stacks. */
 const DEPTHS = [20, 90, 97, 98, 99, 100, 101, 999, 1_001, 3_000, 10_000, 100_000] as const;
 
 const NOT_UTF8 = [[0xff], [0xc0, 0x80], [0xed, 0xa0, 0x80], [0xf0, 0x9f]] as const;
 
 /**
- * Draws a payload of at most `maxBytes`.
- * @param names operations of the application, which most payloads then call
+ * Generates an unusual transaction payload of at most `maxBytes`.
+ * @param names operation names of the application, which most payloads then use
  */
 export function drawExtremePayload(dice: SeededRandom, maxBytes: number, names: readonly string[] = []): Uint8Array {
   const drawOperation = (room: number): string => {
@@ -136,7 +136,8 @@ export function drawExtremeText(dice: SeededRandom, maxBytes: number): string {
   const word = dice.pick(SPECIAL_STRINGS);
   if (dice.chance(0.65) && measure(word) <= maxBytes) return word;
   const size = drawSize(dice, maxBytes);
-  // Databases compress what they index, so only random text reaches their limits.
+  // Also generate incompressible random text: databases compress indexed values, so only such text reaches their size
+  // limits.
   if (dice.chance(0.4)) return Array.from({ length: size }, () => dice.below(36).toString(36)).join("");
   const filler = dice.pick(FILLER_CHARACTERS);
   return filler.repeat(size / measure(filler));

@@ -1,4 +1,4 @@
-/** Draws correctly signed transactions with an extreme payload, nonce or expiry. */
+/** Generates correctly signed transactions with boundary values in the payload, nonce or expiry. */
 import { encodeTransaction, type Transaction, toTransactionClaim } from "../../../chain/block/transaction.ts";
 import { NONCE_BYTES, SIGNATURE_BYTES } from "../../../chain/constants.ts";
 import { encodeProducerChange, producerChangeMessage } from "../../../chain/producers/producerChange.ts";
@@ -9,7 +9,10 @@ import { drawExtremeKvPayload, drawExtremePayload } from "./payloads.ts";
 /** Maximum size of a transaction without its payload, in bytes. */
 const OVERHEAD_BYTES = 131;
 
-/** @param time time of the block for which the transaction is meant, ms */
+/**
+ * Generates a transaction with boundary values, and registers it with the simulator's checks.
+ * @param time timestamp of the block for which the transaction is meant, ms
+ */
 export function drawTransaction(source: MemberSource, time = source.toolkit.timeMs): Uint8Array {
   const { dice, toolkit } = source;
   const { expiryAheadMs, transactionBytes } = toolkit.ledger.nextLimits;

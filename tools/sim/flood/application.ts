@@ -1,10 +1,13 @@
-/** The application of flood runs. Each payload declares its own cost in steps, and changes no state. */
+/**
+ * The test application for simulated transaction floods. Each payload declares its own cost in steps (gas), and changes
+ * no state.
+ */
 import { err, ok } from "../../../base/result.ts";
 import { type Application, TransactionFailed } from "../../../chain/execution/application.ts";
 import { OPERATION_STEPS } from "../world/costs.ts";
 
 export interface Work {
-  /** Steps of the check, and of the execution. */
+  /** Cost in steps (gas) of checking the transaction, and of executing it. */
   readonly check: number;
   readonly execute: number;
   readonly bytes?: number;
@@ -13,11 +16,11 @@ export interface Work {
 
 export const RECEIPT = Uint8Array.of(1);
 
-/** A payload has a byte for its outcome, and then both numbers of steps. */
+/** Payload layout: one byte for the outcome, then the step (gas) costs of the check and of the execution. */
 const OUTCOME = { success: 1, check: 2, execute: 3 };
 const OFFSET = { check: 1, execute: 5, end: 9 };
 
-/** Returns the check and execution steps of the given number of ordinary operations. */
+/** Returns the step (gas) costs of checking and executing this many ordinary operations. */
 export function countWork(operations: number): Work {
   return { check: operations * OPERATION_STEPS.check, execute: operations * OPERATION_STEPS.execute };
 }
@@ -32,7 +35,10 @@ export function encodeWork({ check, execute, bytes = OFFSET.end, failsIn }: Work
 
 export function createWorkApplication(): Application {
   let steps = 0;
-  /** Charges the steps of a payload's check or execution. @returns whether that phase succeeds */
+  /**
+   * Charges the steps (gas) that a payload declares for its check or execution.
+   * @returns whether that phase succeeds
+   */
   const run = (phase: "check" | "execute", payload: Uint8Array, stepsMax = Infinity): boolean => {
     const needed = new DataView(payload.buffer, payload.byteOffset).getUint32(OFFSET[phase]);
     steps += Math.min(needed, stepsMax);

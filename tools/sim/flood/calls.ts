@@ -13,10 +13,10 @@ import { createWorkApplication, RECEIPT } from "./application.ts";
 export interface PlannedCall extends CallTerms {
   readonly key: string;
   readonly steps: number;
-  /** Steps that the call really takes, if they differ from the declared `steps`. */
+  /** Steps (gas) that the scheduled call actually uses, if they differ from the declared `steps`. */
   readonly takes?: number;
   readonly afterMs?: number;
-  /** Number of copies of itself that the call schedules. The first copy has the same key. */
+  /** Number of copies of itself that the call schedules when it runs. The first copy reuses the call's key. */
   readonly copies?: number;
   readonly fails?: boolean;
 }
@@ -34,8 +34,8 @@ export function encodeOrder(order: CallOrder): Uint8Array {
 }
 
 /**
- * Lists an honest member's call keys. They are few, so that its transactions often replace, cancel or retry an existing
- * call.
+ * Lists the keys of an honest member's scheduled calls. The list is short, so that the member's transactions often
+ * replace, cancel or retry an existing call.
  */
 export function listKeys(member: number): string[] {
   return Array.from({ length: 12 }, (_, index) => `${member}/${index}`);

@@ -1,6 +1,6 @@
 /**
- * A run in which one of four members floods a private BFT chain, with default settings and a synchronous network. The
- * other three must retain their shares of the throughput, and be able to remove the flooder.
+ * A run in which one of four producers floods a private BFT chain with transactions, with default settings and a
+ * synchronous network. The other three must retain their shares of the throughput, and be able to remove the flooder.
  */
 import type { Block } from "../../../chain/block/block.ts";
 import { readNonceTime } from "../../../chain/block/scheduledCall.ts";
@@ -25,7 +25,9 @@ import { FLOOD, type FloodPlan } from "./plan.ts";
 
 /** The measurements of a flood run. A field is undefined until the run has measured it. */
 interface FloodMetrics {
-  /** Transactions a second of the honest members, before the flood and during it. */
+  /**
+   * Throughput of the honest members in transactions per second, before the flood (`calmRate`) and during it (`rate`).
+   */
   calmRate?: number;
   rate?: number;
   /** Longest time until an honest member's transaction was irreversible, ms. */
@@ -50,8 +52,8 @@ const FLOOD_MS = 30_000;
  */
 const REMOVAL_MS = 3 * INCLUSION_MAX_MS;
 /**
- * Maximum delay of an honest member's call, ms. A call without priority waits behind the flooder's two lanes, and then
- * for an honest leader.
+ * Maximum delay of an honest member's scheduled call, ms. A call without priority may wait behind two of the flooder's
+ * call queues, and then for an honest leader.
  */
 const CALL_DELAY_MS = 3 * INCLUSION_MAX_MS;
 
@@ -129,8 +131,8 @@ function* runPhases(
 }
 
 /**
- * Re-executes the committed chain under the oracle for scheduled calls.
- * @returns the longest delay of an honest member's call, ms
+ * Re-executes the committed chain, checking the invariants of scheduled calls.
+ * @returns the longest delay of an honest member's scheduled call, ms
  */
 function replayCalls(simulation: Simulation, honest: readonly number[]): number {
   const keys = honest.flatMap(listKeys);

@@ -1,4 +1,4 @@
-/** The member that floods: its transactions, and the ways by which they reach the others. */
+/** The flooding member: generates its transactions, and delivers them to the other producers over the planned paths. */
 import { toHex } from "../../../base/bytes.ts";
 import { encodeList } from "../../../chain/block/byteList.ts";
 import { computeTransactionId } from "../../../chain/block/transaction.ts";
@@ -19,16 +19,18 @@ import { draftRemoval } from "./members.ts";
 import type { FloodPlan } from "./plan.ts";
 import { wasteTurns } from "./turns.ts";
 
-/** Interval between batches, ms. A heavy batch takes twice this long to check and execute. */
+/**
+ * Interval between the flooder's transaction batches, ms. A CPU-heavy batch takes twice this long to check and execute.
+ */
 const BATCH_MS = 250;
 const LARGE_BYTES = 200_000;
-/** Number of transactions per batch for flood kinds whose cost is not measured in steps. */
+/** Number of transactions per batch for flood kinds whose cost is not measured in execution steps (gas). */
 const BATCH_COUNTS: Partial<Record<FloodPlan["kind"], number>> = { large: 1, badlySigned: 50, proposals: 4, calls: 1 };
-/** Range of the author numbers with which the flooder signs. */
+/** Range of the indices of the simulated author keys with which the flooder signs transactions. */
 const AUTHORS = [100, 120] as const;
 
 export class Flooder {
-  /** Number of transactions that the flooder has generated, and of leader turns that it has wasted. */
+  /** Number of transactions that the flooder has generated, and of views that it has wasted as leader. */
   readonly counts = { offered: 0, wastedTurns: 0 };
   readonly #simulation: Simulation;
   readonly #plan: FloodPlan;
@@ -50,8 +52,8 @@ export class Flooder {
     this.#flood();
     if (plan.turns === "honest" && !plan.withholdsVotes && plan.ways.every((way) => way === "submitted")) return;
     const attacker = new Attacker(simulation, node);
-    // Instant execution lets the flooder accept more submissions. In other floods it would only help the honest
-    // members.
+    // If the flood is submitted at the flooder's own node, let that node execute instantly, so that it accepts more
+    // transactions. In other floods, instant execution would only help the honest members.
     node.executesAtOnce = plan.ways.includes("submitted");
     for (const follower of this.#followers) simulation.corrupt(follower);
     if (plan.withholdsVotes)
@@ -92,7 +94,8 @@ export class Flooder {
     this.counts.offered += length;
     return Array.from({ length }, (_, index) => {
       const lifeMs = kind === "expiring" ? this.#dice.pick([0, 50, 300]) : undefined;
-      // Give each transaction new call keys, because a call with the same key would replace the pending one.
+      // Give each transaction new keys for its scheduled calls, because a call with the same key would replace the
+      // pending one.
       const payload = kind === "calls" ? this.#makePayload() : this.#payload;
       const bytes = workload.sign(this.#node, payload, this.#dice.integer(...AUTHORS), lifeMs);
       // Do not register a badly signed transaction with the oracles, so that they fail any block that includes it.

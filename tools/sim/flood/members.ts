@@ -38,7 +38,10 @@ export function beginLoad(
   for (let i = 0; i < underWay; i++) write();
 }
 
-/** Schedules, cancels and retries calls at a member's node now and then, for the rest of the run. */
+/**
+ * Submits transactions that schedule, cancel and retry scheduled calls at a member's node, at random intervals until
+ * the run ends.
+ */
 export function beginCalls(simulation: Simulation, node: SimulatedNode, dice: SeededRandom): void {
   const { queue, workload } = simulation;
   const order = (): void => {
@@ -57,7 +60,7 @@ export function draftRemoval({ genesis: { configuration } }: Simulation, removed
   };
 }
 
-/** Publishes the removal of a producer at a node, with the approvals of all others. */
+/** Publishes, at `node`, a proposal to remove the producer `removed`, approved by all other producers. */
 export function publishRemoval(simulation: Simulation, node: SimulatedNode, removed: SimulatedNode): void {
   const { keys, genesis, queue } = simulation;
   const proposal = draftRemoval(simulation, removed);

@@ -1,4 +1,4 @@
-/** Draws what the members do in a run with a flood. */
+/** Generates the random plan of a flood run: the flooder's strategy and the honest members' load. */
 import { SCHEDULE_LIMITS } from "../../../chain/execution/calls/limits.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { SeededRandom } from "../world/seededRandom.ts";
@@ -16,7 +16,8 @@ const KINDS = ["heavy", "large", "failing", "refused", "expiring", "badlySigned"
 const DELIVERY_PATHS = ["submitted", "forwarded", "followers", "relayed"] as const;
 /**
  * The flooder's strategies as leader: honest, no blocks, empty blocks, or expensive blocks. Expensive blocks are sent
- * at once, late in the turn, or late and hidden from the next leader, or are full of signatures.
+ * at once ("slow"), late in the view ("late"), or late and withheld from the next leader ("hidden"), or are full of
+ * signatures to verify ("signatures").
  */
 const LEADER_STRATEGIES = ["honest", "silent", "empty", "slow", "late", "hidden", "signatures"] as const;
 
@@ -27,14 +28,17 @@ export interface FloodPlan {
   /** Number of transactions that each honest member keeps in flight, and of operations in each transaction. */
   readonly load: { readonly underWay: number; readonly operations: number };
   readonly kind: (typeof KINDS)[number];
-  /** Cost of one transaction of the flood, unless its kind is cheap to execute. */
+  /** Cost in steps (gas) of one flood transaction. Unused by flood kinds that are cheap to execute. */
   readonly work: Work;
   /** The calls that a flood of the kind "calls" schedules. */
   readonly calls: readonly PlannedCall[];
   readonly ways: readonly (typeof DELIVERY_PATHS)[number][];
   readonly turns: (typeof LEADER_STRATEGIES)[number];
   readonly withholdsVotes: boolean;
-  /** Whether the honest members write only now and then, so that a leader often sees the flooder alone. */
+  /**
+   * If true, the honest members write only occasionally, so that the flooder is often the only active sender that a
+   * leader sees.
+   */
   readonly isQuiet: boolean;
 }
 
@@ -64,10 +68,10 @@ export function drawFlood(seed: number): FloodPlan {
   return { ...plan, calls: kind === "calls" ? drawCalls(dice, plan.turns) : [] };
 }
 
-/** Draws calls that repeat or multiply for ever. */
+/** Draws scheduled calls that reschedule or duplicate themselves forever. */
 function drawCalls(dice: SeededRandom, turns: FloodPlan["turns"]): PlannedCall[] {
-  // The guarantees do not cover a member that both fills its quota of deadline calls and wastes its turns
-  // (docs/security.md).
+  // Allow calls with deadline priority only if the flooder leads honestly. The guarantees do not cover a member that
+  // both fills its quota of such calls and wastes its views as leader (docs/security.md).
   const allowed = CALL_KINDS.filter((kind) => turns === "honest" || kind === "flexible" || kind === "background");
   const kinds = dice.shuffled(allowed).slice(0, dice.pick([1, 2, CALL_KINDS.length]));
   return kinds.map((kind, index) => {
@@ -77,7 +81,8 @@ function drawCalls(dice: SeededRandom, turns: FloodPlan["turns"]): PlannedCall[]
       kind,
       steps: dice.pick([1e6, 1e7]),
       copies: dice.pick([1, 2]),
-      // Some background calls use more steps than they declare, because a piece of a job can need three attempts.
+      // Some background calls use more steps (gas) than they declare, like a batch of a real job, which can need three
+      // attempts.
       ...(kind === "background" &&
         dice.chance(0.3) && { takes: 2 * SCHEDULE_LIMITS.stepsMax + SCHEDULE_LIMITS.entrySteps }),
     };

@@ -1,6 +1,6 @@
 /**
- * Leader turns of a flooder that forges its own blocks. It includes no other member's transactions, and never closes
- * its view.
+ * Makes a flooder waste the views that it leads: it forges blocks without other members' transactions, and never ends
+ * its view voluntarily.
  */
 import { toHex } from "../../../base/bytes.ts";
 import { HARD_LIMITS } from "../../../chain/constants.ts";
@@ -12,12 +12,18 @@ import { watchTurns } from "../attack/interpreter.ts";
 import { encodeWork, RECEIPT } from "./application.ts";
 import type { FloodPlan } from "./plan.ts";
 
-/** Interval of the blocks, ms. */
+/** Interval between the flooder's forged blocks, ms. */
 const BLOCK_INTERVAL_MS = 200;
 const INTERVALS_MAX = 60;
-/** Steps of each transaction in a slow block, for three block sizes. The last size takes as long as the rules allow. */
+/**
+ * Step (gas) cost of each transaction in a slow block, for three block sizes. The last uses the maximum that the rules
+ * allow.
+ */
 const SLOW_BLOCK_STEPS = [[CALL_STEPS_MAX / 4], [CALL_STEPS_MAX], [BLOCK_STEPS_MAX - 1, CALL_STEPS_MAX]];
-/** Numbers of block intervals after which late blocks begin: just before the voters' timeouts. */
+/**
+ * Delays, in block intervals, after which a late flooder sends its expensive blocks. Each ends just before a voter
+ * timeout.
+ */
 const LATE_INTERVALS = [3, 6, 7, 9, 13];
 
 export function wasteTurns(attacker: Attacker, how: Exclude<FloodPlan["turns"], "honest">, onTurn: () => void): void {
@@ -45,7 +51,8 @@ export function wasteTurns(attacker: Attacker, how: Exclude<FloodPlan["turns"], 
       if (how === "empty" || beat < firstBeat) extend(turn, []);
       else if (how === "signatures") return extend(turn, signed);
       else extend(turn, steps.map(sign));
-      // Pause before the next block: voters prepare only the newest block, so back-to-back blocks would not commit.
+      // Pause before the next block: voters send prepare votes only for the newest block, so back-to-back blocks would
+      // not commit.
       if (how !== "hidden" || beat < firstBeat) attacker.schedule(BLOCK_INTERVAL_MS, () => onBeat(beat + 1));
     };
     attacker.schedule(0, () => onBeat(0));

@@ -1,6 +1,7 @@
 /**
  * Oracle 9: on a private chain a node sends nothing to a non-member, and nothing to a removed producer once the removal
- * is irreversible in its own chain. The oracle reads the nodes' chains, not their member gates.
+ * is irreversible in its own chain. The oracle derives membership from the nodes' chains, not from their admission
+ * control.
  */
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { PRODUCER_SET_KEY, readProducerSetRecord } from "../../../chain/producers/producerChange.ts";

@@ -50,8 +50,8 @@ export class FinalityOracle {
   }
 
   /**
-   * Checks a node after a restart. The irreversible blocks on its disk count as reported, because clients may have seen
-   * them. The disk may lack the last reported block, which other nodes then report again.
+   * Checks a restarted node's irreversible blocks on disk against all earlier reports, because clients may have seen
+   * these blocks. The disk may lack the last block that the node reported, so its reported height is reset to `height`.
    * @param firstHeight height of the first block on the disk
    */
   onRestart(node: number, height: number, idAt: BlockIdLookup, firstHeight = 1): void {

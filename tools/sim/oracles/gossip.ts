@@ -1,5 +1,5 @@
 /**
- * Oracle 11: a withdrawn or expired proposal never reaches the chain, no producer crowds out the proposals of others,
+ * Oracle 11: a withdrawn or expired proposal never reaches the chain, no producer's proposals evict those of others,
  * nodes store only code that matches the requested hash, and health reports arrive. `proposers.ts` checks that an
  * approved proposal takes effect.
  */
@@ -23,11 +23,15 @@ import type { TransactionOracle } from "./transactions.ts";
 /** A proposal of an honest operator. */
 export interface OpenedProposal {
   readonly id: string;
-  /** The name that the proposal gives every producer. It identifies the proposal in the chain. */
+  /**
+   * Unique label that the proposal uses as every producer's name, so that the oracle can recognize the proposal in a
+   * block.
+   */
   readonly tag: string;
   readonly expiresAt: number;
   /**
-   * True if the proposal's last approval goes only to a node that has stored a withdrawal, so too few approvals remain.
+   * True if the proposal must not take effect: its last approval is sent only to a node that has stored a withdrawal,
+   * so too few approvals remain.
    */
   readonly isWithdrawn: boolean;
 }
@@ -69,7 +73,8 @@ export class GossipOracle implements Listener {
   }
 
   /**
-   * Checks that storing a new list of proposals evicts no honest proposal. Honest operators stay within their quota.
+   * Checks that storing a new list of proposals evicts no honest operator's proposal, since honest operators stay
+   * within their quota.
    */
   #assertNoEviction(node: SimulatedNode, board: ProposalBoard): void {
     const ids = new Set(board.map(({ id }) => id));

@@ -1,4 +1,6 @@
-/** Checks that the backfill stores the chain's own blocks and receipts. */
+/**
+ * Checks that backfill, the download of blocks below a snapshot, stores only committed blocks and their true receipts.
+ */
 import { equalBytes, fromTrustedHex } from "../../../base/bytes.ts";
 import { type Block, toBlockClaim } from "../../../chain/block/block.ts";
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
@@ -7,7 +9,10 @@ import { appendLeaf, EMPTY_FRONTIER, encodeFrontier, type Frontier, hashLeaf } f
 import type { StateFlush } from "../../../consensus/replica/types.ts";
 import { RuleBroken } from "../violation.ts";
 
-/** Compares pages with the committed blocks, and with the receipts that their execution has given. */
+/**
+ * Compares downloaded pages of old blocks with the committed blocks, and with the receipts that their execution
+ * produced.
+ */
 export class HistoryOracle {
   readonly #genesis: Block;
   readonly #verify: (claim: SignatureClaim) => boolean;
@@ -24,7 +29,11 @@ export class HistoryOracle {
     for (const { height, receipts } of blocks) this.#receipts.set(height, receipts);
   }
 
-  /** @param committed the committed blocks from height 1 on */
+  /**
+   * Checks a page of old blocks that a node stores: their ids, bodies, signatures and receipts, and the Merkle
+   * frontier.
+   * @param committed the committed blocks from height 1 on
+   */
   checkPage(node: number, { frontier, entries }: VerifiedHistoryPage, committed: readonly Block[]): void {
     const fail = (what: string): never => {
       throw new RuleBroken("snapshots", "a node copies only true history", `node ${node} stores ${what}`, [node]);

@@ -1,6 +1,6 @@
 /**
- * Rules about links. Oracle 6 for sync: a node receives the parent of a block first, and each block at most once per
- * direction of a link. For routing: next hops never form a loop.
+ * Invariants of network links. Block sync (oracle 6): a node receives a block's parent first, and each block at most
+ * once per direction of a link. Routing: next hops never form a loop.
  */
 import type { RouteView } from "../../../net/transport/types.ts";
 import { RuleBroken } from "../violation.ts";
@@ -23,7 +23,10 @@ interface StreamedBlock {
 interface Direction {
   /** Virtual time at which each block arrived, by id, microseconds. */
   readonly blocks: Map<string, number>;
-  /** Greatest `echo` of the hellos that arrived. */
+  /**
+   * Highest `echo` (acknowledged sequence number) in the `hello` messages delivered in this direction. 0 before the
+   * handshake.
+   */
   echoed: number;
 }
 
@@ -42,9 +45,10 @@ export class StreamOracle {
   }
 
   /**
-   * Checks a block that `from` streams to `to`.
-   * @param seenUs virtual time up to which `from` has checked all arrived blocks, microseconds
-   * @param hasUnread whether frames still wait in the inbox of `from`. It cannot know which blocks they contain
+   * Checks that `from` streams a block to `to` only after the `hello` handshake, and does not send back a block that
+   * `to` sent.
+   * @param seenUs virtual time up to which `from` has processed all received blocks, microseconds
+   * @param hasUnread returns whether `from` still has unprocessed frames, whose blocks it cannot know yet
    */
   onBlockSent(from: number, to: number, id: string, seenUs: number, hasUnread = (): boolean => false): void {
     const back = this.#getDirection(to, from);
@@ -105,7 +109,7 @@ interface Router {
   readonly key: string;
   readonly isProducer: boolean;
   readonly isUp: boolean;
-  /** Set when the node may misreport its routes. */
+  /** Set if the node is faulty and may misreport its routes. The loop check skips such nodes. */
   readonly hostile?: unknown;
   readonly replica: { listRoutes(): readonly RouteView[] };
 }
@@ -117,8 +121,8 @@ export interface Routers {
 }
 
 /**
- * Checks that next hops of correct nodes form no loop over the links that are up. RFC 8966 promises that for every
- * moment.
+ * Checks that the next hops of correct nodes form no loop over the links that are up. The Babel routing protocol (RFC
+ * 8966) guarantees this at all times.
  */
 export function assertNoLoop({ nodes, indexOf, isLinked }: Routers): void {
   // Next hop of each node, by producer.

@@ -31,7 +31,7 @@ export class OutcomeCounter {
     if (header.height <= this.#height) return;
     this.#height = header.height;
     for (let i = 0; i < transactions.count; i++) {
-      // Scheduled calls are counted elsewhere, and have no author.
+      // Skip transactions without an author: these are scheduled calls, which are counted separately.
       const transaction = decodeTransaction(getElement(transactions, i));
       if (!transaction.ok || transaction.value.author === undefined) continue;
       const failure = decodeFailure(getElement(receipts, i));

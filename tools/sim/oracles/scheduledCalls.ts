@@ -1,6 +1,7 @@
 /**
- * The oracle of scheduled calls [Q2] [Q3] [Q7] [Q8]. A model watches what the application schedules, without any code of the
- * chain's own schedule. Each call runs once, not early, and in its party's order. Deadlines come first, and no call is lost.
+ * The oracle of scheduled calls [Q2] [Q3] [Q7] [Q8]. An independent model records what the application schedules. Each
+ * call must run once, not early, and in order among the calls of its party (the owner of a call queue). Due deadline
+ * calls must run first, and no call may be lost.
  */
 import { fromUtf8, toHex } from "../../../base/bytes.ts";
 import type { Block } from "../../../chain/block/block.ts";
@@ -18,11 +19,11 @@ import { RuleBroken } from "../violation.ts";
 
 /** Maximum time after its block to which the chain may postpone a call that was scheduled by another call, ms. */
 const PAUSE_MS = 1_000;
-/** The chain retains all failed calls while there are at most this many. */
+/** Number of failed scheduled calls that the chain retains. Beyond this, the model stops comparing the failed calls. */
 const FAILURES_KEPT = 10_000;
 const MIGRATION_INDEX = 0xffff;
 
-/** A use of the scheduler that the chain has accepted. */
+/** A `schedule`, `cancel` or `retry` request of the application that the chain's scheduler has accepted. */
 type Action =
   | ({ readonly does: "schedule"; readonly key: string; readonly at: number; readonly payload: string } & CallTerms)
   | { readonly does: "cancel" | "retry"; readonly key: string };
@@ -31,14 +32,16 @@ interface Call {
   readonly key: string;
   readonly payload: string;
   readonly party: string;
-  /** Undefined if the model cannot know whether the call has priority. */
+  /** The scheduled call's priority class. Undefined if the model cannot know whether the call has priority. */
   readonly kind: CallTerms["kind"];
   /** The earliest and the latest time for which the chain may have scheduled the call. */
   readonly at: number;
   readonly latestAt: number;
   /** The time that the application has requested for the call. */
   readonly plannedAt: number;
-  /** The end of the call's nonce, hex: height, index and ordinal at which the call was scheduled. */
+  /**
+   * Hex suffix of the call's nonce: the block height, transaction index and ordinal at which the call was scheduled.
+   */
   readonly origin: string;
 }
 
@@ -48,7 +51,10 @@ interface Caller {
   readonly index: number;
   readonly time: number;
   readonly author?: string | undefined;
-  /** The party of all calls that the caller schedules. Undefined for a submitted transaction. */
+  /**
+   * The party (owner of a call queue) inherited by all calls that this caller schedules. Undefined for a client's
+   * transaction.
+   */
   readonly party: string | undefined;
 }
 
@@ -57,16 +63,18 @@ export class ScheduleOracle {
   readonly #byOrigin = new Map<string, Call>();
   readonly #deadlines = new Set<Call>();
   readonly #failed = new Map<string, Call>();
-  /** The nonce of the last call of each party and kind. */
+  /** Nonce of the last executed call for each party (owner of a call queue) and call kind, used to check the order. */
   readonly #lastNonces = new Map<string, string>();
-  /** The actions of the open block, by transaction id. Only the last execution of a transaction counts. */
+  /**
+   * Scheduler requests made in the block being executed, by transaction id. Only a transaction's last execution counts.
+   */
   readonly #actions = new Map<string, Action[]>();
   #migration: { readonly time: number; readonly actions: Action[] } | undefined;
   #height = 0;
   #hasKinds = false;
   /**
-   * True once any member has had a cap. Call order is then not checked: calls charged to different caps are unordered,
-   * and the model does not know the payers.
+   * True once any member has had a resource quota (cap). Call order is then not checked, because calls charged to
+   * different quotas are unordered and the model does not know who is charged.
    */
   #hadCaps = false;
   #mayForgetFailures = false;
@@ -151,8 +159,8 @@ export class ScheduleOracle {
     if (call?.payload !== payload || at < call.at || at > Math.min(time, call.latestAt))
       this.#fail("a scheduled call runs once, and not before its time", payload);
     this.#remove(call.key);
-    // Only a flexible call retains a requested time that was already in the past. Other calls take their scheduled
-    // time.
+    // Only a call of the kind "flexible" retains a requested time that was already in the past. For other kinds, use
+    // the actual scheduled time.
     const taken = call.kind === "flexible" ? call : { ...call, plannedAt: at };
     if (call.kind === undefined || this.#hadCaps) return taken;
     const lane = `${call.kind} ${call.party}`;

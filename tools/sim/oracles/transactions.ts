@@ -1,7 +1,7 @@
 /**
  * Oracle 2: a transaction that a node has reported as irreversible is in the chain, at the reported position. The chain
  * contains each transaction at most once, only if a client submitted it, and never if it was reported as expired or
- * refused. Linearizable reads reflect all of this.
+ * refused. Linearizable reads see all irreversible transactions.
  */
 import { RuleBroken } from "../violation.ts";
 
@@ -17,7 +17,7 @@ export class TransactionOracle {
   readonly #dropped = new Map<string, { readonly node: number; readonly status: string }>();
   #acknowledged = 0;
   #calls = 0;
-  /** Whether scheduled calls may occur although the run tests no user's application. */
+  /** If true, scheduled calls are expected even though the run does not test a user's application. */
   allowsCalls = false;
 
   get acknowledged(): number {
@@ -72,7 +72,10 @@ export class TransactionOracle {
     }
   }
 
-  /** Checks the place of a transaction that a node has reported as irreversible. */
+  /**
+   * Checks that a transaction that a node has reported as irreversible is in the chain at the reported height and
+   * index.
+   */
   onReportedIrreversible(node: number, id: string, { height, index }: ChainPosition): void {
     const place = this.#places.get(id);
     if (place?.height !== height || place.index !== index) {
@@ -124,7 +127,7 @@ export class ReadOracle {
   }
 
   /**
-   * Checks the answer to reads.
+   * Checks that answered reads see all blocks that were irreversible when the reads began.
    * @param height height of the state that the node reads
    */
   onReadable(node: number, requests: readonly number[], height: number): void {

@@ -53,7 +53,9 @@ interface Message {
   readonly label: string;
   readonly target: number;
   readonly isRoutine: boolean;
-  /** True if the receiver counts the message towards a quorum, even when no effect shows that. */
+  /**
+   * True if the receiver counts the message towards a quorum. Such a message is drawn even if it has no visible effect.
+   */
   readonly isCounted: boolean;
   receivedUs: number | undefined;
   changedNothing: boolean;
@@ -187,7 +189,7 @@ export function formatProcessName(process: number): string {
   return String.fromCodePoint(65 + process);
 }
 
-// Labels of messages and events. A new engine adds its messages here.
+// Labels for the messages and events in diagrams. Add a label for each message kind of a new consensus engine.
 
 /** Returns the label of a message. Blocks are named `view/height`. */
 export function formatMessageLabel(message: WireMessage): string {
@@ -342,7 +344,7 @@ interface Layout {
   readonly x: (process: number) => number;
   /** Vertical position of an event. */
   readonly y: (point: Point) => number;
-  /** Vertical position of a row of folded messages. */
+  /** Vertical position of a row that summarizes several messages without effect. */
   readonly foldY: (row: Row) => number;
   readonly bottom: number;
 }
@@ -364,7 +366,7 @@ export function toSvg(recording: Recording, title: string): string {
   return `${parts.join("\n")}\n</svg>\n`;
 }
 
-/** Gives each event and each folded row a vertical position, in order of time. */
+/** Assigns a vertical position to each event and each summary row, in order of time. */
 function layOut({ processes, rows }: Recording): Layout {
   const lines: { readonly atMs: number; readonly order: number; readonly key: string }[] = [];
   let lastMs = 0;

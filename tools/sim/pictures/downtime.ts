@@ -12,7 +12,7 @@ import { explainNotConverged } from "../oracles/convergence.ts";
 import { type FaultProfile, NO_FAULTS, NO_WORKLOAD } from "../profile.ts";
 import { Simulation } from "../simulation.ts";
 
-/** One set of trials. */
+/** Parameters of one series of leader crash trials. */
 export interface TrialPlan {
   readonly engine: "raft" | "bft";
   /** Range of the election timeout, ms. Under BFT both values are the view timeout. */
@@ -34,7 +34,7 @@ export interface Trials extends TrialPlan {
   readonly views: Readonly<Record<number, number>>;
 }
 
-/** A trial is given up after this time, where the plot of the Raft paper ends. */
+/** Timeout of a failover trial, ms. The plot in the Raft paper ends at the same value. */
 const TRIAL_TIMEOUT_MS = 10_000;
 /** Number of trials per simulated network. Further trials run in a new network with another seed. */
 const TRIALS_PER_NETWORK = { raft: 50, bft: 25 };
@@ -113,12 +113,12 @@ function waitFor(network: Simulation, sinceMs: number, holds: () => boolean): nu
 }
 
 function crashLeader(network: Simulation, hint: boolean): Trial {
-  // A transaction comes first, because a leader sends heartbeats at the paper's rate only after a recent block.
+  // Submit a transaction first, because a leader sends heartbeats at the Raft paper's rate only after a recent block.
   network.workload.submitNew(network.node(0), 1);
   settle(network);
   const old = network.findLeader();
   if (old === undefined) return crashLeader(network, hint);
-  // Without the hint the crash is silent: the links stay up, and followers rely on their election timers.
+  // If `hint` is false, crash silently: the links stay up, so followers detect the crash only by their election timers.
   network.crash(old, !hint);
   const downMs = waitFor(network, network.nowMs, () => network.findLeader() !== undefined);
   network.start(old);
@@ -149,9 +149,11 @@ function crashBftLeader(network: Simulation, hint: boolean): Trial {
   return { downMs, uncommittedMs, views };
 }
 
-// Statistics of the trials.
 
-/** @param downMs times without a leader, ascending, at least one */
+/**
+ * Computes summary statistics of the trials' downtimes.
+ * @param downMs times without a leader, ascending, at least one
+ */
 function computeStatistics(downMs: readonly number[]) {
   const at = (share: number): number =>
     Math.round(downMs[Math.min(downMs.length - 1, Math.floor(share * downMs.length))] as number);
@@ -311,7 +313,7 @@ async function makeFigure(name: string, count: number): Promise<void> {
   process.stdout.write(`${figure.formatTable(all).join("\n")}\n`);
 }
 
-// Curves as in the Raft paper: the shares of trials by their time without a leader, on a logarithmic scale.
+// Draws cumulative distributions of the time without a leader, on a logarithmic time axis, as in the Raft paper.
 
 const WIDTH = 620;
 const HEIGHT = 300;
@@ -329,7 +331,7 @@ const STYLE = `
   .grid { stroke: #e3e7ea }
 `;
 
-/** Times of one set of trials. */
+/** One plotted curve: the downtimes of one series of trials. */
 interface Curve {
   readonly label: string;
   /** Times without a leader, ascending. */
@@ -387,7 +389,8 @@ function drawCurve({ label, downMs }: Curve, index: number): string {
   const points = downMs.map(
     (ms, at) => `${scaleX(ms).toFixed(1)},${(HEIGHT * (1 - (at + 1) / downMs.length)).toFixed(1)}`,
   );
-  // The legend stands at the left, where no curve is: no election is faster than some round trips.
+  // Place the legend at the left edge, which the curves leave free because every election takes at least a few round
+  // trips.
   const y = 16 + 18 * index;
   return [
     `<polyline points="${scaleX(downMs[0] as number).toFixed(1)},${HEIGHT} ${points.join(" ")}" fill="none" stroke="${colour}" stroke-width="1.8"/>`,

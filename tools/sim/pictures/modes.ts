@@ -24,7 +24,7 @@ interface DrawnScenario {
   /** Name of the scenario in `cairn sim NAME`. */
   readonly name: string;
   readonly title: string;
-  /** Explains the picture in a few sentences. Events are named as in the diagram. */
+  /** Text that explains the diagram in a few sentences, referring to events by their names in the diagram. */
   readonly text: string;
   record(): Recording;
 }
@@ -96,7 +96,7 @@ export const playCatchUp: Steps = (cluster) => {
 /** Lets a second pass without transactions. */
 export const playIdle: Steps = (cluster) => cluster.advance(1_000);
 
-/** Lets so much time pass without transactions that the leader is idle. */
+/** Advances virtual time without transactions until the leader enters its idle mode. */
 const waitUntilIdle: Steps = (cluster) => cluster.advance(2 * IDLE_AFTER_MS);
 
 function getFollowerIndex({ simulation }: Cluster): number {

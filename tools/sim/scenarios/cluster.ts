@@ -106,7 +106,7 @@ export class Cluster {
     return this.simulation.runUntil(what, holds, boundMs);
   }
   /**
-   * Waits until a leader has opened its view and a majority holds its first block.
+   * Waits until the first block of a leader's view is irreversible on that leader, and returns the leader's index.
    * @param instead a node that does not count as the leader
    */
   awaitLeader(instead?: number, boundMs = ELECTION_MS): number {
@@ -129,7 +129,10 @@ export class Cluster {
     for (const { index, isUp } of this.simulation.nodes)
       if (!isUp && !this.#scriptedPeers.has(index)) this.start(index);
   }
-  /** @param silent true: the machine dies as well, and the peers notice it only by their pings */
+  /**
+   * Crashes a node.
+   * @param silent if true, the whole machine fails, so peers detect the crash only when their pings time out
+   */
   crash(index: number, silent = false): void {
     this.simulation.crash(index, silent);
   }
@@ -160,7 +163,7 @@ export class Cluster {
 
   // Links
 
-  /** Blocks one direction of a link. The nodes notice it by their pings. */
+  /** Blocks one direction of a link. The nodes detect this only when their pings time out. */
   block(from: number, to: number): void {
     this.simulation.network.block(from, to);
   }
@@ -225,7 +228,10 @@ export class Cluster {
   propose(at: number, producers: readonly number[], engine?: EngineName): void {
     this.simulation.propose(at, producers, engine);
   }
-  /** Proposes a producer set, and waits until its newcomers have confirmed it and a leader has begun the change. */
+  /**
+   * Proposes a producer set, and waits until its new producers have confirmed that they can vote and a leader has begun
+   * the change.
+   */
   beginChange(at: number, producers: readonly number[], engine?: EngineName): void {
     this.propose(at, producers, engine);
     const hasBegun = (index: number): boolean => this.head(index).setsAfter.next !== undefined;

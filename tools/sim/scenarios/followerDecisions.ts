@@ -1,8 +1,8 @@
 /**
- * Runs a random sequence of actions by one member of a private chain: it admits and revokes followers, saves and
- * restores its decisions, loses its admission lists, rotates its key, and is replaced, directly or after a removal.
- * After each step every producer must enforce the newest revocation, and the newest admission that the member's file
- * contains.
+ * Runs a random sequence of actions by one member of a private chain: it admits and revokes followers, backs up and
+ * restores its file of these decisions, loses its admission lists, rotates its key, and is replaced, directly or after
+ * a removal. After each step every producer must enforce the newest revocation, and the newest admission that the
+ * member's file contains.
  */
 import type { EngineName } from "../../../chain/genesis.ts";
 import type { FollowerDecision } from "../../../consensus/replica/membership/followerList.ts";
@@ -21,7 +21,11 @@ const CHANGE_MS = 60_000;
 /** Time for admission lists to reach all producers, even after a restart, ms. */
 const PROPAGATION_MS = 6_000;
 
-/** Runs one drawn sequence of a member's decisions. Throws RuleBroken. @returns the names of the steps */
+/**
+ * Runs one random sequence of a member's follower admissions, revocations and key changes. Throws RuleBroken on a
+ * violation.
+ * @returns the names of the steps
+ */
 export function drawFollowerDecisions(seed: number, engine: EngineName): string[] {
   const dice = new SeededRandom(seed);
   const followers = FOLLOWERS.length + SPARES.length;

@@ -22,7 +22,8 @@ export function prepareRotation({ simulation }: Cluster, producer: number, spare
   const rotation = { holder: producer, isSwitching: false, isRetired: false };
   simulation.crash(spare);
   old.otherKey = { role: "next", key: next.key };
-  // Record the old key as admitted, because the next key's admission covers it until the switch.
+  // Tell the admission oracle that the old key is admitted, because the new key's admission also covers the old key
+  // until the switch.
   simulation.gates?.everAdmitted.add(old.key);
   oracles.shareVoteRecord(old, next);
   const switchKeys = (): void => {

@@ -21,6 +21,7 @@ export class OtherChain {
   #isLinked = false;
 
   /**
+   * Connects the attacker's simulation to the victim's.
    * @param home cluster that builds the conflicting chain
    * @param byzantine index of the node that presents that chain. It runs in `home`, and replaces the node of `cluster`
    * with this index

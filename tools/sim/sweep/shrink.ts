@@ -42,7 +42,7 @@ export function toRunOptions({ profile, ...run }: ExplicitRun, tested?: TestedAp
 }
 
 /**
- * Searches for a smaller run that breaks a rule of the same oracle.
+ * Searches for a smaller run that fails the same oracle.
  * @param budget maximum number of runs
  * @param tested the application that runs; default: the built-in one
  * @returns undefined when the run does not fail again with its recorded fault schedule

@@ -3,9 +3,9 @@ import { parentPort, Worker, workerData } from "node:worker_threads";
 import { runOne, type SweepRun } from "./plan.ts";
 import type { SimulationResult } from "../run.ts";
 
-/** Marks a thread that this file has started. */
+/** The `workerData` value that identifies a worker thread of a seed sweep. */
 const SWEEP_THREAD = "cairn sim";
-// The thread gets one run at a time and answers with its result.
+// In a worker thread, execute each run that the main thread sends, and reply with the result.
 if (workerData === SWEEP_THREAD) parentPort?.on("message", (run: SweepRun) => parentPort?.postMessage(runOne(run)));
 
 /**

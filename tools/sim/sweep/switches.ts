@@ -4,12 +4,14 @@
  */
 import { CLAUSE_RULES, ENGINE_RULES, TERMS_RULES } from "../../../chain/versions.ts";
 
-/** The draw of a switch can depend on these facts about its run. */
+/** The properties of a run on which the probability of an on/off option may depend. */
 export interface SwitchContext {
-  /** True for the runs that resemble the chain of `cairn found` with a hostile member. */
+  /**
+   * True for runs that model a consortium chain, as `cairn found` creates it (private, BFT), with a Byzantine member.
+   */
   readonly isConsortium: boolean;
   readonly isMesh: boolean;
-  /** Numbers of nodes. They are set only while the switches with `needsNodes` are drawn. */
+  /** Numbers of producers and of Byzantine producers. Set only while the options with `needsNodes` are drawn. */
   readonly producers?: number;
   readonly byzantine?: number;
   /** The switches that the user has given, and those that were drawn before this one. */
@@ -24,9 +26,9 @@ interface Switch {
   readonly getProbability: (draft: SwitchContext) => number;
   /** Returns whether the run allows the switch. If not, the switch is off even when the user has turned it on. */
   readonly isPossible?: (draft: SwitchContext) => boolean;
-  /** First version of the rules that allows the switch. */
+  /** Lowest version of the block validity rules that supports the option. */
   readonly rules?: number;
-  /** True if the switch is drawn after the numbers of nodes, which depend on the other switches. */
+  /** True if the option depends on the node counts, and is therefore drawn after them. */
   readonly needsNodes?: boolean;
 }
 
@@ -62,7 +64,7 @@ const SWITCH_TABLE = {
     getProbability: ({ on }) => ((on["prunes"] ?? on["snapshots"]) === false ? 0 : 0.15),
   },
   snapshots: { description: "nodes make snapshots", getProbability: () => 0.4 },
-  // A run with a long fault takes several times the usual CPU time, so it is rare.
+  // Enable the long fault rarely, because such a run takes several times the usual CPU time.
   long: { description: "at the end one fault lasts from ten minutes to a day", getProbability: () => 0.03 },
   prunes: {
     flag: "pruning",
@@ -89,7 +91,7 @@ const SWITCH_TABLE = {
 } satisfies Record<string, Switch>;
 
 export type SwitchName = keyof typeof SWITCH_TABLE;
-/** A switch that is absent is off in a run, and is drawn in a sweep. */
+/** The values of the on/off options. An absent option is off in a single run, and is drawn at random in a sweep. */
 export type Switches = { readonly [Name in SwitchName]?: boolean };
 
 type NamedSwitch = Switch & { readonly name: SwitchName; readonly flag: string };

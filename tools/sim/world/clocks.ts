@@ -17,7 +17,7 @@ export class NodeClock {
   readonly #queue: EventQueue;
   readonly #offsetMs: number;
   readonly #rate: number;
-  /** Sum of all jumps, and of the drift until the rate last changed, ms. */
+  /** Accumulated clock error from all jumps, and from drift up to the last change of the drift rate, ms. */
   #adjustmentMs = 0;
   #driftMsPerS = 0;
   #driftsSinceMs = 0;
@@ -47,7 +47,7 @@ export class NodeClock {
     return this.#adjustmentMs + Math.floor(((this.monotonicMs - this.#driftsSinceMs) * this.#driftMsPerS) / 1000);
   }
 
-  /** True while the clock is wrong, and for 15 s afterwards, because other nodes may remember what it showed. */
+  /** True while the clock is wrong, and for 15 s afterwards, because other nodes may still use its earlier readings. */
   get isWrong(): boolean {
     const isRemembered = this.monotonicMs < this.#wasSetAtMs + REMEMBERED_MS;
     return isRemembered || this.#driftMsPerS !== 0 || Math.abs(this.#errorMs) > CLOCK_TOLERANCE_MS;

@@ -11,7 +11,7 @@ import { countOperations } from "./application.ts";
  */
 export const SIGNATURE_US = { sign: 39, verify: 104 } as const;
 
-/** Metered steps of one `pay` operation of examples/trade, as packed by release 0.4.0. */
+/** Metered steps (gas) of one `pay` operation of examples/trade, as packed by release 0.4.0. */
 export const OPERATION_STEPS = { check: 37_000, execute: 67_000 } as const;
 
 /**
@@ -35,7 +35,10 @@ export function withStepCounts(application: Application): Application {
   };
 }
 
-/** Calls `spend` with the time that the steps of each check, execution and piece of a migration take, microseconds. */
+/**
+ * Wraps an application so that it calls `spend` with the virtual duration of each check, execution and migration batch,
+ * in microseconds, computed from the metered steps (gas).
+ */
 export function withStepTime(application: Application, spend: (us: number) => void): Application {
   const { usedSteps, screen } = application;
   if (usedSteps === undefined) return application;

@@ -27,7 +27,7 @@ const SNAPSHOTS_EVERY_MS = [500, 4_000] as const;
 
 /** Range of the number of missing blocks at which a node syncs from a snapshot instead of fetching blocks. */
 const JOIN_BLOCKS = [2, 40] as const;
-/** Size of a snapshot's part. It is small, so that snapshots of short runs have many parts. */
+/** Size of one snapshot chunk, bytes. It is small, so that even the snapshots of short runs have many chunks. */
 const PART_BYTES = 500;
 
 /** Draws the faults, workload, settings and storage of a run, with the run's main generator. */

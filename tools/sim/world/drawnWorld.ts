@@ -21,7 +21,7 @@ export interface DrawnWorld {
   readonly settings: ConsensusSettings;
   readonly syncLimits: SyncLimits;
   readonly floods: boolean;
-  /** True when nodes exchange reports, proposals and code. */
+  /** True if nodes gossip health reports, governance proposals and application code. */
   readonly hasGossip: boolean;
   readonly hasDocuments: boolean;
   /** Largest number of links of a node. Undefined: any number. */
@@ -32,9 +32,11 @@ export interface DrawnWorld {
   readonly snapshotsEveryMs: number | undefined;
   /** Number of missing blocks at which a node syncs from a snapshot instead of fetching blocks. */
   readonly joinBlocks: number;
-  /** Size of a snapshot's part. */
+  /** Size of one snapshot chunk, bytes. */
   readonly partBytes: number;
-  /** True when nodes keep backups. Copies take time, so they are made only where they are needed. */
+  /**
+   * True if each node copies its disks at every start, for restore faults. Off in other runs, because copying is slow.
+   */
   readonly backsUp: boolean;
   /** Returns the settings of one node. A scenario may change them before the node restarts. */
   readonly getNodeConfig: (index: number) => DrawnNode;

@@ -58,8 +58,8 @@ export class EventQueue {
       if (next.owner !== undefined) {
         if (next.owner.life !== next.life) continue;
         if (next.owner.pausedUntil > this.#now) {
-          // The event keeps its order number, so a paused process later gets all events in the order in which they
-          // came.
+          // Requeue the event with its original order number, so that a paused process later receives its events in
+          // order.
           this.#push({ ...next, at: next.owner.pausedUntil });
           continue;
         }

@@ -9,7 +9,8 @@ import type { LinkGuard } from "./network.ts";
 import type { SimulatedNode, World } from "./simulatedNode.ts";
 
 /**
- * Delay until a node answers a request for its admission lists, and the retry delay of a blocked frame, microseconds.
+ * Delay until a node answers a request for its admission lists (`TICK_US`), and the retry delay of a frame on a blocked
+ * link (`BLOCKED_US`), microseconds.
  */
 const TICK_US = 1_000_000;
 const BLOCKED_US = 100_000;
@@ -32,8 +33,8 @@ export class Gates implements LinkGuard {
   readonly #world: Pick<World, "nodes" | "queue" | "keys" | "genesis" | "network" | "drawn">;
   readonly #gates = new Map<number, MemberGate>();
   /**
-   * The two admission files of each node: the frames that its gate has saved, and its operator's decisions about
-   * followers.
+   * The two admission files of each node: the frames that its `MemberGate` has saved, and its operator's decisions
+   * about followers.
    */
   readonly #storedFiles = new Map<number, readonly Uint8Array[]>();
   readonly #decisions = new Map<number, readonly FollowerDecision[]>();
@@ -46,7 +47,7 @@ export class Gates implements LinkGuard {
     this.#world = world;
   }
 
-  /** Returns a node's admission gate. Throws for a node that has never started. */
+  /** Returns a node's admission control. Throws for a node that has never started. */
   getGate(index: number): MemberGate {
     const gate = this.#gates.get(index);
     if (gate === undefined) throw new Error(`node ${index} has never started`);
@@ -90,7 +91,7 @@ export class Gates implements LinkGuard {
   onStart(node: SimulatedNode): void {
     const { nodes, genesis, keys } = this.#world;
     const { index, key, replica, disk } = node;
-    // A second process with the same key uses the gate of the first process.
+    // Skip a duplicate process with the same key, which shares the admission control of the first process.
     if (nodes[index] !== node) return;
     const gate = new MemberGate({
       genesis,
@@ -148,7 +149,10 @@ export class Gates implements LinkGuard {
     for (const { connection } of pair.ends) connection?.onClosed();
   }
 
-  /** Injects an admission frame on a link, bypassing the sender's gate. Does nothing if the nodes have no link. */
+  /**
+   * Injects an admission frame on a link, bypassing the sender's admission control. Does nothing if the nodes have no
+   * link.
+   */
   send(from: number, to: number, frame: Uint8Array): void {
     const pair = this.#pairs.get(toPairKey(from, to));
     const end = pair?.ends.find(({ node }) => node.index === to);

@@ -1,6 +1,6 @@
 /**
- * The files that a simulated node keeps for gossip, beside its databases: the proposals that it holds, and packed
- * applications.
+ * The gossiped data that a simulated node stores outside its databases: governance proposals and packed application
+ * code.
  */
 import { utf8 } from "../../../base/bytes.ts";
 import type { PassThroughEffect } from "../../../consensus/replica/driver.ts";
@@ -10,7 +10,7 @@ import type { ProposalBoard } from "../../../consensus/replica/gossip/proposalBo
 export class GossipFiles implements CodeStore {
   board: ProposalBoard = [];
   readonly code = new Map<string, Uint8Array>();
-  /** True for a Byzantine node that answers every request for code with another file. */
+  /** True for a Byzantine node that answers every request for application code with a wrong file. */
   givesFalseCode = false;
 
   has(code: string): boolean {

@@ -1,6 +1,6 @@
 /**
- * History backfill of a simulated node. Chooses the next missing block, and stores each page in two writes, so that a
- * crash can fall between them.
+ * The node resources that simulated backfill (downloading old blocks) uses. Backfill stores each page of blocks in two
+ * writes, so that a crash can fall between them.
  */
 import type { VerifiedHistoryPage } from "../../../chain/history/historyPage.ts";
 import { shouldRetainBlock } from "../../../chain/history/retention.ts";

@@ -1,4 +1,7 @@
-/** Chains that continue another one, as `cairn recover` makes them: they begin with a state that no block has written. */
+/**
+ * Models a chain that continues an earlier chain, as after `cairn recover`. Such a chain starts with an inherited
+ * state.
+ */
 import { fromBinaryString, toBinaryString, utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import type { ContinuedChain } from "../../../chain/genesis.ts";

@@ -44,10 +44,10 @@ export function toSandboxed(application: ApplicationWithCodes, { trusted = false
   return sandboxed;
 }
 
-/** The copies that `cairn found` would run, keyed by the result of {@link toSandboxed}. */
+/** Cache of the application instances that `cairn found` would run, keyed by the result of {@link toSandboxed}. */
 const founderCopies = new WeakMap<Application, Application>();
 
-/** Returns the application as `cairn found` runs it for a value that does not fit into the genesis. */
+/** Returns the application as `cairn found` runs it to load an initial state that is too large for the genesis. */
 export function toFounderCopy(application: ApplicationWithCodes, options: RunOptions): Application {
   const [onNode, site] = [toSandboxed(application, options), findDefinitionSite(application)];
   if (options.trusted === true || site === undefined || isTestFile(site)) return onNode;
@@ -57,8 +57,8 @@ export function toFounderCopy(application: ApplicationWithCodes, options: RunOpt
 }
 
 /**
- * Returns whether a site is in a test file. A test cannot be evaluated again, so its applications get no sandboxed
- * copy.
+ * Returns whether an application's definition site is in a test file. A test file cannot be evaluated again, so such an
+ * application gets no sandboxed copy.
  */
 function isTestFile({ file }: Site): boolean {
   return (
@@ -116,7 +116,7 @@ function findDefinitionSite(application: object): Site | undefined {
   return site !== undefined && /\.[cm]?[jt]s$/.test(site.file) ? site : undefined;
 }
 
-/** Blocks access to the real clock and to random numbers, for an application whose source was not rewritten. */
+/** Wraps an application that runs outside the sandbox so that it cannot access the real clock or random numbers. */
 function withoutClocks(application: Application): Application {
   installHooks();
   const guarded = <F>(method: F): F =>

@@ -1,5 +1,6 @@
 /**
- * Snapshots of a simulated node: those it has taken, the parts of one it is downloading, and the time that writes take.
+ * Snapshots of a simulated node: those it has taken, the chunks of one it is downloading, and the time that writes
+ * take.
  */
 import { concatBytes, fromBinaryString, fromTrustedHex } from "../../../base/bytes.ts";
 import { HASH_BYTES } from "../../../base/hash.ts";
@@ -24,7 +25,7 @@ import type { SnapshotTiming } from "../profile.ts";
 
 interface SavedSnapshot {
   readonly root: SnapshotRoot;
-  /** Height of the first block that belongs to the snapshot. */
+  /** Height of the oldest block that a node needs in order to start from this snapshot. */
   readonly firstHeight: number;
   readonly hashes: Uint8Array;
   readonly parts: readonly Uint8Array[];
@@ -82,7 +83,8 @@ export class SnapshotDisk {
   }
 
   /**
-   * First block height of the oldest retained quorum-signed snapshot. Undefined when no snapshot is signed by a quorum.
+   * Lowest block height that the oldest retained quorum-signed snapshot needs. Undefined if no snapshot is signed by a
+   * quorum.
    */
   get lowestNeeded(): number | undefined {
     return this.#kept.find(({ proof }) => proof !== undefined)?.firstHeight;
@@ -107,7 +109,7 @@ export class SnapshotDisk {
 
   /**
    * Starts or resumes the download of a snapshot.
-   * @returns for each part 1 if an earlier attempt has already stored it, else 0
+   * @returns one byte per chunk: 1 if an earlier attempt has already stored the chunk, else 0
    */
   beginDownload(proof: Uint8Array, hashes: Uint8Array): Uint8Array {
     const before = this.#joined?.parts ?? [];
@@ -217,7 +219,8 @@ export function readSnapshot(parts: readonly Uint8Array[]): {
 const EMPTY_BYTES = new Uint8Array(0);
 
 /**
- * The parts of a node that `SnapshotWriter` needs. It writes one snapshot at a time, and each write takes virtual time.
+ * The node functions that `SnapshotWriter` needs. The writer writes one snapshot at a time, and each write takes
+ * virtual time.
  */
 interface SnapshotWriterHost {
   readonly dice: SeededRandom;
@@ -233,7 +236,7 @@ interface SnapshotWriterHost {
    * after a crash.
    */
   scheduleWrite(tookUs: number, run: () => void): void;
-  /** Passes an input to the replica, after a pause if the process is paused. */
+  /** Passes an input to the replica. If the process is paused, the input waits until it resumes. */
   step(input: Input): void;
   /** Called when a downloaded snapshot is complete, so that the node can restart from it. */
   install(): void;
@@ -241,12 +244,12 @@ interface SnapshotWriterHost {
 
 /** Longest time to write a snapshot on a fast disk, microseconds. */
 const SNAPSHOT_MAX_US = 300_000;
-/** Longest time to write one part of a snapshot, microseconds. */
+/** Longest time to write one snapshot chunk, microseconds. */
 const PART_MAX_US = 20_000;
 
 export class SnapshotWriter {
   readonly #host: SnapshotWriterHost;
-  /** True while a snapshot is written. Other snapshots that are due are skipped. */
+  /** True while a snapshot is being written. Snapshots that become due meanwhile are skipped. */
   #isWriting = false;
 
   constructor(host: SnapshotWriterHost) {
@@ -277,8 +280,8 @@ export class SnapshotWriter {
   }
 
   /**
-   * Carries out effects about snapshots.
-   * @returns false for all other effects
+   * Executes a replica effect that concerns snapshots.
+   * @returns false for any other effect
    */
   applyEffect(effect: PassThroughEffect): boolean {
     switch (effect.kind) {

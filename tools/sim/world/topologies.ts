@@ -12,9 +12,9 @@ export const TOPOLOGIES = ["mesh", "line", "ring", "star", "tree", "clusters", "
 export type Topology = (typeof TOPOLOGIES)[number];
 
 /**
- * Returns the links of a topology.
- * @param dice places the nodes at random, and draws the random topology, which is connected and has up to twice as many
- * links as a tree
+ * Builds a topology, and returns a predicate that says whether two nodes may have a link.
+ * @param dice places the nodes at random, and generates the "random" topology, which is connected and has up to twice
+ * as many links as a tree
  */
 export function buildTopology(topology: Topology, nodes: number, dice: SeededRandom): LinkPredicate {
   if (topology === "mesh") return () => true;
@@ -96,8 +96,8 @@ export class DialTracker {
   }
 
   /**
-   * Returns details of a new link. All nodes are in one private network. When two nodes dial each other, the lower
-   * index counts as the one that dialed first.
+   * Returns a new link's direction and address scope, which is always "private". If both nodes dial, the lower index
+   * counts as the dialer.
    */
   getLinkDetails(index: number, peer: number): Pick<Extract<Input, { kind: "peerUp" }>, "outbound" | "scope"> {
     if (!this.isLearning) return {};
@@ -106,8 +106,8 @@ export class DialTracker {
   }
 
   /**
-   * Makes a node dial another one, or stops it.
-   * @returns the index of the other node; undefined when no node with that key has one of these addresses
+   * Starts ("dial") or stops ("letGo") a node's dialing of a peer.
+   * @returns the peer's index; undefined if no node with that key listens on one of the given addresses
    */
   applyDialEffect(
     index: number,

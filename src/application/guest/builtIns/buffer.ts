@@ -1,4 +1,4 @@
-/** `Buffer`, and the module `node:buffer`. The package differs from Node.js in the points that are corrected here. */
+/** `Buffer`, and the module `node:buffer`. Patches the bundled Buffer package where it differs from Node.js. */
 import { Buffer } from "buffer/index.js";
 import { bytesToBinary } from "../binaryText.ts";
 import { defineGlobals } from "../host.ts";

@@ -1,5 +1,5 @@
 /**
- * Replaces `localeCompare`, which in the runtime would put `Z` before `a`. Uses the `en-US` order for ASCII and
+ * Replaces `localeCompare`, which in the QuickJS runtime would put `Z` before `a`. Uses the `en-US` order for ASCII and
  * accented Latin letters: by letter, then accent, then case. Other characters follow in code point order.
  */
 import { requireDefaultLocale } from "../corrections/localeOptions.ts";

@@ -9,7 +9,7 @@ function format(): never {
   throw createUnsupportedError(NAME, "formatting");
 }
 
-/** Runs a function, and makes its error one that fails the call even if a package catches it. */
+/** Runs a function. If it throws, the whole call fails, even if a package catches the error. */
 function runOrRefuse(run: () => void): void {
   try {
     run();
@@ -19,7 +19,8 @@ function runOrRefuse(run: () => void): void {
 }
 
 function DateTimeFormat(locales?: unknown, options?: { readonly timeZone?: unknown }): object {
-  // Packages take an error about a time zone, even UTC, for an unknown zone, and go on with invalid dates.
+  // Make errors uncatchable if a time zone is given. Packages treat such an error as an unknown zone, even for UTC, and
+  // continue with invalid dates.
   const run = options?.timeZone === undefined ? (check: () => void) => check() : runOrRefuse;
   run(() => requireDefaultLocale(NAME, locales, options));
   const resolved = { locale: "en-US", calendar: "gregory", numberingSystem: "latn", timeZone: "UTC" };

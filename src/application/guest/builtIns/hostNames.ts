@@ -1,5 +1,5 @@
 /**
- * Takes the place of the package tr46 for `URL`. The tables of that package would double the size of most packed files, so
+ * Replaces the package tr46 for `URL`. That package's tables would double the size of most packed applications, so
  * international host names are only normalized, and not checked for characters that IDNA forbids.
  */
 import punycode from "punycode/punycode.js";

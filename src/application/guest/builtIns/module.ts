@@ -8,7 +8,10 @@ const MODULES: Readonly<Record<string, readonly string[]>> = { buffer: ["Buffer"
 /** Paths by which the application can import the files that a package would require on demand, by their specifiers. */
 const unpackedFiles = new Map<string, string>();
 
-/** Records a folder whose files Node.js would find. `packing/unpackedFiles.ts` writes the calls. */
+/**
+ * Records files that a package would require on demand but that are not packed, so that the error can suggest an
+ * import. `packing/unpackedFiles.ts` generates the calls.
+ */
 export function noteUnpackedFiles(folder: string, importPath: string, files: readonly string[]): void {
   for (const file of files)
     for (const name of [file, file.slice(0, file.lastIndexOf("."))])

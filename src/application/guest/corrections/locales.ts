@@ -16,7 +16,10 @@ function replaceLocaleMethod<T extends object>(prototype: T, name: string, forma
 
 const groupDigits = (digits: string): string => digits.replace(/\B(?=(?:\d{3}){1,400}$)/g, ",");
 
-/** Rounds the shortest decimal form to three places, where `toFixed` would round the binary form. */
+/**
+ * Formats a number as `en-US` does. Rounds its shortest decimal form to three places, whereas `toFixed` would round the
+ * binary form.
+ */
 function formatNumber(value: number): string {
   const sign = value < 0 || Object.is(value, -0) ? "-" : "";
   if (!Number.isFinite(value)) return Number.isNaN(value) ? "NaN" : `${sign}∞`;

@@ -1,6 +1,7 @@
 /**
- * `Map` and `Set` with numbers as keys. The runtime hashes a number by the lowest bits of each half of its double. They are 0
- * for small integers, so a look-up would walk through most entries. These methods store each number with its bits mixed.
+ * Speeds up `Map` and `Set` with numeric keys. The runtime hashes a number by the lowest bits of each half of its
+ * double. These bits are 0 for small integers, so a lookup would scan most entries. The replaced methods store each
+ * number with its bits mixed.
  */
 import "./textMap.ts";
 import { replaceMethod } from "./methods.ts";
@@ -20,8 +21,8 @@ function mixKeyBits(key: unknown): unknown {
 }
 
 /**
- * Whether each Map or Set mixes the bits of its numeric keys. A non-empty one that is iterated before it gets a numeric
- * key never does, so that it can use the runtime's much faster iterators.
+ * Whether each Map or Set mixes the bits of its numeric keys. Mixing stays off for a non-empty collection that is
+ * iterated before it gets a numeric key, so that it can use the runtime's much faster iterators.
  */
 const mixesKeys = new WeakMap<object, boolean>();
 

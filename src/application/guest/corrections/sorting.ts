@@ -1,6 +1,7 @@
 /**
- * Sorting, with the results of V8 for comparators that never return 0, or that return a boolean. V8 asks only whether a later
- * element belongs before an earlier one, and so does this code. For a short list it also asks in the same order.
+ * Replaces array sorting so that it gives the same results as V8 for comparators that never return 0, or that return a
+ * boolean. Like V8, it tests only whether a later element belongs before an earlier one. For a short list it also
+ * compares in the same order.
  */
 import { replaceMethod } from "./methods.ts";
 
@@ -8,7 +9,7 @@ type Compare = (later: unknown, earlier: unknown) => number;
 
 /** Shortest list that V8 sorts by merging, and not by insertion. */
 const MERGE_SORT_MIN = 64;
-/** Longest part of a longer list that is sorted by insertion. */
+/** Maximum length of a sublist that the merge sort sorts by insertion. */
 const INSERTION_SORT_MAX = 16;
 
 /** Sorts the run at the beginning of a list, and returns its length. */
@@ -47,7 +48,9 @@ function sortByMerging(list: unknown[], compare: Compare): void {
     list[at] = l === half || (r < rest && compare(right[r], left[l]) < 0) ? right[r++] : left[l++];
 }
 
-/** Whether the comparator gives opposite answers for all neighbours, as ECMAScript demands. */
+/**
+ * Whether the comparator gives opposite results when each pair of adjacent elements is swapped, as ECMAScript demands.
+ */
 function isConsistent(sorted: readonly unknown[], compare: Compare): boolean {
   for (let at = 1; at < sorted.length; at++)
     if (compare(sorted[at], sorted[at - 1]) !== -compare(sorted[at - 1], sorted[at])) return false;

@@ -5,14 +5,16 @@ import type { ChainLimits } from "../../../../chain/genesis.ts";
 import { BLOCK_TIME_SKEW_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
 import { RuleBroken } from "../../violation.ts";
 
-/** Times of the producers' accurate clocks, ms. Undefined while nobody can know which clocks are accurate. */
+/**
+ * Readings of the producers' accurate clocks, ms. Undefined while the nodes cannot yet tell which clocks are accurate.
+ */
 type Clocks = readonly number[] | undefined;
 
 const RULE = `the time of a committed block is within ${BLOCK_TIME_SKEW_MAX_MS} ms of the honest producers' clocks`;
 
 /**
- * Checks a block in a timely network, at the moment at which it commits.
- * @returns the greatest difference between its time and a clock, ms
+ * Checks a block's timestamp against the honest clocks at the moment of its commit, in a synchronous network.
+ * @returns the greatest difference between the timestamp and a clock, ms
  */
 export function assertTimeAtCommit(block: Block, clocks: readonly number[], node: number): number {
   const behindMs = Math.max(...clocks) - block.header.time;

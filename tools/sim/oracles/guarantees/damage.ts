@@ -13,7 +13,9 @@ const RULE = "when the Byzantine nodes have gone, every honest node syncs and vo
 
 /** Longest time until all honest nodes sync and vote again, ms. */
 const RECOVERY_TIMEOUT_MS = 30_000;
-/** Interval of the transactions that give the producers something to vote for, ms. */
+/**
+ * Interval between the transactions that are submitted during recovery, so that producers have blocks to vote for, ms.
+ */
 const WRITE_EVERY_MS = 1_000;
 
 /** Checks that an honest node's step closes no link to another honest node. The network has no faults. */
@@ -62,7 +64,10 @@ function* awaitRecovery(simulation: Simulation, when: string): Coroutine<void> {
   }
 }
 
-/** @param height height above which the node must have an irreversible block, and a producer a vote */
+/**
+ * Returns why a node has not recovered from the attack, or undefined if it has.
+ * @param height height above which the node must have an irreversible block and, if it is a producer, a commit vote
+ */
 function explainNotRecovered({ honest, network }: Simulation, node: SimulatedNode, height: number): string | undefined {
   const { sync, irreversible, peers } = node.replica.getStatus();
   const unlinked = honest.find((peer) => peer !== node && !network.isLinked(node.index, peer.index));

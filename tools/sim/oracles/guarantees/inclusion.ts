@@ -13,7 +13,7 @@ interface PendingTransaction {
 }
 
 export class InclusionOracle {
-  /** Longest time that a transaction has taken, ms. */
+  /** Longest time that any transaction has waited between submission and irreversibility, ms. */
   longestMs = 0;
   /** Number of transactions that have become irreversible. */
   count = 0;

@@ -1,14 +1,15 @@
 /**
- * The guarantee of throughput under BFT: Byzantine nodes take a limited share of the rate, and followers cause no view
- * change.
+ * The throughput guarantee under BFT: Byzantine nodes reduce honest clients' throughput only by a limited fraction, and
+ * followers cause no view change.
  */
 import { RATE_SHARE_MIN } from "../../../../consensus/bft/guarantees.ts";
 import { RuleBroken } from "../../violation.ts";
 import { readWire } from "../wire.ts";
 
 /**
- * Compares the rates of the same clients without and with Byzantine nodes, in transactions per second.
- * @returns the share that is left
+ * Checks that clients retain at least RATE_SHARE_MIN of their throughput when Byzantine nodes attack. Rates are in
+ * transactions per second.
+ * @returns the fraction of the throughput that remains
  */
 export function assertRate(without: number, withByzantine: number, nodes: readonly number[]): number {
   const share = withByzantine / without;
@@ -17,7 +18,10 @@ export function assertRate(without: number, withByzantine: number, nodes: readon
   throw new RuleBroken("liveness", `honest clients keep at least ${RATE_SHARE_MIN} of their rate`, detail, nodes);
 }
 
-/** Fails if an honest node's urgent frame is a view change. Applies while all producers are honest and timely. */
+/**
+ * Throws if a frame that an honest node sends is a view change. Applies while all producers are honest and the network
+ * is synchronous.
+ */
 export function assertNoViewChange(node: number, parts: readonly Uint8Array[]): void {
   const message = readWire("urgent", parts);
   if (message.kind !== "viewChange") return;
